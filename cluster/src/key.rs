@@ -102,6 +102,12 @@ impl EncodedKey {
         self.0.slice(Self::KEYSPACE_BYTES..)
     }
 
+    /// The same, for a caller that needs the encoded key no more.
+    pub fn into_user_key(mut self) -> Bytes {
+        bytes::Buf::advance(&mut self.0, Self::KEYSPACE_BYTES);
+        self.0
+    }
+
     /// Whether it is one that partitions keep for themselves.
     pub fn is_internal(&self) -> bool {
         is_internal(&self.0)

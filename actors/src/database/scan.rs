@@ -9,7 +9,7 @@ use crate::mailboxes::{PartitionMessage, ScanCall};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
-use trandb_cluster::compression;
+use trandb_cluster::compression::{self, Compression};
 use trandb_cluster::key::after_prefix;
 use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::table::RoutingTable;
@@ -251,16 +251,23 @@ fn merge(pages: Vec<RangePage>, limit: usize, at: Timestamp) -> Result<Page, Err
         .map(|(key, _)| key.clone())
         .min();
     let mut more = known_upto.is_some();
-    let mut entries: Vec<_> = pages.into_iter().flat_map(|page| page.entries).collect();
-    entries.sort_by(|(left, _), (right, _)| left.cmp(right));
-    if let Some(upto) = known_upto {
-        entries.retain(|(key, _)| *key <= upto);
+    let mut pages = pages.into_iter().map(|page| page.entries);
+    let mut entries = pages.next().unwrap_or_default();
+    if pages.len() > 0 {
+        entries.extend(pages.flatten());
+        entries.sort_by(|(left, _), (right, _)| left.cmp(right));
     }
-    let mut page = Page { at, ..Page::default() };
+    if let Some(upto) = known_upto {
+        entries.truncate(entries.partition_point(|(key, _)| *key <= upto));
+    }
+    let mut page = Page { at, entries: Vec::with_capacity(entries.len().min(limit)), cursor: None };
     let mut bytes = 0;
     for (key, versioned) in entries {
-        let value = compression::restored(key.keyspace(), &versioned.value)?;
-        let key = key.user_key();
+        let value = match key.keyspace().compression() {
+            Compression::None => versioned.value,
+            _ => compression::restored(key.keyspace(), &versioned.value)?,
+        };
+        let key = key.into_user_key();
         let weight = key.len() + value.len() + 32;
         if page.entries.len() == limit || (!page.entries.is_empty() && bytes + weight > SCAN_PAGE_BYTES_MAX) {
             more = true;

@@ -153,10 +153,14 @@ impl PartitionState {
         if newest.index <= self.checkpoints.dirty_since() {
             self.checkpoints.mark_dirty(key);
         }
-        let had_garbage = chain.garbage_since(&self.ends).is_some();
+        let had_garbage = chain.len() > 1 || chain.garbage_since(&self.ends).is_some();
         chain.push(version);
+        // A look at the oldest versions misses the processor's cache.
+        if had_garbage && !self.garbage.reaches(horizon) {
+            return;
+        }
         let pruned = horizon.prune(chain, PRUNE_PER_WRITE_MAX);
-        if let Some(since) = chain.garbage_since(&self.ends).filter(|_| !had_garbage) {
+        if !had_garbage && let Some(since) = chain.garbage_since(&self.ends) {
             self.garbage.add(since, key);
         }
         self.forget(key, pruned);

@@ -85,7 +85,19 @@ impl Chain {
     fn count(&self, within: impl Fn(VersionView<'_>) -> bool) -> usize {
         match self {
             Self::Packed(packed) => usize::from(within(packed.version())),
-            Self::Loose(loose) => loose.versions.partition_point(|version| within(version.view())),
+            Self::Loose(loose) => {
+                // Bounds are mostly recent, and old versions are in no cache. So the search goes back from the newest, in growing steps.
+                let (mut low, mut high, mut step) = (0, loose.versions.len(), 1);
+                while low < high {
+                    let tried = high.saturating_sub(step).max(low.midpoint(high));
+                    if within(loose.versions[tried].view()) {
+                        low = tried + 1;
+                    } else {
+                        (high, step) = (tried, 2 * step);
+                    }
+                }
+                low
+            }
         }
     }
 

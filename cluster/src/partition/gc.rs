@@ -86,6 +86,11 @@ impl Garbage {
         self.due.insert((since, key.into()));
     }
 
+    /// Whether any key may have garbage at or before the horizon.
+    pub(super) fn reaches(&self, horizon: Horizon) -> bool {
+        self.due.first().is_some_and(|(since, _)| *since <= horizon.timestamp)
+    }
+
     fn remove(&mut self, since: Timestamp, key: Box<[u8]>) {
         self.due.remove(&(since, key));
     }

@@ -4,6 +4,7 @@ use super::PartitionState;
 use crate::compression;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
+use crate::mvcc::{Value, VersionView};
 use crate::timestamp::Timestamp;
 use crate::wire::{RangePage, RangeScan, Versioned};
 use bytes::Bytes;
@@ -47,26 +48,51 @@ impl PartitionState {
         let end = Bound::Excluded(end);
         let limit = scan.limit.max(1) as usize;
         let keyspace = scan.start.keyspace();
-        let mut bytes = 0;
+        let (mut found, mut bytes) = (Vec::new(), 0);
         for chain in self.keys.range((Bound::Included(&scan.start), end)) {
             let Some(version) = chain.visible(scan.at) else { continue };
             let Some(value) = version.value.filter(|_| version.lives_at(self.time_of(scan.at))) else {
                 continue;
             };
-            if page.entries.len() == limit {
+            if found.len() == limit {
                 page.more = true;
                 break;
             }
             let value_bytes = if scan.keys_only { 0 } else { compression::length(keyspace, &value) };
             bytes += chain.key().len() + value_bytes;
-            if bytes > scan.bytes_max as usize && !page.entries.is_empty() {
+            if bytes > scan.bytes_max as usize && !found.is_empty() {
                 page.more = true;
                 break;
             }
-            let value = if scan.keys_only { Bytes::new() } else { value.to_bytes() };
-            let found = Versioned { value, version: version.timestamp, ends: version.ends };
-            page.entries.push((chain.to_key(), found));
+            found.push((
+                chain.key(),
+                VersionView { value: Some(value).filter(|_| !scan.keys_only), ..version },
+            ));
         }
+        page.entries = copy_out(&found);
         page
     }
+}
+
+/// Copies the keys and small values of a page into one allocation, which its entries share.
+fn copy_out(found: &[(&[u8], VersionView<'_>)]) -> Vec<(EncodedKey, Versioned)> {
+    fn small<'a>(version: &VersionView<'a>) -> &'a [u8] {
+        if let Some(Value::Packed(value)) = version.value { value } else { &[] }
+    }
+    let mut all =
+        Vec::with_capacity(found.iter().map(|(key, version)| key.len() + small(version).len()).sum());
+    for (key, version) in found {
+        all.extend_from_slice(key);
+        all.extend_from_slice(small(version));
+    }
+    let mut all = Bytes::from(all);
+    let entry = |(key, version): &(&[u8], VersionView<'_>)| {
+        let key = EncodedKey::from_stored(all.split_to(key.len())).expect("it was an encoded key");
+        let value = match version.value {
+            Some(Value::Shared(large)) => large.clone(),
+            _ => all.split_to(small(version).len()),
+        };
+        (key, Versioned { value, version: version.timestamp, ends: version.ends })
+    };
+    found.iter().map(entry).collect()
 }
