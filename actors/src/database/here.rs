@@ -1,4 +1,4 @@
-//! Reads by this node's own replica, without a message to anybody: of the past by any replica that has it, and of the latest values
+//! Reads by this node's own replica, without a message to anybody: of the past by any replica that has it, and of any time
 //! by a leader that holds a lease.
 
 use crate::database::Database;
@@ -48,7 +48,7 @@ impl Database {
         Some(found)
     }
 
-    /// The same for a part of a range, in the past.
+    /// A page of a range at a snapshot, if this node can read it at once.
     pub(crate) fn scan_here(
         &self,
         partition: PartitionId,
@@ -56,12 +56,19 @@ impl Database {
         trace: Option<&TraceContext>,
     ) -> Option<RangePage> {
         let context = self.context();
-        if context.leader(partition) == Some(context.node) {
-            return None;
-        }
-        let found = context.replica(partition)?.core_now(|core| core.past_page(scan))??;
+        let replica = context.replica(partition)?;
+        let leads = context.leader(partition) == Some(context.node);
+        let (now, lease) = (context.now(), context.granted_lease());
+        let found = replica.core_now(|core| match leads {
+            true => core.page_at_once(scan, now, lease),
+            false => core.past_page(scan),
+        })??;
         drop(step("partition scan", trace, context.node, partition));
-        metrics::counter!("trandb_follower_reads_total").increment(1);
+        if leads {
+            replica.load().read(1);
+        } else {
+            metrics::counter!("trandb_follower_reads_total").increment(1);
+        }
         Some(found)
     }
 }

@@ -284,7 +284,9 @@ impl Database {
         group: &Group,
         context: &RequestContext,
     ) -> Result<(Vec<Result<KeyResult, Error>>, bool), Error> {
-        if let Some(results) = self.keys_here(group.partition, &group.ops, context.trace.as_ref()) {
+        if !group.writes
+            && let Some(results) = self.keys_here(group.partition, &group.ops, context.trace.as_ref())
+        {
             return Ok((results, false));
         }
         let weight = group.ops.iter().map(KeyOp::weight).sum();
@@ -378,7 +380,7 @@ impl Database {
         let timeout = deadline.saturating_duration_since(Instant::now());
         if leader != self.context.node {
             let name = call.partition.to_string();
-            return self.context.hub.call(leader, &name, timeout, call.weight, make).await;
+            return Box::pin(self.context.hub.call(leader, &name, timeout, call.weight, make)).await;
         }
         let replica = self.context.replica(call.partition).ok_or(RpcError::Unreachable)?;
         let (port, answer) = oneshot::channel();

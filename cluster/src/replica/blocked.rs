@@ -271,6 +271,16 @@ impl<C: Caller> Replica<C> {
         }
     }
 
+    /// The transaction's outcome is known. Gets can be answered from its intents, so they need not wait for its resolution.
+    pub(super) fn wake_gets(&mut self, txn: TxnId, now: &Now, effects: &mut Effects<C>) {
+        let Some(waiting) = self.blocked.by.get_mut(&txn) else { return };
+        let gets: Vec<_> = waiting.reads.extract_if(.., |read| matches!(read, Read::Keys { .. })).collect();
+        self.blocked.waiting -= gets.len();
+        for get in gets {
+            self.read(get, now, effects);
+        }
+    }
+
     /// After entries were applied: requests go on whose transactions hold nothing any more.
     pub(super) fn wake_released(&mut self, now: &Now, effects: &mut Effects<C>) {
         if self.blocked.by.is_empty() {

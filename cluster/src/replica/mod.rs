@@ -237,8 +237,8 @@ impl<C: Caller> Replica<C> {
         effects: &mut Effects<C>,
     ) {
         if ops.iter().all(|op| !op.is_write()) {
-            let since = self.blocked.next_push();
-            self.read(Read::Keys { ops, since, caller }, now, effects);
+            let (since, horizon) = (self.blocked.next_push(), self.writes.horizon());
+            self.read(Read::Keys { ops, since, horizon, caller }, now, effects);
             return;
         }
         if let Err(refusal) = self.takes_proposals(now) {
@@ -276,6 +276,7 @@ impl<C: Caller> Replica<C> {
         }
         if let TxnStep::Resolve { txn, committed } = step {
             self.writes.lazy.decided.insert(txn, committed);
+            self.wake_gets(txn, now, effects);
         }
         match &step {
             // The caller need not know when: this leader does it or, seen from the state, the next one.

@@ -1,4 +1,7 @@
 //! Reads: answered at once under a valid lease, otherwise when a majority has confirmed that this replica leads.
+//!
+//! A read of a snapshot also waits for writes of its keys that were on their way into the log when it came: their timestamps may be below the
+//! snapshot's. It does not wait for writes of other keys.
 
 use super::answer::{Answer, Refusal, Reply};
 use super::writes::keyspace_dropped;
@@ -16,6 +19,9 @@ use std::time::Duration;
 /// Reads that may wait at once; beyond it `overloaded`.
 const WAITING_MAX: usize = 8192;
 
+/// Keys of one read that are compared with the writes in flight. A read of more keys waits for all of these writes.
+const COMPARED_KEYS_MAX: usize = 16;
+
 /// A read that has not been answered.
 #[derive(Debug)]
 pub(super) enum Read<C> {
@@ -24,6 +30,8 @@ pub(super) enum Read<C> {
         ops: Arc<Vec<KeyOp>>,
         /// The number that the next push had when the read came.
         since: u64,
+        /// As of a scan.
+        horizon: u64,
         caller: C,
     },
     /// A range at a snapshot.
@@ -40,14 +48,6 @@ impl<C> Read<C> {
         match self {
             Self::Keys { caller, .. } => effects.answer(caller, Reply::Keys(refusal.answer())),
             Self::Scan { caller, .. } => effects.answer(caller, Reply::Page(refusal.answer())),
-        }
-    }
-
-    /// Whether it reads a snapshot, for which writes with lower timestamps must have been applied.
-    fn is_snapshot(&self) -> bool {
-        match self {
-            Self::Scan { .. } => true,
-            Self::Keys { ops, .. } => ops.iter().any(|op| matches!(op, KeyOp::Get { at: Some(_), .. })),
         }
     }
 }
@@ -106,20 +106,18 @@ impl<C: Caller> Replica<C> {
             read.refuse(&Refusal::NotLeader(leader), effects);
             return;
         }
-        if read.is_snapshot() {
-            let horizon = match &read {
-                Read::Scan { horizon, .. } => *horizon,
-                Read::Keys { .. } => self.writes.horizon(),
-            };
-            if !self.writes.is_settled_below(horizon) {
-                // What is waited for does not end either.
-                if self.group.is_cut_off(now.time) {
-                    read.refuse(&self.cut_off(), effects);
-                } else {
-                    self.reads.blocked.push((horizon, read));
-                }
-                return;
+        let (horizon, awaits_writes) = match &read {
+            Read::Keys { ops, horizon, .. } => (*horizon, self.keys_await_writes(ops, *horizon)),
+            Read::Scan { scan, horizon, .. } => (*horizon, self.scan_awaits_writes(scan, *horizon)),
+        };
+        if awaits_writes {
+            // Without a majority the writes never end.
+            if self.group.is_cut_off(now.time) {
+                read.refuse(&self.cut_off(), effects);
+            } else {
+                self.reads.blocked.push((horizon, read));
             }
+            return;
         }
         if self.group.has_lease(now.time, now.lease) || is_planted(Planted::ReadWhenDeposed) {
             self.answer_read(read, now, effects);
@@ -132,6 +130,21 @@ impl<C: Caller> Replica<C> {
             }
             self.reads.unconfirmed.push((now.time, read));
         }
+    }
+
+    /// Whether a batch below `horizon` may still change what these gets find in their snapshots.
+    fn keys_await_writes(&self, ops: &[KeyOp], horizon: u64) -> bool {
+        let applied = self.state.last_timestamp();
+        let is_ahead = |op: &KeyOp| matches!(op, KeyOp::Get { at: Some(at), .. } if *at > applied);
+        let is_read =
+            |key: &EncodedKey| ops.len() > COMPARED_KEYS_MAX || ops.iter().any(|op| op.key() == key);
+        ops.iter().any(is_ahead) && self.writes.may_write_below(horizon, is_read)
+    }
+
+    /// The same for a range.
+    fn scan_awaits_writes(&self, scan: &RangeScan, horizon: u64) -> bool {
+        let is_read = |key: &EncodedKey| scan.start <= *key && scan.end.as_ref().is_none_or(|end| key < end);
+        scan.at > self.state.last_timestamp() && self.writes.may_write_below(horizon, is_read)
     }
 
     /// Goes on with reads whose wait is over.
@@ -249,20 +262,35 @@ impl<C: Caller> Replica<C> {
         Ok(())
     }
 
-    /// Answers reads of the latest values at once, without a turn, where nothing has to be waited for.
+    /// Whether this replica may answer as the leader without asking the others.
+    fn leads_with_lease(&self, now: Duration, lease: Duration) -> bool {
+        !self.writes.paused && self.leads().is_ok() && self.group.has_lease(now, lease)
+    }
+
+    /// Answers reads at once, without a turn, where nothing has to be waited for.
     pub fn read_at_once(
         &self,
         ops: &[KeyOp],
         now: Duration,
         lease: Duration,
     ) -> Option<Vec<Result<KeyResult, Error>>> {
-        let is_latest = |op: &KeyOp| matches!(op, KeyOp::Get { at: None, .. } | KeyOp::Exists { .. });
-        let may = !self.writes.paused
-            && self.state.held().len() == 0
-            && ops.iter().all(is_latest)
-            && self.leads().is_ok()
-            && self.group.has_lease(now, lease);
+        let is_clear = |op: &KeyOp| {
+            !op.is_write() && self.state.intent(op.key()).is_none_or(|by| self.is_decided(op.key(), by.txn))
+        };
+        let may = ops.iter().all(is_clear)
+            && self.leads_with_lease(now, lease)
+            && !self.keys_await_writes(ops, self.writes.horizon());
         may.then(|| ops.iter().map(|op| self.answer_key(op)).collect())
+    }
+
+    /// The same for a page of a range at a snapshot.
+    pub fn page_at_once(&self, scan: &RangeScan, now: Duration, lease: Duration) -> Option<RangePage> {
+        let may = self.leads_with_lease(now, lease)
+            && self.state.gc_floor() <= scan.at
+            && !self.state.is_dropped(&scan.start)
+            && !self.scan_awaits_writes(scan, self.writes.horizon())
+            && self.state.intents_of(scan).is_empty();
+        may.then(|| self.state.scan(scan))
     }
 
     /// The same for the first page of a range that lies here alone, and the point in time that it shows: now, or since when nothing has
@@ -273,12 +301,10 @@ impl<C: Caller> Replica<C> {
         now: Duration,
         lease: Duration,
     ) -> Option<(RangePage, Timestamp)> {
-        let may = !self.writes.paused
+        let may = self.leads_with_lease(now, lease)
             && self.writes.is_settled()
             && self.state.held().len() == 0
-            && !self.state.is_dropped(&scan.start)
-            && self.leads().is_ok()
-            && self.group.has_lease(now, lease);
+            && !self.state.is_dropped(&scan.start);
         let at = scan.at.max(self.state.last_timestamp());
         let page = may.then(|| self.state.scan(&RangeScan { at, ..scan.clone() }))?;
         // Whether those have ended is for the oracle to say.

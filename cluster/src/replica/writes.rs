@@ -11,6 +11,7 @@ use super::lazy_resolve::LazyResolve;
 use super::{Caller, Effects};
 use crate::command::{Command, Write, WriteBatch, WriteOutcome};
 use crate::error::Error;
+use crate::key::EncodedKey;
 use crate::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
 use crate::raft::LogId;
 use crate::timestamp::Timestamp;
@@ -152,6 +153,30 @@ impl<C> Batch<C> {
             Self::Writes(callers) => callers.iter().map(|caller| caller.writes.len()).sum(),
             Self::Steps(steps) => steps.len(),
             Self::Floor => 1,
+        }
+    }
+
+    /// Whether it may give one of the keys a version at its own timestamp.
+    ///
+    /// A prepare does not: its transaction gets a commit timestamp only after the prepare is applied. Neither does a resolution: until it is
+    /// applied, readers find the intent.
+    fn may_write(&self, is_read: &impl Fn(&EncodedKey) -> bool) -> bool {
+        match self {
+            Self::Writes(callers) => {
+                callers.iter().flat_map(|caller| &caller.writes).any(|write| is_read(&write.key))
+            }
+            Self::Steps(steps) => steps.iter().any(|step| match &step.step {
+                TxnStep::Commit { effects, .. } => effects.writes.iter().any(|write| is_read(&write.key)),
+                TxnStep::DropKeys { .. } => true,
+                TxnStep::Prepare(_)
+                | TxnStep::Extend { .. }
+                | TxnStep::Push { .. }
+                | TxnStep::Abort { .. }
+                | TxnStep::Resolve { .. }
+                | TxnStep::Finish { .. }
+                | TxnStep::Inquire { .. } => false,
+            }),
+            Self::Floor => false,
         }
     }
 
@@ -302,6 +327,15 @@ impl<C: Caller> Writes<C> {
     pub(super) fn is_settled_below(&self, horizon: u64) -> bool {
         self.stamping.as_ref().is_none_or(|(sequence, _)| *sequence >= horizon)
             && self.in_flight.iter().all(|flight| flight.sequence >= horizon)
+    }
+
+    /// Whether a batch below `horizon` that has not ended may write one of the keys. A batch whose callers were refused may write any key.
+    pub(super) fn may_write_below(&self, horizon: u64, is_read: impl Fn(&EncodedKey) -> bool) -> bool {
+        let stamping = self.stamping.iter().map(|(sequence, batch)| (*sequence, batch));
+        let in_flight = self.in_flight.iter().map(|flight| (flight.sequence, &flight.batch));
+        in_flight.chain(stamping).any(|(sequence, batch)| {
+            sequence < horizon && batch.as_ref().is_none_or(|batch| batch.may_write(&is_read))
+        })
     }
 
     /// Closes the next batch if one may go; answers how many timestamps it needs.

@@ -248,10 +248,15 @@ impl goldenscript::Runner for Runner {
                 }
                 self.keys(id, ops)
             }
-            // get NODE KEY
+            // get NODE KEY [SNAPSHOT]. Says so if it could be answered without a turn.
             "get" => {
                 let (id, name) = (node(&next(&mut args)?)?, next(&mut args)?);
-                self.keys(id, vec![KeyOp::Get { key: key(&name), at: None }])
+                let at = args.next_pos().map(str::parse).transpose()?.map(Timestamp);
+                let ops = vec![KeyOp::Get { key: key(&name), at }];
+                let at_once = self.nodes[&id].replica.read_at_once(&ops, self.time, LEASE);
+                let at_once = at_once
+                    .map(|results| format!("{id} could answer at once: {}\n", show_result(&results[0])));
+                at_once.unwrap_or_default() + &self.keys(id, ops)
             }
             // stamp NODE TIMESTAMP: the first of the timestamps that it wants.
             "stamp" => {
