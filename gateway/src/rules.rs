@@ -90,7 +90,9 @@ fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
         TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) | TxnOp::Exists(key) => check(key),
         TxnOp::Write(write) => check_write(write),
         TxnOp::Writes(writes) => writes.iter().try_for_each(check_write),
-        TxnOp::GetAll(keys) | TxnOp::GetAllForUpdate(keys) => keys.iter().try_for_each(check),
+        TxnOp::GetAll(keys) | TxnOp::GetAllForUpdate(keys) | TxnOp::TryForUpdate { keys, .. } => {
+            keys.iter().try_for_each(check)
+        }
         TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) if scan.at.is_some() => Err(Error::invalid(
             "a scan within a transaction reads as of the transaction, not at another time",
         )),

@@ -3,13 +3,13 @@
 //! Each is the lock of a key in the catalog's keyspace that never has a value. One that a session holds beyond its transactions has a
 //! transaction of its own, which ends when it is given back.
 
-use crate::error::{Result, state};
+use crate::error::Result;
+use crate::exec::Exec;
 use crate::plan::LockWait;
-use crate::store::{Begin, CATALOG, Database, Reading, Store};
+use crate::store::{Begin, CATALOG, Store};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What is done with a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,55 +51,38 @@ pub type Numbers = Vec<i64>;
 #[derive(Default)]
 pub struct Locks(BTreeMap<Numbers, (Box<dyn Store>, usize)>);
 
-/// Takes a lock in a transaction. Whether it has it.
+/// Takes a lock in the statement's transaction, or in another one. Whether it has it.
 ///
 /// # Errors
-/// Those of the database, and none where somebody else has it.
+/// As of [`Exec::lock`].
 pub(crate) async fn take(
-    store: &mut dyn Store,
+    exec: &mut Exec<'_>,
+    other: Option<&mut Box<dyn Store>>,
     numbers: &Numbers,
     wait: LockWait,
-    is_cancelled: &AtomicBool,
 ) -> Result<bool> {
     let key: Vec<String> = numbers.iter().map(ToString::to_string).collect();
     let (keyspace, key) = (Arc::from(CATALOG), Bytes::from(format!("advisory/{}", key.join("/"))));
-    loop {
-        store.set_lock_wait(wait);
-        let taken = store.get(&keyspace, key.clone(), Reading::ForUpdate).await;
-        store.set_lock_wait(LockWait::Wait);
-        match taken {
-            Ok(_) => return Ok(true),
-            Err(error) if error.state() != state::LOCK_NOT_AVAILABLE => return Err(error),
-            Err(_) if wait != LockWait::Wait => return Ok(false),
-            Err(error) if is_cancelled.load(Ordering::Relaxed) => return Err(error),
-            Err(_) => {}
-        }
+    Ok(exec.try_lock(other, &keyspace, &[key], wait).await?.is_some())
+}
+
+/// Takes a lock for the session, as often as it is asked for. Whether the session has it.
+pub(crate) async fn take_for_session(exec: &mut Exec<'_>, numbers: Numbers, wait: LockWait) -> Result<bool> {
+    if let Some((_, times)) = exec.locks.0.get_mut(&numbers) {
+        *times += 1;
+        return Ok(true);
     }
+    let mut store = exec.database.begin(Begin::default()).await?;
+    let taken = take(exec, Some(&mut store), &numbers, wait).await;
+    if !matches!(taken, Ok(true)) {
+        store.abort().await;
+        return taken;
+    }
+    exec.locks.0.insert(numbers, (store, 1));
+    Ok(true)
 }
 
 impl Locks {
-    /// Takes one, as often as it is asked for. Whether the session has it.
-    pub(crate) async fn take(
-        &mut self,
-        numbers: Numbers,
-        wait: LockWait,
-        database: &dyn Database,
-        is_cancelled: &AtomicBool,
-    ) -> Result<bool> {
-        if let Some((_, times)) = self.0.get_mut(&numbers) {
-            *times += 1;
-            return Ok(true);
-        }
-        let mut store = database.begin(Begin::default()).await?;
-        let taken = take(&mut *store, &numbers, wait, is_cancelled).await;
-        if !matches!(taken, Ok(true)) {
-            store.abort().await;
-            return taken;
-        }
-        self.0.insert(numbers, (store, 1));
-        Ok(true)
-    }
-
     /// Gives one back, after as many times as it was taken. Whether the session had it.
     pub(crate) async fn give_back(&mut self, numbers: &Numbers) -> bool {
         let Some((_, times)) = self.0.get_mut(numbers) else { return false };

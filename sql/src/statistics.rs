@@ -2,7 +2,8 @@
 //!
 //! Statements that differ only in their constants count as one, so no values are kept.
 
-use std::collections::HashMap;
+use crate::catalog::ObjectId;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -60,6 +61,16 @@ impl Cost {
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub struct Statements(Mutex<HashMap<u64, (Arc<str>, Cost)>>);
+
+/// The indexes that this node is building, each with its table and the number of rows that are done.
+#[derive(Debug, Default)]
+pub struct Builds(Mutex<BTreeMap<ObjectId, (ObjectId, usize)>>);
+
+impl Builds {
+    pub(crate) fn all(&self) -> MutexGuard<'_, BTreeMap<ObjectId, (ObjectId, usize)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// A statement's text without its constants, and by what it is found.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -29,7 +29,7 @@ macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { changes characters comments cursors deferred dumped enums expressions functions indexes lateral merge psql queries schema statistics temporary together transactions with zones }
+scripts! { branches changes characters comments cursors deferred dumped enums expressions functions indexes lateral locking merge modes psql queries refused savepoints schema statistics temporary together transactions with zones }
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
@@ -388,4 +388,18 @@ fn all_nodes_begin_anew_with_a_sequence() {
     assert_eq!([1, 0].map(|node| shown(&mut nodes[node], insert)), ["1\n", "33\n"]);
     run(&mut nodes[1], "ALTER SEQUENCE t_id_seq RESTART 500").expect("is changed");
     assert_eq!([0, 1].map(|node| shown(&mut nodes[node], insert)), ["500\n", "532\n"]);
+}
+
+#[test]
+fn rows_written_before_a_new_index_are_refused_also_if_their_transaction_makes_tables() {
+    for own in ["CREATE TABLE own (a int)", "CREATE TEMP TABLE own (a int)"] {
+        let shared = Arc::new(shared(1 << 20));
+        let [mut writer, mut other] = [1, 2].map(|number| Session::new(shared.clone(), "trandb", number));
+        for text in ["CREATE TABLE t (id int PRIMARY KEY, n int)", "BEGIN", "INSERT INTO t VALUES (1, 1)"] {
+            run(&mut writer, text).expect(text);
+        }
+        run(&mut other, "CREATE INDEX ON t (n)").expect("is made");
+        run(&mut writer, own).expect(own);
+        assert_eq!(run(&mut writer, "COMMIT").expect_err(own).state(), "40001");
+    }
 }

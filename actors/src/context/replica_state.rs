@@ -79,6 +79,11 @@ impl ReplicaState {
         self.core.try_read().ok()?.as_ref().map(look)
     }
 
+    /// Changes the replica, unless it is in use.
+    pub(crate) fn change_now<T>(&self, change: impl FnOnce(&mut Replica<Asker>) -> T) -> Option<T> {
+        self.core.try_write().ok()?.as_mut().map(change)
+    }
+
     pub(crate) fn generation(&self) -> u16 {
         self.generation.load(Ordering::Acquire) as u16
     }

@@ -231,7 +231,9 @@ impl Database {
             TxnOp::Get(key) | TxnOp::Exists(key) => check(key, &[Read]),
             TxnOp::GetForUpdate(key) => check(key, &[Read, Write]),
             TxnOp::GetAll(keys) => keys.iter().try_for_each(|key| check(key, &[Read])),
-            TxnOp::GetAllForUpdate(keys) => keys.iter().try_for_each(|key| check(key, &[Read, Write])),
+            TxnOp::GetAllForUpdate(keys) | TxnOp::TryForUpdate { keys, .. } => {
+                keys.iter().try_for_each(|key| check(key, &[Read, Write]))
+            }
             TxnOp::Lock(key) => check(key, &[Write]),
             TxnOp::Write(one) => write(one),
             TxnOp::Writes(writes) => writes.iter().try_for_each(write),

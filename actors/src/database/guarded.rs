@@ -169,7 +169,7 @@ impl Database {
             TxnOp::Get(read) | TxnOp::Exists(read) => key(read, "get", 0),
             TxnOp::GetForUpdate(read) => key(read, "get for update", 0),
             TxnOp::GetAll(keys) => return keys.iter().map(|read| key(read, "get", 0)).collect(),
-            TxnOp::GetAllForUpdate(keys) => {
+            TxnOp::GetAllForUpdate(keys) | TxnOp::TryForUpdate { keys, .. } => {
                 return keys.iter().map(|read| key(read, "get for update", 0)).collect();
             }
             TxnOp::Lock(lock) => key(lock, "lock", 0),

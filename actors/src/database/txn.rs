@@ -40,9 +40,9 @@ impl Database {
             user: context.user,
         };
         let make = |reply| CoordinatorsMessage::Ask(ask.clone(), reply);
-        match self.context.hub.call(txn.node, COORDINATORS, timeout, weight(&request), make).await {
+        match Box::pin(self.context.hub.call(txn.node, COORDINATORS, timeout, weight(&request), make)).await {
             Ok(answer) => answer,
-            Err(RpcError::Unreachable) => self.without_coordinator(&request, txn, context).await,
+            Err(RpcError::Unreachable) => Box::pin(self.without_coordinator(&request, txn, context)).await,
             Err(RpcError::Overloaded) => {
                 Err(Error::overloaded(format!("too much is under way to {}", txn.node)))
             }
@@ -76,12 +76,13 @@ impl Database {
                     asked => asked.min(most),
                 };
                 let idle = Duration::from_millis(idle);
-                let (txn, read_at) = begin(&self.context, *isolation, *read_only, *at, idle, context).await?;
+                let (txn, read_at) =
+                    Box::pin(begin(&self.context, *isolation, *read_only, *at, idle, context)).await?;
                 return Ok(TxnResponse::Begun { txn, read_at });
             }
             TxnRequest::Batch(batch) => {
                 count_run("batch", batch.run);
-                return self.batch(batch.clone(), context).await;
+                return Box::pin(self.batch(batch.clone(), context)).await;
             }
             TxnRequest::Names { count } => return self.batch_names(*count, context).await,
             TxnRequest::Op { txn, .. }
@@ -97,7 +98,7 @@ impl Database {
                 return Err(Error::invalid(format!("{txn} is a batch, which takes nothing more")));
             }
             Known::Batch => return Ok(TxnResponse::Outcome(TxnOutcome::Open)),
-            Known::Nothing => return self.without_coordinator(request, txn, context).await,
+            Known::Nothing => return Box::pin(self.without_coordinator(request, txn, context)).await,
         };
         let timeout = Some(context.deadline.saturating_duration_since(Instant::now()));
         let context = *context;
@@ -129,7 +130,7 @@ impl Database {
             // It has ended meanwhile.
             _ => match self.context.transactions.find(txn) {
                 Known::Ended(outcome) => ended(request, txn, outcome),
-                _ => self.without_coordinator(request, txn, &context).await,
+                _ => Box::pin(self.without_coordinator(request, txn, &context)).await,
             },
         }
     }

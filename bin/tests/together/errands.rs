@@ -49,6 +49,13 @@ fn nodes_do_their_part_of_a_query_and_others_step_in_for_the_dead() {
         "SELECT count(*), sum(n)::bigint FROM (SELECT id, count(*) AS n FROM items GROUP BY id) AS s";
     let row = client.query_one(groups, &[]).expect("answers");
     assert_eq!((row.get(0), row.get(1)), (i64::from(ROWS), i64::from(ROWS)));
+    // A join's keys go along as a sieve, unless rows without a partner stay.
+    for (join, count) in [("JOIN", 30), ("RIGHT JOIN", 31), ("LEFT JOIN", ROWS)] {
+        let joined = format!(
+            "SELECT count(*)::int FROM (SELECT id FROM items) i {join} generate_series(0, {ROWS}, 2000) n ON id = n"
+        );
+        assert_eq!(client.query_one(&joined, &[]).expect("answers").get::<_, i32>(0), count, "{join}");
+    }
     let done: f64 = cluster.nodes.iter().map(|node| node.metric("trandb_sql_errands_total", &[])).sum();
     assert!(done >= 12.0, "other nodes did {done} parts");
     cluster.nodes[2].kill9();

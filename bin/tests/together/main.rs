@@ -33,6 +33,7 @@ mod recovery;
 mod removal;
 mod repair;
 mod resuming;
+mod row_locks;
 mod scans;
 mod sql;
 mod strangers;

@@ -20,7 +20,7 @@ fn try_connect(addr: &str) -> Result<Client, postgres::Error> {
     Client::connect(&text, NoTls)
 }
 
-fn connect(addr: &str) -> Client {
+pub(crate) fn connect(addr: &str) -> Client {
     try_connect(addr).expect("the node answers")
 }
 
@@ -593,4 +593,44 @@ fn an_index_is_built_while_clients_write_and_nodes_die() {
 #[ignore = "takes minutes: a million rows"]
 fn an_index_of_a_million_rows_is_built_while_clients_write_and_nodes_die() {
     build_index(1_000_000);
+}
+
+#[test]
+fn another_node_finishes_an_index_whose_builder_died() {
+    let mut cluster = Cluster::start(3, &["--partitions", "3"]);
+    let [mut builder, mut beside, mut other] =
+        [0, 0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
+    let table = "CREATE TABLE big (id int PRIMARY KEY, g int); INSERT INTO big SELECT n, -n FROM generate_series(1, 20000) n";
+    builder.batch_execute(table).expect("is made");
+    let finds = |client: &mut Client, query: &str| match client.query(query, &[]) {
+        Ok(rows) if !rows.is_empty() => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    let building = std::thread::spawn(move || builder.batch_execute("CREATE UNIQUE INDEX big_g ON big (g)"));
+    eventually("the index is known", || {
+        finds(&mut beside, "SELECT FROM pg_indexes WHERE indexname = 'big_g'")
+    });
+    // This holds the catalog's lock, so the builder cannot finish before it is killed.
+    beside.batch_execute("BEGIN; CREATE SCHEMA held").expect("is begun");
+    let progress = "SELECT FROM pg_stat_progress_create_index WHERE tuples_done > 0";
+    eventually("some rows are done", || finds(&mut beside, progress));
+    cluster.nodes[0].kill9();
+    building.join().expect("no panic").expect_err("its node died");
+    let is_valid = "SELECT FROM pg_index WHERE indexrelid = 'big_g'::regclass AND indisvalid";
+    eventually("the index is finished", || finds(&mut other, is_valid));
+    let error = other.batch_execute("INSERT INTO big VALUES (0, -20000)").expect_err("the last row is in it");
+    assert_eq!(state(&error), Some(&SqlState::UNIQUE_VIOLATION));
+}
+
+#[test]
+fn a_prepared_statement_does_not_answer_with_other_columns_than_it_described() {
+    let cluster = Cluster::start(1, &[]);
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").expect("is made");
+    let select = client.prepare("SELECT n FROM t").expect("is known");
+    client.batch_execute("ALTER TABLE t ADD other int").expect("is altered");
+    client.query_one(&select, &[]).expect("has the same columns");
+    client.batch_execute("ALTER TABLE t ALTER n TYPE real").expect("is altered");
+    let error = client.query_one(&select, &[]).expect_err("would be read as an integer");
+    assert_eq!(error.as_db_error().and_then(|error| error.routine()), Some("RevalidateCachedQuery"));
 }

@@ -234,7 +234,7 @@ impl Client {
                 write.value.as_ref().map_or(Ok(()), check_value)?;
                 &mut write.key
             }
-            TxnOp::Writes(_) | TxnOp::GetAll(_) | TxnOp::GetAllForUpdate(_) => {
+            TxnOp::Writes(_) | TxnOp::GetAll(_) | TxnOp::GetAllForUpdate(_) | TxnOp::TryForUpdate { .. } => {
                 return Err(Error::invalid("several operations within one"));
             }
             TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) => {

@@ -140,6 +140,7 @@ fn op_of(state: &mut State, txn: TxnId, op: &TxnOp) -> Result<TxnResponse, Error
         TxnOp::Writes(_)
         | TxnOp::GetAll(_)
         | TxnOp::GetAllForUpdate(_)
+        | TxnOp::TryForUpdate { .. }
         | TxnOp::ScanChecked(_)
         | TxnOp::Close(_) => {
             panic!("the client does not ask for {op:?}")

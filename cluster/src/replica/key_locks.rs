@@ -33,6 +33,11 @@ impl<C> KeyLocks<C> {
         }
     }
 
+    /// Takes the locks of keys in order, up to the first one that another transaction holds. Answers how many.
+    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], now: Duration) -> usize {
+        keys.iter().take_while(|key| self.core.take_free(key, txn, now.as_millis() as u64)).count()
+    }
+
     pub(super) fn held(&self) -> usize {
         self.core.held()
     }
@@ -61,8 +66,7 @@ impl<C: Caller> Replica<C> {
                 }
             }
             LockAsk::Free { keys } => {
-                let locks = &mut self.locks.core;
-                let taken = keys.iter().take_while(|key| locks.take_free(key, txn, now_ms)).count();
+                let taken = self.locks.take_free(txn, &keys, now.time);
                 effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::Upto(taken as u32))));
             }
             LockAsk::GiveUp { key } => {
@@ -81,6 +85,20 @@ impl<C: Caller> Replica<C> {
                 effects.answer(caller, done);
             }
         }
+    }
+
+    /// Does a [`LockAsk::Free`] without a turn. None if this replica does not lead.
+    pub fn lock_at_once(&mut self, txn: TxnId, keys: &[EncodedKey], now: Duration) -> Option<usize> {
+        self.leads().ok().map(|()| self.locks.take_free(txn, keys, now))
+    }
+
+    /// Does a [`LockAsk::Release`] without a turn. False, and nothing is done, if this replica does not lead or a waiter has to be answered.
+    pub fn unlock_at_once(&mut self, txn: TxnId) -> bool {
+        let may = self.leads().is_ok() && !self.locks.core.has_waiters(txn);
+        if may {
+            self.locks.core.release(txn);
+        }
+        may
     }
 
     fn lock_events(&mut self, events: Vec<LockEvent>, effects: &mut Effects<C>) {

@@ -49,6 +49,8 @@ pub struct Coordinator {
     isolation: Isolation,
     read_only: bool,
     read_at: Timestamp,
+    /// See [`Self::checks_at`].
+    locked_at: Timestamp,
     reads: BTreeMap<EncodedKey, Timestamp>,
     ranges: Vec<ReadRange>,
     writes: BTreeMap<EncodedKey, Option<Bytes>>,
@@ -88,6 +90,7 @@ impl Coordinator {
             isolation,
             read_only,
             read_at,
+            locked_at: Timestamp::ZERO,
             reads: BTreeMap::new(),
             ranges: Vec::new(),
             writes: BTreeMap::new(),
@@ -188,6 +191,11 @@ impl Coordinator {
         Ok(())
     }
 
+    /// Operations that were counted were not done, and may be asked for again.
+    pub fn uncount_ops(&mut self, ops: usize) {
+        self.ops -= ops;
+    }
+
     /// Bytes that it holds.
     pub fn bytes(&self) -> usize {
         self.write_bytes + self.read_bytes
@@ -267,14 +275,51 @@ impl Coordinator {
     /// # Errors
     /// As of [`Self::saw`].
     pub fn saw_for_update(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
-        // What was read of it before counts on, else it would have been read twice, differently.
-        if self.reads.contains_key(key) || self.since.contains_key(key) {
+        if self.is_checked(key) {
             return Ok(());
         }
         self.count_read(2 * key.as_bytes().len() + 64)?;
         self.since.insert(key.clone(), (at, true));
         self.reads.insert(key.clone(), at);
         Ok(())
+    }
+
+    /// The same for a key that had no value. Below the level `snapshot` another transaction may create it, unless this one writes it.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn missed_for_update(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
+        if !self.lets_others_write() || self.is_checked(key) {
+            return self.saw_for_update(key, at);
+        }
+        self.count_read(key.as_bytes().len() + 32)?;
+        self.since.insert(key.clone(), (at, true));
+        Ok(())
+    }
+
+    /// Whether the commit checks the key since an earlier read. That check stays: otherwise the key could be read twice, differently.
+    fn is_checked(&self, key: &EncodedKey) -> bool {
+        self.reads.contains_key(key) || self.since.contains_key(key) && self.writes.contains_key(key)
+    }
+
+    /// A statement has locked keys, and goes on from what they held at `at`.
+    pub fn statement_locked(&mut self, at: Timestamp) {
+        if self.lets_others_write() {
+            self.locked_at = at;
+        }
+    }
+
+    /// As of when constraints are read. They must see the commits that a statement has waited for, which its snapshot does not show.
+    pub fn checks_at(&self) -> Timestamp {
+        self.read_at.max(self.locked_at)
+    }
+
+    /// The same for the condition of a write. If its key is locked, the condition sees what the lock showed.
+    pub fn condition_at(&self, key: &EncodedKey) -> Timestamp {
+        match self.since.get(key) {
+            Some(&(at, true)) if self.lets_others_write() => at.max(self.read_at),
+            _ => self.checks_at(),
+        }
     }
 
     /// A key was looked at for a write's condition.
@@ -368,7 +413,11 @@ impl Coordinator {
         }
         let mut effects: BTreeMap<PartitionId, Effects> = BTreeMap::new();
         let locked = |key: &EncodedKey| self.since.get(key).is_some_and(|(_, is_locked)| *is_locked);
-        for (key, &since) in &self.reads {
+        // A write checks its key as well, and holds it against more than a read does.
+        let is_checked_by_write = |key: &EncodedKey, since: Timestamp| {
+            self.since.get(key) == Some(&(since, true)) && self.writes.contains_key(key)
+        };
+        for (key, &since) in self.reads.iter().filter(|(key, since)| !is_checked_by_write(key, **since)) {
             let read = ReadKey { key: key.clone(), since, only_exists: false, is_locked: locked(key) };
             effects.entry(partition_of(key)?).or_default().reads.push(read);
         }

@@ -122,6 +122,12 @@ impl Locks {
         is_free && self.ask(key, txn, now_ms, now_ms) == Ok(Asked::Granted)
     }
 
+    /// Whether any transaction waits for a key that this one holds or waits for.
+    pub fn has_waiters(&self, txn: TxnId) -> bool {
+        let has_waiters = |key| self.queues.get(key).is_some_and(|queue| !queue.waiters.is_empty());
+        self.waiting > 0 && self.keys.get(&txn).is_some_and(|(_, keys)| keys.iter().any(has_waiters))
+    }
+
     /// The transaction's coordinator is alive.
     pub fn keep(&mut self, txn: TxnId, now_ms: u64) {
         if let Some((alive_ms, _)) = self.keys.get_mut(&txn) {

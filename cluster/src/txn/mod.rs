@@ -17,7 +17,7 @@ pub use step::{
     Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, TxnApplied, TxnEntry, TxnPut, TxnStep,
 };
 
-pub use waits::{PROBE_MAX, Probed, Waits, describe_cycle};
+pub use waits::{DEADLOCK, PROBE_MAX, Probed, Waits, describe_cycle};
 
 use crate::error::Error;
 use crate::ids::NodeId;

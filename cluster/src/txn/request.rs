@@ -100,6 +100,14 @@ pub enum TxnOp {
     ScanChecked(ScanRequest),
     /// Once the transaction has committed, a keyspace takes no writes any more, if all of it was read by scans that are [checked](Self::Checked).
     Close(String),
+    /// As [`Self::GetAllForUpdate`], but answered with [`TxnResponse::Done`] if a lock is still taken after the wait. A transaction that asks again
+    /// at once keeps its place in that lock's queue. Below the level `snapshot`, others may create keys that were found without a value.
+    TryForUpdate {
+        /// The keys.
+        keys: Vec<TxnKey>,
+        /// How long to wait for locks that others hold; zero: not at all.
+        wait_ms: u32,
+    },
 }
 
 /// Operations that are done together or not at all, in one request.

@@ -71,7 +71,7 @@ impl Waits {
 
 /// A cycle in words.
 pub fn describe_cycle(cycle: &[TxnId]) -> String {
-    let mut text = String::from("deadlock: ");
+    let mut text = String::from(DEADLOCK);
     for txn in cycle {
         let _ = write!(text, "{txn} waits for ");
     }
@@ -80,6 +80,9 @@ pub fn describe_cycle(cycle: &[TxnId]) -> String {
     }
     text
 }
+
+/// How the message of a deadlock begins. It tells deadlocks from other conflicts.
+pub const DEADLOCK: &str = "deadlock: ";
 
 #[cfg(test)]
 mod tests {

@@ -11,7 +11,6 @@ use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
 use trandb_sql::errand::{Answers, Errand};
-use trandb_sql::plan::LockWait;
 use trandb_sql::store::{Checked, Once, Page, Put, Range, Reading, Store};
 use trandb_sql::{Result, SqlError};
 
@@ -73,8 +72,6 @@ impl Store for Alone {
     fn sees_one_moment(&self) -> bool {
         true
     }
-
-    fn set_lock_wait(&mut self, _: LockWait) {}
 
     fn get<'a>(
         &'a mut self,

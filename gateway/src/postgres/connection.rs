@@ -259,7 +259,7 @@ async fn answer(wire: &mut Wire, session: &mut Session) -> Result<(), End> {
         match message {
             Message::Query(query) => {
                 extended.forget_unnamed();
-                simple(wire, session, &query.query).await?;
+                Box::pin(simple(wire, session, &query.query)).await?;
                 look_at_changes(session);
                 ready(wire, session);
             }
@@ -455,6 +455,13 @@ pub(super) fn tell_news(wire: &mut Wire, session: &mut Session) {
 
 /// Has somebody look at a table beside, if much of it has changed.
 pub(super) fn look_at_changes(session: &Session) {
+    if let Some(building) = session.abandoned_builds() {
+        tokio::spawn(async move {
+            if let Err(error) = building.await {
+                tracing::info!(state = error.state(), "could not take over the building of an index");
+            }
+        });
+    }
     if let Some(looking) = session.looking() {
         tokio::spawn(async move {
             if let Err(error) = looking.await {

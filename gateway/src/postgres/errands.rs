@@ -103,6 +103,7 @@ pub async fn run_errand(
         has_more = more;
         rows.extend(rows_to_bytes(&found));
         count += run.count();
+        tokio::task::yield_now().await;
     }
     rows.extend(rows_to_bytes(&run.groups()));
     metrics::counter!("trandb_sql_errands_total").increment(1);

@@ -92,7 +92,7 @@ impl Extended {
             return Ok(());
         }
         let result = match message {
-            Message::Parse(parse) => self.parse(parse, wire, session).await,
+            Message::Parse(parse) => Box::pin(self.parse(parse, wire, session)).await,
             Message::Bind(bind) => self.bind(bind, wire, session).await,
             Message::Describe(describe) => {
                 self.describe(describe.target_type, &describe.name.unwrap_or_default(), wire, session)

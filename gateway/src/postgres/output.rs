@@ -9,7 +9,7 @@ use pgwire::messages::{Message, startup};
 use trandb_sql::bind::Field;
 use trandb_sql::exec::Row;
 use trandb_sql::expr::Environment;
-use trandb_sql::session::{Status, shown};
+use trandb_sql::session::{OTHER_COLUMNS, Status, shown};
 use trandb_sql::types::Type;
 use trandb_sql::value::{Value, to_binary};
 use trandb_sql::{Result, SqlError};
@@ -73,6 +73,10 @@ impl Output {
         ];
         fields.extend(others.into_iter().filter_map(|(key, text)| Some((key, cut(text.as_ref()?)))));
         fields.extend(error.position.map(|position| (b'P', position.to_string())));
+        // Drivers know this error by the routine of PostgreSQL that raises it, and prepare the statement again.
+        if error.message == OTHER_COLUMNS {
+            fields.push((b'R', "RevalidateCachedQuery".to_owned()));
+        }
         fields
     }
 

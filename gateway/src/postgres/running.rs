@@ -34,7 +34,7 @@ pub(super) async fn execute(
     tell_news(wire, session);
     follow(wire, session);
     let result = match result {
-        Ok(Answer::CopyIn(copy)) => copy_in(wire, session, *copy, is_alone).await?,
+        Ok(Answer::CopyIn(copy)) => Box::pin(copy_in(wire, session, *copy, is_alone)).await?,
         other => other,
     };
     let took = began.elapsed();

@@ -17,7 +17,7 @@ use trandb_cluster::access::{self, AccessRequest, AccessResponse, AccessView, Hi
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
-use trandb_cluster::txn::{TxnRequest, TxnResponse};
+use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_sql::store::{
@@ -62,6 +62,7 @@ impl User {
 /// An error of the database in PostgreSQL's words.
 pub(super) fn translated(error: Error) -> SqlError {
     let state = match error.code {
+        ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
         // A keyspace that is gone belonged to a table that was dropped or emptied: the statement finds out when it runs again.
         ErrorCode::Conflict | ErrorCode::NotFound => state::SERIALIZATION_FAILURE,
         ErrorCode::Unknown => state::STATEMENT_COMPLETION_UNKNOWN,

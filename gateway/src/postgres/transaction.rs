@@ -9,15 +9,11 @@ use trandb_cluster::command::{Condition, WriteOutcome};
 use trandb_cluster::txn::{Isolation as Level, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, ErrorCode, TxnId};
-use trandb_sql::plan::LockWait;
-use trandb_sql::store::{Begin, Checked, Isolation, Page, Put, Range, Reading, Store};
+use trandb_sql::store::{Begin, Checked, Isolation, Page, Put, Range, Reading, Store, Values};
 use trandb_sql::{Result, SqlError, state};
 
 /// How much longer a commit may take for each row or entry of an index that was written.
 const COMMIT_MAX_EACH: Duration = Duration::from_micros(100);
-
-/// How long somebody waits for a lock who does not want to wait: as long as it takes to ask for it.
-const NO_WAIT: Duration = Duration::from_millis(150);
 
 /// An open transaction. One that is dropped ends without effect.
 pub(super) struct Transaction {
@@ -29,7 +25,6 @@ pub(super) struct Transaction {
     is_stale: bool,
     /// How many keys, each as often as it was written.
     written: u32,
-    wait: LockWait,
 }
 
 impl Drop for Transaction {
@@ -46,7 +41,7 @@ fn named(keyspace: &str, key: Bytes) -> TxnKey {
 
 impl Transaction {
     pub(super) fn new(source: Source, begin: Begin) -> Self {
-        Self { source, txn: None, begin, is_stale: false, written: 0, wait: LockWait::Wait }
+        Self { source, txn: None, begin, is_stale: false, written: 0 }
     }
 
     async fn begin(&mut self) -> Result<TxnId, Error> {
@@ -79,7 +74,7 @@ impl Transaction {
             None => self.begin().await?,
         };
         let goes_by_snapshot = match &op {
-            TxnOp::GetForUpdate(_) | TxnOp::GetAllForUpdate(_) | TxnOp::Statement => false,
+            TxnOp::GetForUpdate(_) | TxnOp::GetAllForUpdate(_) | TxnOp::TryForUpdate { .. } => false,
             TxnOp::Writes(writes) => writes.iter().any(|write| write.condition != Condition::Any),
             _ => true,
         };
@@ -105,6 +100,16 @@ impl Transaction {
 /// What must hold for a write.
 fn condition(is_new: bool) -> Condition {
     if is_new { Condition::Absent } else { Condition::Any }
+}
+
+/// The values that several gets found.
+fn values(answer: TxnResponse) -> Result<Values> {
+    match answer {
+        TxnResponse::Values(values) => {
+            Ok(values.into_iter().map(|found| found.map(|found| found.value)).collect())
+        }
+        other => Err(SqlError::internal(format!("several gets were answered with {other:?}"))),
+    }
 }
 
 /// How many writes were done.
@@ -153,8 +158,20 @@ impl Store for Transaction {
         self.begin.read_only || self.begin.isolation.sees_one_moment()
     }
 
-    fn set_lock_wait(&mut self, wait: LockWait) {
-        self.wait = wait;
+    fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        Box::pin(async move {
+            let keys = keys.iter().map(|key| named(keyspace, key.clone())).collect();
+            let op = TxnOp::TryForUpdate { keys, wait_ms: wait.as_millis() as u32 };
+            match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
+                TxnResponse::Done => Ok(None),
+                other => values(other).map(Some),
+            }
+        })
     }
 
     fn get<'a>(
@@ -165,14 +182,13 @@ impl Store for Transaction {
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         Box::pin(async move {
             let key = named(keyspace, key);
-            let (op, within) = match how {
-                Reading::Snapshot => (TxnOp::Get(key), REQUEST_MAX),
-                Reading::Checked => (TxnOp::Checked(Box::new(TxnOp::Get(key))), REQUEST_MAX),
-                Reading::Needed => (TxnOp::Exists(key), REQUEST_MAX),
-                Reading::ForUpdate if self.wait == LockWait::Wait => (TxnOp::GetForUpdate(key), REQUEST_MAX),
-                Reading::ForUpdate => (TxnOp::GetForUpdate(key), NO_WAIT),
+            let op = match how {
+                Reading::Snapshot => TxnOp::Get(key),
+                Reading::Checked => TxnOp::Checked(Box::new(TxnOp::Get(key))),
+                Reading::Needed => TxnOp::Exists(key),
+                Reading::ForUpdate => TxnOp::GetForUpdate(key),
             };
-            match self.ask(op, within).await {
+            match self.ask(op, REQUEST_MAX).await {
                 Ok(TxnResponse::Value(found)) => Ok(found.map(|found| found.value)),
                 Ok(other) => Err(SqlError::internal(format!("a get was answered with {other:?}"))),
                 Err(error) if how == Reading::ForUpdate && error.code == ErrorCode::Unavailable => {
@@ -212,12 +228,7 @@ impl Store for Transaction {
                 Reading::Checked | Reading::Needed => TxnOp::Checked(Box::new(TxnOp::GetAll(keys))),
                 Reading::ForUpdate => TxnOp::GetAllForUpdate(keys),
             };
-            match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
-                TxnResponse::Values(values) => {
-                    Ok(values.into_iter().map(|found| found.map(|found| found.value)).collect())
-                }
-                other => Err(SqlError::internal(format!("several gets were answered with {other:?}"))),
-            }
+            values(self.ask(op, REQUEST_MAX).await.map_err(translated)?)
         })
     }
 
@@ -231,8 +242,8 @@ impl Store for Transaction {
     fn stay(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if self.txn.is_some() {
-                // Should it have ended, the next statement tells.
-                drop(self.ask(TxnOp::Statement, REQUEST_MAX).await);
+                // An empty write leaves a running statement's snapshot as it is. If the transaction has ended, the next request tells.
+                drop(self.ask(TxnOp::Writes(Vec::new()), REQUEST_MAX).await);
             }
         })
     }

@@ -172,7 +172,9 @@ impl Transactions {
             }
             TxnOp::Lock(_) | TxnOp::Close(_) | TxnOp::Statement => Ok(TxnResponse::Done),
             TxnOp::Checked(_) => Err(Error::invalid("a check within a check")),
-            TxnOp::GetAllForUpdate(_) => Err(Error::invalid("locks of several keys")),
+            TxnOp::GetAllForUpdate(_) | TxnOp::TryForUpdate { .. } => {
+                Err(Error::invalid("locks of several keys"))
+            }
             TxnOp::GetAll(keys) => {
                 let keys: Vec<_> = keys.iter().map(encoded).collect();
                 open.reads.extend(keys.iter().cloned());

@@ -1,7 +1,7 @@
 //! What stands in `FROM`: tables, views, subqueries, functions, and how they are joined.
 
 use super::calls::element_type;
-use super::scope::TABLE_NUMBER;
+use super::scope::{Origin, TABLE_NUMBER};
 use super::{Binder, Field, Query, Scope, ident, object_name, parts, settle};
 use crate::catalog::{Relation, Table, View};
 use crate::error::{Result, SqlError, state};
@@ -21,6 +21,7 @@ pub(super) fn table_fields(table: &Table, alias: &str) -> Vec<Field> {
         table: Some(alias.to_owned()),
         source: Some((table.id, column.id)),
         is_hidden: !column.is_visible(),
+        origin: Origin::Table,
         ..Field::new(column.name.clone(), column.ty(), column.modifier())
     };
     table.columns.iter().map(field).collect()
@@ -249,6 +250,9 @@ impl Binder<'_> {
                 let parent = if *is_lateral { Some(&siblings) } else { scope.parent };
                 let mut query = settle(self.nested(|| self.query_in(subquery, parent, &scope.named))?);
                 rename(&mut query.fields, alias.as_ref(), None)?;
+                if !matches!(*subquery.body, ast::SetExpr::Values(_)) {
+                    query.fields.iter_mut().for_each(|field| field.origin = Origin::Derived);
+                }
                 if *is_lateral { lateral(query) } else { (query, false) }
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
@@ -294,6 +298,7 @@ impl Binder<'_> {
             Relation::System(table) => {
                 let fields = (1..).zip(table.columns).map(|(number, (name, ty))| Field {
                     source: Some((table.id, number)),
+                    origin: Origin::Derived,
                     ..Field::new(*name, *ty, Modifier::NONE)
                 });
                 let number = Field { is_hidden: true, ..Field::new(TABLE_NUMBER, Type::Oid, Modifier::NONE) };
@@ -318,6 +323,7 @@ impl Binder<'_> {
         for (number, (field, (name, _, _))) in (1..).zip(query.fields.iter_mut().zip(&view.columns)) {
             field.name.clone_from(name);
             field.source = Some((view.id, number));
+            field.origin = Origin::Derived;
         }
         Ok(query)
     }

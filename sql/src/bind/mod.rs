@@ -15,6 +15,7 @@ mod expr;
 mod from;
 mod group;
 mod kept;
+mod lock;
 mod merge;
 mod operators;
 mod query;

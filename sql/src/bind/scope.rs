@@ -26,6 +26,19 @@ pub struct Field {
     pub is_merged: bool,
     /// `*` leaves it out, and nobody can name it, except for the column `tableoid`.
     pub is_hidden: bool,
+    /// The kind of item in `FROM` that it belongs to.
+    pub origin: Origin,
+}
+
+/// What `FOR UPDATE` has to know of an item in `FROM`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// A table. All its columns follow each other.
+    Table,
+    /// A view, a subquery or a table of the catalog: its rows cannot be locked from outside.
+    Derived,
+    /// Something without locks, such as a function or a query of `WITH`.
+    Other,
 }
 
 impl Field {
@@ -39,6 +52,7 @@ impl Field {
             source: None,
             is_merged: false,
             is_hidden: false,
+            origin: Origin::Other,
         }
     }
 }

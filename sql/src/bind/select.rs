@@ -1,14 +1,15 @@
 //! `SELECT`.
 
+use super::lock::{join_conditions, refuse_combined_rows};
 use super::{Binder, Field, Query, ident, object_name, parts, scope};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind, SortKey};
-use crate::plan::{Grouping, LockWait, Plan, push_filter};
+use crate::plan::{Grouping, Plan, push_filter};
 use crate::types::{Modifier, Type};
 use scope::Scope as Names;
 use sqlparser::ast::{
-    self, Distinct, GroupByExpr, LockClause, NonBlock, OrderByExpr, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr,
+    self, Distinct, GroupByExpr, LockClause, OrderByExpr, SelectItem, SelectItemQualifiedWildcardKind,
+    SetExpr,
 };
 use std::rc::Rc;
 
@@ -39,11 +40,9 @@ impl Binder<'_> {
             conditions = self.boolean(self.expr(selection, &names)?, "WHERE")?.conjuncts();
             refuse_aggregates(&conditions, "WHERE")?;
         }
-        let condition = Expr::all(conditions.clone());
-        let mut input = push_filter(from.plan, conditions);
-        if !locks.is_empty() {
-            input = self.lock(input, condition, locks, &names)?;
-        }
+        let rechecked =
+            (!locks.is_empty()).then(|| [join_conditions(&from.plan), conditions.clone()].concat());
+        let input = push_filter(from.plan, conditions);
         let (outputs, fields) = self.outputs(&select.projection, &names)?;
         let mut selected = Selected { input, scope_fields: names.fields.clone(), outputs, fields };
         // What is sorted by, and what stands in `DISTINCT ON`, may need other columns than those selected.
@@ -72,12 +71,14 @@ impl Binder<'_> {
         let groups = self.group_exprs(&select.group_by, &selected.outputs, &selected.fields, &names)?;
         let others = keys.iter_mut().map(|key| &mut key.expr).chain(&mut on);
         let mut all: Vec<&mut Expr> = selected.outputs.iter_mut().chain(others).collect();
-        let mut width = selected.scope_fields.len();
-        if let Some(grouped) =
-            self.group(&mut selected.input, groups, having, &mut all, &selected.scope_fields)?
-        {
-            width = grouped;
+        let grouped = self.group(&mut selected.input, groups, having, &mut all, &selected.scope_fields)?;
+        if let Some(conditions) = rechecked {
+            let is_distinct = matches!(select.distinct, Some(Distinct::Distinct | Distinct::On(_)));
+            refuse_combined_rows(grouped.is_some() || is_distinct, &all)?;
+            selected.input = self.lock(selected.input, keys, Expr::all(conditions), locks, &names.fields)?;
+            return finish(selected, Vec::new(), on, false, limit);
         }
+        let mut width = grouped.unwrap_or(selected.scope_fields.len());
         width = super::window_plan::plan_windows(&mut selected.input, &mut all, width)?;
         lift_rows(&mut selected.input, &mut all, width);
         let is_distinct = matches!(select.distinct, Some(Distinct::Distinct));
@@ -146,46 +147,6 @@ impl Binder<'_> {
             }
         }
         Ok((outputs, fields))
-    }
-
-    fn lock(
-        &self,
-        input: Plan,
-        condition: Option<Expr>,
-        locks: &[LockClause],
-        names: &Names<'_>,
-    ) -> Result<Plan> {
-        let mut wait = LockWait::Wait;
-        let mut wanted = Vec::new();
-        for lock in locks {
-            match &lock.nonblock {
-                None => {}
-                Some(NonBlock::Nowait) => wait = LockWait::Fail,
-                Some(NonBlock::SkipLocked) => wait = LockWait::Skip,
-            }
-            wanted.extend(lock.of.as_ref().and_then(|name| parts(name).pop()));
-        }
-        let mut tables = Vec::new();
-        let mut last = None;
-        for (index, field) in names.fields.iter().enumerate() {
-            let Some((id, _)) = field.source else { continue };
-            let is_next = last != Some((&field.table, id));
-            last = Some((&field.table, id));
-            let is_wanted =
-                wanted.is_empty() || field.table.as_ref().is_some_and(|table| wanted.contains(table));
-            if is_next && is_wanted {
-                match self.environment.catalog.table(id) {
-                    Some(table) => tables.push((table.clone(), index)),
-                    None => return Err(SqlError::unsupported("FOR UPDATE on anything but tables")),
-                }
-            }
-        }
-        if tables.is_empty() {
-            let name = wanted.pop().unwrap_or_default();
-            let message = format!("relation \"{name}\" in FOR UPDATE clause not found in FROM clause");
-            return Err(SqlError::new(state::UNDEFINED_TABLE, message));
-        }
-        Ok(Plan::Lock { input: Box::new(input), tables, condition, wait })
     }
 }
 
@@ -269,7 +230,7 @@ pub(super) fn comes_sorted(plan: &mut Plan, keys: &[SortKey]) -> bool {
             scan.keeps_order |= is_sorted;
             is_sorted
         }
-        Plan::Filter { input, .. } | Plan::Lock { input, .. } => comes_sorted(input, keys),
+        Plan::Filter { input, .. } => comes_sorted(input, keys),
         _ => false,
     }
 }

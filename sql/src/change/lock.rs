@@ -1,12 +1,14 @@
 //! Taking the locks of rows that were found, and looking at them again.
 
-use crate::catalog::Table;
+use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{Exec, Outer, Row, Running, StoredRow, read_row, row_key};
+use crate::exec::{
+    Exec, Outer, Row, Running, StoredRow, entry_key, find_unique, is_alone, read_row, row_key,
+};
 use crate::expr::Expr;
-use crate::plan::{LockWait, Plan};
+use crate::plan::LockWait;
 use crate::store::Reading;
-use crate::value::Value;
+use crate::value::{Value, equal};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -24,7 +26,7 @@ pub(super) async fn lock(
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
     let key = row_key(table, &found[place..place + table.columns.len()]);
-    let value = exec.store.get(&table.rows.keyspace, key.clone(), Reading::ForUpdate).await?;
+    let value = exec.lock(&table.rows.keyspace, &key).await?;
     look_again(table, found, place, (key, value), condition, outer, exec).await
 }
 
@@ -44,11 +46,9 @@ pub(super) async fn look_again(
     if now.as_ref().is_some_and(|now| now.values == seen) {
         return Ok(now);
     }
-    if exec.store.sees_one_moment() {
-        return Err(SqlError::new(
-            state::SERIALIZATION_FAILURE,
-            "could not serialize access due to concurrent update",
-        ));
+    // `NaN` differs from itself above, but not here.
+    if exec.store.sees_one_moment() && !now.as_ref().is_some_and(|now| equal(&now.values, seen)) {
+        return Err(changed_meanwhile());
     }
     let Some(now) = now else { return Ok(None) };
     found[place..place + width].clone_from_slice(&now.values);
@@ -59,41 +59,108 @@ pub(super) async fn look_again(
     Ok(still_holds.then_some(now))
 }
 
-/// The rows of a plan after taking their locks.
-///
-/// # Errors
-/// As of a single row, and `55P03` where somebody else has a lock and the statement does not wait.
-pub async fn lock_rows(
-    input: &Plan,
-    tables: &[(Arc<Table>, usize)],
-    condition: Option<&Expr>,
-    wait: LockWait,
-    outer: &Outer,
+/// For `ON CONFLICT`: the row that has the same values in a unique index as a new one. It is locked if `updates`. If there is none, the index
+/// entry is locked, so that a second such statement waits and then finds the new row.
+pub(super) async fn find_conflicting(
+    table: &Arc<Table>,
+    index: &Index,
+    new: &[Value],
+    updates: bool,
     exec: &mut Exec<'_>,
-) -> Result<Vec<Row>> {
-    let mut running = Running::new(input, outer.clone());
-    let mut kept = Vec::new();
-    while let Some(rows) = running.next(exec).await? {
-        'rows: for mut row in rows {
-            for (table, place) in tables {
-                // The side of an outer join that has no row has nothing to lock.
-                if row[*place..*place + table.columns.len()].iter().all(Value::is_null) {
-                    continue;
-                }
-                exec.store.set_lock_wait(wait);
-                let locked = lock(table, &mut row, *place, condition, outer, exec).await;
-                exec.store.set_lock_wait(LockWait::Wait);
-                match locked {
-                    Ok(Some(_)) => {}
-                    Ok(None) => continue 'rows,
-                    Err(error) if error.state() == state::LOCK_NOT_AVAILABLE && wait == LockWait::Skip => {
-                        continue 'rows;
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
-            kept.push(row);
+) -> Result<Option<StoredRow>> {
+    if !is_alone(table, index, new) {
+        return Ok(None);
+    }
+    let entry_of = |row: &[Value]| entry_key(table, index, row, &Bytes::new()).0;
+    let (entry, is_primary) = (entry_of(new), index.id == table.rows.id);
+    let sees_one_moment = exec.store.sees_one_moment();
+    let mut seen = None;
+    // A lock on the primary key finds the row by itself.
+    if sees_one_moment || !(updates && is_primary) {
+        let how = if sees_one_moment { Reading::Checked } else { Reading::Snapshot };
+        seen = find_unique(exec, table, index, new, how).await?;
+    }
+    let still_conflicts =
+        |row: &StoredRow| is_alone(table, index, &row.values) && entry_of(&row.values) == entry;
+    if let Some(mut seen) = seen {
+        if !updates {
+            return Ok(Some(seen));
+        }
+        let locked = lock(table, &mut seen.values, 0, None, &Arc::from([]), exec).await?;
+        if let Some(row) = locked.filter(still_conflicts) {
+            return Ok(Some(row));
         }
     }
-    Ok(kept)
+    let Some(found) = exec.lock(&index.keyspace, &entry).await? else { return Ok(None) };
+    if sees_one_moment {
+        return Err(changed_meanwhile());
+    }
+    if is_primary {
+        return read_row(table, entry, found).map(Some);
+    }
+    let value = exec.lock(&table.rows.keyspace, &found).await?;
+    let row = value.map(|value| read_row(table, found, value)).transpose()?;
+    row.filter(still_conflicts).map(Some).ok_or_else(changed_meanwhile)
+}
+
+fn changed_meanwhile() -> SqlError {
+    SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
+}
+
+/// `FOR UPDATE` at work. It locks one row each time it is asked, so that rows behind a `LIMIT` stay free.
+pub(crate) struct Locking<'p> {
+    pub(crate) input: Running<'p>,
+    /// The tables, each with the place of its first column.
+    pub(crate) tables: &'p [(Arc<Table>, usize)],
+    /// What must hold of a row that has changed meanwhile.
+    pub(crate) condition: Option<&'p Expr>,
+    pub(crate) wait: LockWait,
+    /// Rows that were found and are not locked yet.
+    pub(crate) found: std::vec::IntoIter<Row>,
+}
+
+impl Locking<'_> {
+    /// The next row as it is once it is locked, or an empty batch; none at the end.
+    ///
+    /// # Errors
+    /// As of [`lock`], and `55P03` where another transaction holds a lock and the statement says `NOWAIT`.
+    pub(crate) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let Some(mut row) = self.found.next() else {
+            let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
+            self.found = rows.into_iter();
+            return Ok(Some(Vec::new()));
+        };
+        let is_kept = self.lock(&mut row, outer, exec).await?;
+        Ok(Some(if is_kept { vec![row] } else { Vec::new() }))
+    }
+
+    /// Locks all parts of a row. False if the row is skipped, has gone, or no longer fits.
+    async fn lock(&mut self, row: &mut Row, outer: &Outer, exec: &mut Exec<'_>) -> Result<bool> {
+        let seen = row.clone();
+        for (table, place) in self.tables {
+            let part = &row[*place..*place + table.columns.len()];
+            // The side of an outer join that has no row has nothing to lock.
+            if part.iter().all(Value::is_null) {
+                continue;
+            }
+            let key = row_key(table, part);
+            let value =
+                match exec.try_lock(None, &table.rows.keyspace, std::slice::from_ref(&key), self.wait).await?
+                {
+                    Some(mut values) => values.pop().flatten(),
+                    None if self.wait == LockWait::Skip => return Ok(false),
+                    None => {
+                        let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
+                        return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, message));
+                    }
+                };
+            if look_again(table, row, *place, (key, value), None, outer, exec).await?.is_none() {
+                return Ok(false);
+            }
+        }
+        match self.condition.filter(|_| *row != seen) {
+            Some(condition) => Ok(exec.compute(condition, row, outer).await?.is_true()),
+            None => Ok(true),
+        }
+    }
 }

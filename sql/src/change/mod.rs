@@ -11,7 +11,7 @@ mod run;
 mod write;
 
 pub use deferred::{Deferred, check_deferred};
-pub use lock::lock_rows;
+pub(crate) use lock::Locking;
 pub use run::{Changed, run};
 
 use crate::catalog::Table;

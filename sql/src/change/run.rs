@@ -1,17 +1,14 @@
 //! Running statements that change rows.
 
-use super::lock::look_again;
+use super::lock::{find_conflicting, look_again};
 use super::merge::merge;
 use super::references::Written;
 use super::{Assignments, Change, ChangeKind, Conflict, write};
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{
-    Exec, Outer, Row, Running, StoredRow, find_unique, key_of, needs_database, read_row, row_key,
-};
+use crate::exec::{Exec, Outer, Row, Running, StoredRow, key_of, needs_database, read_row, row_key};
 use crate::expr::Expr;
 use crate::plan::{Plan, Scan};
-use crate::store::Reading;
 use crate::value::Value;
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -59,7 +56,7 @@ async fn run_rows(
     let mut changed = Changed::default();
     match &change.kind {
         ChangeKind::Merge { found, condition, clauses } => {
-            return merge(change, (found, condition, clauses), written, outer, exec).await;
+            return Box::pin(merge(change, (found, condition, clauses), written, outer, exec)).await;
         }
         ChangeKind::Insert { source, places, defaults, conflict } => {
             // New rows must not be found by the statement that makes them.
@@ -131,7 +128,7 @@ type Locked = ((Bytes, Option<Bytes>), Row);
 /// The only row that a scan can find, if it is there and fits.
 async fn lock_one(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Locked>> {
     let Some(key) = key_of(scan, outer, exec).await? else { return Ok(None) };
-    let value = exec.store.get(&scan.table.rows.keyspace, key.clone(), Reading::ForUpdate).await?;
+    let value = exec.lock(&scan.table.rows.keyspace, &key).await?;
     let Some(value) = value else { return Ok(None) };
     let row = read_row(&scan.table, key.clone(), value.clone())?.values;
     let fits = match &scan.filter {
@@ -177,7 +174,7 @@ impl<'a> ToChange<'a> {
                     return Ok(None);
                 }
                 let keyspace = &self.table.rows.keyspace;
-                let values = exec.store.get_all(keyspace, keys.clone(), Reading::ForUpdate).await?;
+                let values = exec.lock_all(keyspace, &keys).await?;
                 self.locked = keys.into_iter().zip(values).zip(rows).collect::<Vec<_>>().into_iter();
                 continue;
             };
@@ -246,8 +243,7 @@ pub(super) async fn insert(
         let is_meant = |index: &&Index| index.is_unique && conflict.index.is_none_or(|id| id == index.id);
         let mut other = None;
         for index in table.all_indexes().filter(is_meant) {
-            let how = if conflict.update.is_some() { Reading::ForUpdate } else { Reading::Checked };
-            other = find_unique(exec, table, index, &row, how).await?;
+            other = Box::pin(find_conflicting(table, index, &row, conflict.update.is_some(), exec)).await?;
             if other.is_some() {
                 break;
             }

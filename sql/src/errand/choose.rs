@@ -1,6 +1,6 @@
 //! Which part of a plan becomes an errand.
 
-use super::{Errand, Step};
+use super::{Errand, Sieve, Step};
 use crate::error::Result;
 use crate::exec::{Exec, RowReader};
 use crate::expr::{Aggregate, Expr, Kind, Test};
@@ -34,7 +34,7 @@ fn is_bound(part: &Expr) -> bool {
 
 impl Scan {
     /// Whether it reads a good part of a table, in any order.
-    fn is_long(&self) -> bool {
+    pub(crate) fn is_long(&self) -> bool {
         self.access.index.is_none()
             && self.access.equal.is_empty()
             && self.access.many.is_none()
@@ -111,9 +111,14 @@ impl Errand {
     ///
     /// # Errors
     /// Where the catalog has a value that cannot be read.
-    pub(crate) fn of_scan(scan: &Scan, exec: &Exec<'_>) -> Result<Option<Arc<Self>>> {
-        let errand = of_scan(scan, exec).map(|steps| Self::new(scan, steps, exec).map(Arc::new));
-        errand.transpose()
+    pub(crate) fn of_scan(
+        scan: &Scan,
+        sieves: Vec<(usize, Sieve)>,
+        exec: &Exec<'_>,
+    ) -> Result<Option<Arc<Self>>> {
+        let Some(filter) = of_scan(scan, exec) else { return Ok(None) };
+        let sieves = sieves.into_iter().map(|(column, sieve)| Step::Sieve(column, sieve));
+        Ok(Some(Arc::new(Self::new(scan, sieves.chain(filter).collect(), exec)?)))
     }
 
     /// One that makes groups of a long scan's rows, and that scan, if nothing else is between them that must stay here.

@@ -4,13 +4,15 @@
 //! brings all that it needs: what asks the database or the catalog stays behind.
 
 mod choose;
+mod sieve;
 mod wire;
 
+pub(crate) use sieve::Sieve;
 pub(crate) use wire::function;
 
 use crate::error::{Result, SqlError, state};
 use crate::exec::{ByHash, Row, RowReader, hash};
-use crate::expr::{Accumulator, Aggregate, Context, Environment, Expr, eval};
+use crate::expr::{Accumulator, Aggregate, Context, Environment, Expr, Slot, eval};
 use crate::value::zone::{Zone, within};
 use crate::value::{Value, equal, pack, unpack};
 use bytes::Bytes;
@@ -44,6 +46,8 @@ enum Step {
     Keep(Expr),
     /// It becomes a row of these.
     Make(Vec<Expr>),
+    /// It is left out unless its value in this column passes.
+    Sieve(usize, Sieve),
 }
 
 /// How many rows there were, and how many of them were kept.
@@ -160,15 +164,19 @@ impl Run {
     pub fn take(&mut self, entries: Vec<(Bytes, Bytes)>) -> Result<Vec<Row>> {
         let errand = self.errand.clone();
         within(&errand.zone, || {
-            let mut ready = Vec::new();
-            for (key, value) in entries {
+            // Most rows are left out or only counted, so they all use the same memory.
+            let (mut ready, mut row, mut spare) = (Vec::new(), Row::new(), Row::new());
+            for (key, value) in &entries {
                 self.count.read += 1;
-                let Some(row) = self.row(&errand, key, value)? else { continue };
+                errand.reader.read_into(key, value, &mut row)?;
+                if !self.take_steps(&errand, &mut row, &mut spare)? {
+                    continue;
+                }
                 self.count.kept += 1;
                 match &errand.groups {
-                    None => ready.push(row),
+                    None => ready.push(std::mem::take(&mut row)),
                     Some((by, aggregates)) => {
-                        self.group(by, aggregates, &row)?;
+                        self.group(by, aggregates, &row, &mut spare)?;
                         if self.groups.len() >= GROUPS_MAX || self.bytes >= GROUP_BYTES_MAX {
                             ready.append(&mut self.groups());
                         }
@@ -195,37 +203,36 @@ impl Run {
         std::mem::take(&mut self.count)
     }
 
-    fn context<'a>(
-        environment: &'a Environment,
-        slots: &'a BTreeMap<usize, crate::expr::Slot>,
-    ) -> Context<'a> {
-        Context { params: &[], outer: &[], slots, environment }
+    fn context(environment: &Environment) -> Context<'_> {
+        static NO_SLOTS: BTreeMap<usize, Slot> = BTreeMap::new();
+        Context { params: &[], outer: &[], slots: &NO_SLOTS, environment }
     }
 
-    fn row(&self, errand: &Errand, key: Bytes, value: Bytes) -> Result<Option<Row>> {
-        let slots = BTreeMap::new();
-        let context = Self::context(&self.environment, &slots);
-        let mut row = errand.reader.read(key, value)?.values;
+    /// Takes a row through the errand's steps. False if it is left out.
+    fn take_steps(&self, errand: &Errand, row: &mut Row, spare: &mut Row) -> Result<bool> {
+        let context = Self::context(&self.environment);
         for step in &errand.steps {
             match step {
-                Step::Keep(condition) if eval(condition, &row, context)?.is_true() => {}
-                Step::Keep(_) => return Ok(None),
+                Step::Keep(condition) if eval(condition, row, context)?.is_true() => {}
+                Step::Sieve(column, sieve) if row.get(*column).is_none_or(|value| sieve.passes(value)) => {}
+                Step::Keep(_) | Step::Sieve(..) => return Ok(false),
                 Step::Make(exprs) => {
-                    row = exprs.iter().map(|expr| eval(expr, &row, context)).collect::<Result<_>>()?;
+                    eval_into(exprs, row, context, spare)?;
+                    std::mem::swap(row, spare);
                 }
             }
         }
-        Ok(Some(row))
+        Ok(true)
     }
 
-    fn group(&mut self, by: &[Expr], aggregates: &[Aggregate], row: &[Value]) -> Result<()> {
-        let slots = BTreeMap::new();
-        let context = Self::context(&self.environment, &slots);
-        let by: Row = by.iter().map(|expr| eval(expr, row, context)).collect::<Result<_>>()?;
-        let hash = hash(&by);
+    fn group(&mut self, by: &[Expr], aggregates: &[Aggregate], row: &[Value], spare: &mut Row) -> Result<()> {
+        let context = Self::context(&self.environment);
+        eval_into(by, row, context, spare)?;
+        let by = &*spare;
+        let hash = hash(by);
         let mut place = self.by_hash.get(&hash).copied();
         while let Some(at) = place
-            && !equal(&self.groups[at].by, &by)
+            && !equal(&self.groups[at].by, by)
         {
             place = self.groups[at].next;
         }
@@ -233,23 +240,28 @@ impl Run {
             let next = self.by_hash.insert(hash, self.groups.len());
             self.bytes += by.iter().map(Value::weight).sum::<usize>();
             let aggregates = aggregates.iter().map(Accumulator::of).collect();
-            self.groups.push(Group { by, aggregates, next });
+            self.groups.push(Group { by: by.clone(), aggregates, next });
             self.groups.len() - 1
         });
-        let mut args = Row::new();
+        let args = spare;
         for (aggregate, accumulator) in aggregates.iter().zip(&mut self.groups[place].aggregates) {
             if let Some(filter) = &aggregate.filter
                 && !eval(filter, row, context)?.is_true()
             {
                 continue;
             }
-            args.clear();
-            for arg in &aggregate.args {
-                args.push(eval(arg, row, context)?);
-            }
+            eval_into(&aggregate.args, row, context, args)?;
             self.bytes += args.iter().map(|arg| arg.weight() - size_of::<Value>()).sum::<usize>();
-            accumulator.add(&args)?;
+            accumulator.add(args)?;
         }
         Ok(())
     }
+}
+
+fn eval_into(exprs: &[Expr], row: &[Value], context: Context<'_>, values: &mut Row) -> Result<()> {
+    values.clear();
+    for expr in exprs {
+        values.push(eval(expr, row, context)?);
+    }
+    Ok(())
 }

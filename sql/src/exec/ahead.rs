@@ -1,67 +1,40 @@
 //! What expressions need of the database: subqueries and sequences.
 
-use super::{Exec, Outer, Row, within};
+use super::hashing::{HashIndex, hash};
+use super::{Exec, Outer, Row, needs_database, within};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Ahead, AheadKind, Comparison, Expr, Kind, SequenceFunction, Slot, Test, quantified};
-use crate::locks::{LockFunction, take};
-use crate::value::{Array, Value, equal, hash_into};
+use crate::locks::{LockFunction, take, take_for_session};
+use crate::plan::Plan;
+use crate::value::{Array, Value, equal};
 use futures_util::future::BoxFuture;
-use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, DefaultHasher, Hasher};
 use std::sync::Arc;
 
 /// After so many microseconds a statement that sleeps looks whether it was cancelled.
 const SLEEP_MICROS: u64 = 50_000;
 
-/// What a hash is hashed to: itself.
-#[derive(Default)]
-pub(crate) struct Same(u64);
-
-impl Hasher for Same {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, _: &[u8]) {
-        unreachable!("only numbers are hashed")
-    }
-
-    fn write_u64(&mut self, hash: u64) {
-        self.0 = hash;
-    }
-}
-
-/// Rows by the hash of their values.
-pub(crate) type ByHash<T> = HashMap<u64, T, BuildHasherDefault<Same>>;
-
-/// The hash of some values.
-pub(crate) fn hash(values: &[Value]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    values.iter().for_each(|value| hash_into(value, &mut hasher));
-    hasher.finish()
-}
-
 /// What a subquery found that is the same for all rows.
 pub(super) struct Found {
     rows: Vec<Row>,
-    by_hash: ByHash<Vec<usize>>,
+    by_hash: HashIndex,
     has_null: bool,
 }
 
 impl Found {
     fn new(rows: Vec<Row>) -> Self {
-        let mut by_hash = ByHash::<Vec<usize>>::default();
-        for (at, row) in rows.iter().enumerate() {
-            by_hash.entry(hash(row)).or_default().push(at);
-        }
+        let by_hash = HashIndex::new(rows.iter().map(|row| hash(row)));
         let has_null = rows.iter().flatten().any(Value::is_null);
         Self { rows, by_hash, has_null }
     }
 
     fn has(&self, wanted: &[Value]) -> bool {
-        let same = self.by_hash.get(&hash(wanted)).into_iter().flatten();
-        same.into_iter().any(|at| equal(&self.rows[*at], wanted))
+        self.by_hash.places(wanted).any(|at| equal(&self.rows[at], wanted))
     }
+}
+
+/// Whether a prepared expression can be computed twice, with the same result and without a second effect.
+fn is_repeatable(expr: &Expr) -> bool {
+    !expr.any(&mut |part| matches!(&part.kind, Kind::Call { function, .. } if function.is_volatile()))
 }
 
 impl Exec<'_> {
@@ -76,11 +49,7 @@ impl Exec<'_> {
         outer: &'a Outer,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            for child in expr.children() {
-                if super::needs_database(child) {
-                    self.prepare(child, row, outer).await?;
-                }
-            }
+            self.prepare_children(expr, row, outer).await?;
             if let Kind::Ahead(ahead) = &expr.kind
                 && (ahead.is_correlated || !self.slots.contains_key(&ahead.slot))
             {
@@ -89,6 +58,59 @@ impl Exec<'_> {
             }
             Ok(())
         })
+    }
+
+    /// Prepares the parts of an expression that will be computed. A subquery or `nextval` in a branch that is not taken must not run.
+    async fn prepare_children(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<()> {
+        match &expr.kind {
+            Kind::Case { branches, otherwise } if branches.iter().all(|(when, _)| is_repeatable(when)) => {
+                let mut taken = otherwise.as_deref();
+                for (when, then) in branches {
+                    if self.compute(when, row, outer).await?.is_true() {
+                        taken = Some(then);
+                        break;
+                    }
+                }
+                if let Some(taken) = taken.filter(|taken| needs_database(taken)) {
+                    self.prepare(taken, row, outer).await?;
+                }
+            }
+            Kind::And(parts) | Kind::Or(parts) | Kind::Coalesce(parts) if parts.iter().all(is_repeatable) => {
+                for part in parts {
+                    let value = self.compute(part, row, outer).await?;
+                    let decides = match expr.kind {
+                        Kind::And(_) => value == Value::Bool(false),
+                        Kind::Or(_) => value.is_true(),
+                        _ => !value.is_null(),
+                    };
+                    if decides {
+                        break;
+                    }
+                }
+            }
+            _ => {
+                for child in expr.children().into_iter().filter(|child| needs_database(child)) {
+                    self.prepare(child, row, outer).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets what the subqueries in a plan have found: rows that they may read are others now.
+    pub(super) fn forget_subqueries(&mut self, plan: &Plan) {
+        let (exprs, plans) = plan.parts();
+        plans.into_iter().for_each(|(plan, _)| self.forget_subqueries(plan));
+        for expr in exprs {
+            expr.any(&mut |part| {
+                if let (Kind::Ahead(ahead), Some(plan)) = (&part.kind, part.subplan()) {
+                    self.slots.remove(&ahead.slot);
+                    self.sets.remove(&ahead.slot);
+                    self.forget_subqueries(plan);
+                }
+                false
+            });
+        }
     }
 
     async fn ahead(&mut self, ahead: &Ahead, row: &[Value], outer: &Outer) -> Result<Value> {
@@ -156,12 +178,8 @@ impl Exec<'_> {
                     return Ok(Value::Null);
                 };
                 let is_done = match function {
-                    LockFunction::Take(wait) => {
-                        self.locks.take(numbers, *wait, self.database, self.is_cancelled).await?
-                    }
-                    LockFunction::TakeForTransaction(wait) => {
-                        take(self.store, &numbers, *wait, self.is_cancelled).await?
-                    }
+                    LockFunction::Take(wait) => take_for_session(self, numbers, *wait).await?,
+                    LockFunction::TakeForTransaction(wait) => take(self, None, &numbers, *wait).await?,
                     LockFunction::GiveBack => self.locks.give_back(&numbers).await,
                     LockFunction::GiveAllBack => {
                         self.locks.give_all_back().await;
@@ -198,6 +216,10 @@ impl Exec<'_> {
     async fn sequence(&mut self, function: SequenceFunction, args: &[Value]) -> Result<Value> {
         if function == SequenceFunction::Last {
             return self.given.last().map(Value::Int);
+        }
+        if function != SequenceFunction::Current && self.environment.modes.read_only {
+            let message = "cannot change a sequence in a read-only transaction";
+            return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
         }
         let Some(Value::Int(id)) = args.first() else { return Ok(Value::Null) };
         let id = *id as u32;

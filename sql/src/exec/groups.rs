@@ -1,7 +1,7 @@
 //! Groups and their aggregates.
 
-use super::ahead::{ByHash, hash};
 use super::gather::{Each, compare_all, order};
+use super::hashing::{ByHash, hash};
 use super::kept::Kept;
 use super::sent::Sent;
 use super::{BATCH, Exec, Outer, Row, Running};

@@ -4,10 +4,12 @@
 //! each part is joined for itself; without such values all rows are in one part. If the right rows of a part still do not fit, as many are taken
 //! as do, and the left ones are read again for the others.
 
-use super::ahead::{ByHash, hash};
+use super::hashing::{HashIndex, hash};
 use super::kept::Kept;
 use super::{Exec, Outer, Row, Running, needs_database, place_of, weight, within};
+use crate::errand::Sieve;
 use crate::error::Result;
+use crate::expr::Kind;
 use crate::plan::{Join, JoinKind, Plan};
 use crate::value::{Value, equal};
 
@@ -37,6 +39,8 @@ pub(super) struct JoinState<'p> {
     join: &'p Join,
     outer: Outer,
     left: Left<'p>,
+    /// The right rows until they are read. None as well for rows that are looked up.
+    unread: Option<Running<'p>>,
     /// Rows that are still to be joined.
     parts: Vec<Part>,
     /// The left rows come again for other right ones.
@@ -82,8 +86,9 @@ struct Right {
     /// Those that have been in a pair, where others stay as well.
     met: Vec<bool>,
     /// By the values that pairs are found by.
-    by_key: Option<ByHash<Vec<usize>>>,
-    keys: Vec<Row>,
+    by_key: Option<HashIndex>,
+    /// These values, row after row.
+    keys: Vec<Value>,
     /// What they take of the statement's memory.
     bytes: usize,
 }
@@ -94,6 +99,7 @@ impl<'p> JoinState<'p> {
         Self {
             join,
             left,
+            unread: (!join.is_lateral).then(|| Running::new(&join.right, outer.clone())),
             parts: Vec::new(),
             comes_again: false,
             had_pair: Vec::new(),
@@ -108,8 +114,7 @@ impl<'p> JoinState<'p> {
     }
 
     /// Reads the right rows, or splits both sides if these are too many.
-    async fn gather_right(&mut self, exec: &mut Exec<'_>) -> Result<()> {
-        let mut running = Running::new(&self.join.right, self.outer.clone());
+    async fn gather_right(&mut self, mut running: Running<'p>, exec: &mut Exec<'_>) -> Result<()> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(more) = running.next(exec).await? {
             let added = weight(&more);
@@ -125,8 +130,30 @@ impl<'p> JoinState<'p> {
             bytes += added;
             rows.extend(more);
         }
-        self.right = Some(self.indexed(rows, bytes, exec)?);
+        let right = self.indexed(rows, bytes, exec)?;
+        if let (Left::Plan(left), JoinKind::Inner | JoinKind::Right) = (&mut self.left, self.join.kind) {
+            for (number, (key, _)) in self.join.keys.iter().enumerate() {
+                if let Kind::Column { level: 0, index } = key.kind {
+                    left.sieve(index, &|| {
+                        Sieve::of(right.keys.iter().skip(number).step_by(self.join.keys.len()))
+                    });
+                }
+            }
+        }
+        self.right = Some(right);
         Ok(())
+    }
+
+    /// See [`Running::sieve`].
+    pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
+        let (Left::Plan(left), JoinKind::Inner | JoinKind::Left) = (&mut self.left, self.join.kind) else {
+            return;
+        };
+        match (column.checked_sub(self.join.left_width), &mut self.unread) {
+            (None, _) => left.sieve(column, make),
+            (Some(column), Some(right)) if self.join.kind == JoinKind::Inner => right.sieve(column, make),
+            (Some(_), _) => {}
+        }
     }
 
     /// Puts all rows of both sides on disk, those that may be partners into the same part.
@@ -215,20 +242,13 @@ impl<'p> JoinState<'p> {
         if self.join.keys.is_empty() {
             return Ok(Right { rows, met, by_key: None, keys: Vec::new(), bytes });
         }
-        let mut by_key = ByHash::<Vec<usize>>::default();
-        let mut keys = Vec::with_capacity(rows.len());
-        for (at, row) in rows.iter().enumerate() {
-            let key = self
-                .join
-                .keys
-                .iter()
-                .map(|(_, right)| exec.value(right, row, &self.outer))
-                .collect::<Result<Row>>()?;
-            if !key.iter().any(Value::is_null) {
-                by_key.entry(hash(&key)).or_default().push(at);
+        let mut keys = Vec::with_capacity(rows.len() * self.join.keys.len());
+        for row in &rows {
+            for (_, right) in &self.join.keys {
+                keys.push(exec.value(right, row, &self.outer)?);
             }
-            keys.push(key);
         }
+        let by_key = HashIndex::new(keys.chunks(self.join.keys.len()).map(hash));
         Ok(Right { rows, met, by_key: Some(by_key), keys, bytes })
     }
 
@@ -237,8 +257,8 @@ impl<'p> JoinState<'p> {
         if self.is_over {
             return Ok(None);
         }
-        if self.right.is_none() && !self.join.is_lateral {
-            self.gather_right(exec).await?;
+        if let Some(right) = self.unread.take() {
+            self.gather_right(right, exec).await?;
         }
         let mut pairs = Vec::new();
         while pairs.len() < BATCH {
@@ -347,8 +367,8 @@ impl<'p> JoinState<'p> {
         if key.iter().any(Value::is_null) {
             return Ok(Others::Some(Vec::new()));
         }
-        let same = by_key.get(&hash(&key)).into_iter().flatten().copied();
-        Ok(Others::Some(same.filter(|at| equal(&right.keys[*at], &key)).collect()))
+        let is_same = |at: &usize| equal(&right.keys[at * key.len()..][..key.len()], &key);
+        Ok(Others::Some(by_key.places(&key).filter(is_same).collect()))
     }
 
     /// Right rows that have no partner, where these stay.

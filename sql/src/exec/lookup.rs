@@ -1,13 +1,14 @@
 //! Subqueries that look for rows by values of the row around them, where no index has these: after a few runs the rows are kept by the values
 //! that they are looked for by.
 
-use super::ahead::{ByHash, hash};
+use super::hashing::{HashIndex, hash};
 use super::scan::ScanState;
-use super::{Exec, Outer, StoredRow, needs_database};
+use super::{Exec, Outer, Row, StoredRow, needs_database};
 use crate::error::{Result, state};
 use crate::expr::{Comparison, Expr, Kind};
-use crate::plan::{Scan, choose_access};
+use crate::plan::{Access, Scan, choose_access};
 use crate::value::{Value, equal};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 
@@ -26,8 +27,8 @@ pub(super) struct Known {
 struct Kept {
     /// Expressions about such a row, and what they must be equal to.
     keys: Vec<(Expr, Expr)>,
-    rows: Vec<StoredRow>,
-    by_hash: ByHash<Vec<usize>>,
+    rows: Vec<Row>,
+    by_hash: HashIndex,
 }
 
 /// How far outside an expression looks: whether it needs the row itself, and rows around it.
@@ -57,7 +58,7 @@ impl Kept {
 }
 
 impl Exec<'_> {
-    /// Rows among which are all that a scan can find within these rows; none if it has to be run.
+    /// Rows among which are all that a scan can find within these rows; none if it has to be run. They have no keys.
     pub(super) fn look_up<'a>(
         &'a mut self,
         scan: &'a Scan,
@@ -65,7 +66,7 @@ impl Exec<'_> {
     ) -> BoxFuture<'a, Result<Option<Vec<StoredRow>>>> {
         Box::pin(async move {
             let is_direct = scan.access.equal.iter().chain(scan.access.lower.iter().map(|bound| &bound.expr));
-            if outer.is_empty() || is_direct.into_iter().any(|expr| expr.reaches(1)) {
+            if is_direct.into_iter().any(|expr| expr.reaches(1)) {
                 return Ok(None);
             }
             // A plan stays where it is for as long as its statement runs.
@@ -103,11 +104,11 @@ impl Exec<'_> {
                 return Ok(Some(Vec::new()));
             }
             let mut found = Vec::new();
-            for &at in kept.by_hash.get(&hash(&wanted)).into_iter().flatten() {
+            for at in kept.by_hash.places(&wanted) {
                 let row = &kept.rows[at];
-                let own = kept.keys.iter().map(|(key, _)| self.value(key, &row.values, &Arc::from([])));
+                let own = kept.keys.iter().map(|(key, _)| self.value(key, row, outer));
                 if equal(&own.collect::<Result<Vec<_>>>()?, &wanted) {
-                    found.push(row.clone());
+                    found.push(StoredRow { key: Bytes::new(), values: row.clone(), others: Vec::new() });
                 }
             }
             Ok(Some(found))
@@ -116,7 +117,7 @@ impl Exec<'_> {
 
     /// Reads the rows that a scan may find within any rows.
     async fn keep(&mut self, scan: &Scan) -> Result<Kept> {
-        let mut kept = Kept { keys: Kept::keys(scan), rows: Vec::new(), by_hash: ByHash::default() };
+        let mut kept = Kept { keys: Kept::keys(scan), ..Kept::default() };
         if !kept.keys.is_empty() {
             let conditions = scan.filter.clone().map(Expr::conjuncts).unwrap_or_default();
             let own: Vec<Expr> =
@@ -124,18 +125,27 @@ impl Exec<'_> {
             let in_table =
                 |column: usize| scan.reader.as_ref().map_or(column, |reader| reader.places[column]);
             let of_table: Vec<Expr> = own.iter().map(|expr| expr.moved(&in_table)).collect();
-            let access = choose_access(&scan.table, &of_table);
+            let access = match scan.keeps_order {
+                // Another index would answer the rows in another order.
+                true => Access { many: None, upper: None, ..scan.access.clone() },
+                false => choose_access(&scan.table, &of_table),
+            };
             let all = Scan { access, filter: Expr::all(own), ..scan.clone() };
-            let mut state = ScanState::new(&all, Arc::from([]));
-            while let Some(rows) = state.next_stored(self).await? {
-                self.charge(rows.iter().flat_map(|row| &row.values).map(Value::weight).sum())?;
+            let nothing: Outer = Arc::from([]);
+            let mut state = ScanState::new(&all, nothing.clone());
+            let (mut hashes, mut key) = (Vec::new(), Row::new());
+            while let Some(rows) = state.next(self).await? {
+                self.charge(rows.iter().flatten().map(Value::weight).sum())?;
                 for row in rows {
-                    let key = kept.keys.iter().map(|(key, _)| self.value(key, &row.values, &Arc::from([])));
-                    let key = key.collect::<Result<Vec<_>>>()?;
-                    kept.by_hash.entry(hash(&key)).or_default().push(kept.rows.len());
+                    key.clear();
+                    for (part, _) in &kept.keys {
+                        key.push(self.value(part, &row, &nothing)?);
+                    }
+                    hashes.push(hash(&key));
                     kept.rows.push(row);
                 }
             }
+            kept.by_hash = HashIndex::new(hashes.into_iter());
         }
         Ok(kept)
     }

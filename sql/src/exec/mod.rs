@@ -11,8 +11,10 @@ mod ahead;
 mod frame;
 mod gather;
 mod groups;
+mod hashing;
 mod join;
 mod kept;
+mod locking;
 mod lookup;
 mod recursive;
 mod running;
@@ -23,9 +25,10 @@ mod sort;
 mod stored;
 mod window;
 
-pub(crate) use ahead::{ByHash, hash};
+pub(crate) use hashing::{ByHash, hash};
 pub use running::Running;
 pub(crate) use scan::{find_unique, key_of, rows_with};
+pub(crate) use stored::is_alone;
 pub use stored::{RowReader, StoredRow, entry_key, read_row, row_key, row_value};
 
 use crate::error::{Result, SqlError, state};

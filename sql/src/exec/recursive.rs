@@ -1,6 +1,6 @@
 //! Queries that refer to themselves. Each round makes rows of those of the last one, which may be on disk.
 
-use super::ahead::{ByHash, hash};
+use super::hashing::{ByHash, hash};
 use super::kept::Gathering;
 use super::{Exec, Outer, Row, Running, weight};
 use crate::error::{Result, SqlError, state};

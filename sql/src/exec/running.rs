@@ -10,9 +10,11 @@ use super::sets::{Distinct, Set};
 use super::sort::{Merge, Sorted, sort};
 use super::window::Windows;
 use super::{BATCH, Exec, Outer, Row, needs_database, place_of};
+use crate::change::Locking;
+use crate::errand::Sieve;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind, RowsCall};
-use crate::plan::Plan;
+use crate::plan::{Plan, is_movable};
 use crate::sequences::{key_of, last_value};
 use crate::value::Value;
 use futures_util::future::BoxFuture;
@@ -48,6 +50,9 @@ enum State<'p> {
     Merge(Merge<'p>),
     Distinct(Box<Distinct<'p>>),
     Set(Box<Set<'p>>),
+    Lock(Box<Locking<'p>>),
+    /// Hands the rows of its input on one at a time.
+    Singly(Box<Running<'p>>, std::vec::IntoIter<Row>),
     /// The plan whose rows come next, and the one behind it.
     Append(Box<Running<'p>>, Option<&'p Plan>),
     Limit {
@@ -81,11 +86,50 @@ impl<'p> Running<'p> {
             }
             Plan::Append { first, second } => State::Append(input(first), Some(second)),
             Plan::Limit { input: below, count, skip } => {
-                State::Limit { input: input(below), plan: (count, skip), left: None }
+                let mut input = input(below);
+                input.compute_no_more_than_asked();
+                State::Limit { input, plan: (count, skip), left: None }
             }
+            Plan::Lock { input, tables, condition, wait } => State::Lock(Box::new(Locking {
+                input: Self::new(input, outer.clone()),
+                tables,
+                condition: condition.as_ref(),
+                wait: *wait,
+                found: Vec::new().into_iter(),
+            })),
             other => State::Waiting(other),
         };
         Self { place: place_of(plan), has_begun: false, outer, state }
+    }
+
+    /// Below a `LIMIT`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
+    fn compute_no_more_than_asked(&mut self) {
+        let (input, exprs) = match &mut self.state {
+            State::Filter(input, condition) => (input, std::slice::from_ref(*condition)),
+            State::Project(input, exprs) => (input, *exprs),
+            _ => return,
+        };
+        input.compute_no_more_than_asked();
+        if exprs.iter().any(needs_database) {
+            let rows = std::mem::replace(&mut **input, Self::new(&Plan::Nothing, self.outer.clone()));
+            input.state = State::Singly(Box::new(rows), Vec::new().into_iter());
+        }
+    }
+
+    /// Before the first row is read: rows may be left out whose value in this column does not pass a sieve. The sieve is made only if a long
+    /// scan can use it.
+    pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
+        match &mut self.state {
+            State::Scan(scan) => scan.sieve(column, make),
+            State::Join(join) => join.sieve(column, make),
+            State::Filter(input, condition) if is_movable(condition) => input.sieve(column, make),
+            State::Project(input, exprs) if exprs.iter().all(is_movable) => {
+                if let Kind::Column { level: 0, index } = exprs[column].kind {
+                    input.sieve(index, make);
+                }
+            }
+            _ => {}
+        }
     }
 
     /// The next rows; none at the end. A batch has at least one.
@@ -96,10 +140,11 @@ impl<'p> Running<'p> {
         Box::pin(async move {
             let began = exec.measured.as_ref().map(|_| exec.database.now());
             loop {
+                // Large futures have boxes of their own: this one is made several times for each small query.
                 let rows = match &mut self.state {
                     State::Waiting(plan) => {
                         let plan = *plan;
-                        self.state = self.gather(plan, exec).await?;
+                        self.state = Box::pin(self.gather(plan, exec)).await?;
                         continue;
                     }
                     State::Rows(rows) => {
@@ -114,7 +159,7 @@ impl<'p> Running<'p> {
                         if batch.is_empty() { None } else { Some(batch) }
                     }
                     State::Kept(kept) => kept.next(exec).await?,
-                    State::Recursive(recursive) => recursive.next(exec).await?,
+                    State::Recursive(recursive) => Box::pin(recursive.next(exec)).await?,
                     State::Scan(scan) => scan.next(exec).await?,
                     State::Filter(input, condition) => match input.next(exec).await? {
                         Some(rows) => Some(filter(rows, condition, &self.outer, exec).await?),
@@ -124,12 +169,19 @@ impl<'p> Running<'p> {
                         Some(rows) => Some(project(rows, exprs, &self.outer, exec).await?),
                         None => None,
                     },
-                    State::Join(join) => join.next(exec).await?,
-                    State::Groups(groups) => groups.next(exec).await?,
-                    State::Windows(windows) => windows.next(exec).await?,
+                    State::Join(join) => Box::pin(join.next(exec)).await?,
+                    State::Groups(groups) => Box::pin(groups.next(exec)).await?,
+                    State::Windows(windows) => Box::pin(windows.next(exec)).await?,
                     State::Merge(merge) => merge.next(exec).await?,
                     State::Distinct(distinct) => distinct.next(exec).await?,
                     State::Set(set) => set.next(exec).await?,
+                    State::Lock(locking) => Box::pin(locking.next(&self.outer, exec)).await?,
+                    State::Singly(input, rows) => {
+                        if rows.len() == 0 {
+                            *rows = input.next(exec).await?.unwrap_or_default().into_iter();
+                        }
+                        rows.next().map(|row| vec![row])
+                    }
                     State::Append(input, next) => match (input.next(exec).await?, next.take()) {
                         (None, Some(second)) => {
                             **input = Running::new(second, self.outer.clone());
@@ -207,6 +259,9 @@ impl<'p> Running<'p> {
                 }
             }
             Plan::With { id, rows, input } => {
+                if rows.reaches(1) {
+                    exec.forget_subqueries(input);
+                }
                 exec.name_rows_of(*id, rows, outer).await?;
                 return Ok(Running::new(input, outer.clone()).state);
             }
@@ -218,10 +273,8 @@ impl<'p> Running<'p> {
                 };
             }
             Plan::Change(change) => crate::change::run(change, exec).await?.rows,
-            Plan::Lock { input, tables, condition, wait } => {
-                crate::change::lock_rows(input, tables, condition.as_ref(), *wait, outer, exec).await?
-            }
             Plan::Scan(_)
+            | Plan::Lock { .. }
             | Plan::Filter { .. }
             | Plan::Project { .. }
             | Plan::Join(_)

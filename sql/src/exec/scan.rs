@@ -5,7 +5,7 @@ use super::sent::Sent;
 use super::stored::{is_alone, row_of_entry};
 use super::{Exec, Outer, Row, StoredRow, place_of, read_row, within};
 use crate::catalog::{Index, Table};
-use crate::errand::Errand;
+use crate::errand::{Errand, Sieve};
 use crate::error::Result;
 use crate::expr::{Comparison, Expr, Kind};
 use crate::plan::{Access, Many, Scan, choose_access};
@@ -47,6 +47,8 @@ pub(crate) struct ScanState<'p> {
     pub(crate) is_checked: bool,
     /// The rest of the rows, once there are so many that others look for them.
     sent: Option<Sent<'p>>,
+    /// For those rows: columns, and the sieves that joins above have made for them.
+    sieves: Vec<(usize, Sieve)>,
 }
 
 /// The first key behind all that begin with these bytes.
@@ -115,6 +117,14 @@ impl<'p> ScanState<'p> {
             filter: None,
             is_checked: false,
             sent: None,
+            sieves: Vec::new(),
+        }
+    }
+
+    /// See [`super::Running::sieve`].
+    pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
+        if self.scan.is_long() {
+            self.sieves.extend(make().map(|sieve| (column, sieve)));
         }
     }
 
@@ -192,7 +202,9 @@ impl<'p> ScanState<'p> {
     pub(crate) async fn next_stored(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<StoredRow>>> {
         if self.keys.is_none() {
             self.keys = Some(VecDeque::new());
-            if let Some(rows) = exec.look_up(self.scan, &self.outer).await? {
+            if !self.outer.is_empty()
+                && let Some(rows) = exec.look_up(self.scan, &self.outer).await?
+            {
                 let found = self.fitting(rows, exec).await?;
                 return Ok(Some(found).filter(|found| !found.is_empty()));
             }
@@ -244,6 +256,7 @@ impl<'p> ScanState<'p> {
             let rows = rows.into_iter().map(|(key, value)| self.scan.read(key, value));
             let rows: Vec<StoredRow> = rows.collect::<Result<_>>()?;
             let count = rows.len();
+            exec.pause(count).await?;
             found = self.fitting(rows, exec).await?;
             exec.note(place_of(self.scan), |scan| scan.left_out += (count - found.len()) as u64);
             if !found.is_empty() || self.pages == PAGES_HERE {
@@ -257,7 +270,9 @@ impl<'p> ScanState<'p> {
         let Some([Keys::Range(..)]) = self.keys.as_mut().map(|keys| &*keys.make_contiguous()) else {
             return Ok(());
         };
-        let Some(errand) = Errand::of_scan(self.scan, exec)? else { return Ok(()) };
+        let Some(errand) = Errand::of_scan(self.scan, std::mem::take(&mut self.sieves), exec)? else {
+            return Ok(());
+        };
         let Some(Keys::Range(start, end)) = self.keys.as_mut().and_then(VecDeque::pop_front) else {
             unreachable!("it was looked at");
         };
@@ -272,7 +287,7 @@ impl<'p> ScanState<'p> {
     pub(crate) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         if self.pages == PAGES_HERE {
             self.pages += 1;
-            self.send_rest(exec).await?;
+            Box::pin(self.send_rest(exec)).await?;
         }
         if let Some(sent) = &mut self.sent {
             return sent.next(exec).await;
@@ -353,7 +368,8 @@ pub(crate) async fn find_unique(
     }
     let (mut key, _) = super::entry_key(table, index, values, &Bytes::new());
     if index.id != table.rows.id {
-        match exec.store.get(&index.keyspace, key, Reading::Checked).await? {
+        let how = if how == Reading::Snapshot { how } else { Reading::Checked };
+        match exec.store.get(&index.keyspace, key, how).await? {
             Some(row) => key = row,
             None => return Ok(None),
         }

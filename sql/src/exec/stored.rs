@@ -3,7 +3,9 @@
 use super::Row;
 use crate::catalog::{Column, Index, Table};
 use crate::error::Result;
-use crate::store::{Cell, KeyBuilder, Part, decode_columns, decode_key, decode_row, encode_row};
+use crate::store::{
+    Cell, KeyBuilder, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row,
+};
 use crate::types::Type;
 use crate::value::{Value, from_text};
 use bytes::Bytes;
@@ -124,17 +126,27 @@ impl RowReader {
     /// # Errors
     /// `XX001`.
     pub fn read(&self, key: Bytes, value: Bytes) -> Result<StoredRow> {
-        let mut values = self.empty.clone();
-        decode_columns(&value, &mut values, &self.columns)?;
-        if let Some((parts, places)) = &self.key {
-            let (found, _) = decode_key(&key, parts)?;
-            for (place, value) in places.iter().zip(found) {
-                if let Some(place) = place {
-                    values[*place] = value;
-                }
-            }
-        }
+        let mut values = Row::new();
+        self.read_into(&key, &value, &mut values)?;
         Ok(StoredRow { key, values, others: Vec::new() })
+    }
+
+    /// The same into a row that was used before.
+    pub(crate) fn read_into(&self, key: &[u8], value: &Bytes, values: &mut Row) -> Result<()> {
+        values.clear();
+        values.reserve_exact(self.empty.len());
+        values
+            .extend(self.empty.iter().map(|empty| if empty.is_null() { Value::Null } else { empty.clone() }));
+        decode_columns(value, values, &self.columns)?;
+        if let Some((parts, places)) = &self.key {
+            let wanted = places.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
+            each_key_column(key, &parts[..wanted], |number, value| {
+                if let Some(place) = places[number] {
+                    values[place] = value;
+                }
+            })?;
+        }
+        Ok(())
     }
 }
 

@@ -4,7 +4,8 @@ use super::{Expr, Kind, Test, cast};
 use crate::catalog::Catalog;
 use crate::change::Deferred;
 use crate::error::{Result, SqlError, state};
-use crate::statistics::Statements;
+use crate::statistics::{Builds, Statements};
+use crate::store::Begin;
 use crate::types::Type;
 use crate::value::{Array, Value, compare};
 use std::borrow::Cow;
@@ -23,6 +24,8 @@ pub struct Environment {
     pub path: Arc<[String]>,
     /// When the transaction began.
     pub now: i64,
+    /// The transaction's modes.
+    pub modes: Begin,
     /// When the statement began.
     pub statement_time: i64,
     /// The connection's number.
@@ -41,6 +44,8 @@ pub struct Environment {
     pub deferred: Arc<Deferred>,
     /// What statements have cost on this node.
     pub statements: Arc<Statements>,
+    /// Indexes that this node is building.
+    pub builds: Arc<Builds>,
 }
 
 impl Environment {
@@ -51,6 +56,7 @@ impl Environment {
             user: String::new(),
             path: Arc::default(),
             now,
+            modes: Begin::default(),
             statement_time,
             connection: 0,
             settings: Arc::default(),
@@ -60,12 +66,16 @@ impl Environment {
             rows_made: AtomicU64::default(),
             deferred: Arc::default(),
             statements: Arc::default(),
+            builds: Arc::default(),
         }
     }
 
     /// A setting, as the statement has left it.
     pub fn setting(&self, name: &str) -> Option<String> {
         let name = name.to_lowercase();
+        if let Some(mode) = self.modes.setting(&name) {
+            return Some(mode.to_owned());
+        }
         let wishes = self.wishes.lock().unwrap_or_else(PoisonError::into_inner);
         let wish = wishes.iter().rfind(|(wanted, ..)| wanted.to_lowercase() == name);
         wish.and_then(|(_, value, _)| value.clone()).or_else(|| self.settings.get(&name).cloned())

@@ -54,6 +54,10 @@ pub fn statements(text: &str) -> Result<Vec<Statement>> {
     if let Some(name) = tokens.as_ref().ok().and_then(|tokens| rewrite::odd_name(tokens)) {
         return Err(SqlError::unsupported(format!("the name {name}, with its quotes,")));
     }
+    if tokens.as_ref().is_ok_and(|tokens| rewrite::has_computed_conflict_target(tokens)) {
+        return Err(SqlError::unsupported("an ON CONFLICT target with expressions or WHERE")
+            .hint("Name only the columns: they find a partial index, too."));
+    }
     let parsed = tokens.map_err(ParserError::from).and_then(|tokens| {
         let parser = Parser::new(&dialect).with_recursion_limit(DEPTH_MAX);
         parser.with_tokens_with_locations(rewrite::rewrite(tokens)).parse_statements()

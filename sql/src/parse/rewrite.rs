@@ -3,6 +3,7 @@
 use super::own::as_call;
 use super::sequence::sequences;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
+use std::collections::BTreeMap;
 
 /// The option that `WITH NO DATA` is written as.
 pub const NO_DATA: &str = "no_data";
@@ -40,6 +41,7 @@ pub(super) fn rewrite(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         operators(&mut words);
         only(&mut words);
         limits(&mut words);
+        lock_clauses(&mut words);
         all.append(&mut words);
     }
     all.iter_mut().for_each(|token| keep_quotes(&mut token.token));
@@ -66,6 +68,24 @@ pub(super) fn odd_name(tokens: &[TokenWithSpan]) -> Option<&str> {
         }
         _ => None,
     })
+}
+
+/// Whether there is an `ON CONFLICT (f(a))` or `ON CONFLICT (a) WHERE`, which the parser takes for a syntax error.
+pub(super) fn has_computed_conflict_target(tokens: &[TokenWithSpan]) -> bool {
+    let mut text =
+        tokens.iter().map(|token| &token.token).filter(|token| !matches!(token, Token::Whitespace(_)));
+    while text.any(|token| is_word(token, &["on"])) {
+        if text.next().is_some_and(|token| is_word(token, &["conflict"]))
+            && text.next() == Some(&Token::LParen)
+        {
+            let bracket = text.find(|token| matches!(token, Token::LParen | Token::RParen));
+            if bracket == Some(&Token::LParen) || text.next().is_some_and(|token| is_word(token, &["where"]))
+            {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// `OPERATOR(pg_catalog.=)` is `=`: tools write it so that nobody's own operator is meant.
@@ -99,8 +119,7 @@ fn limits(tokens: &mut [TokenWithSpan]) {
     if !tokens.iter().any(|token| is_word(&token.token, &["fetch"])) {
         return;
     }
-    let is_text = |place: &usize| !matches!(tokens[*place].token, Token::Whitespace(_));
-    let places: Vec<usize> = (0..tokens.len()).filter(is_text).collect();
+    let places = text_places(tokens);
     let mut open = Vec::new();
     for at in 0..places.len() {
         match tokens[places[at]].token {
@@ -189,6 +208,11 @@ pub(super) fn places(tokens: &[TokenWithSpan]) -> Vec<usize> {
     (0..tokens.len()).filter(|&place| matches!(tokens[place].token, Token::Word(_))).collect()
 }
 
+/// Where the tokens are that are not white space.
+fn text_places(tokens: &[TokenWithSpan]) -> Vec<usize> {
+    (0..tokens.len()).filter(|&place| !matches!(tokens[place].token, Token::Whitespace(_))).collect()
+}
+
 /// Where the name that begins there ends.
 pub(super) fn end_of_name(tokens: &[TokenWithSpan], begin: usize) -> usize {
     let mut end = begin + 1;
@@ -265,6 +289,35 @@ fn grant(tokens: &mut Vec<TokenWithSpan>) {
     }
 }
 
+/// `FOR NO KEY UPDATE` is `FOR UPDATE` and `FOR KEY SHARE` is `FOR SHARE`: rows have one kind of lock. `OF a, b` is `OF a FOR UPDATE OF b`.
+fn lock_clauses(tokens: &mut Vec<TokenWithSpan>) {
+    if !tokens.iter().any(|token| is_word(&token.token, &["for"])) {
+        return;
+    }
+    let places = text_places(tokens);
+    let token = |number: usize| places.get(number).map(|&place| &tokens[place].token);
+    let is = |number: usize, names: &[&str]| token(number).is_some_and(|token| is_word(token, names));
+    let mut replaced: BTreeMap<usize, &[&str]> = BTreeMap::new();
+    for first in (1..places.len()).filter(|&number| is(number - 1, &["for"])) {
+        let mode = first + (first..first + 2).take_while(|&number| is(number, &["no", "key"])).count();
+        if !is(mode, &["update", "share"]) {
+            continue;
+        }
+        replaced.extend((first..mode).map(|number| (places[number], &[][..])));
+        if is(mode + 1, &["of"]) {
+            let commas = (mode + 3..).step_by(2).take_while(|&number| token(number) == Some(&Token::Comma));
+            replaced.extend(commas.map(|number| (places[number], &["FOR", "UPDATE", "OF"][..])));
+        }
+    }
+    for (place, token) in std::mem::take(tokens).into_iter().enumerate() {
+        match replaced.get(&place) {
+            Some(words) => tokens
+                .extend(words.iter().map(|word| TokenWithSpan::new(Token::make_keyword(word), token.span))),
+            None => tokens.push(token),
+        }
+    }
+}
+
 /// `SELECT 1 FOR UPDATE` locks nothing. The parser would take `FOR` for the name of the column.
 fn lock_nothing(tokens: &mut Vec<TokenWithSpan>) {
     let places = places(tokens);
@@ -296,7 +349,7 @@ fn comment(tokens: &mut Vec<TokenWithSpan>) {
     }
 }
 
-/// `FETCH name` is `FETCH NEXT FROM name`, and numbers can be negative.
+/// `FETCH name` is `FETCH NEXT FROM name`, `FETCH 2 name` is `FETCH 2 FROM name`, and numbers can be negative.
 fn fetch(tokens: &mut Vec<TokenWithSpan>, first: usize) {
     tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
     let first = first.min(tokens.len().saturating_sub(1));
@@ -315,5 +368,9 @@ fn fetch(tokens: &mut Vec<TokenWithSpan>, first: usize) {
         let span = tokens[first].span;
         let words = ["next", "from"].map(|word| TokenWithSpan { token: Token::make_keyword(word), span });
         tokens.splice(first + 1..first + 1, words);
+    } else if let [.., before, name] = places(tokens)[..]
+        && !is_word(&tokens[before].token, &["from", "in"])
+    {
+        tokens.insert(name, TokenWithSpan::new(Token::make_keyword("from"), tokens[name].span));
     }
 }

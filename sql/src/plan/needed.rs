@@ -79,7 +79,10 @@ impl Plan {
     /// Leaves out what is not needed, here and below.
     fn narrow(&mut self, needed: Needed) -> Result<Kept> {
         if let Self::Join(join) = self {
-            return join.narrow(needed);
+            match join.with_smaller_side_kept() {
+                Some(exchanged) => *self = exchanged,
+                None => return join.narrow(needed),
+            }
         }
         let own = self.parts().0;
         let with_own = with(&needed, own.iter().copied());

@@ -13,6 +13,9 @@ use std::collections::BTreeMap;
 /// Tables that are put into order; for more of them, the statement's order counts.
 const TABLES_MAX: usize = 32;
 
+/// Right rows of a hash join from which on it pays to exchange its sides.
+const EXCHANGED_ROWS_MIN: f64 = 1000.0;
+
 /// One of the plans that are joined.
 struct Part {
     plan: Plan,
@@ -138,7 +141,7 @@ pub(super) fn join_in_order(join: Join, conditions: Vec<Expr>) -> Plan {
     let width = join.left_width + join.right_width;
     let (mut parts, mut all) = (Vec::new(), Vec::new());
     take_apart(Plan::Join(Box::new(join.clone())), width, 0, &mut parts, &mut all);
-    if !(3..=TABLES_MAX).contains(&parts.len()) {
+    if !(2..=TABLES_MAX).contains(&parts.len()) {
         return filter_join(join, conditions);
     }
     let (inside, above): (Vec<Expr>, Vec<Expr>) =
@@ -185,5 +188,31 @@ pub(super) fn join_in_order(join: Join, conditions: Vec<Expr>) -> Plan {
     match Expr::all(above) {
         Some(condition) => Plan::Filter { input: Box::new(plan), condition },
         None => plan,
+    }
+}
+
+impl Join {
+    /// A hash join keeps its right rows in memory. If far fewer left rows are expected, this answers a plan that keeps those instead.
+    pub(super) fn with_smaller_side_kept(&self) -> Option<Plan> {
+        let is_hashed = self.kind == JoinKind::Inner && !self.is_lateral && !self.keys.is_empty();
+        if !is_hashed || expected_rows(&self.right) <= EXCHANGED_ROWS_MIN.max(2.0 * expected_rows(&self.left))
+        {
+            return None;
+        }
+        let Self { kind, left, left_width, right, right_width, on, keys, is_lateral } = self.clone();
+        let moved = |column: usize| column.checked_sub(left_width).unwrap_or(right_width + column);
+        let exchanged = Self {
+            kind,
+            left: right,
+            left_width: right_width,
+            right: left,
+            right_width: left_width,
+            on: on.map(|on| on.moved(&moved)),
+            keys: keys.into_iter().map(|(left, right)| (right, left)).collect(),
+            is_lateral,
+        };
+        let column = |index| Expr::column(moved(index), Type::Unknown, Modifier::NONE);
+        let exprs = (0..left_width + right_width).map(column).collect();
+        Some(Plan::Project { input: Box::new(Plan::Join(Box::new(exchanged))), exprs })
     }
 }

@@ -100,7 +100,7 @@ fn reads(expr: &Expr) -> Option<usize> {
 
 impl Plan {
     /// Its own expressions, and the plans below it.
-    pub(super) fn parts(&self) -> (Vec<&Expr>, Vec<Part<'_>>) {
+    pub(crate) fn parts(&self) -> (Vec<&Expr>, Vec<Part<'_>>) {
         match self {
             Self::Nothing | Self::System(_) | Self::Sequence(_) | Self::Named(_) | Self::Change(_) => {
                 (Vec::new(), Vec::new())
@@ -176,6 +176,11 @@ impl Plan {
                 exprs.into_iter().any(in_expr) || plans.into_iter().any(|(plan, _)| plan.reads(change))
             }
         }
+    }
+
+    /// Whether it has a `FOR UPDATE` outside of its expressions.
+    pub fn locks_rows(&self) -> bool {
+        matches!(self, Self::Lock { .. }) || self.parts().1.into_iter().any(|(plan, _)| plan.locks_rows())
     }
 
     /// What it reads, if it can run without a transaction; none: it takes locks, or cannot be seen through.

@@ -100,8 +100,13 @@ impl Schema<'_> {
                     self.write_anew(&before, table, Some((table.columns.len() - 1, source))).await?;
                 }
                 let indexes = table.indexes.len();
+                let checks = table.checks.len() + table.foreign_keys.len();
                 for wanted in wanted {
                     self.constraint(table, wanted, Placement::Column).await?;
+                }
+                if table.checks.len() + table.foreign_keys.len() > checks {
+                    // Writers need not conflict with this: rows that they add meanwhile are checked after the commit.
+                    self.check_rows(table, Checked::Nothing).await?;
                 }
                 self.fill_own(table, indexes).await?;
             }
@@ -126,6 +131,13 @@ impl Schema<'_> {
                 if table.column_named(&new).is_some() {
                     let message = format!("column \"{new}\" of relation \"{}\" already exists", table.name);
                     return Err(SqlError::new(state::DUPLICATE_COLUMN, message));
+                }
+                let shows_it = |object: &Object| {
+                    let names_it = |query: &str| query.to_lowercase().contains(&old.to_lowercase());
+                    object.reads(table.id) && !matches!(object, Object::View(view) if !names_it(&view.query))
+                };
+                if self.catalog.objects().any(shows_it) {
+                    return Err(SqlError::unsupported("renaming a column that a view names"));
                 }
                 let is_named = table
                     .checks
@@ -174,7 +186,7 @@ impl Schema<'_> {
                 self.fill_own(table, indexes).await?;
                 // What is added must hold of the rows that are there.
                 if table.checks.len() + table.foreign_keys.len() > checks && !self.is_empty(table).await? {
-                    self.check_rows(table).await?;
+                    self.check_rows(table, Checked::Range).await?;
                 }
             }
             AlterTableOperation::DropConstraint { if_exists, name, drop_behavior } => {
@@ -306,7 +318,7 @@ impl Schema<'_> {
             }
             AlterColumnOperation::SetNotNull => {
                 column.not_null = true;
-                self.check_rows(table).await?;
+                self.check_rows(table, Checked::Range).await?;
             }
             AlterColumnOperation::SetDataType { data_type, using, .. } => {
                 return self.change_type(table, place, data_type, using.as_ref()).await;
@@ -335,17 +347,12 @@ impl Schema<'_> {
     }
 
     /// Makes sure that all rows that are there keep to the table's rules.
-    pub(crate) async fn check_rows(&mut self, table: &Table) -> Result<()> {
+    pub(crate) async fn check_rows(&mut self, table: &Table, checked: Checked) -> Result<()> {
         let rules = crate::bind::rules(table, self.environment)?;
         let mut start = Some(Bytes::new());
         while let Some(next) = start {
-            let range = Range {
-                keyspace: table.rows.keyspace.clone(),
-                start: next,
-                end: None,
-                limit: 1000,
-                checked: Checked::Range,
-            };
+            let range =
+                Range { keyspace: table.rows.keyspace.clone(), start: next, end: None, limit: 1000, checked };
             let page = self.store.scan(range).await?;
             for (key, value) in page.entries {
                 let row = crate::exec::read_row(table, key, value)?;

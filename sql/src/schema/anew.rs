@@ -205,7 +205,7 @@ impl Schema<'_> {
         })?;
         table.columns[place].missing = None;
         self.write_anew(&before, table, Some((place, Source::Expr(Box::new(source))))).await?;
-        self.check_rows(table).await
+        self.check_rows(table, Checked::Range).await
     }
 
     /// A foreign key and what it refers to have values of one type.

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Rows that are put into an index by one transaction.
-const ROWS_AT_ONCE: usize = 500;
+pub(crate) const ROWS_AT_ONCE: usize = 500;
 
 impl Schema<'_> {
     /// Adds an index to a table, and remembers that rows are still to be put into it.
@@ -173,7 +173,7 @@ impl Schema<'_> {
     }
 }
 
-fn duplicate(table: &Table, index: &Index) -> SqlError {
+pub(crate) fn duplicate(table: &Table, index: &Index) -> SqlError {
     let message = format!("could not create unique index \"{}\"", index.name);
     SqlError::new(state::UNIQUE_VIOLATION, message)
         .detail("A key is duplicated.")
@@ -217,15 +217,17 @@ async fn fill_page(
         let is_new = !value.is_empty();
         puts.push(Put { keyspace: index.keyspace.clone(), key, value: Some(value), is_new });
     }
-    while !puts.is_empty() {
-        let done = store.write_all(puts.clone()).await?;
-        puts.drain(..done.min(puts.len()));
-        // An entry that is there may be that of this row.
-        if let Some(put) = puts.first() {
-            if store.get(&index.keyspace, put.key.clone(), Reading::Checked).await? != put.value {
-                return Err(duplicate(table, index));
-            }
-            puts.remove(0);
+    let done = store.write_all(puts.clone()).await?;
+    // Entries that are there may be those of these rows: a client has written them, or an earlier builder.
+    let (entries, mut rest): (Vec<Put>, Vec<Put>) = puts.into_iter().skip(done).partition(|put| put.is_new);
+    if !entries.is_empty() {
+        let keys = entries.iter().map(|put| put.key.clone()).collect();
+        let found = store.get_all(&index.keyspace, keys, Reading::Checked).await?;
+        rest.extend(
+            entries.into_iter().zip(found).filter(|(put, found)| put.value != *found).map(|(put, _)| put),
+        );
+        if rest.len() > store.write_all(rest).await? {
+            return Err(duplicate(table, index));
         }
     }
     Ok(page.next)
@@ -246,34 +248,24 @@ pub(super) async fn fill_here(
     Ok(())
 }
 
-/// Puts all rows of a table into an index that everybody writes already. Answers how many transactions it took.
+/// Puts a page of rows into an index that all nodes write already, in a transaction of its own. Answers where the next page begins.
 ///
 /// # Errors
 /// `23505` where two rows have one key, and those of the database.
-pub async fn fill(
+pub(crate) async fn fill_next(
     database: &dyn Database,
     table: &Table,
     index: &Index,
+    start: Bytes,
     environment: &Environment,
-) -> Result<()> {
-    let mut next = Some(Bytes::new());
-    while let Some(start) = next {
-        let begin = Begin { isolation: Isolation::RepeatableRead, ..Begin::default() };
-        let mut store = database.begin(begin).await?;
-        let page = fill_page(&mut *store, table, index, start.clone(), environment).await;
-        let done = match page {
-            Ok(page) => store.commit().await.map(|()| page),
-            Err(error) => {
-                store.abort().await;
-                Err(error)
-            }
-        };
-        next = match done {
-            Ok(page) => page,
-            // Somebody has changed one of the rows, or nobody knows whether the entries are there: all of them once more.
-            Err(error) if error.is_retryable() || error.is_open() => Some(start),
-            Err(error) => return Err(error),
-        };
+) -> Result<Option<Bytes>> {
+    let mut store =
+        database.begin(Begin { isolation: Isolation::RepeatableRead, ..Begin::default() }).await?;
+    match fill_page(&mut *store, table, index, start, environment).await {
+        Ok(next) => store.commit().await.map(|()| next),
+        Err(error) => {
+            store.abort().await;
+            Err(error)
+        }
     }
-    Ok(())
 }

@@ -18,7 +18,7 @@ mod types;
 mod view;
 
 pub use analyze::look_at;
-pub use index::fill;
+pub(crate) use index::{ROWS_AT_ONCE, duplicate, fill_next};
 
 use crate::catalog::{
     Catalog, FIRST_ID, Name, Object, ObjectId, TEMPORARY, Table, bump_version, write_object,
@@ -40,6 +40,13 @@ pub struct Keyspaces {
     pub made: Vec<String>,
     /// Not needed after the commit.
     pub dropped: Vec<String>,
+}
+
+impl Keyspaces {
+    /// Goes back to a savepoint: keyspaces that were to be dropped since then are needed again, and those that were made are not.
+    pub(crate) fn back_to(&mut self, then: &Self) {
+        self.dropped = [&then.dropped, &self.made[then.made.len()..]].concat();
+    }
 }
 
 /// Changes what there is, within a transaction.

@@ -3,7 +3,7 @@
 use super::recorded::Key;
 use super::{Answer, Session, Status};
 use crate::bind::parts;
-use crate::catalog::{Deferral, ForeignKey, ObjectId};
+use crate::catalog::{Deferral, ForeignKey, ObjectId, TEMPORARY};
 use crate::change::check_deferred;
 use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
@@ -53,6 +53,9 @@ impl Session {
         if checked.is_ok() {
             checked = self.check_tables().await;
         }
+        if checked.is_ok() && self.open.as_ref().is_some_and(|open| !open.unfilled.is_empty()) {
+            checked = Box::pin(self.check_new_indexes()).await;
+        }
         if checked.is_err() {
             self.roll_back().await;
         }
@@ -61,12 +64,15 @@ impl Session {
 
     /// Refuses to commit rows that an index would lack which was made since, or that break a new rule.
     async fn check_tables(&self) -> Result<()> {
-        let Some(open) = self.open.as_ref().filter(|open| !open.has_new_catalog) else { return Ok(()) };
-        let (then, now) = (&open.written_by, self.catalog(false).await?);
-        if now.version == then.version {
+        let Some(open) = self.open.as_ref().filter(|open| !open.store.is_clean()) else { return Ok(()) };
+        let (then, now) = (&open.written_by, self.committed_catalog(false).await?);
+        if now.version <= then.version {
             return Ok(());
         }
-        for table in then.tables().filter(|table| open.store.has_written(&table.rows.keyspace)) {
+        for table in then
+            .tables()
+            .filter(|table| table.schema != TEMPORARY && open.store.has_written(&table.rows.keyspace))
+        {
             let refers = |(_, key): &(_, ForeignKey)| key.id;
             let known: Vec<ObjectId> = then.references_to(table.id).iter().map(refers).collect();
             let is_referred_alike =
@@ -103,6 +109,6 @@ impl Session {
         }
         let environment = self.environment(self.catalog(false).await?);
         let mut exec: Exec<'_> = self.exec(&environment, &[]);
-        check_deferred(&mut exec, all).await
+        Box::pin(check_deferred(&mut exec, all)).await
     }
 }

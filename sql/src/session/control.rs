@@ -34,7 +34,10 @@ fn setting_name(words: &[ast::Ident]) -> String {
     }
 }
 
-fn modes(modes: &[TransactionMode]) -> (Option<Isolation>, Option<bool>) {
+/// The isolation level and whether it only reads, where a statement says that of a transaction.
+type Modes = (Option<Isolation>, Option<bool>);
+
+fn modes(modes: &[TransactionMode]) -> Modes {
     let (mut isolation, mut read_only) = (None, None);
     for mode in modes {
         match mode {
@@ -97,12 +100,14 @@ impl Session {
             _ if self.is_failed => return None,
             Statement::Savepoint { name } => self.savepoint(&ident(name)).await,
             Statement::ReleaseSavepoint { name } => self.release(&ident(name)),
-            Statement::Set(Set::SetTransaction { modes, snapshot: None, session: false }) => {
-                self.set_transaction(modes).await
+            Statement::Set(Set::SetTransaction { modes: wanted, snapshot: None, session: false }) => {
+                self.set_transaction(modes(wanted)).await
             }
             Statement::Set(set) => self.set_statement(set),
             Statement::Call(call) => match crate::parse::own(call) {
-                Ok(Some(Own::Constraints { names, wait })) => self.set_constraints(&names, wait).await,
+                Ok(Some(Own::Constraints { names, wait })) => {
+                    Box::pin(self.set_constraints(&names, wait)).await
+                }
                 _ => return None,
             },
             Statement::ShowVariable { variable } => self.show(variable),
@@ -145,7 +150,7 @@ impl Session {
                 done(&format!("DISCARD {object_type}"))
             }
             Statement::Prepare { name, data_types, statement } => {
-                self.prepare_named(&ident(name), data_types, statement).await
+                Box::pin(self.prepare_named(&ident(name), data_types, statement)).await
             }
             Statement::Deallocate { name, .. } => {
                 let name = ident(name);
@@ -159,7 +164,7 @@ impl Session {
                 }
             }
             Statement::Execute { name: Some(name), parameters, immediate: false, .. } => {
-                self.execute_named(name, parameters).await
+                Box::pin(self.execute_named(name, parameters)).await
             }
             Statement::LISTEN { channel } => self.listen(Some(ident(channel)), true).await,
             Statement::UNLISTEN { channel } => {
@@ -181,15 +186,17 @@ impl Session {
         let (isolation, read_only) = modes(wanted);
         // Statements before it in the same message belong to it.
         match &mut self.open {
-            Some(open) => open.is_implicit = false,
+            Some(open) => {
+                open.is_implicit = false;
+                self.set_transaction((isolation, read_only)).await?;
+            }
             None => self.begin(isolation, read_only, false, None).await?,
         }
         done("BEGIN")
     }
 
     /// Changes the transaction that is open. Before its first query it begins anew for that.
-    async fn set_transaction(&mut self, wanted: &[TransactionMode]) -> Result<Answer> {
-        let (isolation, read_only) = modes(wanted);
+    async fn set_transaction(&mut self, (isolation, read_only): Modes) -> Result<Answer> {
         let open = self.explicit("SET TRANSACTION")?;
         let isolation = isolation.unwrap_or(open.begin.isolation);
         let read_only = read_only.unwrap_or(open.begin.read_only);
@@ -230,6 +237,7 @@ impl Session {
     }
 
     async fn savepoint(&mut self, name: &str) -> Result<Answer> {
+        let settings = self.settings.clone();
         let open = self.explicit("SAVEPOINT")?;
         let mark = open.store.mark().await?;
         open.savepoints.push(Savepoint {
@@ -239,6 +247,9 @@ impl Session {
             has_new_catalog: open.has_new_catalog,
             unfilled: open.unfilled.len(),
             wanted: open.wanted.mark(),
+            keyspaces: open.keyspaces.clone(),
+            settings,
+            kept_settings: open.kept_settings.clone(),
         });
         done("SAVEPOINT")
     }
@@ -270,21 +281,28 @@ impl Session {
         open.has_new_catalog = savepoint.has_new_catalog;
         open.unfilled.truncate(savepoint.unfilled);
         open.wanted.back_to(savepoint.wanted);
+        open.keyspaces.back_to(&savepoint.keyspaces);
+        open.kept_settings = savepoint.kept_settings.clone();
+        let settings = savepoint.settings.clone();
         open.savepoints.truncate(at + 1);
+        self.has_new_settings |= self.settings.all() != settings.all();
+        self.settings = settings;
         self.is_failed = false;
         done("ROLLBACK")
     }
 
     /// Changes a setting; a local one ends with the transaction.
     pub(super) fn change_setting(&mut self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
+        if value.is_some() && self.modes().setting(&name.to_lowercase()).is_some() {
+            return Err(SqlError::unsupported(format!("SET {name}")).hint("Use SET TRANSACTION."));
+        }
+        if is_local && self.open.is_none() {
+            self.notices.push(("WARNING", "SET LOCAL can only be used in transaction blocks".to_owned()));
+            return self.settings.clone().set(name, value).map(drop);
+        }
         self.has_new_settings |= self.settings.set(name, value)?;
         match &mut self.open {
             Some(open) if !is_local => open.kept_settings.set(name, value).map(drop),
-            None if is_local => {
-                self.settings.set(name, None)?;
-                self.notices.push(("WARNING", "SET LOCAL can only be used in transaction blocks".to_owned()));
-                Ok(())
-            }
             _ => Ok(()),
         }
     }
@@ -339,19 +357,10 @@ impl Session {
             return Err(SqlError::unsupported("SHOW ALL")
                 .hint("SELECT name, setting FROM pg_settings shows all settings."));
         }
-        let value = match (name.as_str(), &self.open) {
-            ("transaction_isolation", open) => {
-                let isolation =
-                    open.as_ref().map_or(self.settings.known().isolation, |open| open.begin.isolation);
-                isolation.name().to_owned()
-            }
-            _ => match self.settings.get(&name) {
-                Some(value) => value.to_owned(),
-                None => {
-                    let message = format!("unrecognized configuration parameter \"{name}\"");
-                    return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
-                }
-            },
+        let Some(value) = self.modes().setting(&name.to_lowercase()).or_else(|| self.settings.get(&name))
+        else {
+            let message = format!("unrecognized configuration parameter \"{name}\"");
+            return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
         };
         Ok(Answer::Rows {
             fields: text_field(&name),

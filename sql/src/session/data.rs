@@ -71,7 +71,8 @@ impl Session {
                 match &*planned {
                     Planned::Query(query) => {
                         let changes = !query.plan.changes().is_empty();
-                        if changes {
+                        let is_read_only = self.open.as_ref().is_some_and(|open| open.begin.read_only);
+                        if is_read_only && (changes || query.plan.locks_rows()) {
                             self.refuse_read_only(statement)?;
                         }
                         let has_names = query.fields.iter().any(|field| {
@@ -121,7 +122,7 @@ impl Session {
                 }
             }
             Statement::Explain { .. } => {
-                self.explain(prepared, statement, params, &environment, may_wait).await
+                Box::pin(self.explain(prepared, statement, params, &environment, may_wait)).await
             }
             Statement::Copy { source, to: false, .. }
                 if may_wait && let Some(table) = paused_copy(source, &environment) =>
@@ -133,7 +134,7 @@ impl Session {
                 match (target, to) {
                     (CopyTarget::Stdin, false) => self.copy_in(source, format, &environment),
                     (CopyTarget::Stdout, true) => {
-                        self.copy_out(source, &format, &environment, receiver).await
+                        Box::pin(self.copy_out(source, &format, &environment, receiver)).await
                     }
                     _ => Err(SqlError::new(
                         state::INSUFFICIENT_PRIVILEGE,
@@ -146,17 +147,17 @@ impl Session {
             // Old versions go by themselves. The parser has no better place for the word ANALYZE than a word that only Redshift knows.
             Statement::Vacuum(vacuum) => {
                 if vacuum.boost {
-                    self.analyze(vacuum.table_name.as_ref(), &environment).await?;
+                    Box::pin(self.analyze(vacuum.table_name.as_ref(), &environment)).await?;
                 }
                 Ok(Answer::Done("VACUUM".to_owned()))
             }
             Statement::Analyze(analyze) => {
-                self.analyze(analyze.table_name.as_ref(), &environment).await?;
+                Box::pin(self.analyze(analyze.table_name.as_ref(), &environment)).await?;
                 Ok(Answer::Done("ANALYZE".to_owned()))
             }
             other => {
                 self.refuse_read_only(other)?;
-                self.define(Definition::Statement(other)).await
+                Box::pin(self.define(Definition::Statement(other))).await
             }
         }
     }

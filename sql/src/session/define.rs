@@ -6,7 +6,7 @@ use crate::catalog::{Catalog, Held, ObjectId, Relation, Table, TableStatistics, 
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
 use crate::parse::{NO_DATA, Own, own};
-use crate::schema::{Schema, fill, look_at};
+use crate::schema::{Schema, look_at};
 use crate::store::{Reading, Store};
 use crate::types::{Modifier, Type};
 use sqlparser::ast::{self, AlterIndexOperation, Statement};
@@ -23,6 +23,9 @@ impl Session {
             }
             open.store.begin_statement().await?;
             open.catalog = Arc::new(load(&mut *open.store).await?.with_temporary_of(&open.catalog));
+            if open.store.is_clean() {
+                open.written_by = open.catalog.clone();
+            }
         }
         Ok(open.catalog.clone())
     }
@@ -136,37 +139,6 @@ impl Session {
             Answer::Done(tag) => Ok(Answer::Done(tag.replace("INSERT 0", "SELECT"))),
             other => Ok(other),
         }
-    }
-
-    /// Puts the rows that are there into new indexes, and has them used then. Makes sure that they keep to what is new since `before`.
-    pub(super) async fn fill_indexes(
-        &mut self,
-        unfilled: Vec<(ObjectId, ObjectId)>,
-        before: &Catalog,
-    ) -> Result<()> {
-        if unfilled.is_empty() {
-            return self.check_new_rules(before, false).await;
-        }
-        let database = self.shared.database.clone();
-        database.wait_for_nodes().await;
-        for (table, index) in unfilled {
-            let catalog = self.shared.catalog(true).await?;
-            let Some(table) = catalog.table(table).cloned() else { continue };
-            let Some(place) = table.indexes.iter().position(|other| other.id == index) else { continue };
-            let environment = self.environment(catalog);
-            let filled = fill(&*database, &table, &table.indexes[place], &environment).await;
-            let end = |table: &mut Table| match &filled {
-                Ok(()) => table
-                    .indexes
-                    .iter_mut()
-                    .filter(|other| other.id == index)
-                    .for_each(|index| index.is_building = false),
-                Err(_) => table.remove_indexes(|other| other.id == index),
-            };
-            self.change_table(table.id, end).await?;
-            filled?;
-        }
-        self.check_new_rules(before, true).await
     }
 
     /// What is to be done beside: another session looks at a table that has changed much. None while a transaction is open.

@@ -2,7 +2,10 @@
 //!
 //! A statement that stands alone is a transaction of its own. If that meets another one, it is run again here, so at the usual isolation level
 //! clients never see the error 40001 for such statements.
+//!
+//! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
 
+mod building;
 mod channels;
 mod constraints;
 mod control;
@@ -22,7 +25,7 @@ mod shared;
 mod temporary;
 
 pub use copy::{CopyIn, Format};
-pub use prepared::Prepared;
+pub use prepared::{OTHER_COLUMNS, Prepared};
 pub use settings::Settings;
 pub use shared::{OfNode, Shared};
 
@@ -164,8 +167,11 @@ struct Savepoint {
     mark: usize,
     catalog: Arc<Catalog>,
     has_new_catalog: bool,
+    keyspaces: Keyspaces,
     unfilled: usize,
     wanted: (usize, usize),
+    settings: Settings,
+    kept_settings: Settings,
 }
 
 /// See the [module](self).
@@ -287,6 +293,13 @@ impl Session {
         Ok(())
     }
 
+    /// The modes of the open transaction, or else of the next one.
+    fn modes(&self) -> Begin {
+        let known = self.settings.known();
+        let next = Begin { isolation: known.isolation, read_only: known.is_read_only, ..Begin::default() };
+        self.open.as_ref().map_or(next, |open| open.begin)
+    }
+
     fn environment(&self, catalog: Arc<Catalog>) -> Environment {
         let now = self.shared.database.now();
         let seed = now as u64 ^ u64::from(self.connection as u32) << 32 ^ self.shared.database.random();
@@ -295,6 +308,7 @@ impl Session {
             user: self.user.clone(),
             path: self.settings.known().path.clone(),
             now: self.open.as_ref().map_or(now, |open| open.now),
+            modes: self.modes(),
             statement_time: now,
             connection: self.connection,
             settings: self.settings.all().clone(),
@@ -303,6 +317,7 @@ impl Session {
             told: Mutex::default(),
             rows_made: AtomicU64::new(0),
             deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
+            builds: self.shared.of_node.builds.clone(),
             statements: self.shared.of_node.statements.clone(),
         }
     }
@@ -311,11 +326,14 @@ impl Session {
     async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         match &self.open {
             Some(open) if open.has_new_catalog => Ok(open.catalog.clone()),
-            _ => {
-                let catalog = self.shared.catalog(now).await?;
-                Ok(self.temporary.with(self.shared.of_database(catalog, self.database.as_ref())))
-            }
+            _ => self.committed_catalog(now).await,
         }
+    }
+
+    /// All objects, without what its transaction has changed.
+    async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+        let catalog = self.shared.catalog(now).await?;
+        Ok(self.temporary.with(self.shared.of_database(catalog, self.database.as_ref())))
     }
 
     /// The value of a parameter that came as text.
@@ -371,10 +389,23 @@ impl Session {
                 self.roll_back().await;
                 Err(error)
             }
+            Err(error) => {
+                self.release_failed().await;
+                Err(error)
+            }
             other => other,
         };
         self.follow_zone();
         self.note_failure(result)
+    }
+
+    /// Without savepoints a failed transaction can only be rolled back. Its locks are released now, so that others need not wait for that.
+    async fn release_failed(&mut self) {
+        if let Some(open) = self.open.as_mut().filter(|open| open.savepoints.is_empty())
+            && let Ok(empty) = self.shared.database.begin(open.begin).await
+        {
+            Store::abort(std::mem::replace(&mut open.store, Box::new(Recorded::new(empty)))).await;
+        }
     }
 
     async fn in_transaction(
@@ -412,14 +443,14 @@ impl Session {
                         && !self.is_cancelled.load(Ordering::Relaxed) =>
                 {
                     self.roll_back().await;
-                    self.pause_writers(statement, run).await?;
+                    Box::pin(self.pause_writers(statement, run)).await?;
                     if run > 1 {
                         // A table may have been written to another place.
                         self.shared.catalog(true).await?;
                     }
                 }
                 Err(error) if may_repeat => {
-                    self.end_pause(statement, run).await;
+                    Box::pin(self.end_pause(statement, run)).await;
                     let would_repeat = error.is_retryable() && self.is_cancelled.load(Ordering::Relaxed);
                     return Err(if would_repeat { SqlError::canceled() } else { error });
                 }
@@ -460,7 +491,7 @@ impl Session {
         let mut store = self.shared.database.begin(begin).await?;
         if at.is_some() {
             // An index that was made later has no entries of then.
-            catalog = Arc::new(load(&mut *store).await?.with_temporary_of(&catalog));
+            catalog = Arc::new(Box::pin(load(&mut *store)).await?.with_temporary_of(&catalog));
         }
         if begin.once.is_none() || !self.temporary.is_empty() {
             store = self.temporary.store(store, self.shared.statement_bytes_max);
@@ -526,7 +557,7 @@ impl Session {
             }
         };
         if let Err(error) = done {
-            let error = self.why_not(error, new).await;
+            let error = Box::pin(self.why_not(error, new)).await;
             self.settings = settings;
             self.end_cursors(false);
             // Whether it was done is not known: what was made for it may be in use.
@@ -542,14 +573,14 @@ impl Session {
         self.temporary.committed();
         if has_new_catalog {
             self.shared.changed(catalog);
-            self.drop_keyspaces(keyspaces.dropped).await;
         }
+        self.drop_keyspaces(keyspaces.dropped).await;
         // It is committed, whoever hears of it.
         if let Err(error) = self.get(wanted).await {
             self.notices.push(("WARNING", format!("nobody was notified: {error}")));
         }
         if has_new_catalog {
-            self.fill_indexes(unfilled, &written_by).await?;
+            Box::pin(self.fill_indexes(unfilled, &written_by)).await?;
         }
         Ok(())
     }
@@ -558,7 +589,10 @@ impl Session {
     pub async fn fail(&mut self) {
         match &self.open {
             Some(open) if open.is_implicit => self.roll_back().await,
-            Some(_) => self.is_failed = true,
+            Some(_) => {
+                self.is_failed = true;
+                self.release_failed().await;
+            }
             None => {}
         }
     }

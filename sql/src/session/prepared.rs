@@ -12,8 +12,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-/// A plan, and the catalog that it was made for.
-type Made = ((i64, u64), Arc<Planned>);
+/// The message of a prepared statement whose columns have changed since it was described.
+pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
+
+/// A plan, with the catalog and the search path that it was made for.
+type Made = ((i64, u64), Arc<[String]>, Arc<Planned>);
 
 /// A statement that is ready to run, any number of times.
 pub struct Prepared {
@@ -22,6 +25,8 @@ pub struct Prepared {
     pub params: Vec<Type>,
     /// Its columns; none if it answers no rows.
     pub fields: Option<Vec<Field>>,
+    /// The client was told the columns once, and reads all answers by them.
+    keeps_fields: bool,
     plan: Mutex<Option<Made>>,
     /// How often that was since somebody asked.
     plans: AtomicU64,
@@ -32,7 +37,20 @@ pub struct Prepared {
 impl Prepared {
     fn new(statement: Option<Statement>, params: Vec<Type>, fields: Option<Vec<Field>>) -> Self {
         let (plan, plans, text) = (Mutex::default(), AtomicU64::new(0), OnceLock::new());
-        Self { statement, params, fields, plan, plans, text }
+        Self { statement, params, fields, keeps_fields: false, plan, plans, text }
+    }
+
+    /// Whether the client can read the answers of a new plan.
+    fn answers_as(&self, planned: &Planned) -> bool {
+        let now = match (planned, &self.statement) {
+            (Planned::Other, _) | (_, Some(Statement::Explain { .. })) => return true,
+            (Planned::Query(query), _) => &query.fields,
+            (Planned::Change(_, fields), _) => fields,
+        };
+        let told = self.fields.as_ref().filter(|_| self.keeps_fields);
+        told.is_none_or(|told| {
+            told.iter().map(|field| field.ty.oid()).eq(now.iter().map(|field| field.ty.oid()))
+        })
     }
 
     /// Says what its text is, so that nobody has to write it anew.
@@ -89,7 +107,8 @@ impl Session {
                 let message = "cannot insert multiple commands into a prepared statement";
                 return Err(SqlError::new(state::SYNTAX_ERROR, message));
             }
-            Ok(self.prepare_statement(statements.pop(), params).await?.of_text(text))
+            let prepared = self.prepare_statement(statements.pop(), params).await?.of_text(text);
+            Ok(Prepared { keeps_fields: true, ..prepared })
         }
         .await;
         self.note_failure(result)
@@ -150,7 +169,11 @@ impl Session {
             Planned::Other => None,
         };
         let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
-        let plan = if is_new { None } else { Some((catalog.stamp(), Arc::new(planned))) };
+        let plan = if is_new {
+            None
+        } else {
+            Some((catalog.stamp(), self.settings.known().path.clone(), Arc::new(planned)))
+        };
         Ok(Prepared {
             plan: Mutex::new(plan),
             plans: AtomicU64::new(1),
@@ -207,7 +230,8 @@ impl Session {
         is_new: bool,
     ) -> Result<Arc<Planned>> {
         let mut plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((stamp, planned)) = &*plan
+        if let Some((stamp, path, planned)) = &*plan
+            && *path == self.settings.known().path
             && *stamp == catalog.stamp()
             && !is_new
         {
@@ -216,8 +240,11 @@ impl Session {
         let Some(statement) = &prepared.statement else { return Ok(Arc::new(Planned::Other)) };
         prepared.plans.fetch_add(1, Ordering::Relaxed);
         let planned = Arc::new(self.plan(statement, catalog, prepared.params.clone())?.0);
+        if !prepared.answers_as(&planned) {
+            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
+        }
         if !is_new {
-            *plan = Some((catalog.stamp(), planned.clone()));
+            *plan = Some((catalog.stamp(), self.settings.known().path.clone(), planned.clone()));
         }
         Ok(planned)
     }

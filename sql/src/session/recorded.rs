@@ -9,12 +9,12 @@
 
 use crate::errand::{Answers, Errand};
 use crate::error::Result;
-use crate::plan::LockWait;
-use crate::store::{Checked, Page, Put, Range, Reading, Store, Taken};
+use crate::store::{Checked, Page, Put, Range, Reading, Store, Taken, Values};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Writes that wait at the most.
 const WAITING_MAX: usize = 1024;
@@ -158,6 +158,12 @@ impl Recorded {
         Ok(())
     }
 
+    /// Writes all that waits, if one of these keys is among it.
+    async fn settle_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
+        let waits = |key: &Bytes| self.places.contains_key(&(keyspace.clone(), key.clone()));
+        if self.places.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.settle().await }
+    }
+
     /// Whether something of a keyspace is not written yet.
     fn has_unwritten(&self, keyspace: &Arc<str>) -> bool {
         self.waiting.iter().any(|(put, _)| put.keyspace == *keyspace)
@@ -171,10 +177,12 @@ impl Recorded {
     async fn write_now(&mut self, puts: Vec<Put>) -> Result<usize> {
         let mut before = Vec::new();
         if self.log.is_some() {
+            // A statement that has waited for a row's lock overwrites a newer value than its snapshot shows.
+            let how = if self.sees_one_moment() { Reading::Snapshot } else { Reading::ForUpdate };
             for put in &puts {
                 let value = match put.is_new {
                     true => None,
-                    false => self.inner.get(&put.keyspace, put.key.clone(), Reading::Snapshot).await?,
+                    false => self.inner.get(&put.keyspace, put.key.clone(), how).await?,
                 };
                 before.push(((put.keyspace.clone(), put.key.clone()), value));
             }
@@ -196,8 +204,16 @@ impl Store for Recorded {
         self.inner.sees_one_moment()
     }
 
-    fn set_lock_wait(&mut self, wait: LockWait) {
-        self.inner.set_lock_wait(wait);
+    fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        Box::pin(async move {
+            self.settle_keys(keyspace, keys).await?;
+            self.inner.try_lock(keyspace, keys, wait).await
+        })
     }
 
     fn get<'a>(
@@ -225,11 +241,7 @@ impl Store for Recorded {
         how: Reading,
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
         Box::pin(async move {
-            if !self.places.is_empty()
-                && keys.iter().any(|key| self.places.contains_key(&(keyspace.clone(), key.clone())))
-            {
-                self.settle().await?;
-            }
+            self.settle_keys(keyspace, &keys).await?;
             self.inner.get_all(keyspace, keys, how).await
         })
     }

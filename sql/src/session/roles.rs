@@ -155,7 +155,7 @@ impl Session {
             let message = format!("{tag} cannot run inside a transaction block");
             return Some(Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message)));
         }
-        Some(self.change_roles(statement).await.map(|()| Answer::Done(tag.to_owned())))
+        Some(Box::pin(self.change_roles(statement)).await.map(|()| Answer::Done(tag.to_owned())))
     }
 
     async fn change_roles(&mut self, statement: &Statement) -> Result<()> {

@@ -4,13 +4,13 @@ use super::Session;
 use crate::catalog::{Catalog, Table};
 use crate::error::Result;
 use crate::schema::Schema;
-use crate::store::{Begin, Store};
+use crate::store::{Begin, Checked, Store};
 use std::sync::Arc;
 
 impl Session {
     /// Looks at all rows once more when every node knows the rules that a transaction has added. If one breaks them, they go again.
     pub(super) async fn check_new_rules(&mut self, before: &Catalog, has_waited: bool) -> Result<()> {
-        let catalog = self.shared.catalog(false).await?;
+        let catalog = self.shared.of_database(self.shared.catalog(false).await?, self.database.as_ref());
         let is_stricter = |then: &Table, now: &Table| {
             then.rows.keyspace == now.rows.keyspace && !then.keeps_to_rules_of(now)
         };
@@ -37,7 +37,7 @@ impl Session {
                 own: Vec::new(),
                 concerns_others: false,
             }
-            .check_rows(&now)
+            .check_rows(&now, Checked::Nothing)
             .await;
             Store::abort(store).await;
             if let Err(error) = checked {

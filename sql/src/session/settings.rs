@@ -66,7 +66,6 @@ const FIXED: &[&str] = &[
     "bytea_output",
     "max_connections",
     "jit",
-    "lock_timeout",
     "default_tablespace",
     "default_table_access_method",
 ];

@@ -3,10 +3,10 @@
 use crate::catalog::{Catalog, ObjectId, TEMPORARY, Table, is_due, load, read_version};
 use crate::error::Result;
 use crate::sequences::Sequences;
-use crate::statistics::Statements;
+use crate::statistics::{Builds, Statements};
 use crate::store::{Begin, Database, Once, Reading};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// For how long a node takes its copy of the catalog for right without asking, in microseconds. Other nodes wait for longer before they rely on a
@@ -25,6 +25,8 @@ pub struct OfNode {
     pub(super) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
     /// What statements have cost.
     pub statements: Arc<Statements>,
+    /// Indexes that are being built.
+    pub(super) builds: Arc<Builds>,
     /// Rows that were changed since somebody looked at their table, or tried, and when that was.
     changed: Mutex<BTreeMap<ObjectId, (u64, Option<i64>)>>,
     /// A table that somebody should look at; zero: none.
@@ -70,15 +72,23 @@ pub struct Shared {
     pub statement_bytes_max: usize,
     /// What those of other users share, too.
     pub of_node: Arc<OfNode>,
+    /// When to look next for indexes whose builder has died.
+    pub(super) builds_due: AtomicI64,
 }
 
 impl Shared {
     /// With what all users of the node share.
     pub fn new(database: Arc<dyn Database>, of_node: Arc<OfNode>, statement_bytes_max: usize) -> Self {
-        Self { database, sequences: Sequences::default(), statement_bytes_max, of_node }
+        Self {
+            database,
+            sequences: Sequences::default(),
+            statement_bytes_max,
+            of_node,
+            builds_due: AtomicI64::new(0),
+        }
     }
 
-    fn copy(&self) -> MutexGuard<'_, (Arc<Catalog>, Option<i64>)> {
+    pub(super) fn copy(&self) -> MutexGuard<'_, (Arc<Catalog>, Option<i64>)> {
         self.of_node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -98,7 +108,7 @@ impl Shared {
             .await?;
         let found = match read_version(&mut *store, Reading::Snapshot).await {
             Ok(version) if version == known.version && checked.is_some() => Ok(known),
-            Ok(_) => load(&mut *store).await.map(Arc::new),
+            Ok(_) => Box::pin(load(&mut *store)).await.map(Arc::new),
             Err(error) => Err(error),
         };
         store.abort().await;

@@ -5,12 +5,12 @@ use super::recorded::Key;
 use crate::catalog::{AtCommit, Catalog, Object, ObjectId};
 use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError, state};
-use crate::plan::LockWait;
-use crate::store::{Page, Put, Range, Reading, Store, is_temporary};
+use crate::store::{Page, Put, Range, Reading, Store, Values, is_temporary};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// What an entry takes beside its key and its value.
 const ENTRY_BYTES: usize = 96;
@@ -195,8 +195,16 @@ impl Store for WithRows {
         self.inner.sees_one_moment()
     }
 
-    fn set_lock_wait(&mut self, wait: LockWait) {
-        self.inner.set_lock_wait(wait);
+    fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        if !is_temporary(keyspace) {
+            return self.inner.try_lock(keyspace, keys, wait);
+        }
+        Box::pin(async move { self.get_all(keyspace, keys.to_vec(), Reading::ForUpdate).await.map(Some) })
     }
 
     fn get<'a>(

@@ -12,6 +12,7 @@ use crate::types::Type;
 use crate::value::{Array, Value, without_blanks};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// What keyspaces of tables are told to place keys by.
@@ -117,8 +118,11 @@ fn escape(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Takes the first column apart from the rest.
-fn unescape(key: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+fn unescape(key: &[u8]) -> Option<(Cow<'_, [u8]>, &[u8])> {
     let end = key.iter().position(|byte| *byte == SEPARATOR)?;
+    if !key[..end].contains(&ESCAPE) {
+        return Some((key[..end].into(), &key[end + 1..]));
+    }
     let mut out = Vec::with_capacity(end);
     let mut bytes = key[..end].iter();
     while let Some(&byte) = bytes.next() {
@@ -128,7 +132,7 @@ fn unescape(key: &[u8]) -> Option<(Vec<u8>, &[u8])> {
             other => other,
         });
     }
-    Some((out, &key[end + 1..]))
+    Some((out.into(), &key[end + 1..]))
 }
 
 fn encode(value: &Value, out: &mut Vec<u8>) {
@@ -217,18 +221,28 @@ fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 /// # Errors
 /// `XX001` for bytes that are no such key.
 pub fn decode_key<'a>(key: &'a [u8], parts: &[Part]) -> Result<(Vec<Value>, &'a [u8])> {
+    let mut values = Vec::with_capacity(parts.len());
+    let rest = each_key_column(key, parts, |_, value| values.push(value))?;
+    Ok((values, rest))
+}
+
+/// The same without a list: `tell` gets each column's number and value.
+pub(crate) fn each_key_column<'a>(
+    key: &'a [u8],
+    parts: &[Part],
+    mut tell: impl FnMut(usize, Value),
+) -> Result<&'a [u8]> {
     let corrupt = || SqlError::new(state::DATA_CORRUPTED, "a stored key cannot be read");
     let (first, mut rest) = unescape(key).ok_or_else(corrupt)?;
-    let mut values = Vec::with_capacity(parts.len());
     for (number, part) in parts.iter().enumerate() {
         let source = if number == 0 { &first[..] } else { rest };
         let mut reader = Reader { rest: source, mask: if part.descending { 0xff } else { 0 } };
-        values.push(reader.value(part.ty).ok_or_else(corrupt)?);
+        tell(number, reader.value(part.ty).ok_or_else(corrupt)?);
         if number > 0 {
             rest = &rest[source.len() - reader.rest.len()..];
         }
     }
-    Ok((values, rest))
+    Ok(rest)
 }
 
 struct Reader<'a> {

@@ -5,6 +5,7 @@ mod notification;
 mod roles;
 mod row;
 
+pub(crate) use key::each_key_column;
 pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
 pub use notification::Notification;
 pub(crate) use notification::check_notification;
@@ -13,10 +14,10 @@ pub use row::{Cell, decode_columns, decode_row, encode_row};
 
 use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError};
-use crate::plan::LockWait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How a key is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,6 +74,9 @@ pub struct Put {
 /// The error of a key that must be new and is not.
 pub type Taken = Box<dyn Fn() -> SqlError + Send + Sync>;
 
+/// For each of several keys its value, if it has one.
+pub type Values = Vec<Option<Bytes>>;
+
 /// Some keys of a range, in order.
 #[derive(Debug, Default)]
 pub struct Page {
@@ -88,8 +92,15 @@ pub trait Store: Send + Sync {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>>;
     /// Whether all its statements see one moment: a row that has changed since cannot be changed again.
     fn sees_one_moment(&self) -> bool;
-    /// What to do from now on where somebody else has a key's lock. If it does not wait, it answers `55P03`.
-    fn set_lock_wait(&mut self, wait: LockWait);
+    /// Takes the locks of keys and answers their newest values. None if another transaction still holds a lock after the wait.
+    fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        _wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        Box::pin(async move { self.get_all(keyspace, keys.to_vec(), Reading::ForUpdate).await.map(Some) })
+    }
     /// A key's value.
     fn get<'a>(
         &'a mut self,
@@ -224,6 +235,17 @@ pub struct Begin {
     pub once: Option<Once>,
     /// It reads what was there at this time, in microseconds since 2000, and writes nothing.
     pub at: Option<i64>,
+}
+
+impl Begin {
+    /// The value of a setting that shows a transaction's mode. None for other settings.
+    pub(crate) fn setting(self, name: &str) -> Option<&'static str> {
+        match name {
+            "transaction_isolation" => Some(self.isolation.name()),
+            "transaction_read_only" => Some(if self.read_only { "on" } else { "off" }),
+            _ => None,
+        }
+    }
 }
 
 /// What a query reads that is all of its transaction.

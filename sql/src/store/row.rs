@@ -19,7 +19,17 @@ fn put_number(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
+#[inline]
 fn take_number(bytes: &mut &[u8]) -> Result<u64> {
+    if let [small @ 0..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Ok(u64::from(*small));
+    }
+    take_long_number(bytes)
+}
+
+#[cold]
+fn take_long_number(bytes: &mut &[u8]) -> Result<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
         if !bytes.has_remaining() {
@@ -70,9 +80,8 @@ fn put_int(number: i64, out: &mut Vec<u8>) {
 fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
     let int = |bytes: &[u8]| {
         let last = *bytes.last().filter(|_| bytes.len() <= 8).ok_or_else(corrupt)?;
-        let mut whole = [if last & 0x80 == 0 { 0 } else { 0xff }; 8];
-        whole[..bytes.len()].copy_from_slice(bytes);
-        Ok::<_, SqlError>(i64::from_le_bytes(whole))
+        let sign = i64::from(last.cast_signed() >> 7);
+        Ok::<_, SqlError>(bytes.iter().rfold(sign, |number, byte| number << 8 | i64::from(*byte)))
     };
     Ok(match ty {
         Type::Date => Value::Date(int(bytes)? as i32),
@@ -148,14 +157,15 @@ pub fn decode_row(
     place: impl Fn(u32) -> Option<(usize, Type)>,
 ) -> Result<Vec<(u64, Bytes)>> {
     let mut others = Vec::new();
-    each_cell(&row, |marked, bytes| {
+    let mut rest = &row[..];
+    while !rest.is_empty() {
+        let (marked, bytes) = take_cell(&mut rest)?;
         match place((marked >> 1) as u32) {
             Some((place, _)) if marked & 1 == 1 => values[place] = Value::Null,
             Some((place, ty)) => values[place] = take_value(&row, bytes, ty)?,
             None => others.push((marked, row.slice_ref(bytes))),
         }
-        Ok(())
-    })?;
+    }
     Ok(others)
 }
 
@@ -164,23 +174,23 @@ pub fn decode_row(
 /// # Errors
 /// `XX001` for bytes that are no row.
 pub fn decode_columns(row: &Bytes, values: &mut [Value], columns: &[Option<(usize, Type)>]) -> Result<()> {
-    each_cell(row, |marked, bytes| {
-        if let Some((place, ty)) = columns.get((marked >> 1) as usize).copied().flatten() {
-            values[place] = if marked & 1 == 1 { Value::Null } else { take_value(row, bytes, ty)? };
+    let (mut rest, mut wanted) = (&row[..], columns.iter().flatten().count());
+    while wanted > 0 && !rest.is_empty() {
+        let (marked, bytes) = take_cell(&mut rest)?;
+        if let Some(Some((place, ty))) = columns.get((marked >> 1) as usize) {
+            values[*place] = if marked & 1 == 1 { Value::Null } else { take_value(row, bytes, *ty)? };
+            wanted -= 1;
         }
-        Ok(())
-    })
-}
-
-fn each_cell<'a>(mut row: &'a [u8], mut tell: impl FnMut(u64, &'a [u8]) -> Result<()>) -> Result<()> {
-    while !row.is_empty() {
-        let marked = take_number(&mut row)?;
-        let length = take_number(&mut row)? as usize;
-        let (bytes, rest) = row.split_at_checked(length).ok_or_else(corrupt)?;
-        row = rest;
-        tell(marked, bytes)?;
     }
     Ok(())
+}
+
+/// The next column's [`mark`] and bytes.
+#[inline]
+fn take_cell<'a>(row: &mut &'a [u8]) -> Result<(u64, &'a [u8])> {
+    let marked = take_number(row)?;
+    let length = take_number(row)? as usize;
+    Ok((marked, row.split_off(..length).ok_or_else(corrupt)?))
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! `pg_stat_statements`: see [`crate::statistics`].
+//! `pg_stat_statements` and `pg_stat_progress_create_index`: see [`crate::statistics`].
 
 use super::pg::table;
 use super::{SystemTable, id, text};
+use crate::catalog::ObjectId;
 use crate::expr::Environment;
 use crate::expr::functions::system::OWNER;
 use crate::types::Type::{Float8, Int8, Oid, Text};
@@ -33,21 +34,44 @@ fn rows(environment: &Environment) -> Vec<Vec<Value>> {
     .collect()
 }
 
-pub(super) const TABLES: &[SystemTable] = &[table(
-    12_010,
-    "pg_stat_statements",
-    &[
-        ("userid", Oid),
-        ("queryid", Int8),
-        ("query", Text),
-        ("plans", Int8),
-        ("calls", Int8),
-        ("failures", Int8),
-        ("total_exec_time", Float8),
-        ("min_exec_time", Float8),
-        ("max_exec_time", Float8),
-        ("mean_exec_time", Float8),
-        ("rows", Int8),
-    ],
-    rows,
-)];
+fn builds(environment: &Environment) -> Vec<Vec<Value>> {
+    let row = |(&index, &(table, done)): (&ObjectId, &(ObjectId, usize))| {
+        let known = environment.catalog.table(table).and_then(|table| table.statistics.as_ref());
+        let total = known.map_or(0, |known| known.rows as i64);
+        vec![id(table), id(index), text("building index"), Value::Int(total), Value::Int(done as i64)]
+    };
+    environment.builds.all().iter().map(row).collect()
+}
+
+pub(super) const TABLES: &[SystemTable] = &[
+    table(
+        12_989,
+        "pg_stat_statements",
+        &[
+            ("userid", Oid),
+            ("queryid", Int8),
+            ("query", Text),
+            ("plans", Int8),
+            ("calls", Int8),
+            ("failures", Int8),
+            ("total_exec_time", Float8),
+            ("min_exec_time", Float8),
+            ("max_exec_time", Float8),
+            ("mean_exec_time", Float8),
+            ("rows", Int8),
+        ],
+        rows,
+    ),
+    table(
+        12_990,
+        "pg_stat_progress_create_index",
+        &[
+            ("relid", Oid),
+            ("index_relid", Oid),
+            ("phase", Text),
+            ("tuples_total", Int8),
+            ("tuples_done", Int8),
+        ],
+        builds,
+    ),
+];

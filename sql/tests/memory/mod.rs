@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use trandb_sql::errand::{Answers, Count, Errand, Found, Run, rows_from_bytes, rows_to_bytes};
-use trandb_sql::plan::LockWait;
 use trandb_sql::store::{
     Begin, Database, Notification, Page, Placement, Put, Range, Reading, Scratch, Store,
 };
@@ -97,8 +96,6 @@ impl Store for Txn {
     fn sees_one_moment(&self) -> bool {
         self.begin.isolation.sees_one_moment()
     }
-
-    fn set_lock_wait(&mut self, _: LockWait) {}
 
     fn get<'a>(
         &'a mut self,

@@ -17,6 +17,9 @@ const MESSAGE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
 /// How much earlier than its caller a waiter gives up, so that the answer still comes through.
 const MARGIN: Duration = Duration::from_millis(50);
 
+/// How long a transaction keeps its place in a lock's queue after a limited wait, so that it can ask again.
+const PLACE_KEPT: Duration = Duration::from_millis(100);
+
 /// Keys whose locks are asked for at once.
 const FREE_MAX: usize = 1024;
 
@@ -47,7 +50,8 @@ fn strange() -> Error {
 }
 
 impl Database {
-    /// Takes the locks of several keys, and waits until the deadline for those that others have.
+    /// Takes the locks of keys. Waits for those that others hold: until the deadline, or for as long as `wait` says. False if that wait was too
+    /// short; the locks that were taken until then stay.
     ///
     /// # Errors
     /// As of [`Self::lock_key`].
@@ -55,29 +59,30 @@ impl Database {
         &self,
         txn: TxnId,
         keys: &[EncodedKey],
+        wait: Option<Duration>,
         request: &RequestContext,
-    ) -> Result<(), Error> {
-        if let [key] = keys {
-            return self.lock_key(txn, key, request).await;
+    ) -> Result<bool, Error> {
+        if let ([key], None) = (keys, wait) {
+            return self.lock_key(txn, key, None, request).await;
         }
+        let until = wait.map(|wait| Instant::now() + wait);
         let mut places: BTreeMap<Option<PartitionId>, Vec<EncodedKey>> = BTreeMap::new();
         keys.iter().for_each(|key| places.entry(self.partition_of(key)).or_default().push(key.clone()));
         for (partition, keys) in places {
             let partition = partition.ok_or_else(no_map)?;
-            let mut at = 0;
-            while at < keys.len() {
-                let next = &keys[at..keys.len().min(at + FREE_MAX)];
-                if next.len() > 1 {
-                    at += self.lock_free(txn, partition, next.to_vec(), request).await?;
-                }
-                // A transaction waits for one lock at a time, so that deadlocks can be found.
-                if let Some(key) = keys.get(at) {
-                    self.lock_key(txn, key, request).await?;
-                    at += 1;
+            for mut keys in keys.chunks(FREE_MAX) {
+                while !keys.is_empty() {
+                    let free = self.lock_free(txn, partition, keys, request).await?;
+                    let Some([taken, rest @ ..]) = keys.get(free..) else { break };
+                    // A transaction waits for one lock at a time, so that deadlocks can be found.
+                    if wait == Some(Duration::ZERO) || !self.lock_key(txn, taken, until, request).await? {
+                        return Ok(false);
+                    }
+                    keys = rest;
                 }
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Takes the locks of keys of one partition, up to the first one that somebody else has. How many.
@@ -85,50 +90,62 @@ impl Database {
         &self,
         txn: TxnId,
         partition: PartitionId,
-        keys: Vec<EncodedKey>,
+        keys: &[EncodedKey],
         request: &RequestContext,
     ) -> Result<usize, Error> {
         let context = self.context();
         context.transactions.locking().partitions.entry(txn).or_default().insert(partition);
-        match self.lock_call(partition, txn, &LockAsk::Free { keys }, request).await? {
+        let here = context.replica(partition);
+        if let Some(taken) =
+            here.and_then(|here| here.change_now(|core| core.lock_at_once(txn, keys, context.now()))?)
+        {
+            return Ok(taken);
+        }
+        match self.lock_call(partition, txn, &LockAsk::Free { keys: keys.to_vec() }, request).await? {
             LockAnswer::Upto(taken) => Ok(taken as usize),
             _ => Err(strange()),
         }
     }
 
-    /// Waits for a key's lock until the deadline.
+    /// Waits for a key's lock until the deadline. False if `until` comes first.
     ///
     /// # Errors
     /// `unavailable` when it was not got in time, `conflict` when waiting for it closed a cycle.
-    pub(super) async fn lock_key(
+    async fn lock_key(
         &self,
         txn: TxnId,
         key: &EncodedKey,
+        until: Option<Instant>,
         request: &RequestContext,
-    ) -> Result<(), Error> {
+    ) -> Result<bool, Error> {
         let context = self.context();
         let partition = self.partition_of(key).ok_or_else(no_map)?;
         let began = Instant::now();
         let within = request.deadline.saturating_duration_since(began).saturating_sub(MARGIN);
+        let within =
+            until.map_or(within, |until| within.min(until.saturating_duration_since(began) + PLACE_KEPT));
         let ask = LockAsk::Lock { key: key.clone(), within_ms: within.as_millis() as u64 };
         let (_span, request) = phase("txn lock wait", context.node, Some(txn), request);
         let victim = context.transactions.begin_wait(txn, partition);
         let answer = tokio::select! {
             biased;
             Ok(cycle) = victim => Err(Error::conflict(cycle)),
-            answer = self.lock_call(partition, txn, &ask, &request) => answer,
+            answer = self.lock_call(partition, txn, &ask, &request) => answer.map(Some),
+            () = tokio::time::sleep_until(until.unwrap_or(began)), if until.is_some() => Ok(None),
         };
         context.transactions.end_wait(txn);
         metrics::histogram!("trandb_txn_lock_wait_seconds").record(began.elapsed().as_secs_f64());
         match answer {
-            Ok(LockAnswer::Granted) => Ok(()),
-            Ok(LockAnswer::TimedOut { holder }) => {
+            Ok(Some(LockAnswer::Granted)) => Ok(true),
+            Ok(None) => Ok(false),
+            Ok(Some(LockAnswer::TimedOut { .. })) if until.is_some() => Ok(false),
+            Ok(Some(LockAnswer::TimedOut { holder })) => {
                 tracing::debug!(%txn, %holder, "a key's lock was not had in time");
                 let key = key.user_key();
                 let key = key.escape_ascii();
                 Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
             }
-            Ok(LockAnswer::Done | LockAnswer::Upto(_)) => Err(strange()),
+            Ok(Some(LockAnswer::Done | LockAnswer::Upto(_))) => Err(strange()),
             Err(error) => {
                 tell(context, partition, txn, LockAsk::GiveUp { key: key.clone() });
                 Err(error)
@@ -141,7 +158,10 @@ impl Database {
         let context = self.context();
         let partitions = context.transactions.locking().partitions.remove(&txn);
         for partition in partitions.into_iter().flatten() {
-            tell(context, partition, txn, LockAsk::Release);
+            let here = context.replica(partition);
+            if here.and_then(|here| here.change_now(|core| core.unlock_at_once(txn))) != Some(true) {
+                tell(context, partition, txn, LockAsk::Release);
+            }
         }
     }
 }

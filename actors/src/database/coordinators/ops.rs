@@ -3,6 +3,7 @@
 use crate::database::{Database, Range, RequestContext};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use trandb_cluster::command::Condition;
 use trandb_cluster::limits::{SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::txn::{Coordinator, TxnKey, TxnOp, TxnResponse, TxnWrite};
@@ -42,14 +43,14 @@ pub(super) async fn run(
         TxnOp::Checked(op) => match *op {
             TxnOp::Get(key) => {
                 let key = encode(database, &key)?;
-                let value = get(database, core, &key, request).await?;
-                core.check(&key, core.read_at())?;
+                let value = get(database, core, &key, core.checks_at(), request).await?;
+                core.check(&key, core.checks_at())?;
                 Ok(TxnResponse::Value(value))
             }
             TxnOp::GetAll(keys) => {
                 let keys = encode_all(database, core, &keys)?;
-                let values = get_all(database, core, &keys, request).await?;
-                let at = core.read_at();
+                let at = core.checks_at();
+                let values = get_all(database, core, &keys, at, request).await?;
                 keys.iter().try_for_each(|key| core.check(key, at))?;
                 Ok(TxnResponse::Values(values))
             }
@@ -60,11 +61,11 @@ pub(super) async fn run(
         },
         TxnOp::Get(key) => {
             let key = encode(database, &key)?;
-            Ok(TxnResponse::Value(get(database, core, &key, request).await?))
+            Ok(TxnResponse::Value(get(database, core, &key, core.read_at(), request).await?))
         }
         TxnOp::Exists(key) => {
             let key = encode(database, &key)?;
-            let value = get(database, core, &key, request).await?;
+            let value = get(database, core, &key, core.checks_at(), request).await?;
             if value.is_some() {
                 core.needs(&key)?;
             }
@@ -81,11 +82,15 @@ pub(super) async fn run(
         }
         TxnOp::GetAll(keys) => {
             let keys = encode_all(database, core, &keys)?;
-            Ok(TxnResponse::Values(get_all(database, core, &keys, request).await?))
+            Ok(TxnResponse::Values(get_all(database, core, &keys, core.read_at(), request).await?))
         }
         TxnOp::GetAllForUpdate(keys) => {
             let keys = encode_all(database, core, &keys)?;
             Ok(TxnResponse::Values(all_for_update(database, core, &keys, request).await?))
+        }
+        TxnOp::TryForUpdate { keys, wait_ms } => {
+            let keys = encode_all(database, core, &keys)?;
+            try_for_update(database, core, &keys, Duration::from_millis(wait_ms.into()), request).await
         }
         TxnOp::Write(write) => match put(database, core, vec![write], request).await? {
             (1, _) => Ok(TxnResponse::Done),
@@ -132,9 +137,10 @@ async fn get(
     database: &Database,
     core: &mut Coordinator,
     key: &EncodedKey,
+    at: Timestamp,
     request: &RequestContext,
 ) -> Result<Option<Versioned>, Error> {
-    Ok(get_all(database, core, std::slice::from_ref(key), request).await?.pop().flatten())
+    Ok(get_all(database, core, std::slice::from_ref(key), at, request).await?.pop().flatten())
 }
 
 /// Several of them.
@@ -142,13 +148,13 @@ async fn get_all(
     database: &Database,
     core: &mut Coordinator,
     keys: &[EncodedKey],
+    at: Timestamp,
     request: &RequestContext,
 ) -> Result<Vec<Option<Versioned>>, Error> {
     let others: Vec<EncodedKey> = keys.iter().filter(|key| core.own(key).is_none()).cloned().collect();
-    let at = core.read_at();
     let mut found = match others.is_empty() {
         true => Vec::new(),
-        false => read(database, &others, at, request).await?,
+        false => read(database, &others, |_| at, request).await?,
     }
     .into_iter();
     others.iter().try_for_each(|key| core.saw(key, at))?;
@@ -167,13 +173,9 @@ async fn all_for_update(
     keys: &[EncodedKey],
     request: &RequestContext,
 ) -> Result<Vec<Option<Versioned>>, Error> {
-    if core.is_read_only() {
-        return Err(Error::invalid("the transaction is read only"));
-    }
-    let locked = database.lock_keys(core.txn(), keys, request).await;
-    locked.inspect_err(|error| count_conflict("deadlock", error))?;
+    lock(database, core, keys, None, request).await?;
     let at = database.timestamp(request).await?;
-    let found = read(database, keys, at, request).await?;
+    let found = read(database, keys, |_| at, request).await?;
     keys.iter()
         .zip(found)
         .map(|(key, found)| {
@@ -183,13 +185,54 @@ async fn all_for_update(
         .collect()
 }
 
+/// See [`TxnOp::TryForUpdate`].
+async fn try_for_update(
+    database: &Database,
+    core: &mut Coordinator,
+    keys: &[EncodedKey],
+    wait: Duration,
+    request: &RequestContext,
+) -> Result<TxnResponse, Error> {
+    if !lock(database, core, keys, Some(wait), request).await? {
+        core.uncount_ops(keys.len().saturating_sub(1));
+        return Ok(TxnResponse::Done);
+    }
+    let at = database.timestamp(request).await?;
+    core.statement_locked(at);
+    let mut values = read(database, keys, |_| at, request).await?;
+    for (key, value) in keys.iter().zip(&mut values) {
+        match value {
+            Some(_) => core.saw_for_update(key, at)?,
+            None => core.missed_for_update(key, at)?,
+        }
+        if let Some(own) = core.own(key) {
+            *value = own.clone().map(written);
+        }
+    }
+    Ok(TxnResponse::Values(values))
+}
+
+async fn lock(
+    database: &Database,
+    core: &Coordinator,
+    keys: &[EncodedKey],
+    wait: Option<Duration>,
+    request: &RequestContext,
+) -> Result<bool, Error> {
+    if core.is_read_only() {
+        return Err(Error::invalid("the transaction is read only"));
+    }
+    let locked = database.lock_keys(core.txn(), keys, wait, request).await;
+    locked.inspect_err(|error| count_conflict("deadlock", error))
+}
+
 async fn read(
     database: &Database,
     keys: &[EncodedKey],
-    at: Timestamp,
+    at: impl Fn(&EncodedKey) -> Timestamp,
     request: &RequestContext,
 ) -> Result<Vec<Option<Versioned>>, Error> {
-    let reads = keys.iter().map(|key| KeyOp::Get { key: key.clone(), at: Some(at) }).collect();
+    let reads = keys.iter().map(|key| KeyOp::Get { key: key.clone(), at: Some(at(key)) }).collect();
     let replies = database.execute_settled(reads, request).await.into_iter();
     replies
         .map(|reply| match reply.result {
@@ -233,12 +276,12 @@ async fn put(
         if core.wants_own_snapshots() {
             core.set_statement_snapshot(database.timestamp(request).await?);
         }
-        found = read(database, &asked, core.read_at(), request).await?.into_iter();
+        found = read(database, &asked, |key| core.condition_at(key), request).await?.into_iter();
     }
-    let (at, count) = (core.read_at(), encoded.len());
+    let count = encoded.len();
     for (done, (key, value, condition, lifetime)) in encoded.into_iter().enumerate() {
         if condition != Condition::Any {
-            let found = found.next().flatten();
+            let (at, found) = (core.condition_at(&key), found.next().flatten());
             let current = match core.own(&key) {
                 Some(own) => own.as_ref().map(|_| OWN),
                 None => {
@@ -283,7 +326,7 @@ async fn page(
 ) -> Result<Page, Error> {
     let keyspace = database.keyspace(scan.keyspace.as_deref())?;
     let range = Range::of(&scan, keyspace)?;
-    let at = range.at.unwrap_or(core.read_at());
+    let at = range.at.unwrap_or(if checked == Checked::Nothing { core.read_at() } else { core.checks_at() });
     let keys_only = scan.keys_only;
     let limit = match scan.limit as usize {
         0 => SCAN_PAGE_ENTRIES_DEFAULT,

@@ -217,6 +217,7 @@ impl Shape {
             | TxnOp::Writes(_)
             | TxnOp::GetAll(_)
             | TxnOp::GetAllForUpdate(_)
+            | TxnOp::TryForUpdate { .. }
             | TxnOp::Close(_)
             | TxnOp::Statement => Self::Read,
             TxnOp::Write(write) => Self::Write { deletes: write.value.is_none() },

@@ -138,6 +138,11 @@ impl Function {
         self.name != "random" && !asks_session.iter().any(is_among)
     }
 
+    /// Whether a call has an effect, or may answer differently each time within one statement.
+    pub(crate) fn is_volatile(&self) -> bool {
+        matches!(self.name, "random" | "gen_random_uuid" | "row_id" | "set_config" | "pg_notify")
+    }
+
     fn arg(&self, at: usize) -> Option<Type> {
         self.args.get(at).copied().or_else(|| self.args.last().copied().filter(|_| self.variadic))
     }

@@ -1,0 +1,58 @@
+//! Sieves: a hash join tells the scan of its other side which keys can have a partner, so that most other rows stay where they lie.
+//!
+//! A sieve is a bitmap over the low bits of whole numbers. It lets every key of the join pass, and some others. It uses no hash function, so
+//! all nodes and releases agree on it.
+
+use crate::value::Value;
+use serde::{Deserialize, Serialize};
+
+/// Bits for each key: of other numbers, about one in so many passes.
+const BITS_PER_KEY: usize = 32;
+
+/// Bits of a sieve, which travels with every request of its errand. With more than a quarter as many keys no sieve is made.
+const BITS_MAX: usize = 1 << 20;
+
+/// See the [module](self).
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Sieve(Vec<u64>);
+
+impl Sieve {
+    /// None unless the keys are whole numbers, and few enough.
+    pub(crate) fn of<'a>(keys: impl ExactSizeIterator<Item = &'a Value>) -> Option<Self> {
+        if keys.len() > BITS_MAX / 4 {
+            return None;
+        }
+        let bits = (keys.len() * BITS_PER_KEY).next_power_of_two().clamp(64, BITS_MAX);
+        let mut sieve = Self(vec![0; bits / 64]);
+        for key in keys.filter(|key| !key.is_null()) {
+            let (word, bit) = sieve.place(key.as_int()?);
+            sieve.0[word] |= bit;
+        }
+        Some(sieve)
+    }
+
+    /// False only if the value is none of the keys.
+    pub(super) fn passes(&self, value: &Value) -> bool {
+        let Some((word, bit)) = value.as_int().map(|number| self.place(number)) else { return true };
+        self.0.get(word).is_none_or(|word| word & bit != 0)
+    }
+
+    fn place(&self, number: i64) -> (usize, u64) {
+        ((number >> 6) as usize & self.0.len().wrapping_sub(1), 1 << (number & 63))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_keys_pass_and_few_others() {
+        let keys: Vec<Value> =
+            (-50..50).map(|n| n * 977).chain([i64::MIN, i64::MAX]).map(Value::Int).collect();
+        let sieve = Sieve::of(keys.iter()).expect("they are numbers");
+        assert!(keys.iter().all(|key| sieve.passes(key)));
+        assert!((0..10_000).filter(|&number| sieve.passes(&Value::Int(number))).count() < 500);
+        assert_eq!(Sieve::of([Value::text("a")].iter()), None);
+    }
+}

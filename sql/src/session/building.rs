@@ -1,0 +1,196 @@
+//! Building indexes of tables that others write to.
+//!
+//! ```text
+//! look for duplicates ─▶ commit: all nodes write the index ─▶ fill it, page by page ─▶ queries read it
+//! ```
+//!
+//! The session that made the index fills it, and holds a lock meanwhile. If its node dies, the lock's lease ends, and another node fills the index
+//! from the start. The lock only saves work: two builders write the same entries.
+//!
+//! **Caveat:** a node takes over after a statement of one of its clients, with that client's rights. In a cluster with users that must be a superuser.
+
+use super::{Answer, Session};
+use crate::catalog::{Catalog, Index, ObjectId, Table};
+use crate::error::{Result, SqlError, state};
+use crate::expr::functions::text::quote_name;
+use crate::schema::{ROWS_AT_ONCE, duplicate, fill_next};
+use crate::store::{Begin, CATALOG, Store};
+use bytes::Bytes;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// How often to look for indexes without a builder, in microseconds.
+const LOOK_MICROS: i64 = 5_000_000;
+
+/// A table and one of its indexes.
+type Build = (ObjectId, ObjectId);
+
+fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
+    let table = catalog.table(table)?;
+    Some((table, table.indexes.iter().find(|other| other.id == index)?))
+}
+
+/// Takes the builders' locks, or keeps them. False if another session has one.
+async fn claim(store: &mut dyn Store, builds: &[Build]) -> Result<bool> {
+    let keys: Vec<Bytes> = builds.iter().map(|(_, index)| format!("building/{index}").into()).collect();
+    Ok(store.try_lock(&CATALOG.into(), &keys, Duration::ZERO).await?.is_some())
+}
+
+/// A query that answers a row if two rows would have the same entry.
+fn duplicates_query(catalog: &Catalog, table: &Table, index: &Index) -> String {
+    let text = |id| {
+        let column = table.column(id)?;
+        let computed = column.generated.as_ref().filter(|_| column.is_computed());
+        Some(computed.map_or_else(|| quote_name(&column.name), |text| format!("({text})")))
+    };
+    let keys: Vec<String> = index.columns.iter().filter_map(|part| text(part.column)).collect();
+    let are_set = keys.iter().map(|key| format!("{key} IS NOT NULL"));
+    let conditions: Vec<String> = index.only_if.and_then(text).into_iter().chain(are_set).collect();
+    let numbers: Vec<String> = (1..=keys.len()).map(|number| number.to_string()).collect();
+    format!(
+        "SELECT {} FROM {}.{} WHERE {} GROUP BY {} HAVING count(*) > 1 LIMIT 1",
+        keys.join(", "),
+        quote_name(&catalog.schema_name(table.schema)),
+        quote_name(&table.name),
+        conditions.join(" AND "),
+        numbers.join(", "),
+    )
+}
+
+impl Session {
+    /// Looks for duplicates in new unique indexes while the transaction can still be rolled back as a whole.
+    pub(super) async fn check_new_indexes(&mut self) -> Result<()> {
+        let Some(open) = &mut self.open else { return Ok(()) };
+        let catalog = open.catalog.clone();
+        open.unfilled.retain(|&build| find(&catalog, build).is_some());
+        for build in open.unfilled.clone() {
+            let Some((table, index)) = find(&catalog, build).filter(|(_, index)| index.is_unique) else {
+                continue;
+            };
+            for query in crate::parse::statements(&duplicates_query(&catalog, table, index))? {
+                let prepared = self.prepare_statement(Some(query.clone()), Vec::new()).await?;
+                let answer = self.run(&prepared, &query, &[], None).await?;
+                if matches!(answer, Answer::Rows { rows, .. } if !rows.is_empty()) {
+                    return Err(duplicate(table, index));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`. What fails is removed again.
+    pub(super) async fn fill_indexes(&mut self, unfilled: Vec<Build>, before: &Catalog) -> Result<()> {
+        let mut built = Ok(());
+        if !unfilled.is_empty() {
+            let mut locks = self.shared.database.begin(Begin::default()).await?;
+            // The client waits for the outcome, so this session builds with or without the locks.
+            drop(claim(&mut *locks, &unfilled).await);
+            self.shared.database.wait_for_nodes().await;
+            for build in unfilled.iter().copied() {
+                let filled = self.fill_index(build, &mut *locks).await;
+                built = built.and(self.end_build(build, filled).await);
+            }
+            locks.abort().await;
+        }
+        let checked = self.check_new_rules(before, !unfilled.is_empty()).await;
+        built.and(checked).map_err(|error| error.hint("The rest of the transaction is committed."))
+    }
+
+    /// Work for another task, now and then: it finishes the indexes whose builder has died.
+    pub fn abandoned_builds(&self) -> Option<impl Future<Output = Result<()>> + Send + 'static> {
+        let now = self.shared.database.now();
+        let next = |due| (due <= now).then_some(now + LOOK_MICROS);
+        self.shared.builds_due.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
+        let catalog = self.shared.copy().0.clone();
+        let mut builds = Vec::new();
+        for table in self.shared.of_database(catalog, self.database.as_ref()).tables() {
+            builds.extend(
+                table.indexes.iter().filter(|index| index.is_building).map(|index| (table.id, index.id)),
+            );
+        }
+        if builds.is_empty() {
+            return None;
+        }
+        let mut session = Self::new(self.shared.clone(), &self.user, 0);
+        Some(Box::pin(async move {
+            session.shared.database.wait_for_nodes().await;
+            let mut locks = session.shared.database.begin(Begin::default()).await?;
+            let done = session.take_over(builds, &mut *locks).await;
+            locks.abort().await;
+            if done.as_ref().is_err_and(|error| error.state() == state::INSUFFICIENT_PRIVILEGE) {
+                session.shared.builds_due.store(i64::MAX, Ordering::Relaxed);
+            }
+            done
+        }))
+    }
+
+    async fn take_over(&mut self, builds: Vec<Build>, locks: &mut dyn Store) -> Result<()> {
+        for build in builds {
+            if claim(locks, &[build]).await? {
+                match self.fill_index(build, locks).await {
+                    // Only errors about the rows are final. After others, the next look tries again.
+                    Err(error) if !matches!(&error.state()[..2], "22" | "23" | "54") => return Err(error),
+                    filled => self.end_build(build, filled).await?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn fill_index(&self, build: Build, locks: &mut dyn Store) -> Result<()> {
+        let filled = self.fill_pages(build, locks).await;
+        self.shared.of_node.builds.all().remove(&build.1);
+        filled
+    }
+
+    async fn fill_pages(&self, build: Build, locks: &mut dyn Store) -> Result<()> {
+        let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
+        loop {
+            let environment = self.environment(self.shared.catalog(done == 0).await?);
+            let Some((table, index)) = find(&environment.catalog, build) else {
+                return Err(SqlError::new(
+                    state::UNDEFINED_OBJECT,
+                    "the index was dropped while it was built",
+                ));
+            };
+            if !index.is_building {
+                return Ok(());
+            }
+            // A table that was rewritten meanwhile has other keys.
+            if keyspace.as_ref() != Some(&index.keyspace) {
+                (keyspace, start, done) = (Some(index.keyspace.clone()), Bytes::new(), 0);
+            }
+            self.shared.of_node.builds.all().insert(index.id, (table.id, done));
+            // A lock ends with its partition's leader.
+            drop(claim(locks, &[build]).await);
+            match fill_next(&*self.shared.database, table, index, start.clone(), &environment).await {
+                Ok(Some(next)) => (start, done) = (next, done + ROWS_AT_ONCE),
+                Ok(None) => return Ok(()),
+                // A client has changed one of the rows, or the outcome is unknown: the same page once more.
+                Err(error) if error.is_retryable() || error.is_open() => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Lets queries read an index that was filled, or removes one that was not.
+    async fn end_build(&mut self, build @ (table, index): Build, filled: Result<()>) -> Result<()> {
+        if filled.is_ok() {
+            let publish = |table: &mut Table| {
+                table
+                    .indexes
+                    .iter_mut()
+                    .filter(|other| other.id == index)
+                    .for_each(|index| index.is_building = false);
+            };
+            return self.change_table(table, publish).await;
+        }
+        let catalog = self.shared.catalog(true).await?;
+        if let Some((_, failed)) = find(&catalog, build) {
+            self.change_table(table, |table| table.remove_indexes(|other| other.id == index)).await?;
+            self.shared.database.wait_for_nodes().await;
+            self.drop_keyspaces(vec![failed.keyspace.to_string()]).await;
+        }
+        filled
+    }
+}

@@ -1,0 +1,16 @@
+CREATE TABLE t (id int PRIMARY KEY, n int);
+INSERT INTO t VALUES (1, 0), (2, 20), (3, NULL);
+SELECT CASE WHEN false THEN (SELECT id FROM t) ELSE 1 END;
+SELECT CASE WHEN false THEN 1 ELSE (SELECT id FROM t) END;
+SELECT coalesce(1, (SELECT id FROM t));
+SELECT id, CASE WHEN n <> 0 THEN (SELECT 100 / t.n) WHEN EXISTS (SELECT 1 WHERE t.n = 0) THEN -1 END FROM t ORDER BY 1;
+SELECT id FROM t WHERE n = 0 OR (SELECT 100 / t.n) > 0 ORDER BY 1;
+SELECT id, n <> 0 AND (SELECT 100 / t.n) > 9 FROM t ORDER BY 1;
+CREATE SEQUENCE s;
+SELECT id, coalesce(n, nextval('s')) FROM t ORDER BY 1;
+SELECT nextval('s');
+SELECT count(*) FROM generate_series(1, 200) g WHERE g = CASE WHEN random() < 0.5 THEN (SELECT g) ELSE (SELECT g + 0) END;
+SELECT nextval('s') FROM t LIMIT 1;
+SELECT count(*) FROM (SELECT id FROM t WHERE nextval('s') > 0 LIMIT 2) l;
+SELECT nextval('s');
+SELECT id, (WITH w AS (SELECT t.n) SELECT (SELECT n FROM w)), (WITH w AS (SELECT t.n) SELECT 20 IN (SELECT n FROM w)) FROM t ORDER BY 1;

@@ -1,0 +1,14 @@
+CREATE TABLE b (id int PRIMARY KEY);
+INSERT INTO b VALUES (2);
+CREATE TABLE c (id int PRIMARY KEY);
+ALTER TABLE b ADD n int DEFAULT 5 CHECK (n > 9);
+ALTER TABLE b ADD n int DEFAULT 5 REFERENCES c;
+INSERT INTO b VALUES (7);
+ALTER TABLE b ADD n int DEFAULT 5 UNIQUE;
+SELECT * FROM b ORDER BY 1;
+-- differs: the parser knows only columns there.
+INSERT INTO b VALUES (7) ON CONFLICT (id) WHERE id > 0 DO NOTHING;
+CREATE VIEW v AS SELECT * FROM b;
+-- differs: views are kept as text.
+ALTER TABLE b RENAME id TO number;
+SELECT * FROM v ORDER BY 1;
