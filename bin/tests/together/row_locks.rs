@@ -6,7 +6,8 @@ use postgres::{Client, NoTls, SimpleQueryMessage};
 
 /// Three nodes with a table of three rows, and two sessions.
 fn start() -> (Cluster, Client, Client) {
-    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    // Locks end with leadership. With one replica, no partition changes its leader.
+    let cluster = Cluster::start(3, &["--partitions", "3", "--replication", "1"]);
     let [mut a, mut b] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
     run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int, code int UNIQUE)");
     run(&mut a, "INSERT INTO t VALUES (1, 10), (2, 20), (3, 30)");

@@ -87,8 +87,7 @@ impl Session {
             drop(claim(&mut *locks, &unfilled).await);
             self.shared.database.wait_for_nodes().await;
             for build in unfilled.iter().copied() {
-                let filled = self.fill_index(build, &mut *locks).await;
-                built = built.and(self.end_build(build, filled).await);
+                built = built.and(self.build(build, &mut *locks, |_| true).await);
             }
             locks.abort().await;
         }
@@ -127,20 +126,26 @@ impl Session {
     async fn take_over(&mut self, builds: Vec<Build>, locks: &mut dyn Store) -> Result<()> {
         for build in builds {
             if claim(locks, &[build]).await? {
-                match self.fill_index(build, locks).await {
-                    // Only errors about the rows are final. After others, the next look tries again.
-                    Err(error) if !matches!(&error.state()[..2], "22" | "23" | "54") => return Err(error),
-                    filled => self.end_build(build, filled).await?,
-                }
+                // Only errors about the rows are final. After others, the next look tries again.
+                self.build(build, locks, |error| matches!(&error.state()[..2], "22" | "23" | "54")).await?;
             }
         }
         Ok(())
     }
 
-    async fn fill_index(&self, build: Build, locks: &mut dyn Store) -> Result<()> {
-        let filled = self.fill_pages(build, locks).await;
+    /// Fills an index and publishes it. If that fails with an error that `is_final`, the index is removed.
+    async fn build(
+        &mut self,
+        build: Build,
+        locks: &mut dyn Store,
+        is_final: fn(&SqlError) -> bool,
+    ) -> Result<()> {
+        let built = match self.fill_pages(build, locks).await {
+            Err(error) if !is_final(&error) => Err(error),
+            filled => self.end_build(build, filled).await,
+        };
         self.shared.of_node.builds.all().remove(&build.1);
-        filled
+        built
     }
 
     async fn fill_pages(&self, build: Build, locks: &mut dyn Store) -> Result<()> {
