@@ -1,7 +1,7 @@
 //! Reads: answered at once under a valid lease, otherwise when a majority has confirmed that this replica leads.
 //!
 //! A read of a snapshot also waits for writes of its keys that were on their way into the log when it came: their timestamps may be below the
-//! snapshot's. It does not wait for writes of other keys.
+//! snapshot's. Writes of other keys alone do not hold up a scan or a read of a few keys.
 
 use super::answer::{Answer, Refusal, Reply};
 use super::writes::keyspace_dropped;
@@ -30,7 +30,7 @@ pub(super) enum Read<C> {
         ops: Arc<Vec<KeyOp>>,
         /// The number that the next push had when the read came.
         since: u64,
-        /// As of a scan.
+        /// Batches below this may carry timestamps up to the snapshot's.
         horizon: u64,
         caller: C,
     },

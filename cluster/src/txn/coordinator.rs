@@ -10,6 +10,7 @@
 //! | serializable | the transaction's snapshot | since it was read |
 //!
 //! A key that was read for an update is checked at every level, from that read on. So is what was read by [`TxnOp::Checked`](super::TxnOp).
+//! Keys that SQL locked and found without a value are an exception: see [`Coordinator::missed_for_update`].
 
 use super::{Effects, Isolation, ReadKey, ReadRange, TxnId, TxnPut};
 use crate::compression;

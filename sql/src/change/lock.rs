@@ -112,7 +112,7 @@ pub(crate) struct Locking<'p> {
     pub(crate) input: Running<'p>,
     /// The tables, each with the place of its first column.
     pub(crate) tables: &'p [(Arc<Table>, usize)],
-    /// What must hold of a row that has changed meanwhile.
+    /// A row that changed while its lock was awaited must still meet this condition.
     pub(crate) condition: Option<&'p Expr>,
     pub(crate) wait: LockWait,
     /// Rows that were found and are not locked yet.

@@ -5,7 +5,7 @@ use foldhash::quality::FixedState;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 
-/// What a hash is hashed to: itself.
+/// A hasher for keys that are hashes already: it leaves them as they are.
 #[derive(Default)]
 pub(crate) struct Same(u64);
 

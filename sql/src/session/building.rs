@@ -78,7 +78,8 @@ impl Session {
         Ok(())
     }
 
-    /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`. What fails is removed again.
+    /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`.
+    /// An index or a rule that fails is removed again.
     pub(super) async fn fill_indexes(&mut self, unfilled: Vec<Build>, before: &Catalog) -> Result<()> {
         let mut built = Ok(());
         if !unfilled.is_empty() {
