@@ -47,12 +47,15 @@ pub struct Write {
     /// that is changed ends when it would have ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lifetime: Option<Lifetime>,
+    /// If a transaction may hold the key's lock, the leader refuses all writes of the call with `condition_failed`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unless_locked: bool,
 }
 
 impl Write {
     /// A put, or a delete where there is no value.
     pub fn new(key: EncodedKey, value: Option<Bytes>, condition: Condition) -> Self {
-        Self { key, value, condition, change: None, lifetime: None }
+        Self { key, value, condition, change: None, lifetime: None, unless_locked: false }
     }
 
     /// Whether the key has a value when it is done.

@@ -129,6 +129,14 @@ pub trait Backend: Send + Sync + 'static {
     fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {
         None
     }
+    /// An SQL commit begins. It runs until the answer is dropped.
+    fn begin_commit(&self) -> Box<dyn Send> {
+        Box::new(())
+    }
+    /// Waits until the SQL commits that run now have ended on all nodes.
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
     /// Removes a dead member.
     fn remove_node(&self, node: NodeId, context: RequestContext) -> BoxFuture<'static, Result<(), Error>>;
     /// The partition map, for clients that go to leaders directly.

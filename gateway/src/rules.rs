@@ -6,7 +6,7 @@ use trandb_cluster::change::Change;
 use trandb_cluster::command::{Condition, Write};
 use trandb_cluster::limits::{TXN_OPS_MAX, VALUE_BYTES_MAX};
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Blocker, TxnKey, TxnOp, TxnRequest, TxnWrite};
+use trandb_cluster::txn::{Blocker, SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, KeyspaceId, Timestamp};
 
 /// Checks and encodes a key.
@@ -87,16 +87,21 @@ fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
         check_write(write.value.as_ref(), write.condition)
     };
     match op {
-        TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) | TxnOp::Exists(key) => check(key),
+        TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) => check(key),
         TxnOp::Write(write) => check_write(write),
         TxnOp::Writes(writes) => writes.iter().try_for_each(check_write),
-        TxnOp::GetAll(keys) | TxnOp::GetAllForUpdate(keys) | TxnOp::TryForUpdate { keys, .. } => {
-            keys.iter().try_for_each(check)
+        TxnOp::GetAll(keys) => keys.iter().try_for_each(check),
+        TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan))
+            if scan.at.is_some() =>
+        {
+            Err(Error::invalid(
+                "a scan within a transaction reads as of the transaction, not at another time",
+            ))
         }
-        TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) if scan.at.is_some() => Err(Error::invalid(
-            "a scan within a transaction reads as of the transaction, not at another time",
-        )),
-        TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) => backend.keyspace(scan.keyspace.as_deref()).map(drop),
+        TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
+            backend.keyspace(scan.keyspace.as_deref()).map(drop)
+        }
+        TxnOp::Sql(op) => op.keys().iter().try_for_each(check),
         TxnOp::Checked(op) if matches!(**op, TxnOp::Get(_) | TxnOp::GetAll(_) | TxnOp::Scan(_)) => {
             txn_op(op, backend)
         }

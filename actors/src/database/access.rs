@@ -11,7 +11,7 @@ use trandb_cluster::access::{
 };
 use trandb_cluster::keyspace::KeyspaceRequest;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
-use trandb_cluster::txn::{TxnKey, TxnOp, TxnRequest, TxnWrite};
+use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{EncodedKey, Error, Key};
 use trandb_gateway::Place;
@@ -228,16 +228,19 @@ impl Database {
         let write =
             |write: &TxnWrite| check(&write.key, if write.value.is_none() { &[Delete] } else { &[Write] });
         match op {
-            TxnOp::Get(key) | TxnOp::Exists(key) => check(key, &[Read]),
+            TxnOp::Get(key) => check(key, &[Read]),
             TxnOp::GetForUpdate(key) => check(key, &[Read, Write]),
             TxnOp::GetAll(keys) => keys.iter().try_for_each(|key| check(key, &[Read])),
-            TxnOp::GetAllForUpdate(keys) | TxnOp::TryForUpdate { keys, .. } => {
-                keys.iter().try_for_each(|key| check(key, &[Read, Write]))
-            }
             TxnOp::Lock(key) => check(key, &[Write]),
             TxnOp::Write(one) => write(one),
             TxnOp::Writes(writes) => writes.iter().try_for_each(write),
-            TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) => self.allow_scan(rules, user, scan),
+            TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
+                self.allow_scan(rules, user, scan)
+            }
+            TxnOp::Sql(op) => {
+                let rights: &[Right] = if op.blocks_updates() { &[Read, Write] } else { &[Read] };
+                op.keys().iter().try_for_each(|key| check(key, rights))
+            }
             TxnOp::Checked(op) => self.allow_txn_op(rules, user, op),
             TxnOp::Close(name) => rules.check(user, &Need::Keyspace(self.keyspace(Some(name))?)),
             TxnOp::Statement => Ok(()),

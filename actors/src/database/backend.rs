@@ -2,6 +2,7 @@
 
 use super::access::Asked;
 use super::{Database, OpReply, RequestContext};
+use crate::context::{RunningCommit, wait_for_commits};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::net::IpAddr;
@@ -178,6 +179,14 @@ impl Backend for Database {
 
     fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {
         Some(self.context.announcements.subscribe())
+    }
+
+    fn begin_commit(&self) -> Box<dyn Send> {
+        Box::new(RunningCommit::new(self.context.clone()))
+    }
+
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        Box::pin(wait_for_commits(self.context.clone()))
     }
 
     fn topology(&self) -> Topology {

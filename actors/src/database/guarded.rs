@@ -6,7 +6,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::slice::from_ref;
 use trandb_cluster::access::{Rules, UserId};
-use trandb_cluster::txn::{TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId};
 
@@ -166,16 +166,19 @@ impl Database {
             None => key(&write.key, "delete", 0),
         };
         let one = match op {
-            TxnOp::Get(read) | TxnOp::Exists(read) => key(read, "get", 0),
+            TxnOp::Get(read) => key(read, "get", 0),
             TxnOp::GetForUpdate(read) => key(read, "get for update", 0),
             TxnOp::GetAll(keys) => return keys.iter().map(|read| key(read, "get", 0)).collect(),
-            TxnOp::GetAllForUpdate(keys) | TxnOp::TryForUpdate { keys, .. } => {
-                return keys.iter().map(|read| key(read, "get for update", 0)).collect();
-            }
             TxnOp::Lock(lock) => key(lock, "lock", 0),
             TxnOp::Write(one) => write(one),
             TxnOp::Writes(writes) => return writes.iter().map(write).collect(),
-            TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) => self.asked_scan(scan),
+            TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
+                self.asked_scan(scan)
+            }
+            TxnOp::Sql(op) => {
+                let action = if op.blocks_updates() { "get for update" } else { "get" };
+                return op.keys().iter().map(|read| key(read, action, 0)).collect();
+            }
             TxnOp::Checked(op) => return self.asked_in_txn(op),
             // These ask for no keys.
             TxnOp::Statement => {

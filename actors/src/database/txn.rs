@@ -171,7 +171,8 @@ impl Database {
         context: &RequestContext,
     ) -> Result<LockAnswer, Error> {
         let weight = match ask {
-            LockAsk::Free { keys } => keys.iter().map(|key| key.as_bytes().len() + 16).sum(),
+            LockAsk::Lower(keys) => keys.iter().map(|(key, _)| key.as_bytes().len() + 32).sum(),
+            LockAsk::Free { keys, .. } => keys.iter().map(|key| key.as_bytes().len() + 16).sum(),
             _ => 256,
         };
         let call = Call { partition, writes: false, weight };

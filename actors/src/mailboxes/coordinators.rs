@@ -4,16 +4,16 @@ use ractor::RpcReplyPort;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_cluster::access::{SignedIn, UserId};
-use trandb_cluster::txn::{TxnOp, TxnOutcome, TxnRequest, TxnResponse};
+use trandb_cluster::txn::{HeldLock, Probe, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
 use trandb_cluster::wire::TraceContext;
-use trandb_cluster::{Error, NodeId, TxnId};
+use trandb_cluster::{Error, NodeId, PartitionId, TxnId};
 use trandb_gateway::RequestContext;
 use trandb_runtime::rpc::Reply;
 
 /// Under which name a node's coordinators are reached by others.
 pub(crate) const COORDINATORS: &str = "txn";
 
-/// What the supervisor is sent. The first comes from other nodes.
+/// What the supervisor is sent. All but the last come from other nodes.
 #[derive(Debug)]
 pub(crate) enum CoordinatorsMessage {
     /// A request about a transaction that began on this node.
@@ -22,6 +22,10 @@ pub(crate) enum CoordinatorsMessage {
     Left((Vec<TxnId>, Option<UserId>), Reply<()>),
     /// What another node says about waits for locks.
     Deadlock(DeadlockCall, Reply<()>),
+    /// A partition's leader asks, in its new term, which locks this node's transactions hold there.
+    HeldLocks((PartitionId, u64), Reply<Vec<HeldLock>>),
+    /// A schema change asks for how many milliseconds this node's oldest SQL commit has been running.
+    OldestCommit((), Reply<Option<u64>>),
     /// Look for idle transactions, keep the locks of the others alive, and tell other nodes of their snapshots.
     Tick,
 }
@@ -31,6 +35,8 @@ trandb_runtime::wire_message! {
         call Ask(TxnAsk);
         call Left((Vec<TxnId>, Option<UserId>));
         call Deadlock(DeadlockCall);
+        call HeldLocks((PartitionId, u64));
+        call OldestCommit(());
     }
 }
 
@@ -52,15 +58,15 @@ pub(crate) struct TxnAsk {
 /// What nodes tell each other about waits.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum DeadlockCall {
-    /// A transaction of the node that is told waits behind another one.
+    /// A transaction of the node that is told waits behind others.
     Waits {
         /// Who waits.
         txn: TxnId,
-        /// The one before it in the queue.
-        behind: TxnId,
+        /// The transactions in its way.
+        behind: Vec<TxnId>,
     },
     /// A path of waits, whose last one is of the node that is told.
-    Probe(Vec<TxnId>),
+    Probe(Probe),
     /// A cycle, whose first one, of the node that is told, gives way.
     Victim(Vec<TxnId>),
 }
@@ -70,7 +76,7 @@ impl DeadlockCall {
     pub(crate) fn node(&self) -> Option<NodeId> {
         match self {
             Self::Waits { txn, .. } => Some(txn.node),
-            Self::Probe(path) => path.last().map(|txn| txn.node),
+            Self::Probe(probe) => probe.path.last().map(|txn| txn.node),
             Self::Victim(cycle) => cycle.first().map(|txn| txn.node),
         }
     }

@@ -1,7 +1,7 @@
 //! Carries out what a turn of the replica asks for.
 
 use super::Partition;
-use crate::context::find_deadlocks;
+use crate::context::{find_deadlocks, gather_locks};
 use crate::mailboxes::ends_at;
 use crate::mailboxes::{DeadlockCall, GrantSink, Lead, OracleMessage, RouterMessage};
 use crate::mailboxes::{LocalPartition, PartitionMessage, PeerCall};
@@ -82,6 +82,9 @@ impl Partition {
         }
         for (txn, at, participants) in effects.unfinished {
             self.finish(txn, at, participants);
+        }
+        if let Some(term) = effects.gather_locks {
+            self.gather_locks(term);
         }
         for (txn, behind) in effects.lock_waits {
             find_deadlocks(&self.context, DeadlockCall::Waits { txn, behind });
@@ -170,6 +173,14 @@ impl Partition {
         if let Err(refused) = self.context.oracle(OracleMessage::want(count, sink)) {
             self.take(Input::Stamped(Err(refused)));
         }
+    }
+
+    fn gather_locks(&self, term: u64) {
+        let (context, seat, id) = (self.context.clone(), self.seat.clone(), self.id);
+        tokio::spawn(async move {
+            let locks = gather_locks(&context, id, term).await;
+            context.turns.give(&seat, Input::LocksGathered { term, locks });
+        });
     }
 
     /// Asks the anchor of a transaction what became of it.

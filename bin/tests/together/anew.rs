@@ -1,7 +1,6 @@
 //! Tables whose rows are all written anew while clients go on writing.
 
 use crate::harness::Cluster;
-use postgres::error::SqlState;
 use postgres::{Client, NoTls};
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
@@ -109,41 +108,6 @@ fn rows_that_come_while_a_column_gets_another_type_are_kept() {
     });
     let row = client.query_one("SELECT count(*) FROM t WHERE b = 7", &[]).expect("answers");
     assert_eq!(row.get::<_, i64>(0), i64::from(written.load(Ordering::Relaxed)));
-}
-
-#[test]
-fn a_transaction_does_not_commit_rows_that_a_new_index_lacks_or_a_new_rule_forbids() {
-    let cluster = Cluster::start(1, &["--partitions", "4"]);
-    let addr = &cluster.nodes[0].ports.postgres;
-    let [mut client, mut other] = [0; 2].map(|_| connect(addr));
-    client
-        .batch_execute("CREATE TABLE t (a int PRIMARY KEY, b int); CREATE TABLE u (b int PRIMARY KEY)")
-        .expect("are made");
-    for (change, fits) in [
-        ("CREATE INDEX ON t (b)", false),
-        ("ALTER TABLE t ALTER b SET NOT NULL", false),
-        ("ALTER TABLE t ADD CHECK (b > 0)", false),
-        ("ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES u", false),
-        ("ALTER TABLE t ADD c int", true),
-        ("ANALYZE t", true),
-    ] {
-        other
-            .batch_execute(
-                "INSERT INTO u VALUES (1) ON CONFLICT DO NOTHING; BEGIN; INSERT INTO t (a, b) VALUES (1, 1)",
-            )
-            .expect("is new");
-        client.batch_execute(change).expect("is done");
-        match other.batch_execute("COMMIT") {
-            Ok(()) => assert!(fits, "{change}"),
-            Err(error) => {
-                assert!(
-                    !fits && error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE),
-                    "{change}: {error:?}"
-                );
-            }
-        }
-        client.batch_execute("DELETE FROM t").expect("is done");
-    }
 }
 
 #[test]

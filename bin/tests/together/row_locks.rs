@@ -5,9 +5,8 @@ use crate::sql::connect;
 use postgres::{Client, NoTls, SimpleQueryMessage};
 
 /// Three nodes with a table of three rows, and two sessions.
-fn start() -> (Cluster, Client, Client) {
-    // Locks end with leadership. With one replica, no partition changes its leader.
-    let cluster = Cluster::start(3, &["--partitions", "3", "--replication", "1"]);
+pub(crate) fn start() -> (Cluster, Client, Client) {
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
     let [mut a, mut b] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
     run(&mut a, "CREATE TABLE t (id int PRIMARY KEY, n int, code int UNIQUE)");
     run(&mut a, "INSERT INTO t VALUES (1, 10), (2, 20), (3, 30)");
@@ -17,14 +16,14 @@ fn start() -> (Cluster, Client, Client) {
 }
 
 #[track_caller]
-fn run(client: &mut Client, statements: &str) {
+pub(crate) fn run(client: &mut Client, statements: &str) {
     client.batch_execute(statements).expect(statements);
 }
 
 /// The first column of all rows, or the SQLSTATE.
-fn ask(client: &mut Client, statements: &str) -> String {
+pub(crate) fn ask(client: &mut Client, statements: &str) -> String {
     let first = |message: &SimpleQueryMessage| match message {
-        SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
+        SimpleQueryMessage::Row(row) if !row.is_empty() => row.get(0).map(str::to_owned),
         _ => None,
     };
     match client.simple_query(statements) {
@@ -34,7 +33,12 @@ fn ask(client: &mut Client, statements: &str) -> String {
 }
 
 /// Asks the second session something that waits for a lock, and does `meanwhile` once it waits.
-fn ask_waiting(cluster: &Cluster, b: &mut Client, statements: &str, meanwhile: impl FnOnce()) -> String {
+pub(crate) fn ask_waiting(
+    cluster: &Cluster,
+    b: &mut Client,
+    statements: &str,
+    meanwhile: impl FnOnce(),
+) -> String {
     let waits = || cluster.nodes[1].metric("trandb_txn_lock_wait_seconds_count", &[]);
     // The first one may be for a lock whose release was on its way.
     let enough = waits() + 2.0;
@@ -64,7 +68,14 @@ fn a_limit_locks_only_the_rows_that_it_answers() {
 fn a_wait_ends_with_a_timeout_a_cancellation_or_a_deadlock() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; UPDATE t SET n = 0 WHERE id = 1; SELECT pg_advisory_xact_lock(7)");
-    for waits in ["UPDATE t SET n = 5 WHERE id = 1", "DELETE FROM t", "SELECT pg_advisory_lock(7)"] {
+    run(&mut a, "INSERT INTO t VALUES (4); CREATE SCHEMA one");
+    for waits in [
+        "UPDATE t SET n = 5 WHERE id = 1",
+        "DELETE FROM t",
+        "SELECT pg_advisory_lock(7)",
+        "INSERT INTO t VALUES (4)",
+        "CREATE SCHEMA two",
+    ] {
         for (setting, state) in [("lock_timeout", "55P03"), ("statement_timeout", "57014")] {
             run(&mut b, &format!("BEGIN; SET LOCAL {setting} = '50ms'"));
             assert_eq!(ask(&mut b, waits), state, "{waits}");
@@ -138,4 +149,113 @@ fn constraints_see_the_commit_that_was_waited_for() {
     assert_eq!(ask_waiting(&cluster, &mut b, back, || run(&mut a, "COMMIT")), "1");
     run(&mut a, "BEGIN; UPDATE t SET n = 0 WHERE id = 1; INSERT INTO child VALUES (1)");
     assert_eq!(ask_waiting(&cluster, &mut b, "BEGIN; DELETE FROM t", || run(&mut a, "COMMIT")), "23503");
+}
+
+#[test]
+fn lock_modes_conflict_as_in_postgresql() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "CREATE TABLE child (parent int REFERENCES t); INSERT INTO t SELECT generate_series(4, 9)");
+    let holders = [
+        ("SELECT FROM t WHERE id = # FOR KEY SHARE OF t", 3),
+        ("INSERT INTO child VALUES (#)", 3),
+        ("SELECT FROM t WHERE id = # FOR SHARE", 2),
+        ("SELECT FROM t WHERE id = # FOR NO KEY UPDATE", 1),
+        ("UPDATE t SET n = 0, code = code WHERE id = #", 1),
+        ("UPDATE t SET code = 7 WHERE id = #", 0),
+        ("SELECT FROM t WHERE id = # FOR UPDATE", 0),
+        ("DELETE FROM t WHERE id = #", 0),
+    ];
+    run(&mut a, "BEGIN");
+    run(&mut b, "BEGIN; SAVEPOINT free");
+    for (id, (holder, allowed)) in (1..).zip(holders) {
+        run(&mut a, &holder.replace('#', &id.to_string()));
+        for (place, mode) in ["KEY SHARE", "SHARE", "NO KEY UPDATE", "UPDATE"].iter().enumerate() {
+            let answer = ask(
+                &mut b,
+                &format!("ROLLBACK TO free; SELECT 'got' FROM t WHERE id = {id} FOR {mode} NOWAIT"),
+            );
+            assert_eq!(answer, if place < allowed { "got" } else { "55P03" }, "{holder}, then {mode}");
+        }
+    }
+}
+
+#[test]
+fn the_second_of_two_conflicting_writes_waits_and_sees_the_first() {
+    let (cluster, mut a, mut b) = start();
+    run(
+        &mut a,
+        "UPDATE t SET code = -id; CREATE TABLE child (id int PRIMARY KEY, owner int REFERENCES t ON DELETE CASCADE, code int REFERENCES t (code))",
+    );
+    run(&mut b, "SELECT FROM child");
+    for (first, second, expected) in [
+        ("INSERT INTO t VALUES (4)", "INSERT INTO t VALUES (4)", "23505"),
+        ("INSERT INTO t VALUES (5, 0, -5)", "UPDATE t SET code = -5 WHERE id = 4", "23505"),
+        ("DELETE FROM t WHERE id = 4", "INSERT INTO t VALUES (4) RETURNING id", "4"),
+        ("DELETE FROM t WHERE id = 4", "INSERT INTO child VALUES (1, 4)", "23503"),
+        ("UPDATE t SET code = 0 WHERE id = 5", "INSERT INTO child VALUES (1, NULL, -5)", "23503"),
+        ("INSERT INTO child VALUES (1, 2, -1)", "UPDATE t SET code = 7 WHERE id = 1", "23503"),
+        ("INSERT INTO child VALUES (2, 3)", "DELETE FROM t WHERE id = 3; SELECT id FROM child", "1"),
+        ("UPDATE child SET owner = 5", "DELETE FROM t WHERE id = 2; SELECT id FROM child", "1"),
+        ("UPDATE child SET id = 9", "DELETE FROM t WHERE id = 5; SELECT count(*) FROM child", "0"),
+    ] {
+        run(&mut a, &format!("BEGIN; {first}"));
+        let second = format!("BEGIN; {second}; COMMIT");
+        assert_eq!(ask_waiting(&cluster, &mut b, &second, || run(&mut a, "COMMIT")), expected, "{second}");
+        run(&mut b, "ROLLBACK");
+    }
+}
+
+#[test]
+fn a_delete_conflicts_only_with_its_own_children() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "CREATE TABLE child (parent int REFERENCES t)");
+    run(&mut a, "BEGIN; DELETE FROM t WHERE id = 1");
+    run(&mut b, "INSERT INTO child VALUES (2)");
+    // This snapshot does not show the next child, so only the commit can find it.
+    run(&mut a, "COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t");
+    run(&mut b, "INSERT INTO child VALUES (3)");
+    assert_eq!(ask(&mut a, "DELETE FROM t WHERE id = 3; COMMIT"), "40001");
+}
+
+#[test]
+fn a_savepoint_releases_locks_and_survives_a_deadlock() {
+    let (cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN; SELECT FROM t WHERE id = 1 FOR SHARE");
+    run(&mut b, "BEGIN; UPDATE t SET n = 22 WHERE id = 2; SAVEPOINT one");
+    run(&mut b, "INSERT INTO t VALUES (4, 0); SELECT FROM t WHERE id = 1 FOR SHARE");
+    let other = || run(&mut a, "UPDATE t SET n = 11 WHERE id = 1; INSERT INTO t VALUES (4, 44); COMMIT");
+    assert_eq!(ask_waiting(&cluster, &mut b, "UPDATE t SET n = 0 WHERE id = 1", other), "40P01");
+    assert_eq!(ask(&mut b, "ROLLBACK TO one; COMMIT; SELECT n FROM t ORDER BY id"), "11 22 30 44");
+}
+
+#[test]
+fn locks_outlive_their_leader() {
+    let (mut cluster, mut a, mut b) = start();
+    cluster.wait_spread();
+    run(&mut a, "INSERT INTO t SELECT generate_series(4, 50)");
+    run(&mut a, "BEGIN; UPDATE t SET n = 1");
+    cluster.nodes[2].kill9();
+    assert_eq!(ask(&mut b, "SELECT id FROM t FOR UPDATE SKIP LOCKED"), "");
+    let add = "UPDATE t SET n = n + 1; SELECT sum(n) FROM t";
+    assert_eq!(ask_waiting(&cluster, &mut b, add, || run(&mut a, "COMMIT")), "100");
+}
+
+#[test]
+fn only_the_first_new_keys_of_a_large_transaction_are_locked() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN; INSERT INTO t SELECT generate_series(4, 11000)");
+    run(&mut b, "INSERT INTO t VALUES (11000)");
+    assert_eq!(ask(&mut a, "COMMIT"), "23505");
+}
+
+#[test]
+fn a_single_insert_waits_for_a_locked_key() {
+    let (cluster, mut a, mut b) = start();
+    for (id, end, expected) in [(4, "COMMIT", "23505"), (5, "ROLLBACK", "")] {
+        // A table without indexes takes a row as one write, with no transaction around it.
+        run(&mut b, "CREATE TABLE IF NOT EXISTS plain (id int PRIMARY KEY)");
+        let insert = format!("INSERT INTO plain VALUES ({id})");
+        run(&mut a, &format!("BEGIN; {insert}"));
+        assert_eq!(ask_waiting(&cluster, &mut b, &insert, || run(&mut a, end)), expected);
+    }
 }

@@ -229,15 +229,15 @@ impl Client {
     /// Checks an operation, and puts it into this client's keyspace.
     fn check(&self, op: &mut TxnOp) -> Result<(), Error> {
         let key = match op {
-            TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) | TxnOp::Exists(key) => key,
+            TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) => key,
             TxnOp::Write(write) => {
                 write.value.as_ref().map_or(Ok(()), check_value)?;
                 &mut write.key
             }
-            TxnOp::Writes(_) | TxnOp::GetAll(_) | TxnOp::GetAllForUpdate(_) | TxnOp::TryForUpdate { .. } => {
+            TxnOp::Writes(_) | TxnOp::GetAll(_) | TxnOp::Sql(_) => {
                 return Err(Error::invalid("several operations within one"));
             }
-            TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) => {
+            TxnOp::Scan(scan) => {
                 if scan.keyspace.is_none() {
                     scan.keyspace.clone_from(&self.keyspace);
                 }
@@ -253,7 +253,7 @@ impl Client {
     /// The leader of the first key's partition: for a batch on one partition that saves a detour.
     fn target(&self, ops: &[TxnOp]) -> Target {
         let first = ops.iter().find_map(|op| match op {
-            TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) | TxnOp::Exists(key) => Some(key),
+            TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) => Some(key),
             TxnOp::Write(write) => Some(&write.key),
             _ => None,
         });

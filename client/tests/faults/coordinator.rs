@@ -127,7 +127,7 @@ fn op_of(state: &mut State, txn: TxnId, op: &TxnOp) -> Result<TxnResponse, Error
         return Err(Error::conflict(format!("transaction {txn} has ended: {:?}", outcome(state, txn))));
     }
     match op {
-        TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Exists(key) => {
+        TxnOp::Get(key) | TxnOp::GetForUpdate(key) => {
             Ok(TxnResponse::Value(state.read(txn, key.key.clone())))
         }
         TxnOp::Lock(_) | TxnOp::Statement => Ok(TxnResponse::Done),
@@ -137,12 +137,7 @@ fn op_of(state: &mut State, txn: TxnId, op: &TxnOp) -> Result<TxnResponse, Error
             open.writes.insert(write.key.key.clone(), write.value.clone());
             Ok(TxnResponse::Done)
         }
-        TxnOp::Writes(_)
-        | TxnOp::GetAll(_)
-        | TxnOp::GetAllForUpdate(_)
-        | TxnOp::TryForUpdate { .. }
-        | TxnOp::ScanChecked(_)
-        | TxnOp::Close(_) => {
+        TxnOp::Writes(_) | TxnOp::GetAll(_) | TxnOp::Sql(_) | TxnOp::Close(_) => {
             panic!("the client does not ask for {op:?}")
         }
         TxnOp::Scan(scan) => {

@@ -59,12 +59,12 @@ impl PartitionState {
 
     fn apply_write(&mut self, index: u64, timestamp: Timestamp, write: Write) -> WriteOutcome {
         let horizon = self.horizon();
-        let Write { key, mut value, condition, change, lifetime } = write;
+        let Write { key, mut value, condition, change, lifetime, .. } = write;
         if self.is_dropped(&key) {
             return WriteOutcome::Dropped;
         }
         if !self.holdings.is_empty()
-            && let Some(txn) = self.holdings.writer(&key, None).or_else(|| self.holdings.reader(&key, None))
+            && let Some(txn) = self.holdings.any_holder(&key)
         {
             return WriteOutcome::Blocked(self.holdings.blocker(txn));
         }
@@ -118,7 +118,7 @@ impl PartitionState {
     }
 
     /// Puts a version that is newer than all of its key where the key is or belongs, and forgets what that made superfluous.
-    fn install_at(
+    pub(super) fn install_at(
         &mut self,
         place: Result<Place, Place>,
         key: &EncodedKey,

@@ -4,6 +4,7 @@ use super::PartitionState;
 use super::chain::Chain;
 use super::ends::Ends;
 use super::packed::Kept;
+use super::txn::is_mark;
 use crate::key::is_internal;
 use crate::mvcc::{PAST_OVERHEAD_BYTES, VersionView};
 use crate::timestamp::Timestamp;
@@ -125,6 +126,8 @@ impl PartitionState {
                 break;
             }
             let left = steps_max - steps;
+            // A mark has no history either, but its last version counts until the floor has passed it.
+            let for_last = if is_mark(&key) { horizon } else { horizon.of(&key) };
             let horizon = horizon.of(&key);
             let Some(chain) = self.keys.get_mut(&key) else {
                 self.garbage.remove(due, key);
@@ -134,7 +137,7 @@ impl PartitionState {
             let pruned = horizon.prune(chain, left);
             steps += pruned.len().max(1);
             count += pruned.len();
-            let spent = horizon.is_spent(chain, &self.ends) && (pruned.is_empty() || pruned.len() < left);
+            let spent = for_last.is_spent(chain, &self.ends) && (pruned.is_empty() || pruned.len() < left);
             let next = if spent { None } else { chain.garbage_since(&self.ends) };
             self.forget(&key, pruned);
             if spent {

@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::ids::NodeId;
 use crate::key::EncodedKey;
-use crate::txn::{TxnApplied, TxnId};
+use crate::txn::{LockMode, TxnApplied, TxnId};
 use crate::wire::{KeyResult, RangePage};
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +48,8 @@ pub enum LockAsk {
     Lock {
         /// The key.
         key: EncodedKey,
+        /// How strong it is.
+        mode: LockMode,
         /// How long to wait for it.
         within_ms: u64,
     },
@@ -55,7 +57,11 @@ pub enum LockAsk {
     Free {
         /// The keys.
         keys: Vec<EncodedKey>,
+        /// How strong the locks are.
+        mode: LockMode,
     },
+    /// Weaken these locks. Release those without a mode.
+    Lower(Vec<(EncodedKey, Option<LockMode>)>),
     /// Stop waiting for a key's lock.
     GiveUp {
         /// The key.
@@ -70,10 +76,13 @@ pub enum LockAsk {
 /// The answer to a [`LockAsk`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockAnswer {
-    /// The lock is held.
-    Granted,
-    /// So many of the free ones are held.
-    Upto(u32),
+    /// The first keys are locked.
+    Granted {
+        /// How many.
+        count: usize,
+        /// The leader's term.
+        term: u64,
+    },
     /// It was not got in time.
     TimedOut {
         /// The transaction that holds it.

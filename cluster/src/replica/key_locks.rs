@@ -1,25 +1,36 @@
-//! Key locks at the partition's leader. Those who wait are answered when their turn has come, and their coordinators' nodes are
-//! told whom they wait behind, which is how deadlocks are found.
+//! Key locks at the partition's leader. Waiters are answered when their turn has come. Their nodes are told whom they wait for, which is how
+//! deadlocks are found.
 //!
-//! Locks end with leadership. That is safe: a transaction that relied on one is checked when it commits.
+//! ```text
+//! first request of a term ──▶ gather: ask all nodes for their locks; requests wait ──▶ known: grant locks
+//! ```
+//!
+//! A node that does not answer loses its locks. That is safe: a transaction that relied on one is checked when it commits.
 
 use super::answer::{Answer, LockAnswer, LockAsk, Refusal, Reply};
+use super::writes::Batch;
 use super::{Caller, Effects, Now, Replica};
+use crate::command::Write;
+use crate::error::Error;
 use crate::key::EncodedKey;
-use crate::txn::{Asked, LockEvent, Locks, TxnId};
+use crate::txn::{HeldLock, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks, TxnId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct KeyLocks<C> {
+    /// The term that the locks belong to; none before its first request.
+    term: Option<u64>,
+    /// While locks are gathered, the requests that wait for that.
+    gathering: Option<Vec<(TxnId, LockAsk, C)>>,
     core: Locks,
     waiting: BTreeMap<(EncodedKey, TxnId), C>,
 }
 
 impl<C> Default for KeyLocks<C> {
     fn default() -> Self {
-        Self { core: Locks::default(), waiting: BTreeMap::new() }
+        Self { term: None, gathering: None, core: Locks::default(), waiting: BTreeMap::new() }
     }
 }
 
@@ -33,78 +44,137 @@ impl<C> KeyLocks<C> {
         }
     }
 
-    /// Takes the locks of keys in order, up to the first one that another transaction holds. Answers how many.
-    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], now: Duration) -> usize {
-        keys.iter().take_while(|key| self.core.take_free(key, txn, now.as_millis() as u64)).count()
-    }
-
     pub(super) fn held(&self) -> usize {
         self.core.held()
     }
 }
 
 impl<C: Caller> Replica<C> {
+    fn knows_locks(&self) -> bool {
+        self.leads().is_ok() && self.locks.term == Some(self.group.term()) && self.locks.gathering.is_none()
+    }
+
     pub(super) fn lock(&mut self, txn: TxnId, ask: LockAsk, caller: C, now: &Now, effects: &mut Effects<C>) {
+        self.forget_old_locks(effects);
         if let Err(leader) = self.leads() {
-            effects.answer(caller, Reply::Lock(Answer::NotLeader { leader }));
-            return;
+            return effects.answer(caller, Reply::Lock(Answer::NotLeader { leader }));
         }
+        if self.locks.term.is_none() {
+            self.locks.term = Some(self.group.term());
+            self.locks.gathering = Some(Vec::new());
+            effects.gather_locks = self.locks.term;
+        }
+        match &mut self.locks.gathering {
+            None => self.answer_lock(txn, ask, caller, now, effects),
+            Some(early) if early.len() < LOCK_WAITERS_MAX => early.push((txn, ask, caller)),
+            Some(_) => {
+                let error = Error::overloaded(format!(
+                    "{LOCK_WAITERS_MAX} requests wait for the new leader of {}, the limit",
+                    self.id
+                ));
+                effects.answer(caller, Reply::Lock(Answer::Failed(error)));
+            }
+        }
+    }
+
+    pub(super) fn locks_gathered(
+        &mut self,
+        term: u64,
+        locks: Vec<HeldLock>,
+        now: &Now,
+        effects: &mut Effects<C>,
+    ) {
+        let Some(early) = self.locks.gathering.take_if(|_| self.locks.term == Some(term)) else { return };
+        for (txn, key, mode) in locks {
+            self.locks.core.take_free(&key, txn, mode, now.time.as_millis() as u64);
+        }
+        for (txn, ask, caller) in early {
+            self.lock(txn, ask, caller, now, effects);
+        }
+    }
+
+    fn answer_lock(&mut self, txn: TxnId, ask: LockAsk, caller: C, now: &Now, effects: &mut Effects<C>) {
         let now_ms = now.time.as_millis() as u64;
-        let done = Reply::Lock(Answer::Done(LockAnswer::Done));
+        let mut answer = Answer::Done(LockAnswer::Done);
+        let mut events = Vec::new();
         match ask {
-            LockAsk::Lock { key, within_ms } => {
-                match self.locks.core.ask(&key, txn, now_ms, now_ms + within_ms) {
-                    Ok(Asked::Granted) => {
-                        effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::Granted)))
-                    }
-                    Ok(Asked::Behind(behind)) => {
+            LockAsk::Lock { key, mode, within_ms } => {
+                match self.locks.core.ask(&key, txn, mode, now_ms, now_ms + within_ms) {
+                    Ok(events) => {
                         // If it asked before, that question ends here.
-                        drop(self.locks.waiting.insert((key, txn), caller));
-                        effects.lock_waits.push((txn, behind));
+                        self.locks.waiting.insert((key, txn), caller);
+                        return self.lock_events(events, effects);
                     }
-                    Err(error) => effects.answer(caller, Reply::Lock(Answer::Failed(error))),
+                    Err(error) => answer = Answer::Failed(error),
                 }
             }
-            LockAsk::Free { keys } => {
-                let taken = self.locks.take_free(txn, &keys, now.time);
-                effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::Upto(taken as u32))));
+            LockAsk::Free { keys, mode } => answer = Answer::Done(self.take_free(txn, &keys, mode, now.time)),
+            LockAsk::Lower(keys) => {
+                for (key, mode) in keys {
+                    events.extend(self.locks.core.lower(&key, txn, mode));
+                    self.locks.waiting.remove(&(key, txn));
+                }
             }
             LockAsk::GiveUp { key } => {
-                let events = self.locks.core.give_up(&key, txn);
+                events = self.locks.core.give_up(&key, txn);
                 self.locks.waiting.remove(&(key, txn));
-                self.lock_events(events, effects);
-                effects.answer(caller, done);
             }
             LockAsk::Release => {
-                let events = self.locks.core.release(txn);
-                self.lock_events(events, effects);
-                effects.answer(caller, done);
+                events = self.locks.core.release(txn);
+                self.locks.waiting.retain(|(_, waiter), _| *waiter != txn);
             }
-            LockAsk::Keep => {
-                self.locks.core.keep(txn, now_ms);
-                effects.answer(caller, done);
-            }
+            LockAsk::Keep => self.locks.core.keep(txn, now_ms),
         }
+        self.lock_events(events, effects);
+        effects.answer(caller, Reply::Lock(answer));
     }
 
-    /// Does a [`LockAsk::Free`] without a turn. None if this replica does not lead.
-    pub fn lock_at_once(&mut self, txn: TxnId, keys: &[EncodedKey], now: Duration) -> Option<usize> {
-        self.leads().ok().map(|()| self.locks.take_free(txn, keys, now))
+    /// Takes the locks of keys in order, up to the first one that it would have to wait for.
+    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> LockAnswer {
+        let take = |key: &&EncodedKey| self.locks.core.take_free(key, txn, mode, now.as_millis() as u64);
+        LockAnswer::Granted { count: keys.iter().take_while(take).count(), term: self.group.term() }
     }
 
-    /// Does a [`LockAsk::Release`] without a turn. False, and nothing is done, if this replica does not lead or a waiter has to be answered.
+    /// Does a [`LockAsk::Free`] without a turn. None if this replica does not lead, or has to gather the locks first.
+    pub fn lock_at_once(
+        &mut self,
+        txn: TxnId,
+        keys: &[EncodedKey],
+        mode: LockMode,
+        now: Duration,
+    ) -> Option<LockAnswer> {
+        self.knows_locks().then(|| self.take_free(txn, keys, mode, now))
+    }
+
+    /// Does a [`LockAsk::Release`] without a turn. False, and nothing is done, in the same cases or if a waiter has to be answered.
     pub fn unlock_at_once(&mut self, txn: TxnId) -> bool {
-        let may = self.leads().is_ok() && !self.locks.core.has_waiters(txn);
+        let may = self.knows_locks() && !self.locks.core.has_waiters(txn);
         if may {
             self.locks.core.release(txn);
         }
         may
     }
 
+    /// Carries out [`Write::unless_locked`] for a batch that has its timestamps. A transaction that locks a key later reads at a later
+    /// timestamp, and so sees the write.
+    pub(super) fn refuse_locked(&self, batch: &mut Batch<C>, effects: &mut Effects<C>) {
+        let Batch::Writes(callers) = batch else { return };
+        let gives_way = |write: &Write| {
+            write.unless_locked && (!self.knows_locks() || self.locks.core.is_locked(&write.key))
+        };
+        for caller in callers.extract_if(.., |caller| caller.writes.iter().any(gives_way)) {
+            caller.refuse(
+                &Refusal::Failed(Error::condition_failed("a transaction may have locked the key")),
+                effects,
+            );
+        }
+    }
+
     fn lock_events(&mut self, events: Vec<LockEvent>, effects: &mut Effects<C>) {
+        let term = self.group.term();
         for event in events {
             let (key, txn, answer) = match event {
-                LockEvent::Granted { key, txn } => (key, txn, LockAnswer::Granted),
+                LockEvent::Granted { key, txn } => (key, txn, LockAnswer::Granted { count: 1, term }),
                 LockEvent::TimedOut { key, txn, holder } => (key, txn, LockAnswer::TimedOut { holder }),
                 LockEvent::Behind { txn, behind } => {
                     effects.lock_waits.push((txn, behind));
@@ -117,18 +187,22 @@ impl<C: Caller> Replica<C> {
         }
     }
 
-    /// Ends waits and leases that are over; forgets all locks where this replica leads no more.
+    /// Forgets the locks of a leadership that has ended. Their waiters ask the next leader.
+    fn forget_old_locks(&mut self, effects: &mut Effects<C>) {
+        if self.locks.term.is_none_or(|term| term == self.group.term() && self.leads().is_ok()) {
+            return;
+        }
+        let KeyLocks { gathering, waiting, .. } = std::mem::take(&mut self.locks);
+        let leader = self.leads().err().flatten();
+        for caller in waiting.into_values().chain(gathering.into_iter().flatten().map(|(.., caller)| caller))
+        {
+            effects.answer(caller, Reply::Lock(Answer::NotLeader { leader }));
+        }
+    }
+
+    /// Ends waits and leases that are over.
     pub(super) fn expire_locks(&mut self, now: &Now, effects: &mut Effects<C>) {
-        if self.locks.core.is_empty() {
-            return;
-        }
-        if let Err(leader) = self.leads() {
-            self.locks.core = Locks::default();
-            for (_, caller) in std::mem::take(&mut self.locks.waiting) {
-                effects.answer(caller, Reply::Lock(Refusal::NotLeader(leader).answer()));
-            }
-            return;
-        }
+        self.forget_old_locks(effects);
         let events = self.locks.core.expire(now.time.as_millis() as u64);
         self.lock_events(events, effects);
     }

@@ -144,6 +144,7 @@ impl<C: Caller> Replica<C> {
             }
             Input::Step { step, caller } => self.step(step, caller, now, effects),
             Input::Lock { txn, ask, caller } => self.lock(txn, ask, caller, now, effects),
+            Input::LocksGathered { term, locks } => self.locks_gathered(term, locks, now, effects),
             Input::Stamped(first) => self.stamped(first, now, effects),
             Input::Pushed { txn, number, answer } => self.pushed(txn, number, answer, now, effects),
             Input::Finished(txn) => self.finished(txn),
@@ -345,6 +346,7 @@ impl<C: Caller> Replica<C> {
 
     fn stamped(&mut self, first: Result<Timestamp, Error>, now: &Now, effects: &mut Effects<C>) {
         let Some((sequence, mut batch)) = self.writes.stamped() else { return };
+        self.refuse_locked(&mut batch, effects);
         let refusal = match first {
             Ok(timestamp) => {
                 let held = if now.lacks_memory { None } else { now.oldest_snapshot };

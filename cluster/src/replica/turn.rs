@@ -6,7 +6,7 @@ use crate::ids::{NodeId, PartitionId};
 use crate::placement::Members;
 use crate::raft::{GroupMessage, LogId, Record, SnapshotOffer};
 use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, TxnApplied, TxnId, TxnStep};
+use crate::txn::{Blocker, HeldLock, TxnApplied, TxnId, TxnStep};
 use crate::wire::{KeyOp, RangeScan};
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,6 +70,13 @@ pub enum Input<C> {
         ask: LockAsk,
         /// Gets a [`Reply::Lock`].
         caller: C,
+    },
+    /// The answer to [`Effects::gather_locks`].
+    LocksGathered {
+        /// The term that asked.
+        term: u64,
+        /// The locks of all nodes that answered.
+        locks: Vec<HeldLock>,
     },
     /// The first of the timestamps that were asked for.
     Stamped(Result<Timestamp, Error>),
@@ -170,8 +177,10 @@ pub struct Effects<C> {
     pub pushes: Vec<Push>,
     /// Commits whose other partitions are to be told, with their timestamps.
     pub unfinished: Vec<(TxnId, Timestamp, Vec<PartitionId>)>,
-    /// Transactions that wait for locks, each behind another.
-    pub lock_waits: Vec<(TxnId, TxnId)>,
+    /// Transactions that wait for locks, each behind others.
+    pub lock_waits: Vec<(TxnId, Vec<TxnId>)>,
+    /// Ask all nodes, in this term, which locks their transactions hold here.
+    pub gather_locks: Option<u64>,
     /// To be written to the log, in order, and synced.
     pub records: Vec<Record>,
     /// What [`Input::Synced`] is to name once the records are durable.
@@ -206,6 +215,7 @@ impl<C> Default for Effects<C> {
             pushes: Vec::new(),
             unfinished: Vec::new(),
             lock_waits: Vec::new(),
+            gather_locks: None,
             records: Vec::new(),
             number: None,
             messages: Vec::new(),

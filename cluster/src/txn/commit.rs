@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a commit that has begun is pursued, whoever waits for it: less than outcomes are kept in any case.
-const PURSUE_MAX: Duration = Duration::from_secs(30);
+pub const PURSUE_MAX: Duration = Duration::from_secs(30);
 
 /// How long the other partitions are told of the decision before the anchor's leader takes that over.
 const TELL_MAX: Duration = Duration::from_secs(10);
@@ -141,6 +141,8 @@ pub struct Commit {
     others: Vec<PartitionId>,
     /// An earlier run of the same named batch may have committed it.
     again: bool,
+    /// It has read keys without locking them. Then another commit may be waiting for this one.
+    has_unlocked_reads: bool,
     phase: Phase,
     /// What is still to be prepared: each partition takes one part after the other.
     parts: BTreeMap<PartitionId, VecDeque<Prepare>>,
@@ -164,6 +166,11 @@ impl Commit {
     pub fn new(txn: TxnId, plan: Plan, again: bool) -> Option<Self> {
         let Plan::Commit { anchor, prepares, last } = plan else { return None };
         let others = prepares.keys().copied().filter(|&partition| partition != anchor).collect();
+        let has_unlocked_reads = prepares
+            .values()
+            .flatten()
+            .chain([&last])
+            .any(|part| !part.ranges.is_empty() || part.reads.iter().any(|read| !read.is_locked));
         let parts = prepares.into_iter().map(|(partition, parts)| {
             let prepare = |(part, effects)| Prepare { txn, anchor, part, effects };
             (partition, (0..).zip(parts).map(prepare).collect())
@@ -172,6 +179,7 @@ impl Commit {
         let phase = if parts.is_empty() { Phase::Deciding } else { Phase::Preparing };
         Some(Self {
             again,
+            has_unlocked_reads,
             last,
             has_prepared: !parts.is_empty(),
             parts,
@@ -190,6 +198,7 @@ impl Commit {
             anchor,
             others,
             again: false,
+            has_unlocked_reads: false,
             phase,
             parts: BTreeMap::new(),
             has_prepared: false,
@@ -257,7 +266,7 @@ impl Commit {
         let mut effects = Vec::new();
         let Some(pending) = self.pending.remove(&id) else { return effects };
         if let Ok(TxnApplied::Refused(conflict)) = &answer
-            && now < pending.since + patience(conflict, &pending.call.step)
+            && now < pending.since + patience(conflict, &pending.call.step, self.has_unlocked_reads)
         {
             self.retry(now, pending, &mut effects);
             return effects;
@@ -441,14 +450,16 @@ impl Commit {
 
 /// For how long it helps to try again: the transaction in the way has only read, or nothing that this one has read of the key is checked,
 /// or the key is locked.
-fn patience(conflict: &Conflict, step: &TxnStep) -> Duration {
+fn patience(conflict: &Conflict, step: &TxnStep, has_unlocked_reads: bool) -> Duration {
     let (TxnStep::Commit { txn, effects, .. } | TxnStep::Prepare(Prepare { txn, effects, .. })) = step else {
         return Duration::ZERO;
     };
     let Conflict::Blocked { key, by, writes } = conflict else { return Duration::ZERO };
     let write = effects.writes.iter().find(|write| write.key == *key);
     let read = effects.reads.iter().find(|read| read.key == *key);
-    if write.is_some_and(|write| write.is_locked)
+    // In a write skew, each of two transactions has locked what the other one has read.
+    let may_be_skew = !writes && has_unlocked_reads;
+    if write.is_some_and(|write| write.is_locked && !may_be_skew)
         || read.is_some_and(|read| read.is_locked || read.only_exists)
     {
         LOCKED_MAX

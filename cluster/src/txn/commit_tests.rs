@@ -177,3 +177,12 @@ fn who_will_be_gone_soon_is_waited_for() {
         assert_eq!(matches!(*next[0].step, TxnStep::Commit { .. }), waits, "locked: {is_locked}, by {by}");
     }
 }
+
+#[test]
+fn a_locked_write_does_not_wait_long_in_a_write_skew() {
+    let mut effects = effects();
+    effects.writes[0].is_locked = true;
+    let step = TxnStep::Commit { txn: TxnId::default(), participants: Vec::new(), effects, before: None };
+    assert_eq!(patience(&blocked(false), &step, true), BLOCKED_MAX);
+    assert_eq!(patience(&blocked(false), &step, false), LOCKED_MAX);
+}

@@ -1,15 +1,17 @@
-//! Key locks of one partition, as its leader keeps them: a queue per key, first come, first served.
+//! Key locks of one partition, as its leader keeps them.
 //!
-//! Locks are not replicated. They spare transactions the work of running into each other; what is correct is decided
-//! when they commit. So a leader that dies, or leads no more, may forget them.
+//! A request is granted as soon as no holder's [mode](LockMode) conflicts with it. Waiters are served in the order in which they came. A holder's
+//! coordinator keeps its lease alive.
 //!
-//! A holder's lease is kept alive by its coordinator. A waiter waits behind the one before it in the queue, which is what
-//! deadlocks are made of ([`super::Waits`]).
+//! Locks are not replicated. They only spare transactions a refused commit: the commit checks everything again.
+//!
+//! **Caveat:** as in PostgreSQL, shared locks that overlap without end keep an exclusive waiter out.
 
 use super::TxnId;
 use crate::error::Error;
 use crate::key::EncodedKey;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a lock is held without a word from its holder's coordinator, in milliseconds.
 pub const LOCK_LEASE_MS: u64 = 3_000;
@@ -17,115 +19,156 @@ pub const LOCK_LEASE_MS: u64 = 3_000;
 /// Transactions that may wait for locks of one partition; beyond it `overloaded`.
 pub const LOCK_WAITERS_MAX: usize = 8_192;
 
-/// What changed for someone who waited.
+/// The strength of a lock. Each mode includes those before it. They are PostgreSQL's four modes for rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum LockMode {
+    /// The key must keep a value. Others may change it.
+    KeyShare,
+    /// The value must not change.
+    Share,
+    /// The holder may change the value.
+    Update,
+    /// The holder may also delete the key.
+    Exclusive,
+}
+
+impl LockMode {
+    fn conflicts_with(self, other: Self) -> bool {
+        match self {
+            Self::KeyShare => other == Self::Exclusive,
+            Self::Share => other >= Self::Update,
+            Self::Update => other >= Self::Share,
+            Self::Exclusive => true,
+        }
+    }
+}
+
+/// News for a transaction that asked for a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockEvent {
     /// It holds the lock now.
     Granted {
         /// The key.
         key: EncodedKey,
-        /// Who.
+        /// The new holder.
         txn: TxnId,
     },
-    /// It waits no more: its time is over.
+    /// Its time to wait is over.
     TimedOut {
         /// The key.
         key: EncodedKey,
-        /// Who.
+        /// The waiter.
         txn: TxnId,
-        /// Who held the lock.
+        /// A transaction that holds the lock.
         holder: TxnId,
     },
-    /// It waits behind another one now.
+    /// It waits for other transactions than before. [`super::Waits`] finds deadlocks from this.
     Behind {
-        /// Who.
+        /// The waiter.
         txn: TxnId,
-        /// The one before it.
-        behind: TxnId,
+        /// All of these must go first.
+        behind: Vec<TxnId>,
     },
-}
-
-/// What asking for a lock answers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asked {
-    /// It is held now.
-    Granted,
-    /// It will be, after this one.
-    Behind(TxnId),
 }
 
 #[derive(Debug)]
 struct Waiter {
     txn: TxnId,
+    mode: LockMode,
     until_ms: u64,
+    /// As the last [`LockEvent::Behind`] said.
+    behind: Vec<TxnId>,
 }
 
-#[derive(Debug)]
-struct Queue {
-    holder: TxnId,
-    waiters: VecDeque<Waiter>,
-}
+/// The holders of one key.
+#[derive(Debug, Default)]
+struct Holders(Vec<(TxnId, LockMode)>);
 
-impl Queue {
-    /// Whom the waiter at a place waits behind.
-    fn before(&self, place: usize) -> TxnId {
-        place.checked_sub(1).map_or(self.holder, |before| self.waiters[before].txn)
+impl Holders {
+    fn has(&self, txn: TxnId) -> bool {
+        self.0.iter().any(|&(holder, _)| holder == txn)
+    }
+
+    fn blocking(&self, txn: TxnId, mode: LockMode) -> impl Iterator<Item = TxnId> {
+        let blocks = move |&(holder, held)| (holder != txn && mode.conflicts_with(held)).then_some(holder);
+        self.0.iter().filter_map(blocks)
+    }
+
+    /// Adds a holder or raises its mode. False if another holder conflicts.
+    fn admit(&mut self, txn: TxnId, mode: LockMode) -> bool {
+        if self.blocking(txn, mode).next().is_some() {
+            return false;
+        }
+        if let Some((_, held)) = self.0.iter_mut().find(|(holder, _)| *holder == txn) {
+            *held = mode.max(*held);
+        } else {
+            // Nearly all keys have one holder, and a statement may lock a million keys.
+            self.0.reserve_exact(1);
+            self.0.push((txn, mode));
+        }
+        true
     }
 }
 
 /// The locks of one partition.
 #[derive(Debug, Default)]
 pub struct Locks {
-    queues: BTreeMap<EncodedKey, Queue>,
-    /// By transaction, the keys that it holds or waits for, and until when its coordinator is known to be alive.
+    holders: BTreeMap<EncodedKey, Holders>,
+    queues: BTreeMap<EncodedKey, Vec<Waiter>>,
+    /// By transaction, the end of its lease and the keys that it holds or waits for.
     keys: BTreeMap<TxnId, (u64, BTreeSet<EncodedKey>)>,
     waiting: usize,
 }
 
 impl Locks {
-    /// Asks for a lock at `now_ms`, to be waited for until `until_ms`. Whoever holds it already, or waits for it, is told so.
+    /// Asks for a lock, to be waited for until `until_ms`. A transaction that asks again keeps its place.
     ///
     /// # Errors
     /// `overloaded` when too many wait.
-    pub fn ask(&mut self, key: &EncodedKey, txn: TxnId, now_ms: u64, until_ms: u64) -> Result<Asked, Error> {
-        let asked = match self.queues.get_mut(key) {
-            None => {
-                let queue = Queue { holder: txn, waiters: VecDeque::new() };
-                self.queues.insert(key.clone(), queue);
-                Asked::Granted
-            }
-            Some(queue) if queue.holder == txn => Asked::Granted,
-            Some(queue) => {
-                if let Some(place) = queue.waiters.iter().position(|waiter| waiter.txn == txn) {
-                    queue.waiters[place].until_ms = until_ms;
-                    return Ok(Asked::Behind(queue.before(place)));
-                }
-                if self.waiting >= LOCK_WAITERS_MAX {
-                    return Err(Error::overloaded(format!(
-                        "{LOCK_WAITERS_MAX} transactions wait for locks in this partition, the limit"
-                    )));
-                }
-                self.waiting += 1;
-                queue.waiters.push_back(Waiter { txn, until_ms });
-                Asked::Behind(queue.before(queue.waiters.len() - 1))
-            }
-        };
+    pub fn ask(
+        &mut self,
+        key: &EncodedKey,
+        txn: TxnId,
+        mode: LockMode,
+        now_ms: u64,
+        until_ms: u64,
+    ) -> Result<Vec<LockEvent>, Error> {
+        if self.take_free(key, txn, mode, now_ms) {
+            return Ok(vec![LockEvent::Granted { key: key.clone(), txn }]);
+        }
+        let waiter = Waiter { txn, mode, until_ms, behind: Vec::new() };
+        if let Some(earlier) = self.queues.get_mut(key).into_iter().flatten().find(|other| other.txn == txn) {
+            *earlier = waiter;
+        } else if self.waiting < LOCK_WAITERS_MAX {
+            self.waiting += 1;
+            self.queues.entry(key.clone()).or_default().push(waiter);
+        } else {
+            return Err(Error::overloaded(format!(
+                "{LOCK_WAITERS_MAX} transactions wait for locks in this partition, the limit"
+            )));
+        }
+        self.remember(key, txn, now_ms);
+        Ok(self.serve(key))
+    }
+
+    /// Takes a lock unless a holder conflicts. Waiters learn of the new holder when they ask again.
+    pub fn take_free(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
+        let is_held = self.holders.entry(key.clone()).or_default().admit(txn, mode);
+        if is_held {
+            self.remember(key, txn, now_ms);
+        }
+        is_held
+    }
+
+    fn remember(&mut self, key: &EncodedKey, txn: TxnId, now_ms: u64) {
         let (alive_ms, keys) = self.keys.entry(txn).or_default();
         *alive_ms = (*alive_ms).max(now_ms + LOCK_LEASE_MS);
         keys.insert(key.clone());
-        Ok(asked)
-    }
-
-    /// Takes a lock, unless somebody else holds it. Whether it is held now.
-    pub fn take_free(&mut self, key: &EncodedKey, txn: TxnId, now_ms: u64) -> bool {
-        let is_free = self.queues.get(key).is_none_or(|queue| queue.holder == txn);
-        is_free && self.ask(key, txn, now_ms, now_ms) == Ok(Asked::Granted)
     }
 
     /// Whether any transaction waits for a key that this one holds or waits for.
     pub fn has_waiters(&self, txn: TxnId) -> bool {
-        let has_waiters = |key| self.queues.get(key).is_some_and(|queue| !queue.waiters.is_empty());
-        self.waiting > 0 && self.keys.get(&txn).is_some_and(|(_, keys)| keys.iter().any(has_waiters))
+        self.keys.get(&txn).is_some_and(|(_, keys)| keys.iter().any(|key| self.queues.contains_key(key)))
     }
 
     /// The transaction's coordinator is alive.
@@ -137,52 +180,63 @@ impl Locks {
 
     /// Lets go of all that a transaction holds or waits for.
     pub fn release(&mut self, txn: TxnId) -> Vec<LockEvent> {
-        let mut events = Vec::new();
-        let Some((_, keys)) = self.keys.remove(&txn) else { return events };
-        for key in keys {
-            self.leave(&key, txn, &mut events);
-        }
-        events
+        let (_, keys) = self.keys.remove(&txn).unwrap_or_default();
+        keys.into_iter().flat_map(|key| self.lower(&key, txn, None)).collect()
     }
 
-    /// Waits for a lock no more.
+    /// Ends a transaction's wait for a key. What it holds stays.
     pub fn give_up(&mut self, key: &EncodedKey, txn: TxnId) -> Vec<LockEvent> {
-        let mut events = Vec::new();
-        if self.queues.get(key).is_some_and(|queue| queue.holder != txn) {
-            self.forget(key, txn);
-            self.leave(key, txn, &mut events);
-        }
-        events
+        self.lower(key, txn, Some(LockMode::Exclusive))
     }
 
-    fn forget(&mut self, key: &EncodedKey, txn: TxnId) {
-        if let Some((_, keys)) = self.keys.get_mut(&txn) {
-            keys.remove(key);
-            if keys.is_empty() {
-                self.keys.remove(&txn);
+    /// Ends a transaction's wait for a key, and weakens its lock to a mode. None releases the lock.
+    pub fn lower(&mut self, key: &EncodedKey, txn: TxnId, to: Option<LockMode>) -> Vec<LockEvent> {
+        let Some(holders) = self.holders.get_mut(key) else { return Vec::new() };
+        match (holders.0.iter_mut().find(|(holder, _)| *holder == txn), to) {
+            (Some((_, held)), Some(to)) => *held = to.min(*held),
+            _ => {
+                holders.0.retain(|&(holder, _)| holder != txn);
+                self.keys.entry(txn).and_modify(|(_, keys)| _ = keys.remove(key));
             }
         }
+        let is_free = holders.0.is_empty();
+        if let Some(queue) = self.queues.get_mut(key) {
+            self.waiting -= queue.extract_if(.., |waiter| waiter.txn == txn).count();
+        }
+        let events = self.serve(key);
+        if is_free && events.is_empty() {
+            self.holders.remove(key);
+        }
+        events
     }
 
-    fn leave(&mut self, key: &EncodedKey, txn: TxnId, events: &mut Vec<LockEvent>) {
-        let Some(queue) = self.queues.get_mut(key) else { return };
-        if queue.holder == txn {
-            let Some(next) = queue.waiters.pop_front() else {
-                self.queues.remove(key);
-                return;
-            };
-            // The one behind it still waits for the same one.
-            queue.holder = next.txn;
-            self.waiting -= 1;
-            events.push(LockEvent::Granted { key: key.clone(), txn: next.txn });
-            return;
+    /// Grants a key to the waiters that fit now, and tells the others whom they wait for.
+    fn serve(&mut self, key: &EncodedKey) -> Vec<LockEvent> {
+        let Some(queue) = self.queues.get_mut(key) else { return Vec::new() };
+        let holders = self.holders.get_mut(key).expect("a key with waiters has an entry");
+        let granted = queue.extract_if(.., |waiter| holders.admit(waiter.txn, waiter.mode));
+        let mut events: Vec<_> =
+            granted.map(|Waiter { txn, .. }| LockEvent::Granted { key: key.clone(), txn }).collect();
+        self.waiting -= events.len();
+        // Writers of one mode form a line, each behind the one before. So a new holder is news for the first of them only.
+        let (mut last, mut behind) = (BTreeMap::new(), Vec::new());
+        for waiter in queue.iter_mut() {
+            let Waiter { txn, mode, .. } = *waiter;
+            let is_in_line = mode.conflicts_with(mode) && !holders.has(txn);
+            behind.clear();
+            match is_in_line.then(|| last.insert(mode, txn)).flatten() {
+                Some(before) => behind.push(before),
+                None => behind.extend(holders.blocking(txn, mode)),
+            }
+            if behind != waiter.behind {
+                waiter.behind.clone_from(&behind);
+                events.push(LockEvent::Behind { txn, behind: behind.clone() });
+            }
         }
-        let Some(place) = queue.waiters.iter().position(|waiter| waiter.txn == txn) else { return };
-        queue.waiters.remove(place);
-        self.waiting -= 1;
-        if let Some(after) = queue.waiters.get(place) {
-            events.push(LockEvent::Behind { txn: after.txn, behind: queue.before(place) });
+        if queue.is_empty() {
+            self.queues.remove(key);
         }
+        events
     }
 
     /// Frees what is held by transactions whose coordinators are gone, and ends waits whose time is over.
@@ -190,14 +244,13 @@ impl Locks {
         let gone: Vec<TxnId> =
             self.keys.iter().filter(|(_, (alive_ms, _))| *alive_ms < now_ms).map(|(&txn, _)| txn).collect();
         let mut events: Vec<LockEvent> = gone.into_iter().flat_map(|txn| self.release(txn)).collect();
-        let overdue: Vec<(EncodedKey, TxnId, TxnId)> = self
-            .queues
-            .iter()
-            .flat_map(|(key, queue)| {
-                let overdue = queue.waiters.iter().filter(|waiter| waiter.until_ms <= now_ms);
-                overdue.map(|waiter| (key.clone(), waiter.txn, queue.holder))
-            })
-            .collect();
+        let mut overdue = Vec::new();
+        for (key, queue) in &self.queues {
+            for waiter in queue.iter().filter(|waiter| waiter.until_ms <= now_ms) {
+                let holder = self.holders[key].blocking(waiter.txn, waiter.mode).next();
+                overdue.push((key.clone(), waiter.txn, holder.expect("a holder blocks each waiter")));
+            }
+        }
         for (key, txn, holder) in overdue {
             events.extend(self.give_up(&key, txn));
             events.push(LockEvent::TimedOut { key, txn, holder });
@@ -207,93 +260,22 @@ impl Locks {
 
     /// When something is due next: a wait or a lease is over.
     pub fn next_due_ms(&self) -> Option<u64> {
-        let waits = self.queues.values().flat_map(|queue| queue.waiters.iter().map(|waiter| waiter.until_ms));
+        let waits = self.queues.values().flatten().map(|waiter| waiter.until_ms);
         let leases = self.keys.values().map(|(alive_ms, _)| *alive_ms);
         waits.chain(leases).min()
     }
 
-    /// Who holds a key.
-    pub fn holder(&self, key: &EncodedKey) -> Option<TxnId> {
-        self.queues.get(key).map(|queue| queue.holder)
+    /// Whether any transaction holds a key.
+    pub fn is_locked(&self, key: &EncodedKey) -> bool {
+        self.holders.contains_key(key)
     }
 
     /// Keys that are locked.
     pub fn held(&self) -> usize {
-        self.queues.len()
-    }
-
-    /// Whether nobody holds anything.
-    pub fn is_empty(&self) -> bool {
-        self.queues.is_empty()
+        self.holders.len()
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Timestamp;
-    use crate::ids::{KeyspaceId, NodeId};
-
-    fn txn(begin: u64) -> TxnId {
-        TxnId { begin: Timestamp(begin), node: NodeId(1) }
-    }
-
-    fn key(name: &str) -> EncodedKey {
-        EncodedKey::from_parts(KeyspaceId::DEFAULT, name.as_bytes())
-    }
-
-    fn granted(name: &str, to: u64) -> LockEvent {
-        LockEvent::Granted { key: key(name), txn: txn(to) }
-    }
-
-    #[test]
-    fn first_come_first_served() {
-        let mut locks = Locks::default();
-        assert_eq!(locks.ask(&key("a"), txn(1), 0, 100), Ok(Asked::Granted));
-        assert_eq!(locks.ask(&key("a"), txn(1), 0, 100), Ok(Asked::Granted), "it holds it already");
-        assert_eq!(locks.ask(&key("a"), txn(3), 0, 100), Ok(Asked::Behind(txn(1))));
-        assert_eq!(locks.ask(&key("a"), txn(2), 0, 100), Ok(Asked::Behind(txn(3))));
-        assert_eq!(locks.release(txn(1)), [granted("a", 3)]);
-        assert_eq!(locks.ask(&key("a"), txn(2), 0, 100), Ok(Asked::Behind(txn(3))), "once more");
-        assert_eq!(locks.release(txn(3)), [granted("a", 2)]);
-        assert_eq!(locks.release(txn(2)), []);
-        assert!(locks.is_empty() && locks.next_due_ms().is_none());
-    }
-
-    #[test]
-    fn who_gives_up_leaves_the_queue_whole() {
-        let mut locks = Locks::default();
-        for number in 1..5 {
-            locks.ask(&key("a"), txn(number), 0, 100).expect("there is room");
-        }
-        assert_eq!(locks.give_up(&key("a"), txn(3)), [LockEvent::Behind { txn: txn(4), behind: txn(2) }]);
-        assert_eq!(locks.give_up(&key("a"), txn(1)), [], "a holder has nothing to give up");
-        assert_eq!(locks.release(txn(1)), [granted("a", 2)]);
-    }
-
-    #[test]
-    fn waits_and_leases_end() {
-        let mut locks = Locks::default();
-        locks.ask(&key("a"), txn(1), 0, 100).expect("there is room");
-        locks.ask(&key("a"), txn(2), 0, 100).expect("there is room");
-        locks.ask(&key("a"), txn(3), 0, 9_000).expect("there is room");
-        locks.keep(txn(3), 2_000);
-        let timed_out = LockEvent::TimedOut { key: key("a"), txn: txn(2), holder: txn(1) };
-        assert_eq!(locks.expire(100), [LockEvent::Behind { txn: txn(3), behind: txn(1) }, timed_out]);
-        assert_eq!(locks.expire(LOCK_LEASE_MS), []);
-        assert_eq!(locks.expire(LOCK_LEASE_MS + 1), [granted("a", 3)], "the holder's coordinator is gone");
-    }
-
-    #[test]
-    fn the_number_of_waiters_is_bounded() {
-        let mut locks = Locks::default();
-        locks.ask(&key("a"), txn(0), 0, 1).expect("there is room");
-        for number in 1..=LOCK_WAITERS_MAX as u64 {
-            locks.ask(&key("a"), txn(number), 0, 1).expect("there is room");
-        }
-        let error = locks.ask(&key("a"), txn(1 << 20), 0, 1).expect_err("one too many");
-        assert_eq!(error.message, "8192 transactions wait for locks in this partition, the limit");
-        locks.give_up(&key("a"), txn(7));
-        locks.ask(&key("a"), txn(1 << 20), 0, 1).expect("there is room again");
-    }
-}
+#[path = "locks_tests.rs"]
+mod tests;

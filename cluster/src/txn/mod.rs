@@ -2,22 +2,26 @@
 
 pub mod commit;
 mod coordinator;
+mod held_locks;
 mod locks;
 mod names;
 mod request;
+mod sql_op;
 mod step;
 mod waits;
 
 pub use commit::Commit;
 pub use coordinator::{Bounds, Coordinator, Plan};
-pub use locks::{Asked, LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, Locks};
+pub use held_locks::{HeldLock, HeldLocks};
+pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks};
 pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};
+pub use sql_op::{Keep, SqlOp};
 pub use step::{
-    Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, TxnApplied, TxnEntry, TxnPut, TxnStep,
+    Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,
 };
 
-pub use waits::{DEADLOCK, PROBE_MAX, Probed, Waits, describe_cycle};
+pub use waits::{DEADLOCK, PROBE_MAX, Probe, Probed, Waits, describe_cycle};
 
 use crate::error::Error;
 use crate::ids::NodeId;

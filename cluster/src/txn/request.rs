@@ -1,6 +1,6 @@
 //! What travels between a client and a transaction's coordinator.
 
-use super::{Isolation, TxnId, TxnOutcome};
+use super::{Isolation, SqlOp, TxnId, TxnOutcome};
 use crate::command::Condition;
 use crate::limits::TXN_OPS_MAX;
 use crate::times::Lifetime;
@@ -84,8 +84,6 @@ pub enum TxnOp {
     Write(TxnWrite),
     /// One page of keys as the transaction sees them.
     Scan(ScanRequest),
-    /// A key's value. Where there is one, the key must have one when the transaction commits, be it another, whatever the isolation level.
-    Exists(TxnKey),
     /// A get, of several keys or one, or a scan whose answer must still be the same when the transaction commits, whatever its isolation level.
     Checked(Box<TxnOp>),
     /// The next statement begins: where the isolation level is [`Isolation::Statements`], it sees what is committed now.
@@ -94,20 +92,10 @@ pub enum TxnOp {
     Writes(Vec<TxnWrite>),
     /// The values of several keys. Answered with [`TxnResponse::Values`].
     GetAll(Vec<TxnKey>),
-    /// The same as [`Self::GetForUpdate`] does it.
-    GetAllForUpdate(Vec<TxnKey>),
-    /// A scan. Keys that it finds must still have the same values when the transaction commits, whatever its isolation level; others may come.
-    ScanChecked(ScanRequest),
     /// Once the transaction has committed, a keyspace takes no writes any more, if all of it was read by scans that are [checked](Self::Checked).
     Close(String),
-    /// As [`Self::GetAllForUpdate`], but answered with [`TxnResponse::Done`] if a lock is still taken after the wait. A transaction that asks again
-    /// at once keeps its place in that lock's queue. Below the level `snapshot`, others may create keys that were found without a value.
-    TryForUpdate {
-        /// The keys.
-        keys: Vec<TxnKey>,
-        /// How long to wait for locks that others hold; zero: not at all.
-        wait_ms: u32,
-    },
+    /// An operation that only SQL needs.
+    Sql(SqlOp),
 }
 
 /// Operations that are done together or not at all, in one request.

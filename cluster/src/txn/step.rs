@@ -224,9 +224,21 @@ pub struct ReadKey {
     /// It may have changed, but must have a value.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_exists: bool,
+    /// Its part in a foreign key, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reference: Option<Reference>,
     /// The transaction has its lock. Only its coordinator knows.
     #[serde(skip)]
     pub is_locked: bool,
+}
+
+/// The two sides of a foreign key. They meet at the key that is referred to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reference {
+    /// The transaction refers to the key. Others may change its value meanwhile, but not delete it. Comes with [`ReadKey::only_exists`].
+    Added,
+    /// No reference may have been committed after [`ReadKey::since`]. The value is not checked.
+    Forbidden,
 }
 
 /// A range that was read.
@@ -274,6 +286,11 @@ pub struct TxnPut {
 }
 
 impl TxnPut {
+    /// Whether the key loses its value by this write, at once or later.
+    pub fn removes(&self) -> bool {
+        self.value.is_none() || self.lifetime.is_some()
+    }
+
     /// About how many bytes it takes.
     pub fn weight(&self) -> usize {
         self.key.as_bytes().len() + self.value.as_ref().map_or(0, Bytes::len) + 48

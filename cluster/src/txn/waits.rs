@@ -1,40 +1,49 @@
 //! Who waits for whom, and how a cycle is found: edge chasing (Chandy, Misra, Haas: Distributed deadlock detection, 1983).
 //!
-//! A transaction waits for one lock at a time, so for one other transaction: the one before it in the queue. Its own
-//! coordinator's node knows which. When it begins to wait, a *probe* goes from there to the node of the other one; if
-//! that one waits, too, the path grows and the probe goes on. A probe that comes upon a transaction of its own path has
-//! found a cycle. Its youngest member gives way; all who find the same cycle choose the same one. Before it is
-//! failed, its node looks whether it still waits as the cycle says.
+//! A transaction waits for one lock at a time, and its coordinator's node knows which transactions are in its way. When it begins to wait, a
+//! *probe* goes to the node of each of them. If that one waits too, the path grows and the probe goes on. A probe that comes upon a transaction
+//! of its own path has found a cycle, whose youngest member gives way. First its node checks that it still waits as the cycle says.
 
 use super::TxnId;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 /// Transactions in a path after which a probe is given up: chains that long end by their deadlines.
 pub const PROBE_MAX: usize = 64;
 
+/// Probes into which one probe may split at shared locks. Further paths are not followed.
+const BRANCHES_MAX: usize = 4096;
+
 /// The waits of the transactions of one node.
 #[derive(Debug, Default)]
 pub struct Waits {
-    behind: BTreeMap<TxnId, TxnId>,
+    behind: BTreeMap<TxnId, Vec<TxnId>>,
+}
+
+/// A search for a cycle, on its way to the node of its path's last transaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probe {
+    /// Each transaction waits for the next one.
+    pub path: Vec<TxnId>,
+    /// Its share of [`BRANCHES_MAX`].
+    branches: usize,
 }
 
 /// What is to be done after a probe or a new wait.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Probed {
-    /// Nothing: the chain ends here.
-    Nothing,
-    /// The probe goes on to the node of the path's last transaction.
-    Forward(Vec<TxnId>),
+    /// These probes go on; none if the chain ends here.
+    Forward(Vec<Probe>),
     /// A cycle: the first of it gives way, and its node is to be told.
     Deadlock(Vec<TxnId>),
 }
 
 impl Waits {
-    /// A transaction of this node waits behind another one from now on.
-    pub fn set(&mut self, txn: TxnId, behind: TxnId) -> Probed {
+    /// A transaction of this node waits behind others from now on.
+    pub fn set(&mut self, txn: TxnId, behind: Vec<TxnId>) -> Probed {
         self.behind.insert(txn, behind);
-        if txn == behind { Probed::Nothing } else { Probed::Forward(vec![txn, behind]) }
+        self.probe(Probe { path: vec![txn], branches: BRANCHES_MAX })
     }
 
     /// It waits no more.
@@ -43,27 +52,23 @@ impl Waits {
     }
 
     /// A probe has come whose last transaction is of this node.
-    pub fn probe(&self, mut path: Vec<TxnId>) -> Probed {
-        let Some(next) = path.last().and_then(|last| self.behind.get(last)).copied() else {
-            return Probed::Nothing;
-        };
-        if let Some(place) = path.iter().position(|&txn| txn == next) {
+    pub fn probe(&self, Probe { mut path, branches }: Probe) -> Probed {
+        let next = path.last().and_then(|last| self.behind.get(last)).map_or(&[][..], Vec::as_slice);
+        if let Some(place) = path.iter().rposition(|txn| next.contains(txn)) {
             let mut cycle = path.split_off(place);
             let youngest = (0..cycle.len()).max_by_key(|&place| cycle[place]).unwrap_or(0);
             cycle.rotate_left(youngest);
             return Probed::Deadlock(cycle);
         }
-        if path.len() >= PROBE_MAX {
-            return Probed::Nothing;
-        }
-        path.push(next);
-        Probed::Forward(path)
+        let count = if path.len() < PROBE_MAX { next.len().min(branches) } else { 0 };
+        let branch = |&txn| Probe { path: [&path[..], &[txn]].concat(), branches: branches / count };
+        Probed::Forward(next[..count].iter().map(branch).collect())
     }
 
     /// Whether the first of a cycle, a transaction of this node, still waits as the cycle says.
     pub fn confirms(&self, cycle: &[TxnId]) -> bool {
         match cycle {
-            [victim, next, ..] => self.behind.get(victim) == Some(next),
+            [victim, next, ..] => self.behind.get(victim).is_some_and(|behind| behind.contains(next)),
             _ => false,
         }
     }
@@ -95,34 +100,30 @@ mod tests {
     }
 
     /// Nodes that deliver probes to each other, in an order that `pick` chooses; answers the cycles found.
-    fn deliver(
-        nodes: &BTreeMap<NodeId, Waits>,
-        mut probes: Vec<Vec<TxnId>>,
-        mut pick: u64,
-    ) -> Vec<Vec<TxnId>> {
+    fn deliver(nodes: &BTreeMap<NodeId, Waits>, mut probes: Vec<Probe>, mut pick: u64) -> Vec<Vec<TxnId>> {
         let mut found = Vec::new();
         while !probes.is_empty() {
             pick = pick.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let path = probes.swap_remove((pick >> 33) as usize % probes.len());
-            let node = path.last().expect("a path is never empty").node;
-            match nodes[&node].probe(path) {
-                Probed::Nothing => {}
-                Probed::Forward(path) => probes.push(path),
+            let probe = probes.swap_remove((pick >> 33) as usize % probes.len());
+            let node = probe.path.last().expect("a path is never empty").node;
+            match nodes[&node].probe(probe) {
+                Probed::Forward(next) => probes.extend(next),
                 Probed::Deadlock(cycle) => found.push(cycle),
             }
         }
         found
     }
 
-    fn wait(nodes: &mut BTreeMap<NodeId, Waits>, edges: &[(u64, u64)]) -> Vec<Vec<TxnId>> {
+    fn wait(nodes: &mut BTreeMap<NodeId, Waits>, edges: &[(u64, u64)]) -> Vec<Probe> {
         for number in 0..3 {
             nodes.entry(NodeId(number)).or_default();
         }
         let mut probes = Vec::new();
-        for &(from, to) in edges {
+        for &(from, _) in edges {
             let waits = nodes.get_mut(&txn(from).node).expect("was made");
-            if let Probed::Forward(path) = waits.set(txn(from), txn(to)) {
-                probes.push(path);
+            let behind = edges.iter().filter(|edge| edge.0 == from).map(|edge| txn(edge.1)).collect();
+            if let Probed::Forward(next) = waits.set(txn(from), behind) {
+                probes.extend(next);
             }
         }
         probes
@@ -145,6 +146,23 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_cycle_through_one_of_several_holders_is_found() {
+        let mut nodes = BTreeMap::new();
+        let probes = wait(&mut nodes, &[(1, 7), (1, 2), (1, 8), (2, 9), (2, 3), (3, 7), (3, 1)]);
+        assert_eq!(deliver(&nodes, probes, 1)[0], [3, 1, 2].map(txn));
+    }
+
+    #[test]
+    fn a_probe_does_not_split_without_bound() {
+        // There are a million million paths, and each ends in the cycle of 60 and 61.
+        let mut edges: Vec<_> = (0..60).flat_map(|from| [(from, from + 1), (from, from + 2)]).collect();
+        edges.extend([(60, 61), (61, 60)]);
+        let mut nodes = BTreeMap::new();
+        let of_first = wait(&mut nodes, &edges)[..2].to_vec();
+        assert_eq!(deliver(&nodes, of_first, 1).len(), BRANCHES_MAX);
     }
 
     #[test]

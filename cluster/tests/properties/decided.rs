@@ -5,7 +5,9 @@ use proptest::prelude::*;
 use trandb_cluster::command::{Applied, Command, Condition, Write, WriteBatch};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Conflict, Effects, Prepare, ReadKey, TxnApplied, TxnEntry, TxnPut, TxnStep};
+use trandb_cluster::txn::{
+    Conflict, Effects, Prepare, ReadKey, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,
+};
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
 
 const KEYS: u8 = 4;
@@ -163,7 +165,8 @@ fn what_is_one_of_very_many_is_not_looked_for() {
 fn a_key_that_must_exist_is_waited_for_while_it_is_being_written() {
     let mut log = Log::default();
     log.step(prepare(0, &[(1, Some(1), None)]));
-    let read = ReadKey { key: key(1), since: log.now(), only_exists: true, is_locked: false };
+    let read =
+        ReadKey { key: key(1), since: log.now(), only_exists: true, reference: None, is_locked: false };
     let write =
         TxnPut { key: key(2), value: value(Some(2)), since: log.now(), lifetime: None, is_locked: false };
     let effects = Effects { reads: vec![read], writes: vec![write], ..Effects::default() };
@@ -176,4 +179,74 @@ fn a_key_that_must_exist_is_waited_for_while_it_is_being_written() {
     );
     log.step(TxnStep::Resolve { txn: txn(), committed: Some(log.now()) });
     assert!(matches!(log.answer(commit), TxnApplied::Committed(_)));
+}
+
+fn referring(reference: Reference, since: Timestamp) -> Effects {
+    let only_exists = reference == Reference::Added;
+    let read = ReadKey { key: key(1), since, only_exists, reference: Some(reference), is_locked: false };
+    Effects { reads: vec![read], ..Effects::default() }
+}
+
+fn commit(node: u64, effects: Effects) -> TxnStep {
+    TxnStep::Commit {
+        txn: TxnId { node: NodeId(node), ..txn() },
+        participants: Vec::new(),
+        effects,
+        before: None,
+    }
+}
+
+#[test]
+fn a_reference_and_a_write_block_each_other_only_if_the_write_removes() {
+    for (put, blocks) in
+        [((1, Some(2), None), false), ((1, None, None), true), ((1, Some(2), Some(5000)), true)]
+    {
+        let (child, effects) =
+            (TxnId { node: NodeId(2), ..txn() }, referring(Reference::Added, Timestamp(1000)));
+        let steps = [
+            prepare(0, &[put]),
+            TxnStep::Prepare(Prepare { txn: child, anchor: PartitionId(7), part: 0, effects }),
+        ];
+        for first in [0, 1] {
+            let mut log = Log::default();
+            log.write((1, Some(1), None));
+            log.step(steps[first].clone());
+            assert_eq!(
+                log.answer(steps[1 - first].clone()) != TxnApplied::Prepared,
+                blocks,
+                "{put:?} {first}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_last_reference_is_remembered_until_the_floor_passes_it() {
+    let mut log = Log::default();
+    log.write((1, Some(1), None));
+    log.step(commit(2, referring(Reference::Added, log.now())));
+    let last = log.now();
+    log.step(commit(3, referring(Reference::Added, log.now())));
+    let between = Timestamp(last.0 - 1);
+    log.0.push(Command::Write(WriteBatch { timestamp: log.now(), gc_floor: between, writes: Vec::new() }));
+    let mut state = log.applied();
+    let mut restore = PartitionState::restore_from_checkpoint(state.begin_checkpoint());
+    std::iter::from_fn(|| state.checkpoint_puts(1 << 20)).flatten().for_each(|stored| restore.add(stored));
+    state.end_checkpoint(true);
+    log.step(commit(4, referring(Reference::Forbidden, between)));
+    log.step(commit(5, referring(Reference::Forbidden, last)));
+    for mut state in [state, restore.finish().expect("is whole")] {
+        state.gc_step(100);
+        let refused = TxnApplied::Refused(Conflict::Changed { key: key(1), version: last });
+        assert_eq!(state.apply(5, log.0[4].clone()), Applied::Txns(vec![refused]));
+        assert_eq!(
+            state.apply(6, log.0[5].clone()),
+            Applied::Txns(vec![TxnApplied::Committed(Timestamp(1050))])
+        );
+        state.apply(
+            7,
+            Command::Write(WriteBatch { timestamp: log.now(), gc_floor: last, writes: Vec::new() }),
+        );
+        assert_eq!(state.gc_step(100), 1, "the mark is forgotten");
+    }
 }

@@ -50,7 +50,7 @@ impl Twin {
         }
         self.gc_floor = self.gc_floor.max(batch.gc_floor);
         let mut outcomes = Vec::new();
-        for (i, Write { key, value, condition, change, lifetime }) in batch.writes.iter().enumerate() {
+        for (i, Write { key, value, condition, change, lifetime, .. }) in batch.writes.iter().enumerate() {
             let version = batch.timestamp.plus(i as u64);
             let found = self.get(key, version);
             let current = found.as_ref().map(|found| found.version);

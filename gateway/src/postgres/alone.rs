@@ -6,12 +6,13 @@ use super::transaction::{page_of, scan_of};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinHandle;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
 use trandb_sql::errand::{Answers, Errand};
-use trandb_sql::store::{Checked, Once, Page, Put, Range, Reading, Store};
+use trandb_sql::store::{Amendment, Lock, Once, Page, Put, Range, Reading, Store, Values};
 use trandb_sql::{Result, SqlError};
 
 /// See the [module](self).
@@ -133,7 +134,7 @@ impl Store for Alone {
                     start: start.clone(),
                     end,
                     limit: scan.limit as usize,
-                    checked: Checked::Nothing,
+                    how: Reading::Snapshot,
                 };
                 let next = ScanRequest { at: self.at, ..scan_of(next).0 };
                 let page = tokio::spawn(Self::read(self.source.clone(), next.clone()));
@@ -148,6 +149,24 @@ impl Store for Alone {
             let Some(at) = self.moment().await? else { return Ok(None) };
             errands::send(&self.source, range, errand, at).map(Some)
         })
+    }
+
+    fn try_lock<'a>(
+        &'a mut self,
+        _: &'a Arc<str>,
+        _: &'a [Bytes],
+        _: Lock,
+        _: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        Box::pin(std::future::ready(only_reads()))
+    }
+
+    fn amend(&mut self, _: Amendment) -> BoxFuture<'_, Result<()>> {
+        Box::pin(std::future::ready(only_reads()))
+    }
+
+    fn written(&mut self, _: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(std::future::ready(only_reads()))
     }
 
     fn write_all(&mut self, _: Vec<Put>) -> BoxFuture<'_, Result<usize>> {

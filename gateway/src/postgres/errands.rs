@@ -17,7 +17,7 @@ use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
 use trandb_sql::errand::{Answers, Count, Errand, Found, Run, rows_from_bytes, rows_to_bytes};
 use trandb_sql::exec::Row;
-use trandb_sql::store::{Checked, Range};
+use trandb_sql::store::{Range, Reading};
 use trandb_sql::{Result, SqlError};
 
 /// Rows that are looked at in one go: nobody waits longer for a processor than that takes.
@@ -69,7 +69,7 @@ impl Rest {
             start: self.start.clone(),
             end: self.end.clone(),
             limit: PAGE,
-            checked: Checked::Nothing,
+            how: Reading::Snapshot,
         };
         ScanRequest { at: Some(self.at), partition: Some(self.partition), ..scan_of(range).0 }
     }

@@ -65,6 +65,8 @@ pub(super) fn translated(error: Error) -> SqlError {
         ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
         // A keyspace that is gone belonged to a table that was dropped or emptied: the statement finds out when it runs again.
         ErrorCode::Conflict | ErrorCode::NotFound => state::SERIALIZATION_FAILURE,
+        // See `Write::unless_locked`.
+        ErrorCode::ConditionFailed => state::SERIALIZATION_FAILURE,
         ErrorCode::Unknown => state::STATEMENT_COMPLETION_UNKNOWN,
         ErrorCode::Unavailable => state::CANNOT_CONNECT_NOW,
         ErrorCode::Overloaded => state::OUT_OF_MEMORY,
@@ -213,6 +215,14 @@ impl Database for Source {
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
         let is_alone = self.backend.topology().nodes.len() < 2;
         Box::pin(tokio::time::sleep(if is_alone { REQUEST_WAIT } else { CATALOG_WAIT }))
+    }
+
+    fn begin_commit(&self) -> Box<dyn Send> {
+        self.backend.begin_commit()
+    }
+
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        self.backend.wait_for_commits()
     }
 
     fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>> {

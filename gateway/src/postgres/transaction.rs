@@ -3,13 +3,18 @@
 use super::store::{REQUEST_MAX, Source, timestamp_of, translated, unexpected};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_cluster::command::{Condition, WriteOutcome};
-use trandb_cluster::txn::{Isolation as Level, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
+use trandb_cluster::command::{Condition, Write, WriteOutcome};
+use trandb_cluster::txn::{
+    self, Isolation as Level, Keep, SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite,
+};
 use trandb_cluster::wire::{self, ScanRequest};
-use trandb_cluster::{Error, ErrorCode, TxnId};
-use trandb_sql::store::{Begin, Checked, Isolation, Page, Put, Range, Reading, Store, Values};
+use trandb_cluster::{Error, ErrorCode, KeyspaceId, TxnId};
+use trandb_sql::store::{
+    Amendment, Begin, Isolation, Lock, LockMode, Page, Put, Range, Reading, Store, Values,
+};
 use trandb_sql::{Result, SqlError, state};
 
 /// How much longer a commit may take for each row or entry of an index that was written.
@@ -25,6 +30,10 @@ pub(super) struct Transaction {
     is_stale: bool,
     /// How many keys, each as often as it was written.
     written: u32,
+    /// The numbers of the keyspaces that it has written to. A dropped keyspace has no name any more.
+    keyspaces: BTreeMap<Arc<str>, KeyspaceId>,
+    /// Savepoints that were set before it began.
+    early_savepoints: usize,
 }
 
 impl Drop for Transaction {
@@ -41,7 +50,15 @@ fn named(keyspace: &str, key: Bytes) -> TxnKey {
 
 impl Transaction {
     pub(super) fn new(source: Source, begin: Begin) -> Self {
-        Self { source, txn: None, begin, is_stale: false, written: 0 }
+        Self {
+            source,
+            txn: None,
+            begin,
+            is_stale: false,
+            written: 0,
+            keyspaces: BTreeMap::new(),
+            early_savepoints: 0,
+        }
     }
 
     async fn begin(&mut self) -> Result<TxnId, Error> {
@@ -73,8 +90,14 @@ impl Transaction {
             Some(txn) => txn,
             None => self.begin().await?,
         };
+        if self.early_savepoints > 0 {
+            let op = TxnOp::Sql(SqlOp::Savepoints(std::mem::take(&mut self.early_savepoints)));
+            self.source.txn(TxnRequest::Op { txn, op }, REQUEST_MAX).await?;
+        }
         let goes_by_snapshot = match &op {
-            TxnOp::GetForUpdate(_) | TxnOp::GetAllForUpdate(_) | TxnOp::TryForUpdate { .. } => false,
+            TxnOp::Sql(op) => {
+                matches!(op, SqlOp::GetCurrent(_) | SqlOp::ScanCurrent(_) | SqlOp::ForbidReferences(_))
+            }
             TxnOp::Writes(writes) => writes.iter().any(|write| write.condition != Condition::Any),
             _ => true,
         };
@@ -85,8 +108,22 @@ impl Transaction {
         self.source.txn(TxnRequest::Op { txn, op }, within).await
     }
 
+    async fn page(&mut self, op: TxnOp) -> Result<Page> {
+        match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
+            TxnResponse::Page(page) => Ok(page_of(page)),
+            other => Err(SqlError::internal(format!("a scan was answered with {other:?}"))),
+        }
+    }
+
     fn writes(&mut self, puts: Vec<Put>) -> TxnOp {
         self.written = self.written.saturating_add(puts.len() as u32);
+        for Put { keyspace, .. } in &puts {
+            if !self.keyspaces.contains_key(keyspace)
+                && let Ok(id) = self.source.backend.keyspace(Some(keyspace))
+            {
+                self.keyspaces.insert(keyspace.clone(), id);
+            }
+        }
         let write = |Put { keyspace, key, value, is_new }| TxnWrite {
             key: named(&keyspace, key),
             value,
@@ -95,6 +132,21 @@ impl Transaction {
         };
         TxnOp::Writes(puts.into_iter().map(write).collect())
     }
+}
+
+fn lock_op(keys: Vec<TxnKey>, lock: Lock, wait: Duration) -> SqlOp {
+    let (mode, keep) = match lock {
+        Lock::Present(mode) => (mode, Keep::Present),
+        Lock::Absent => (LockMode::Update, Keep::Absent),
+        Lock::Any(mode) => (mode, Keep::All),
+    };
+    let mode = match mode {
+        LockMode::KeyShare => txn::LockMode::KeyShare,
+        LockMode::Share => txn::LockMode::Share,
+        LockMode::Update => txn::LockMode::Update,
+        LockMode::Exclusive => txn::LockMode::Exclusive,
+    };
+    SqlOp::Lock { keys, mode, keep, wait_ms: wait.as_millis() as u32 }
 }
 
 /// What must hold for a write.
@@ -129,7 +181,7 @@ fn common_prefix(start: &[u8], end: Option<&Bytes>) -> Bytes {
     Bytes::copy_from_slice(&start[..same + usize::from(is_next)])
 }
 
-pub(super) fn scan_of(range: Range) -> (ScanRequest, Checked) {
+pub(super) fn scan_of(range: Range) -> (ScanRequest, Reading) {
     let scan = ScanRequest {
         prefix: common_prefix(&range.start, range.end.as_ref()),
         start: Some(range.start).filter(|start| !start.is_empty()),
@@ -138,7 +190,7 @@ pub(super) fn scan_of(range: Range) -> (ScanRequest, Checked) {
         keyspace: Some(range.keyspace.to_string()),
         ..ScanRequest::default()
     };
-    (scan, range.checked)
+    (scan, range.how)
 }
 
 pub(super) fn page_of(page: wire::Page) -> Page {
@@ -162,11 +214,12 @@ impl Store for Transaction {
         &'a mut self,
         keyspace: &'a Arc<str>,
         keys: &'a [Bytes],
+        lock: Lock,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         Box::pin(async move {
             let keys = keys.iter().map(|key| named(keyspace, key.clone())).collect();
-            let op = TxnOp::TryForUpdate { keys, wait_ms: wait.as_millis() as u32 };
+            let op = TxnOp::Sql(lock_op(keys, lock, wait));
             match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
                 TxnResponse::Done => Ok(None),
                 other => values(other).map(Some),
@@ -180,38 +233,39 @@ impl Store for Transaction {
         key: Bytes,
         how: Reading,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        Box::pin(async move {
-            let key = named(keyspace, key);
-            let op = match how {
-                Reading::Snapshot => TxnOp::Get(key),
-                Reading::Checked => TxnOp::Checked(Box::new(TxnOp::Get(key))),
-                Reading::Needed => TxnOp::Exists(key),
-                Reading::ForUpdate => TxnOp::GetForUpdate(key),
-            };
-            match self.ask(op, REQUEST_MAX).await {
-                Ok(TxnResponse::Value(found)) => Ok(found.map(|found| found.value)),
-                Ok(other) => Err(SqlError::internal(format!("a get was answered with {other:?}"))),
-                Err(error) if how == Reading::ForUpdate && error.code == ErrorCode::Unavailable => {
-                    Err(SqlError::new(state::LOCK_NOT_AVAILABLE, "could not obtain lock on row")
-                        .detail(error.message))
-                }
-                Err(error) => Err(translated(error)),
-            }
-        })
+        Box::pin(async move { Ok(self.get_all(keyspace, vec![key], how).await?.pop().flatten()) })
     }
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(self.page(match scan_of(range) {
+            (scan, Reading::Snapshot) => TxnOp::Scan(scan),
+            (scan, Reading::Current) => TxnOp::Sql(SqlOp::ScanCurrent(scan)),
+            (scan, Reading::Checked) => TxnOp::Checked(Box::new(TxnOp::Scan(scan))),
+        }))
+    }
+
+    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(self.page(TxnOp::Sql(SqlOp::Written(scan_of(range).0))))
+    }
+
+    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let (scan, checked) = scan_of(range);
-            let op = match checked {
-                Checked::Nothing => TxnOp::Scan(scan),
-                Checked::Keys => TxnOp::ScanChecked(scan),
-                Checked::Range => TxnOp::Checked(Box::new(TxnOp::Scan(scan))),
+            let op = match amendment {
+                // A savepoint must not begin the snapshot.
+                Amendment::Savepoints(count) if self.txn.is_none() => {
+                    self.early_savepoints = count;
+                    return Ok(());
+                }
+                Amendment::RollBack if self.txn.is_none() => return Ok(()),
+                Amendment::Savepoints(count) => SqlOp::Savepoints(count),
+                Amendment::RollBack => SqlOp::RollBack,
+                Amendment::Discard(keyspace) => match self.keyspaces.get(&keyspace) {
+                    Some(&id) => SqlOp::Discard(id),
+                    None => return Ok(()),
+                },
+                Amendment::ForbidReferences(keyspace, key) => SqlOp::ForbidReferences(named(&keyspace, key)),
             };
-            match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
-                TxnResponse::Page(page) => Ok(page_of(page)),
-                other => Err(SqlError::internal(format!("a scan was answered with {other:?}"))),
-            }
+            self.ask(TxnOp::Sql(op), REQUEST_MAX).await.map(drop).map_err(translated)
         })
     }
 
@@ -225,8 +279,8 @@ impl Store for Transaction {
             let keys = keys.into_iter().map(|key| named(keyspace, key)).collect();
             let op = match how {
                 Reading::Snapshot => TxnOp::GetAll(keys),
-                Reading::Checked | Reading::Needed => TxnOp::Checked(Box::new(TxnOp::GetAll(keys))),
-                Reading::ForUpdate => TxnOp::GetAllForUpdate(keys),
+                Reading::Checked => TxnOp::Checked(Box::new(TxnOp::GetAll(keys))),
+                Reading::Current => TxnOp::Sql(SqlOp::GetCurrent(keys)),
             };
             values(self.ask(op, REQUEST_MAX).await.map_err(translated)?)
         })
@@ -264,10 +318,13 @@ impl Store for Transaction {
             }
             let Put { keyspace, key, value, is_new } = put;
             let write = self.source.one(&keyspace, key, value, condition(is_new))?;
-            match self.source.write_alone(write).await? {
-                WriteOutcome::Done { .. } => Ok(Some(true)),
-                WriteOutcome::ConditionFailed { .. } => Ok(Some(false)),
-                other => Err(unexpected(other)),
+            match self.source.write_alone(Write { unless_locked: is_new, ..write }).await {
+                Ok(WriteOutcome::Done { .. }) => Ok(Some(true)),
+                Ok(WriteOutcome::ConditionFailed { .. }) => Ok(Some(false)),
+                Ok(other) => Err(unexpected(other)),
+                // The key is locked, and only a transaction can wait for that.
+                Err(error) if error.is_retryable() => Ok(None),
+                Err(error) => Err(error),
             }
         })
     }

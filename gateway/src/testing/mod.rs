@@ -80,7 +80,7 @@ impl FakeDatabase {
         Ok(match op {
             KeyOp::Get { key, .. } => KeyResult::Value(map.get(&key).cloned()),
             KeyOp::Exists { key } => KeyResult::Exists(map.get(&key).map(|found| found.version)),
-            KeyOp::Write(Write { key, mut value, condition, change, lifetime }) => {
+            KeyOp::Write(Write { key, mut value, condition, change, lifetime, .. }) => {
                 let current = map.get(&key).map(|found| found.version);
                 let holds = match condition {
                     Condition::Any => true,

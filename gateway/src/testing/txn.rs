@@ -165,16 +165,14 @@ impl Transactions {
             open.snapshot = lock(map).clone();
         }
         match op {
-            TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Exists(key) => {
+            TxnOp::Get(key) | TxnOp::GetForUpdate(key) => {
                 let key = encoded(&key);
                 open.reads.insert(key.clone());
                 Ok(TxnResponse::Value(open.get(&key)))
             }
             TxnOp::Lock(_) | TxnOp::Close(_) | TxnOp::Statement => Ok(TxnResponse::Done),
             TxnOp::Checked(_) => Err(Error::invalid("a check within a check")),
-            TxnOp::GetAllForUpdate(_) | TxnOp::TryForUpdate { .. } => {
-                Err(Error::invalid("locks of several keys"))
-            }
+            TxnOp::Sql(_) => Err(Error::invalid("an operation of SQL")),
             TxnOp::GetAll(keys) => {
                 let keys: Vec<_> = keys.iter().map(encoded).collect();
                 open.reads.extend(keys.iter().cloned());
@@ -193,7 +191,7 @@ impl Transactions {
                 }
                 Ok(TxnResponse::Upto(count))
             }
-            TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) => Ok(TxnResponse::Page(open.scan(&scan))),
+            TxnOp::Scan(scan) => Ok(TxnResponse::Page(open.scan(&scan))),
         }
     }
 

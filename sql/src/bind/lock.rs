@@ -7,7 +7,8 @@ use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind, SortKey};
 use crate::plan::{JoinKind, LockWait, Plan};
-use sqlparser::ast::{LockClause, NonBlock};
+use crate::store::LockMode;
+use sqlparser::ast::{LockClause, LockType, NonBlock};
 use std::sync::Arc;
 
 impl Binder<'_> {
@@ -32,8 +33,12 @@ impl Binder<'_> {
         Ok(Plan::Lock { input: Box::new(input), tables: self.locked_tables(locks, fields)?, condition, wait })
     }
 
-    /// The tables that the clauses name, each with the place of its first column.
-    fn locked_tables(&self, locks: &[LockClause], fields: &[Field]) -> Result<Vec<(Arc<Table>, usize)>> {
+    /// The tables that the clauses name, each with the place of its first column and the strongest mode.
+    fn locked_tables(
+        &self,
+        locks: &[LockClause],
+        fields: &[Field],
+    ) -> Result<Vec<(Arc<Table>, usize, LockMode)>> {
         let names: Vec<_> =
             locks.iter().map(|lock| lock.of.as_ref().and_then(|name| parts(name).pop())).collect();
         let is_unknown = |name: &&String| fields.iter().all(|field| field.table.as_ref() != Some(name));
@@ -44,12 +49,14 @@ impl Binder<'_> {
         let mut tables = Vec::new();
         for (place, field) in fields.iter().enumerate() {
             let is_named = field.table.is_some() && names.contains(&field.table);
+            let clauses =
+                locks.iter().zip(&names).filter(|(_, name)| name.is_none() || **name == field.table);
+            let Some(mode) = clauses.map(|(clause, _)| mode_of(clause, locks)).max() else { continue };
             match (field.origin, field.source) {
-                _ if !is_named && !names.contains(&None) => {}
                 (Origin::Table, Some((id, column))) => {
                     let table =
                         self.environment.catalog.table(id).filter(|table| table.place(column) == Some(0));
-                    tables.extend(table.map(|table| (table.clone(), place)));
+                    tables.extend(table.map(|table| (table.clone(), place, mode)));
                 }
                 (Origin::Other, _) if !is_named => {}
                 _ => {
@@ -60,6 +67,18 @@ impl Binder<'_> {
             }
         }
         Ok(tables)
+    }
+}
+
+/// The parser knows two modes. `parse::rewrite` writes each of the two weaker ones as the same clause twice.
+fn mode_of(clause: &LockClause, all: &[LockClause]) -> LockMode {
+    let times =
+        all.iter().filter(|other| other.lock_type == clause.lock_type && other.of == clause.of).count();
+    match (clause.lock_type, times == 2) {
+        (LockType::Share, true) => LockMode::KeyShare,
+        (LockType::Share, false) => LockMode::Share,
+        (LockType::Update, true) => LockMode::Update,
+        (LockType::Update, false) => LockMode::Exclusive,
     }
 }
 

@@ -11,7 +11,7 @@ pub use objects::{
     AtCommit, Check, Column, Deferral, ForeignKey, Held, Identity, Index, IndexColumn, OnChange, Schema,
     Sequence, Table, View,
 };
-pub use records::{Object, VERSION, bump_version, load, read_version, write_object};
+pub use records::{Object, VERSION, bump_version, load, lock_version, read_version, write_object};
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
 
 use crate::enums;

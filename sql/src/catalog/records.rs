@@ -4,7 +4,7 @@ use super::objects::{Schema, Sequence, Table, View};
 use super::{Catalog, ObjectId, TEMPORARY};
 use crate::enums::Enum;
 use crate::error::{Result, SqlError, state};
-use crate::store::{CATALOG, Checked, Range, Reading, Store};
+use crate::store::{CATALOG, Lock, LockMode, Range, Reading, Store};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -124,8 +124,21 @@ pub async fn write_object(store: &mut dyn Store, id: ObjectId, object: Option<&O
 ///
 /// # Errors
 /// Those of the store.
-pub async fn read_version(store: &mut dyn Store, how: Reading) -> Result<i64> {
-    match store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), how).await? {
+pub async fn read_version(store: &mut dyn Store) -> Result<i64> {
+    version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), Reading::Snapshot).await?)
+}
+
+/// The newest version. No other transaction can change the catalog until this one ends.
+///
+/// # Errors
+/// Those of the store.
+pub async fn lock_version(store: &mut dyn Store) -> Result<i64> {
+    let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
+    version_of(store.lock(&Arc::from(CATALOG), &keys, lock).await?.pop().flatten())
+}
+
+fn version_of(value: Option<Bytes>) -> Result<i64> {
+    match value {
         None => Ok(0),
         Some(version) => std::str::from_utf8(&version)
             .ok()
@@ -139,7 +152,7 @@ pub async fn read_version(store: &mut dyn Store, how: Reading) -> Result<i64> {
 /// # Errors
 /// Those of the store.
 pub async fn bump_version(store: &mut dyn Store) -> Result<i64> {
-    let version = read_version(store, Reading::ForUpdate).await? + 1;
+    let version = lock_version(store).await? + 1;
     let value = Bytes::from(version.to_string());
     store.write(&Arc::from(CATALOG), Bytes::from_static(VERSION), Some(value)).await?;
     Ok(version)
@@ -150,8 +163,7 @@ pub async fn bump_version(store: &mut dyn Store) -> Result<i64> {
 /// # Errors
 /// Those of the store, and `XX001` for records that cannot be read.
 pub async fn load(store: &mut dyn Store) -> Result<Catalog> {
-    let mut catalog =
-        Catalog { version: read_version(store, Reading::Snapshot).await?, ..Catalog::default() };
+    let mut catalog = Catalog { version: read_version(store).await?, ..Catalog::default() };
     let mut start = Some(Bytes::from_static(OBJECTS));
     while let Some(next) = start {
         let range = Range {
@@ -159,7 +171,7 @@ pub async fn load(store: &mut dyn Store) -> Result<Catalog> {
             start: next,
             end: Some(Bytes::from_static(b"object0")),
             limit: 1000,
-            checked: Checked::Nothing,
+            how: Reading::Snapshot,
         };
         let page = store.scan(range).await?;
         for (_, record) in page.entries {

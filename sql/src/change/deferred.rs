@@ -3,7 +3,8 @@
 //! A statement looks at them as well. Only what does not hold yet waits: what holds stays so, since nobody else may change it before the commit, and
 //! what the transaction itself changes is looked at again.
 
-use super::references::{parent_exists, still_refers};
+use super::parents::parent_exists;
+use super::references::still_refers;
 use super::write::reference_error;
 use crate::catalog::{Deferral, ForeignKey, ObjectId, Table};
 use crate::error::{Result, SqlError, state};

@@ -7,27 +7,27 @@ use crate::exec::{
 };
 use crate::expr::Expr;
 use crate::plan::LockWait;
-use crate::store::Reading;
+use crate::store::{Lock, LockMode, Reading};
 use crate::value::{Value, equal};
 use bytes::Bytes;
 use std::sync::Arc;
 
 /// Takes a row's lock and answers it as it is then; none if it is gone, or was changed such that the condition does not hold any more.
-/// `found` is the row with those that it was found with; the table's columns begin at `place`.
+/// `found` is the row with those that it was found with behind it.
 ///
 /// # Errors
 /// `40001` where all statements of the transaction see one moment, and the row has changed since.
 pub(super) async fn lock(
     table: &Arc<Table>,
     found: &mut Row,
-    place: usize,
+    mode: LockMode,
     condition: Option<&Expr>,
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
-    let key = row_key(table, &found[place..place + table.columns.len()]);
-    let value = exec.lock(&table.rows.keyspace, &key).await?;
-    look_again(table, found, place, (key, value), condition, outer, exec).await
+    let key = row_key(table, found);
+    let value = exec.lock(&table.rows.keyspace, &key, Lock::Present(mode)).await?;
+    look_again(table, found, 0, (key, value), condition, outer, exec).await
 }
 
 /// The same once the lock is there: with the row's key, and what it has now.
@@ -74,44 +74,41 @@ pub(super) async fn find_conflicting(
     let entry_of = |row: &[Value]| entry_key(table, index, row, &Bytes::new()).0;
     let (entry, is_primary) = (entry_of(new), index.id == table.rows.id);
     let sees_one_moment = exec.store.sees_one_moment();
-    let mut seen = None;
-    // A lock on the primary key finds the row by itself.
-    if sees_one_moment || !(updates && is_primary) {
-        let how = if sees_one_moment { Reading::Checked } else { Reading::Snapshot };
-        seen = find_unique(exec, table, index, new, how).await?;
+    if updates && is_primary && !sees_one_moment {
+        let value = exec.lock(&index.keyspace, &entry, Lock::Any(LockMode::Update)).await?;
+        return value.map(|value| read_row(table, entry, value)).transpose();
     }
     let still_conflicts =
         |row: &StoredRow| is_alone(table, index, &row.values) && entry_of(&row.values) == entry;
-    if let Some(mut seen) = seen {
-        if !updates {
-            return Ok(Some(seen));
+    let how = if sees_one_moment { Reading::Checked } else { Reading::Current };
+    loop {
+        if let Some(mut seen) = find_unique(exec, table, index, new, how).await? {
+            if !updates {
+                return Ok(Some(seen));
+            }
+            let locked = lock(table, &mut seen.values, LockMode::Update, None, &Arc::from([]), exec).await?;
+            if let Some(row) = locked.filter(still_conflicts) {
+                return Ok(Some(row));
+            }
         }
-        let locked = lock(table, &mut seen.values, 0, None, &Arc::from([]), exec).await?;
-        if let Some(row) = locked.filter(still_conflicts) {
-            return Ok(Some(row));
+        if exec.lock(&index.keyspace, &entry, Lock::Absent).await?.is_none() {
+            return Ok(None);
+        }
+        if sees_one_moment {
+            return Err(changed_meanwhile());
         }
     }
-    let Some(found) = exec.lock(&index.keyspace, &entry).await? else { return Ok(None) };
-    if sees_one_moment {
-        return Err(changed_meanwhile());
-    }
-    if is_primary {
-        return read_row(table, entry, found).map(Some);
-    }
-    let value = exec.lock(&table.rows.keyspace, &found).await?;
-    let row = value.map(|value| read_row(table, found, value)).transpose()?;
-    row.filter(still_conflicts).map(Some).ok_or_else(changed_meanwhile)
 }
 
-fn changed_meanwhile() -> SqlError {
+pub(super) fn changed_meanwhile() -> SqlError {
     SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
 }
 
 /// `FOR UPDATE` at work. It locks one row each time it is asked, so that rows behind a `LIMIT` stay free.
 pub(crate) struct Locking<'p> {
     pub(crate) input: Running<'p>,
-    /// The tables, each with the place of its first column.
-    pub(crate) tables: &'p [(Arc<Table>, usize)],
+    /// The tables, each with the place of its first column and the mode of its locks.
+    pub(crate) tables: &'p [(Arc<Table>, usize, LockMode)],
     /// A row that changed while its lock was awaited must still meet this condition.
     pub(crate) condition: Option<&'p Expr>,
     pub(crate) wait: LockWait,
@@ -137,7 +134,7 @@ impl Locking<'_> {
     /// Locks all parts of a row. False if the row is skipped, has gone, or no longer fits.
     async fn lock(&mut self, row: &mut Row, outer: &Outer, exec: &mut Exec<'_>) -> Result<bool> {
         let seen = row.clone();
-        for (table, place) in self.tables {
+        for (table, place, mode) in self.tables {
             let part = &row[*place..*place + table.columns.len()];
             // The side of an outer join that has no row has nothing to lock.
             if part.iter().all(Value::is_null) {
@@ -145,15 +142,18 @@ impl Locking<'_> {
             }
             let key = row_key(table, part);
             let value =
-                match exec.try_lock(None, &table.rows.keyspace, std::slice::from_ref(&key), self.wait).await?
-                {
-                    Some(mut values) => values.pop().flatten(),
+                match exec.try_lock(&table.rows.keyspace, &key, Lock::Present(*mode), self.wait).await? {
+                    Some(value) => value,
                     None if self.wait == LockWait::Skip => return Ok(false),
                     None => {
                         let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
                         return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, message));
                     }
                 };
+            // This mode allows changes of the row's other columns.
+            if *mode == LockMode::KeyShare && value.is_some() && exec.store.sees_one_moment() {
+                continue;
+            }
             if look_again(table, row, *place, (key, value), None, outer, exec).await?.is_none() {
                 return Ok(false);
             }

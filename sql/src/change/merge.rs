@@ -8,6 +8,7 @@ use crate::error::{Result, SqlError, state};
 use crate::exec::{Exec, Outer, row_key};
 use crate::expr::Expr;
 use crate::plan::Plan;
+use crate::store::{Lock, LockMode};
 use crate::value::Value;
 use std::collections::BTreeSet;
 
@@ -27,7 +28,7 @@ pub(super) async fn merge(
     'rows: for mut found in exec.collect(found, outer).await? {
         let mut before = None;
         if !found[..width].iter().all(Value::is_null) {
-            before = lock(table, &mut found, 0, Some(condition), outer, exec).await?;
+            before = lock(table, &mut found, LockMode::Update, Some(condition), outer, exec).await?;
             if before.is_none() {
                 // It has gone meanwhile, or does not match any more.
                 found[..width].fill(Value::Null);
@@ -74,6 +75,7 @@ pub(super) async fn merge(
                 update(change, before, row, &found, written, &mut changed, outer, exec).await?;
             }
             (Some(before), None, _) => {
+                exec.lock(&table.rows.keyspace, &before.key, Lock::Any(LockMode::Exclusive)).await?;
                 write::delete(table, &before, exec).await?;
                 written.changed(table, &before.values, None, exec);
                 changed.count += 1;

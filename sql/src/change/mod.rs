@@ -3,13 +3,16 @@
 //! A row that is changed is locked first, and looked at again as it is then. So two that count up the same number at once both count, at every
 //! isolation level but the strict ones, where the second one is told to run again.
 
+mod catch_up;
 mod deferred;
 mod lock;
 mod merge;
+mod parents;
 mod references;
 mod run;
 mod write;
 
+pub(crate) use catch_up::catch_up;
 pub use deferred::{Deferred, check_deferred};
 pub(crate) use lock::Locking;
 pub use run::{Changed, run};

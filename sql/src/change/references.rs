@@ -1,14 +1,20 @@
 //! Foreign keys: looked at when a statement is done, since it may have written both sides.
+//!
+//! A child holds a key-share lock on its parent, and a parent that goes is locked exclusively. So one of the two waits for the other, and then sees
+//! what it has committed.
 
 use super::deferred::{Waiting, missing, still_needed};
+use super::lock::lock;
+use super::parents::{entry_of, index_of, parents_exist};
 use super::write;
-use crate::catalog::{ForeignKey, OnChange, Table};
+use crate::catalog::{ForeignKey, Index, OnChange, Table};
 use crate::error::Result;
-use crate::exec::{Exec, Outer, Row, StoredRow, find_unique, read_row, row_key, rows_with};
-use crate::store::Reading;
+use crate::exec::{Exec, Outer, Row, StoredRow, read_row, row_key, rows_with};
+use crate::store::{Amendment, Lock, LockMode, Reading};
 use crate::value::{Value, as_in_column, equal, to_text};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What a statement has written that other tables may be concerned with.
@@ -18,7 +24,12 @@ pub(super) struct Written {
     new: Vec<(Arc<Table>, Row)>,
     /// Rows as they were, and as they are now, to which others may refer.
     old: Vec<(Arc<Table>, Row, Option<Row>)>,
+    /// By keyspace, rows that have other values in a unique index now. Their locks must become exclusive.
+    rekeyed: BTreeMap<Arc<str>, Vec<Bytes>>,
 }
+
+/// Rows that are locked together.
+const ROWS_AT_ONCE: usize = 1024;
 
 /// Rows that a change may reach by way of foreign keys, one after the other.
 const STEPS_MAX: usize = 1_000_000;
@@ -39,7 +50,7 @@ pub(super) fn key_text(table: &Table, ids: &[u32], values: &[Value]) -> String {
 impl Written {
     /// Whether it concerns nobody.
     pub(super) fn is_empty(&self) -> bool {
-        self.new.is_empty() && self.old.is_empty()
+        self.new.is_empty() && self.old.is_empty() && self.rekeyed.is_empty()
     }
 
     /// A row is there.
@@ -61,6 +72,15 @@ impl Written {
             self.old.push((table.clone(), before.clone(), after.cloned()));
         }
         if let Some(after) = after {
+            let is_rekeyed = |index: &Index| {
+                let mut places = index.columns.iter().filter_map(|part| table.place(part.column));
+                index.is_unique
+                    && index.only_if.is_none()
+                    && places.any(|place| before[place] != after[place])
+            };
+            if table.all_indexes().any(is_rekeyed) {
+                self.rekeyed.entry(table.rows.keyspace.clone()).or_default().push(row_key(table, before));
+            }
             let changes = |key: &ForeignKey| {
                 !equal(&columns(table, &key.columns, before), &columns(table, &key.columns, after))
             };
@@ -76,7 +96,13 @@ impl Written {
     /// `23503`.
     pub(super) async fn settle(mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<()> {
         let mut steps = 0;
-        while let Some((table, before, after)) = self.old.pop() {
+        loop {
+            for (keyspace, keys) in std::mem::take(&mut self.rekeyed) {
+                for keys in keys.chunks(ROWS_AT_ONCE) {
+                    exec.store.lock(&keyspace, keys, Lock::Any(LockMode::Exclusive)).await?;
+                }
+            }
+            let Some((table, before, after)) = self.old.pop() else { break };
             steps += 1;
             if steps > STEPS_MAX {
                 let message = format!("a statement changes at most {STEPS_MAX} rows by way of foreign keys");
@@ -89,35 +115,18 @@ impl Written {
                 self.follow(&table, &from, &key, (&before, after.as_ref()), outer, exec).await?;
             }
         }
-        let mut known: Vec<(u32, Row)> = Vec::new();
-        for (table, row) in std::mem::take(&mut self.new) {
-            for key in &table.foreign_keys {
-                let wanted = columns(&table, &key.columns, &row);
-                if wanted.iter().any(Value::is_null)
-                    || known.iter().rev().take(8).any(|(id, other)| *id == key.id && equal(other, &wanted))
-                {
-                    continue;
+        for rows in self.new.chunk_by(|left, right| left.0.id == right.0.id) {
+            for rows in rows.chunks(ROWS_AT_ONCE) {
+                for key in &rows[0].0.foreign_keys {
+                    Box::pin(check_children(key, rows, exec)).await?;
                 }
-                if !parent_exists(key, &wanted, exec).await? {
-                    let place = row_key(&table, &row);
-                    if !still_refers(&table, key, &place, &wanted, exec).await? {
-                        continue;
-                    }
-                    let deferred = exec.environment.deferred.clone();
-                    if !deferred.waits(key) {
-                        return Err(missing(&table, key, &wanted, exec));
-                    }
-                    deferred.push(Waiting { table: table.id, key: key.id, wanted, row: Some(place) })?;
-                    continue;
-                }
-                known.push((key.id, wanted));
             }
         }
         Ok(())
     }
 
     /// Does to the rows that referred to a changed one what their foreign key says.
-    fn follow<'a>(
+    pub(super) fn follow<'a>(
         &'a mut self,
         to: &'a Arc<Table>,
         from: &'a Arc<Table>,
@@ -133,22 +142,43 @@ impl Written {
                 return Ok(());
             }
             let action = if after.is_some() { key.on_update } else { key.on_delete };
-            let rows = rows_with(exec, from, &key.columns, &old).await?;
-            if rows.is_empty() {
-                return Ok(());
-            }
-            if !action.changes() {
-                if action == OnChange::NoAction && parent_exists(key, &old, exec).await? {
+            if let Some(index) = index_of(key, to) {
+                let entry = entry_of(key, to, index, &old);
+                // Another row may have taken over the key.
+                if action == OnChange::NoAction
+                    && exec.store.get(&index.keyspace, entry.clone(), Reading::Current).await?.is_some()
+                {
                     return Ok(());
                 }
-                let deferred = exec.environment.deferred.clone();
-                if action == OnChange::Restrict || !deferred.waits(key) {
-                    return Err(still_needed(from, key, &old, exec));
-                }
-                return deferred.push(Waiting { table: from.id, key: key.id, wanted: old, row: None });
+                exec.store.amend(Amendment::ForbidReferences(index.keyspace.clone(), entry)).await?;
             }
-            for row in rows {
-                self.change(from, key, row, action, new.as_ref(), outer, exec).await?;
+            let mode = match action {
+                OnChange::Cascade if new.is_none() => LockMode::Exclusive,
+                _ if action.changes() => LockMode::Update,
+                _ => LockMode::KeyShare,
+            };
+            // A child that went while its lock was awaited may be back under another key.
+            let mut looks_again = true;
+            while std::mem::take(&mut looks_again) {
+                for mut row in rows_with(exec, from, &key.columns, &old).await? {
+                    let seen = columns(from, &key.columns, &row.values);
+                    let locked = lock(from, &mut row.values, mode, None, outer, exec).await?;
+                    match locked.filter(|row| equal(&columns(from, &key.columns, &row.values), &seen)) {
+                        None => looks_again = true,
+                        Some(row) if action.changes() => {
+                            self.change(from, key, row, action, new.as_ref(), outer, exec).await?
+                        }
+                        Some(_) if action == OnChange::NoAction && exec.environment.deferred.waits(key) => {
+                            return exec.environment.deferred.push(Waiting {
+                                table: from.id,
+                                key: key.id,
+                                wanted: old,
+                                row: None,
+                            });
+                        }
+                        Some(_) => return Err(still_needed(from, key, &old, exec)),
+                    }
+                }
             }
             Ok(())
         })
@@ -159,16 +189,12 @@ impl Written {
         &mut self,
         from: &Arc<Table>,
         key: &ForeignKey,
-        row: StoredRow,
+        locked: StoredRow,
         action: OnChange,
         new: Option<&Row>,
         outer: &Outer,
         exec: &mut Exec<'_>,
     ) -> Result<()> {
-        let mut found = row.values;
-        let Some(locked) = super::lock::lock(from, &mut found, 0, None, outer, exec).await? else {
-            return Ok(());
-        };
         if action == OnChange::Cascade && new.is_none() {
             write::delete(from, &locked, exec).await?;
             self.changed(from, &locked.values, None, exec);
@@ -191,6 +217,10 @@ impl Written {
         write::complete(from, &rules, &mut changed, outer, exec).await?;
         write::update(from, &locked, &changed, exec).await?;
         self.changed(from, &locked.values, Some(&changed), exec);
+        // The default may be the very value that went.
+        if action == OnChange::SetDefault {
+            self.added(from, &changed);
+        }
         Ok(())
     }
 }
@@ -209,20 +239,29 @@ pub(super) async fn still_refers(
     Ok(equal(&columns(table, &key.columns, &now), wanted))
 }
 
-/// Whether there is a row that a foreign key refers to with these values.
-pub(super) async fn parent_exists(key: &ForeignKey, wanted: &[Value], exec: &mut Exec<'_>) -> Result<bool> {
-    let Some(to) = exec.environment.catalog.table(key.to).cloned() else { return Ok(false) };
-    let mut row = vec![Value::Null; to.columns.len()];
-    for (id, value) in key.to_columns.iter().zip(wanted) {
-        if let Some(place) = to.place(*id) {
-            row[place] = as_in_column(value, to.columns[place].ty());
-        }
+/// Makes sure that new rows of one table have their parents, now or at the commit.
+async fn check_children(key: &ForeignKey, rows: &[(Arc<Table>, Row)], exec: &mut Exec<'_>) -> Result<()> {
+    let mut children: Vec<_> =
+        rows.iter().map(|(table, row)| (table, row, columns(table, &key.columns, row))).collect();
+    children.retain(|(.., wanted)| !wanted.iter().any(Value::is_null));
+    if children.is_empty() {
+        return Ok(());
     }
-    let is_index = |index: &&crate::catalog::Index| {
-        index.is_unique
-            && index.columns.len() == key.to_columns.len()
-            && index.columns.iter().all(|part| key.to_columns.contains(&part.column))
-    };
-    let Some(index) = to.all_indexes().find(is_index) else { return Ok(false) };
-    Ok(find_unique(exec, &to, index, &row, Reading::Needed).await?.is_some())
+    let wanted: Vec<&[Value]> = children.iter().map(|(.., wanted)| &wanted[..]).collect();
+    let exist = parents_exist(key, &wanted, exec).await?;
+    for ((table, row, wanted), exists) in children.into_iter().zip(exist) {
+        if exists || !still_refers(table, key, &row_key(table, row), &wanted, exec).await? {
+            continue;
+        }
+        if !exec.environment.deferred.waits(key) {
+            return Err(missing(table, key, &wanted, exec));
+        }
+        exec.environment.deferred.push(Waiting {
+            table: table.id,
+            key: key.id,
+            wanted,
+            row: Some(row_key(table, row)),
+        })?;
+    }
+    Ok(())
 }

@@ -9,6 +9,7 @@ use crate::error::{Result, SqlError, state};
 use crate::exec::{Exec, Outer, Row, Running, StoredRow, key_of, needs_database, read_row, row_key};
 use crate::expr::Expr;
 use crate::plan::{Plan, Scan};
+use crate::store::{Lock, LockMode};
 use crate::value::Value;
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -116,6 +117,7 @@ async fn run_rows(
 /// Rows that a statement has found to change them.
 struct ToChange<'a> {
     table: &'a Arc<Table>,
+    lock: Lock,
     /// Each row once, with its key.
     found: std::vec::IntoIter<(Bytes, Row)>,
     /// The next ones, which are locked, with what they have now.
@@ -126,9 +128,9 @@ struct ToChange<'a> {
 type Locked = ((Bytes, Option<Bytes>), Row);
 
 /// The only row that a scan can find, if it is there and fits.
-async fn lock_one(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Locked>> {
+async fn lock_one(scan: &Scan, lock: Lock, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Locked>> {
     let Some(key) = key_of(scan, outer, exec).await? else { return Ok(None) };
-    let value = exec.lock(&scan.table.rows.keyspace, &key).await?;
+    let value = exec.lock(&scan.table.rows.keyspace, &key, lock).await?;
     let Some(value) = value else { return Ok(None) };
     let row = read_row(&scan.table, key.clone(), value.clone())?.values;
     let fits = match &scan.filter {
@@ -141,13 +143,15 @@ async fn lock_one(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Opt
 impl<'a> ToChange<'a> {
     async fn find(change: &'a Change, plan: &Plan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Self> {
         let table = &change.table;
+        let deletes = matches!(change.kind, ChangeKind::Delete { .. });
+        let lock = Lock::Present(if deletes { LockMode::Exclusive } else { LockMode::Update });
         if let Plan::Scan(scan) = plan
             && scan.reads_one_key()
             && !exec.store.sees_one_moment()
         {
             // The row is looked for and locked in one step.
-            let locked = lock_one(scan, outer, exec).await?.into_iter().collect::<Vec<_>>();
-            return Ok(Self { table, found: Vec::new().into_iter(), locked: locked.into_iter() });
+            let locked = lock_one(scan, lock, outer, exec).await?.into_iter().collect::<Vec<_>>();
+            return Ok(Self { table, lock, found: Vec::new().into_iter(), locked: locked.into_iter() });
         }
         let mut seen = BTreeSet::new();
         let mut found = Vec::new();
@@ -157,7 +161,7 @@ impl<'a> ToChange<'a> {
                 found.push((key, row));
             }
         }
-        Ok(Self { table, found: found.into_iter(), locked: Vec::new().into_iter() })
+        Ok(Self { table, lock, found: found.into_iter(), locked: Vec::new().into_iter() })
     }
 
     /// The next row with what it was found with, and as it is now that it is locked.
@@ -174,7 +178,7 @@ impl<'a> ToChange<'a> {
                     return Ok(None);
                 }
                 let keyspace = &self.table.rows.keyspace;
-                let values = exec.lock_all(keyspace, &keys).await?;
+                let values = exec.store.lock(keyspace, &keys, self.lock).await?;
                 self.locked = keys.into_iter().zip(values).zip(rows).collect::<Vec<_>>().into_iter();
                 continue;
             };

@@ -4,7 +4,7 @@ use super::Rules;
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
 use crate::exec::{Exec, Outer, Row, StoredRow, entry_key, row_key, row_value};
-use crate::store::Taken;
+use crate::store::{Lock, LockMode, Taken};
 use crate::value::{Value, to_text};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -88,7 +88,7 @@ fn taken(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> Taken 
     Box::new(move || duplicate(&table, index.map_or(&table.rows, |place| &table.indexes[place]), &row))
 }
 
-async fn insert_entry(
+pub(super) async fn insert_entry(
     table: &Arc<Table>,
     place: usize,
     row: &Arc<[Value]>,
@@ -102,6 +102,27 @@ async fn insert_entry(
     let (entry, value) = entry_key(table, index, row, key);
     let taken = (!value.is_empty()).then(|| taken(table, Some(place), row));
     exec.store.put(&index.keyspace, entry, Some(value), taken).await
+}
+
+/// Removes a row's entry from an index.
+pub(super) async fn remove_entry(
+    table: &Table,
+    index: &Index,
+    row: &StoredRow,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    if !table.is_in(index, &row.values) {
+        return Ok(());
+    }
+    let (entry, value) = entry_key(table, index, &row.values, &row.key);
+    // Until a unique index is filled, the entry may be that of another row with the same values.
+    if index.is_building
+        && !value.is_empty()
+        && exec.lock(&index.keyspace, &entry, Lock::Any(LockMode::Update)).await? != Some(value)
+    {
+        return Ok(());
+    }
+    exec.store.put(&index.keyspace, entry, None, None).await
 }
 
 /// Writes a new row. That there is such a row already may be told later: when others are written, or at the end of the statement.
@@ -145,9 +166,7 @@ pub(super) async fn update(
         if was_in == is_in && old == new && old_value == new_value {
             continue;
         }
-        if was_in {
-            exec.store.put(&index.keyspace, old, None, None).await?;
-        }
+        remove_entry(table, index, before, exec).await?;
         insert_entry(table, place, &row, &key, exec).await?;
     }
     Ok(())
@@ -159,9 +178,8 @@ pub(super) async fn update(
 /// Those of the store.
 pub(super) async fn delete(table: &Table, before: &StoredRow, exec: &mut Exec<'_>) -> Result<()> {
     exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
-    for index in table.indexes.iter().filter(|index| table.is_in(index, &before.values)) {
-        let (entry, _) = entry_key(table, index, &before.values, &before.key);
-        exec.store.put(&index.keyspace, entry, None, None).await?;
+    for index in &table.indexes {
+        remove_entry(table, index, before, exec).await?;
     }
     Ok(())
 }

@@ -179,7 +179,7 @@ impl Exec<'_> {
                 };
                 let is_done = match function {
                     LockFunction::Take(wait) => take_for_session(self, numbers, *wait).await?,
-                    LockFunction::TakeForTransaction(wait) => take(self, None, &numbers, *wait).await?,
+                    LockFunction::TakeForTransaction(wait) => take(self, &numbers, *wait).await?,
                     LockFunction::GiveBack => self.locks.give_back(&numbers).await,
                     LockFunction::GiveAllBack => {
                         self.locks.give_all_back().await;

@@ -73,7 +73,7 @@ pub struct Exec<'a> {
     /// Numbers that sequences gave to this session.
     pub given: &'a mut Given,
     /// Advisory locks that this session holds.
-    pub locks: &'a mut Locks,
+    pub locks: &'a Locks,
     /// Somebody wants it to end.
     pub is_cancelled: &'a AtomicBool,
     /// Bytes that it may gather.
@@ -122,7 +122,7 @@ impl<'a> Exec<'a> {
         params: &'a [Value],
         sequences: &'a Sequences,
         given: &'a mut Given,
-        locks: &'a mut Locks,
+        locks: &'a Locks,
         is_cancelled: &'a AtomicBool,
         memory_max: usize,
     ) -> Self {
@@ -233,7 +233,7 @@ impl<'a> Exec<'a> {
     }
 
     /// Now and then tells the transaction and the session's locks that they are still wanted, while nothing is asked of them.
-    async fn stay(&mut self) {
+    pub(crate) async fn stay(&mut self) {
         let now = self.database.now();
         if now - self.stayed >= STAY_MICROS {
             self.stayed = now;
@@ -246,7 +246,7 @@ impl<'a> Exec<'a> {
     ///
     /// # Errors
     /// `57014`.
-    fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         match self.is_cancelled.load(Ordering::Relaxed) {
             true => Err(SqlError::canceled()),
             false => Ok(()),

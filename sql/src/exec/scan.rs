@@ -9,7 +9,7 @@ use crate::errand::{Errand, Sieve};
 use crate::error::Result;
 use crate::expr::{Comparison, Expr, Kind};
 use crate::plan::{Access, Many, Scan, choose_access};
-use crate::store::{Checked, KeyBuilder, Range, Reading};
+use crate::store::{KeyBuilder, Range, Reading};
 use crate::types::Type;
 use crate::value::{Value, as_in_column, compare};
 use bytes::Bytes;
@@ -43,8 +43,8 @@ pub(crate) struct ScanState<'p> {
     pages: usize,
     /// The scan's condition, after the first page.
     filter: Option<Expr>,
-    /// What is read must not change before the commit.
-    pub(crate) is_checked: bool,
+    /// As of when it reads.
+    how: Reading,
     /// The rest of the rows, once there are so many that others look for them.
     sent: Option<Sent<'p>>,
     /// For those rows: columns, and the sieves that joins above have made for them.
@@ -115,7 +115,7 @@ impl<'p> ScanState<'p> {
             page: PAGE_MIN,
             pages: 0,
             filter: None,
-            is_checked: false,
+            how: Reading::Snapshot,
             sent: None,
             sieves: Vec::new(),
         }
@@ -213,7 +213,7 @@ impl<'p> ScanState<'p> {
         let table = &self.scan.table;
         let index = self.scan.access.index_of(table);
         let is_direct = self.scan.access.index.is_none();
-        let how = if self.is_checked { Reading::Checked } else { Reading::Snapshot };
+        let how = self.how;
         let mut found = Vec::new();
         loop {
             exec.check()?;
@@ -231,7 +231,7 @@ impl<'p> ScanState<'p> {
                         start,
                         end: end.clone(),
                         limit: self.page,
-                        checked: if self.is_checked { Checked::Range } else { Checked::Nothing },
+                        how,
                     };
                     let page = exec.store.scan(range).await?;
                     self.page = (self.page * 4).min(PAGE_MAX);
@@ -368,7 +368,6 @@ pub(crate) async fn find_unique(
     }
     let (mut key, _) = super::entry_key(table, index, values, &Bytes::new());
     if index.id != table.rows.id {
-        let how = if how == Reading::Snapshot { how } else { Reading::Checked };
         match exec.store.get(&index.keyspace, key, how).await? {
             Some(row) => key = row,
             None => return Ok(None),
@@ -378,7 +377,7 @@ pub(crate) async fn find_unique(
     value.map(|value| read_row(table, key, value)).transpose()
 }
 
-/// The rows that have these values, none of which may come or go before the commit.
+/// The rows that have these values, as of [`Reading::Current`].
 pub(crate) async fn rows_with(
     exec: &mut Exec<'_>,
     table: &Arc<Table>,
@@ -408,7 +407,9 @@ pub(crate) async fn rows_with(
         keeps_order: true,
     };
     let mut state = ScanState::new(&scan, Arc::from([]));
-    state.is_checked = true;
+    state.how = Reading::Current;
+    // New keys are locked first: a lock taken between two pages would move the time that they show.
+    exec.store.settle_new().await?;
     let mut all = Vec::new();
     while let Some(mut rows) = state.next_stored(exec).await? {
         exec.charge(rows.iter().flat_map(|row| &row.values).map(Value::weight).sum())?;

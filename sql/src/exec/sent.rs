@@ -5,7 +5,7 @@ use super::{Exec, Outer, Row, place_of};
 use crate::errand::{Answers, Errand, Found};
 use crate::error::Result;
 use crate::plan::Scan;
-use crate::store::{Checked, Range};
+use crate::store::{Range, Reading};
 use futures_util::future::{Either, select};
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ impl<'p> Sent<'p> {
         exec: &mut Exec<'_>,
     ) -> Result<Option<Self>> {
         let keyspace = scan.table.rows.keyspace.clone();
-        let range = Range { keyspace, start, end, limit: 0, checked: Checked::Nothing };
+        let range = Range { keyspace, start, end, limit: 0, how: Reading::Snapshot };
         let answers = exec.store.send(range, errand).await?;
         Ok(answers.map(|answers| Self { scan, answers }))
     }

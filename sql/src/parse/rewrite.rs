@@ -3,7 +3,6 @@
 use super::own::as_call;
 use super::sequence::sequences;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
-use std::collections::BTreeMap;
 
 /// The option that `WITH NO DATA` is written as.
 pub const NO_DATA: &str = "no_data";
@@ -289,7 +288,7 @@ fn grant(tokens: &mut Vec<TokenWithSpan>) {
     }
 }
 
-/// `FOR NO KEY UPDATE` is `FOR UPDATE` and `FOR KEY SHARE` is `FOR SHARE`: rows have one kind of lock. `OF a, b` is `OF a FOR UPDATE OF b`.
+/// `FOR NO KEY UPDATE` is `FOR UPDATE` twice, and `FOR KEY SHARE` is `FOR SHARE` twice. `OF a, b` is one clause for each table.
 fn lock_clauses(tokens: &mut Vec<TokenWithSpan>) {
     if !tokens.iter().any(|token| is_word(&token.token, &["for"])) {
         return;
@@ -297,25 +296,35 @@ fn lock_clauses(tokens: &mut Vec<TokenWithSpan>) {
     let places = text_places(tokens);
     let token = |number: usize| places.get(number).map(|&place| &tokens[place].token);
     let is = |number: usize, names: &[&str]| token(number).is_some_and(|token| is_word(token, names));
-    let mut replaced: BTreeMap<usize, &[&str]> = BTreeMap::new();
+    let mut replaced = Vec::new();
     for first in (1..places.len()).filter(|&number| is(number - 1, &["for"])) {
         let mode = first + (first..first + 2).take_while(|&number| is(number, &["no", "key"])).count();
         if !is(mode, &["update", "share"]) {
             continue;
         }
-        replaced.extend((first..mode).map(|number| (places[number], &[][..])));
-        if is(mode + 1, &["of"]) {
-            let commas = (mode + 3..).step_by(2).take_while(|&number| token(number) == Some(&Token::Comma));
-            replaced.extend(commas.map(|number| (places[number], &["FOR", "UPDATE", "OF"][..])));
+        let (mut clauses, mut last) = (Vec::new(), mode);
+        while is(mode + 1, &["of"])
+            && (last == mode || token(last + 1) == Some(&Token::Comma))
+            && token(last + 2).is_some()
+            && !is(last + 2, &["for"])
+        {
+            last += 2;
+            clauses.extend([first - 1, mode, mode + 1, last]);
         }
-    }
-    for (place, token) in std::mem::take(tokens).into_iter().enumerate() {
-        match replaced.get(&place) {
-            Some(words) => tokens
-                .extend(words.iter().map(|word| TokenWithSpan::new(Token::make_keyword(word), token.span))),
-            None => tokens.push(token),
+        if clauses.is_empty() {
+            clauses.extend([first - 1, mode]);
         }
+        let clauses = clauses.repeat(if mode > first { 2 } else { 1 }).into_iter();
+        let clauses: Vec<_> = clauses.map(|number| tokens[places[number]].clone()).collect();
+        replaced.push((places[first - 1]..=places[last], clauses));
     }
+    let old = std::mem::take(tokens);
+    let mut done = 0;
+    for (range, clauses) in replaced {
+        tokens.extend(old[done..*range.start()].iter().cloned().chain(clauses));
+        done = range.end() + 1;
+    }
+    tokens.extend_from_slice(&old[done..]);
 }
 
 /// `SELECT 1 FOR UPDATE` locks nothing. The parser would take `FOR` for the name of the column.

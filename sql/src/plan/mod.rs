@@ -19,6 +19,7 @@ use crate::change::Change;
 use crate::error::Result;
 use crate::exec::RowReader;
 use crate::expr::{Aggregate, Environment, Expr, RowsCall, SortKey, WindowCall};
+use crate::store::LockMode;
 use crate::system::SystemTable;
 use crate::types::Type;
 use std::sync::Arc;
@@ -138,8 +139,8 @@ pub enum Plan {
     Lock {
         /// Where they come from.
         input: Box<Plan>,
-        /// The tables, each with the place of its first column.
-        tables: Vec<(Arc<Table>, usize)>,
+        /// The tables, each with the place of its first column and the mode of its locks.
+        tables: Vec<(Arc<Table>, usize, LockMode)>,
         /// What must hold of a row that has changed meanwhile.
         condition: Option<Expr>,
         /// What to do where somebody else has the lock.

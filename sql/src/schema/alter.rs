@@ -6,7 +6,7 @@ use crate::bind::{Binder, ident, object_name};
 use crate::catalog::{Identity, Object, ObjectId, Relation, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Kind, eval};
-use crate::store::{Checked, Placement, Range, Reading};
+use crate::store::{Placement, Range, Reading};
 use crate::value::to_text;
 use bytes::Bytes;
 use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation, RenameTableNameKind};
@@ -61,7 +61,7 @@ impl Schema<'_> {
             start: Bytes::new(),
             end: None,
             limit: 1,
-            checked: Checked::Range,
+            how: Reading::Checked,
         };
         Ok(self.store.scan(range).await?.entries.is_empty())
     }
@@ -90,9 +90,11 @@ impl Schema<'_> {
                 let mut wanted = Vec::new();
                 let mut column = self.column(table, column_def, &mut wanted).await?;
                 let before = table.clone();
-                let source = match self.is_empty(table).await? {
-                    true => None,
-                    false => self.value_for_old_rows(&mut column)?,
+                // A column with one value for all old rows does not depend on them, so writers do not conflict with it.
+                let source = match self.value_for_old_rows(&mut column) {
+                    Ok(None) => None,
+                    _ if self.is_empty(table).await? => None,
+                    source => source?,
                 };
                 table.columns.push(column);
                 if let Some(source) = source {
@@ -106,7 +108,7 @@ impl Schema<'_> {
                 }
                 if table.checks.len() + table.foreign_keys.len() > checks {
                     // Writers need not conflict with this: rows that they add meanwhile are checked after the commit.
-                    self.check_rows(table, Checked::Nothing).await?;
+                    self.check_rows(table, Reading::Snapshot).await?;
                 }
                 self.fill_own(table, indexes).await?;
             }
@@ -186,7 +188,7 @@ impl Schema<'_> {
                 self.fill_own(table, indexes).await?;
                 // What is added must hold of the rows that are there.
                 if table.checks.len() + table.foreign_keys.len() > checks && !self.is_empty(table).await? {
-                    self.check_rows(table, Checked::Range).await?;
+                    self.check_rows(table, Reading::Checked).await?;
                 }
             }
             AlterTableOperation::DropConstraint { if_exists, name, drop_behavior } => {
@@ -318,7 +320,7 @@ impl Schema<'_> {
             }
             AlterColumnOperation::SetNotNull => {
                 column.not_null = true;
-                self.check_rows(table, Checked::Range).await?;
+                self.check_rows(table, Reading::Checked).await?;
             }
             AlterColumnOperation::SetDataType { data_type, using, .. } => {
                 return self.change_type(table, place, data_type, using.as_ref()).await;
@@ -347,12 +349,12 @@ impl Schema<'_> {
     }
 
     /// Makes sure that all rows that are there keep to the table's rules.
-    pub(crate) async fn check_rows(&mut self, table: &Table, checked: Checked) -> Result<()> {
+    pub(crate) async fn check_rows(&mut self, table: &Table, how: Reading) -> Result<()> {
         let rules = crate::bind::rules(table, self.environment)?;
         let mut start = Some(Bytes::new());
         while let Some(next) = start {
             let range =
-                Range { keyspace: table.rows.keyspace.clone(), start: next, end: None, limit: 1000, checked };
+                Range { keyspace: table.rows.keyspace.clone(), start: next, end: None, limit: 1000, how };
             let page = self.store.scan(range).await?;
             for (key, value) in page.entries {
                 let row = crate::exec::read_row(table, key, value)?;

@@ -5,7 +5,7 @@ use crate::catalog::{Object, ObjectId, Sample, Table, TableStatistics};
 use crate::error::Result;
 use crate::exec::read_row;
 use crate::expr::Environment;
-use crate::store::{Checked, Range, Store};
+use crate::store::{Range, Reading, Store};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -24,8 +24,8 @@ pub async fn look_at(
     let mut sample = Sample::default();
     let mut next = Some(Bytes::new());
     while let Some(start) = next {
-        let (keyspace, checked) = (table.rows.keyspace.clone(), Checked::Nothing);
-        let page = store.scan(Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, checked }).await?;
+        let (keyspace, how) = (table.rows.keyspace.clone(), Reading::Snapshot);
+        let page = store.scan(Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how }).await?;
         for (key, value) in page.entries {
             if let Some(at) = sample.next(environment.random()) {
                 sample.keep(at, read_row(table, key, value)?.values);

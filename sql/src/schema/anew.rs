@@ -9,7 +9,7 @@ use crate::catalog::{IndexColumn, Sequence, Table};
 use crate::error::{Result, SqlError, state};
 use crate::exec::{read_row, row_key, row_value};
 use crate::expr::{CastKind, Context, Expr, can_cast, eval};
-use crate::store::{Checked, Placement, Range, Taken, check_type};
+use crate::store::{Placement, Range, Reading, Taken, check_type};
 use crate::types::{Modifier, Type, of_sql};
 use crate::value::Value;
 use bytes::Bytes;
@@ -57,7 +57,7 @@ impl Schema<'_> {
         let mut start = Some(Bytes::new());
         while let Some(next) = start {
             let keyspace = before.rows.keyspace.clone();
-            let range = Range { keyspace, start: next, end: None, limit: PAGE, checked: Checked::Range };
+            let range = Range { keyspace, start: next, end: None, limit: PAGE, how: Reading::Checked };
             let page = self.store.scan(range).await?;
             for (key, value) in page.entries {
                 let mut row = read_row(before, key, value)?;
@@ -205,7 +205,7 @@ impl Schema<'_> {
         })?;
         table.columns[place].missing = None;
         self.write_anew(&before, table, Some((place, Source::Expr(Box::new(source))))).await?;
-        self.check_rows(table, Checked::Range).await
+        self.check_rows(table, Reading::Checked).await
     }
 
     /// A foreign key and what it refers to have values of one type.

@@ -11,14 +11,21 @@ use crate::catalog::{Column, Index, IndexColumn, Object, Relation, TEMPORARY, Ta
 use crate::error::{Result, SqlError, state};
 use crate::exec::{entry_key, read_row, row_value};
 use crate::expr::{Context, Environment, eval};
-use crate::store::{Begin, Checked, Database, Isolation, Placement, Put, Range, Reading, check_type};
+use crate::store::{Begin, Database, Lock, LockMode, Placement, Put, Range, Reading, Store, check_type};
 use bytes::Bytes;
 use sqlparser::ast::{self, Expr, OrderBySort};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Rows that are put into an index by one transaction.
 pub(crate) const ROWS_AT_ONCE: usize = 500;
+
+/// How long the builder waits in the queue of one row before it looks for a cancellation.
+const ROW_WAIT: Duration = Duration::from_secs(2);
+
+/// The pause after a page that failed.
+const PAUSE_MICROS: u64 = 2000;
 
 impl Schema<'_> {
     /// Adds an index to a table, and remembers that rows are still to be put into it.
@@ -181,20 +188,16 @@ pub(crate) fn duplicate(table: &Table, index: &Index) -> SqlError {
         .constraint(&index.name)
 }
 
-/// Puts the rows of a range into an index, as far as one page goes. Answers where the next one begins.
-async fn fill_page(
-    store: &mut dyn crate::store::Store,
+/// The entries of rows in an index, and the rows whose computed columns were missing.
+fn entries_of(
+    rows: Vec<(Bytes, Bytes)>,
     table: &Table,
     index: &Index,
-    start: Bytes,
     environment: &Environment,
-) -> Result<Option<Bytes>> {
+) -> Result<Vec<Put>> {
     let computed = computed(table, environment)?;
-    // The rows must be the same when this commits: somebody who changes one writes its entry himself.
-    let (keyspace, checked) = (table.rows.keyspace.clone(), Checked::Keys);
-    let page = store.scan(Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, checked }).await?;
-    let mut puts = Vec::with_capacity(page.entries.len());
-    for (key, value) in page.entries {
+    let mut puts = Vec::with_capacity(rows.len());
+    for (key, value) in rows {
         let mut row = read_row(table, key, value)?;
         let before = row.values.clone();
         for (place, expr) in &computed {
@@ -217,6 +220,10 @@ async fn fill_page(
         let is_new = !value.is_empty();
         puts.push(Put { keyspace: index.keyspace.clone(), key, value: Some(value), is_new });
     }
+    Ok(puts)
+}
+
+async fn write_entries(store: &mut dyn Store, puts: Vec<Put>, table: &Table, index: &Index) -> Result<()> {
     let done = store.write_all(puts.clone()).await?;
     // Entries that are there may be those of these rows: a client has written them, or an earlier builder.
     let (entries, mut rest): (Vec<Put>, Vec<Put>) = puts.into_iter().skip(done).partition(|put| put.is_new);
@@ -230,11 +237,46 @@ async fn fill_page(
             return Err(duplicate(table, index));
         }
     }
+    Ok(())
+}
+
+fn rows_from(table: &Table, start: Bytes, limit: usize) -> Range {
+    Range { keyspace: table.rows.keyspace.clone(), start, end: None, limit, how: Reading::Snapshot }
+}
+
+/// Fills in a page under its rows' locks, so that no client's commit fails because of it. Answers where the next page begins.
+///
+/// The builder never waits while it holds a lock, because a client might lose the deadlock. So it waits only for a page of one row.
+async fn fill_locked(
+    store: &mut dyn Store,
+    table: &Table,
+    index: &Index,
+    (start, limit): (Bytes, usize),
+    environment: &Environment,
+) -> Result<Option<Bytes>> {
+    let busy = || SqlError::new(state::SERIALIZATION_FAILURE, "a row is locked");
+    let page = store.scan(rows_from(table, start, limit)).await?;
+    let keys: Vec<Bytes> = page.entries.into_iter().map(|(key, _)| key).collect();
+    let wait = if limit == 1 { ROW_WAIT } else { Duration::ZERO };
+    let values = store
+        .try_lock(&table.rows.keyspace, &keys, Lock::Present(LockMode::Update), wait)
+        .await?
+        .ok_or_else(busy)?;
+    let rows = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect();
+    let puts = entries_of(rows, table, index, environment)?;
+    if index.is_unique {
+        let keys: Vec<Bytes> = puts.iter().filter(|put| put.is_new).map(|put| put.key.clone()).collect();
+        store
+            .try_lock(&index.keyspace, &keys, Lock::Any(LockMode::Update), Duration::ZERO)
+            .await?
+            .ok_or_else(busy)?;
+    }
+    write_entries(store, puts, table, index).await?;
     Ok(page.next)
 }
 
 pub(super) async fn fill_here(
-    store: &mut dyn crate::store::Store,
+    store: &mut dyn Store,
     table: &Table,
     indexes: &[Index],
     environment: &Environment,
@@ -242,7 +284,9 @@ pub(super) async fn fill_here(
     for index in indexes {
         let mut next = Some(Bytes::new());
         while let Some(start) = next {
-            next = fill_page(store, table, index, start, environment).await?;
+            let page = store.scan(rows_from(table, start, ROWS_AT_ONCE)).await?;
+            write_entries(store, entries_of(page.entries, table, index, environment)?, table, index).await?;
+            next = page.next;
         }
     }
     Ok(())
@@ -251,20 +295,20 @@ pub(super) async fn fill_here(
 /// Puts a page of rows into an index that all nodes write already, in a transaction of its own. Answers where the next page begins.
 ///
 /// # Errors
-/// `23505` where two rows have one key, and those of the database.
+/// `23505` where two rows have one key, `40001` if a client has locked a row, and those of the database.
 pub(crate) async fn fill_next(
     database: &dyn Database,
     table: &Table,
     index: &Index,
-    start: Bytes,
+    page: (Bytes, usize),
     environment: &Environment,
 ) -> Result<Option<Bytes>> {
-    let mut store =
-        database.begin(Begin { isolation: Isolation::RepeatableRead, ..Begin::default() }).await?;
-    match fill_page(&mut *store, table, index, start, environment).await {
+    let mut store = database.begin(Begin::default()).await?;
+    match fill_locked(&mut *store, table, index, page, environment).await {
         Ok(next) => store.commit().await.map(|()| next),
         Err(error) => {
             store.abort().await;
+            database.sleep(PAUSE_MICROS).await;
             Err(error)
         }
     }

@@ -14,7 +14,7 @@ use crate::catalog::{Catalog, Index, ObjectId, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::text::quote_name;
 use crate::schema::{ROWS_AT_ONCE, duplicate, fill_next};
-use crate::store::{Begin, CATALOG, Store};
+use crate::store::{Begin, CATALOG, Lock, LockMode, Store};
 use bytes::Bytes;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -33,7 +33,10 @@ fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
 /// Takes the builders' locks, or keeps them. False if another session has one.
 async fn claim(store: &mut dyn Store, builds: &[Build]) -> Result<bool> {
     let keys: Vec<Bytes> = builds.iter().map(|(_, index)| format!("building/{index}").into()).collect();
-    Ok(store.try_lock(&CATALOG.into(), &keys, Duration::ZERO).await?.is_some())
+    Ok(store
+        .try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO)
+        .await?
+        .is_some())
 }
 
 /// A query that answers a row if two rows would have the same entry.
@@ -81,18 +84,19 @@ impl Session {
     /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`.
     /// An index or a rule that fails is removed again.
     pub(super) async fn fill_indexes(&mut self, unfilled: Vec<Build>, before: &Catalog) -> Result<()> {
-        let mut built = Ok(());
+        let (mut built, mut waited) = (Ok(()), None);
         if !unfilled.is_empty() {
+            // A cancellation also ends each build, which removes its index.
+            waited = Some(self.wait_for_writers().await);
             let mut locks = self.shared.database.begin(Begin::default()).await?;
             // The client waits for the outcome, so this session builds with or without the locks.
             drop(claim(&mut *locks, &unfilled).await);
-            self.shared.database.wait_for_nodes().await;
             for build in unfilled.iter().copied() {
                 built = built.and(self.build(build, &mut *locks, |_| true).await);
             }
             locks.abort().await;
         }
-        let checked = self.check_new_rules(before, !unfilled.is_empty()).await;
+        let checked = self.check_new_rules(before, waited).await;
         built.and(checked).map_err(|error| error.hint("The rest of the transaction is committed."))
     }
 
@@ -113,6 +117,8 @@ impl Session {
         }
         let mut session = Self::new(self.shared.clone(), &self.user, 0);
         Some(Box::pin(async move {
+            session.wait_for_writers().await?;
+            // The session that made the index goes first, if it is alive.
             session.shared.database.wait_for_nodes().await;
             let mut locks = session.shared.database.begin(Begin::default()).await?;
             let done = session.take_over(builds, &mut *locks).await;
@@ -151,7 +157,9 @@ impl Session {
 
     async fn fill_pages(&self, build: Build, locks: &mut dyn Store) -> Result<()> {
         let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
+        let mut rows = ROWS_AT_ONCE;
         loop {
+            self.go_on().await?;
             let environment = self.environment(self.shared.catalog(done == 0).await?);
             let Some((table, index)) = find(&environment.catalog, build) else {
                 return Err(SqlError::new(
@@ -169,11 +177,11 @@ impl Session {
             self.shared.of_node.builds.all().insert(index.id, (table.id, done));
             // A lock ends with its partition's leader.
             drop(claim(locks, &[build]).await);
-            match fill_next(&*self.shared.database, table, index, start.clone(), &environment).await {
-                Ok(Some(next)) => (start, done) = (next, done + ROWS_AT_ONCE),
+            match fill_next(&*self.shared.database, table, index, (start.clone(), rows), &environment).await {
+                Ok(Some(next)) => (start, done, rows) = (next, done + rows, ROWS_AT_ONCE.min(2 * rows)),
                 Ok(None) => return Ok(()),
-                // A client has changed one of the rows, or the outcome is unknown: the same page once more.
-                Err(error) if error.is_retryable() || error.is_open() => {}
+                // A client has locked one of the rows, or the outcome is unknown: once more, with fewer rows.
+                Err(error) if error.is_retryable() || error.is_open() => rows = rows.div_ceil(4),
                 Err(error) => return Err(error),
             }
         }
@@ -194,7 +202,7 @@ impl Session {
         let catalog = self.shared.catalog(true).await?;
         if let Some((_, failed)) = find(&catalog, build) {
             self.change_table(table, |table| table.remove_indexes(|other| other.id == index)).await?;
-            self.shared.database.wait_for_nodes().await;
+            drop(self.wait_for_writers().await);
             self.drop_keyspaces(vec![failed.keyspace.to_string()]).await;
         }
         filled

@@ -3,7 +3,7 @@
 use super::recorded::Key;
 use super::{Answer, Session, Status};
 use crate::bind::parts;
-use crate::catalog::{Deferral, ForeignKey, ObjectId, TEMPORARY};
+use crate::catalog::{Deferral, ObjectId};
 use crate::change::check_deferred;
 use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
@@ -46,12 +46,12 @@ impl Session {
         done
     }
 
-    /// Makes sure before a commit that all foreign keys hold, and that the tables are as they were. Where that is not so, nothing of the
+    /// Makes sure before a commit that all foreign keys hold, and that the rows agree with the catalog. Where that is not so, nothing of the
     /// transaction is left.
     pub(super) async fn check_constraints(&mut self) -> Result<()> {
-        let mut checked = self.check_waiting(true).await;
+        let mut checked = self.check_tables().await;
         if checked.is_ok() {
-            checked = self.check_tables().await;
+            checked = self.check_waiting(true).await;
         }
         if checked.is_ok() && self.open.as_ref().is_some_and(|open| !open.unfilled.is_empty()) {
             checked = Box::pin(self.check_new_indexes()).await;
@@ -62,29 +62,13 @@ impl Session {
         checked
     }
 
-    /// Refuses to commit rows that an index would lack which was made since, or that break a new rule.
-    async fn check_tables(&self) -> Result<()> {
-        let Some(open) = self.open.as_ref().filter(|open| !open.store.is_clean()) else { return Ok(()) };
-        let (then, now) = (&open.written_by, self.committed_catalog(false).await?);
-        if now.version <= then.version {
+    /// Brings written rows up to the indexes and rules that were added since the last statement.
+    async fn check_tables(&mut self) -> Result<()> {
+        if self.open.as_ref().is_none_or(|open| open.store.is_clean()) {
             return Ok(());
         }
-        for table in then
-            .tables()
-            .filter(|table| table.schema != TEMPORARY && open.store.has_written(&table.rows.keyspace))
-        {
-            let refers = |(_, key): &(_, ForeignKey)| key.id;
-            let known: Vec<ObjectId> = then.references_to(table.id).iter().map(refers).collect();
-            let is_referred_alike =
-                now.references_to(table.id).iter().all(|key| known.contains(&refers(key)));
-            // One that was dropped refuses by itself.
-            if now.table(table.id).is_some_and(|later| !table.writes_as(later)) || !is_referred_alike {
-                let message =
-                    format!("could not serialize access: table \"{}\" was altered meanwhile", table.name);
-                return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
-            }
-        }
-        Ok(())
+        let now = self.committed_catalog(false).await?;
+        self.follow(&now).await
     }
 
     /// The error of a commit that met somebody else's: if both have added the same key, what PostgreSQL says of that.
@@ -107,7 +91,9 @@ impl Session {
             Some(open) if !open.deferred.is_empty() => open.store.begin_statement().await?,
             _ => return Ok(()),
         }
-        let environment = self.environment(self.catalog(false).await?);
+        let catalog = self.statement_catalog().await?;
+        let catalog = self.without_later_indexes(&catalog).unwrap_or(catalog);
+        let environment = self.environment(catalog);
         let mut exec: Exec<'_> = self.exec(&environment, &[]);
         Box::pin(check_deferred(&mut exec, all)).await
     }

@@ -5,7 +5,7 @@ use crate::bind::{Binder, Field, Scope, ident, parts};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, Context, eval};
 use crate::parse::Own;
-use crate::store::{Isolation, Store};
+use crate::store::{Amendment, Isolation, Store};
 use crate::types::{Modifier, of_sql};
 use crate::value::Value;
 use sqlparser::ast::{
@@ -99,7 +99,7 @@ impl Session {
             Statement::Rollback { chain: false, savepoint: Some(name) } => self.back_to(&ident(name)).await,
             _ if self.is_failed => return None,
             Statement::Savepoint { name } => self.savepoint(&ident(name)).await,
-            Statement::ReleaseSavepoint { name } => self.release(&ident(name)),
+            Statement::ReleaseSavepoint { name } => self.release(&ident(name)).await,
             Statement::Set(Set::SetTransaction { modes: wanted, snapshot: None, session: false }) => {
                 self.set_transaction(modes(wanted)).await
             }
@@ -238,11 +238,12 @@ impl Session {
 
     async fn savepoint(&mut self, name: &str) -> Result<Answer> {
         let settings = self.settings.clone();
+        self.statement_catalog().await?;
         let open = self.explicit("SAVEPOINT")?;
-        let mark = open.store.mark().await?;
+        open.store.amend(Amendment::Savepoints(open.savepoints.len() + 1)).await?;
         open.savepoints.push(Savepoint {
             name: name.to_owned(),
-            mark,
+            written_by: open.written_by.clone(),
             catalog: open.catalog.clone(),
             has_new_catalog: open.has_new_catalog,
             unfilled: open.unfilled.len(),
@@ -254,17 +255,16 @@ impl Session {
         done("SAVEPOINT")
     }
 
-    fn release(&mut self, name: &str) -> Result<Answer> {
+    async fn release(&mut self, name: &str) -> Result<Answer> {
+        self.statement_catalog().await?;
         let open = self.explicit("RELEASE SAVEPOINT")?;
         let at = open
             .savepoints
             .iter()
             .rposition(|savepoint| savepoint.name == name)
             .ok_or_else(|| no_savepoint(name))?;
+        open.store.amend(Amendment::Savepoints(at)).await?;
         open.savepoints.truncate(at);
-        if open.savepoints.is_empty() {
-            open.store.forget();
-        }
         done("RELEASE")
     }
 
@@ -276,7 +276,12 @@ impl Session {
             .rposition(|savepoint| savepoint.name == name)
             .ok_or_else(|| no_savepoint(name))?;
         let savepoint = &open.savepoints[at];
-        open.store.back_to(savepoint.mark).await?;
+        open.store.amend(Amendment::RollBack).await?;
+        if at + 1 < open.savepoints.len() {
+            open.store.amend(Amendment::Savepoints(at + 1)).await?;
+            open.store.amend(Amendment::RollBack).await?;
+        }
+        open.written_by = savepoint.written_by.clone();
         open.catalog = savepoint.catalog.clone();
         open.has_new_catalog = savepoint.has_new_catalog;
         open.unfilled.truncate(savepoint.unfilled);

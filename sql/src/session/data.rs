@@ -11,7 +11,7 @@ use crate::error::{Result, SqlError, state};
 use crate::exec::{Exec, Row, Running, weight};
 use crate::expr::Environment;
 use crate::plan::Plan;
-use crate::store::Store;
+use crate::store::{Patience, Store};
 use crate::types::Type;
 use crate::value::Value;
 use futures_util::future::BoxFuture;
@@ -41,17 +41,18 @@ impl Session {
             .open
             .as_ref()
             .is_some_and(|open| !open.has_new_catalog && (!open.has_run || !open.store.sees_one_moment()));
-        let (is_new, catalog) = match &self.open {
-            Some(open) if open.has_new_catalog => (true, open.catalog.clone()),
-            _ => (false, self.catalog(false).await?),
-        };
         if let Some(open) = &mut self.open {
+            open.store.patience = Patience::new(self.settings.all().get("lock_timeout"));
+        }
+        let (mut is_new, mut catalog) = (false, self.statement_catalog().await?);
+        if let Some(open) = &mut self.open {
+            is_new = open.has_new_catalog;
             open.catalog = catalog.clone();
-            if open.store.is_clean() {
-                open.written_by = catalog.clone();
-            }
             open.has_run = true;
             open.store.begin_statement().await?;
+        }
+        if let Some(usable) = self.without_later_indexes(&catalog) {
+            (is_new, catalog) = (true, usable);
         }
         let environment = Arc::new(self.environment(catalog.clone()));
         match statement {
@@ -206,7 +207,7 @@ impl Session {
             params,
             &self.shared.sequences,
             &mut self.given,
-            &mut self.locks,
+            &self.locks,
             &self.is_cancelled,
             self.shared.statement_bytes_max,
         )

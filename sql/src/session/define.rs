@@ -2,12 +2,12 @@
 
 use super::{Answer, Session};
 use crate::bind::{Binder, ident, kept_query, object_name, settle};
-use crate::catalog::{Catalog, Held, ObjectId, Relation, Table, TableStatistics, load, read_version};
+use crate::catalog::{Catalog, Held, ObjectId, Relation, Table, TableStatistics, load, lock_version};
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
 use crate::parse::{NO_DATA, Own, own};
 use crate::schema::{Schema, look_at};
-use crate::store::{Reading, Store};
+use crate::store::Store;
 use crate::types::{Modifier, Type};
 use sqlparser::ast::{self, AlterIndexOperation, Statement};
 use std::sync::Arc;
@@ -16,16 +16,15 @@ impl Session {
     /// Lets nobody else change what there is until the transaction ends, and learns what others have changed before.
     async fn lock_catalog(&mut self) -> Result<Arc<Catalog>> {
         let Some(open) = &mut self.open else { return Err(without_transaction()) };
-        if read_version(&mut *open.store, Reading::ForUpdate).await? != open.catalog.version {
+        if lock_version(&mut *open.store).await? != open.catalog.version {
             if open.store.sees_one_moment() {
                 let message = "could not serialize access due to concurrent update";
                 return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
             }
             open.store.begin_statement().await?;
-            open.catalog = Arc::new(load(&mut *open.store).await?.with_temporary_of(&open.catalog));
-            if open.store.is_clean() {
-                open.written_by = open.catalog.clone();
-            }
+            let catalog = Arc::new(load(&mut *open.store).await?.with_temporary_of(&open.catalog));
+            open.catalog = catalog.clone();
+            return self.follow(&catalog).await.map(|()| catalog);
         }
         Ok(open.catalog.clone())
     }

@@ -14,12 +14,14 @@ mod cursors;
 mod data;
 mod databases;
 mod define;
+mod ending;
 mod explain;
 mod pause;
 mod prepared;
 mod recorded;
 mod roles;
 mod rules;
+mod schema_changes;
 mod settings;
 mod shared;
 mod temporary;
@@ -39,7 +41,7 @@ use crate::expr::functions::names::{name_of, number_of};
 use crate::locks::Locks;
 use crate::schema::Keyspaces;
 use crate::sequences::Given;
-use crate::store::{Begin, Isolation, Once, Store, is_temporary};
+use crate::store::{Begin, Isolation, Once, Store};
 use crate::types::{Modifier, Type};
 use crate::value::zone::OwnZone;
 use crate::value::{Value, from_text, to_text};
@@ -145,7 +147,9 @@ struct Open {
     has_run: bool,
     now: i64,
     catalog: Arc<Catalog>,
-    /// By which its first rows were written.
+    /// The catalog of its first statement, if all statements see that moment.
+    first_catalog: Option<Arc<Catalog>>,
+    /// The catalog that its written rows agree with.
     written_by: Arc<Catalog>,
     has_new_catalog: bool,
     keyspaces: Keyspaces,
@@ -164,7 +168,7 @@ struct Open {
 /// A place in a transaction to go back to.
 struct Savepoint {
     name: String,
-    mark: usize,
+    written_by: Arc<Catalog>,
     catalog: Arc<Catalog>,
     has_new_catalog: bool,
     keyspaces: Keyspaces,
@@ -399,13 +403,8 @@ impl Session {
         self.note_failure(result)
     }
 
-    /// Without savepoints a failed transaction can only be rolled back. Its locks are released now, so that others need not wait for that.
-    async fn release_failed(&mut self) {
-        if let Some(open) = self.open.as_mut().filter(|open| open.savepoints.is_empty())
-            && let Ok(empty) = self.shared.database.begin(open.begin).await
-        {
-            Store::abort(std::mem::replace(&mut open.store, Box::new(Recorded::new(empty)))).await;
-        }
+    fn recorded(&self, store: Box<dyn Store>) -> Box<Recorded> {
+        Box::new(Recorded::new(store, self.is_cancelled.clone(), self.locks.clone()))
     }
 
     async fn in_transaction(
@@ -497,11 +496,12 @@ impl Session {
             store = self.temporary.store(store, self.shared.statement_bytes_max);
         }
         self.open = Some(Open {
-            store: Box::new(Recorded::new(store)),
+            store: self.recorded(store),
             begin,
             is_implicit,
             has_run: false,
             now: self.shared.database.now(),
+            first_catalog: None,
             written_by: catalog.clone(),
             catalog,
             has_new_catalog: at.is_some(),
@@ -515,111 +515,6 @@ impl Session {
             kept_settings: self.settings.clone(),
         });
         Ok(())
-    }
-
-    /// Ends the transaction of statements that stand alone, if there is one.
-    ///
-    /// # Errors
-    /// As of a commit.
-    pub async fn end_implicit(&mut self) -> Result<()> {
-        match &self.open {
-            Some(open) if open.is_implicit => self.commit().await,
-            _ => Ok(()),
-        }
-    }
-
-    /// Makes everything durable.
-    async fn commit(&mut self) -> Result<()> {
-        self.check_constraints().await?;
-        let Some(open) = self.open.take() else { return Ok(()) };
-        self.is_failed = false;
-        let Open {
-            mut store,
-            is_implicit,
-            keyspaces,
-            has_new_catalog,
-            catalog,
-            unfilled,
-            written_by,
-            settings,
-            kept_settings,
-            wanted,
-            ..
-        } = open;
-        let settled = store.prepare_commit(&keyspaces.dropped).await;
-        // What stood alone runs again after a conflict.
-        let new = if is_implicit { Vec::new() } else { store.take_new() };
-        let done = match settled {
-            Ok(()) => Store::commit(store).await,
-            Err(error) => {
-                store.abort().await;
-                Err(error)
-            }
-        };
-        if let Err(error) = done {
-            let error = Box::pin(self.why_not(error, new)).await;
-            self.settings = settings;
-            self.end_cursors(false);
-            // Whether it was done is not known: what was made for it may be in use.
-            if error.state() != state::STATEMENT_COMPLETION_UNKNOWN {
-                self.drop_keyspaces(keyspaces.made).await;
-            }
-            return Err(error);
-        }
-        self.has_new_settings |= self.settings.all() != kept_settings.all();
-        self.settings = kept_settings;
-        self.end_cursors(true);
-        let catalog = if has_new_catalog { self.temporary.keep(catalog) } else { catalog };
-        self.temporary.committed();
-        if has_new_catalog {
-            self.shared.changed(catalog);
-        }
-        self.drop_keyspaces(keyspaces.dropped).await;
-        // It is committed, whoever hears of it.
-        if let Err(error) = self.get(wanted).await {
-            self.notices.push(("WARNING", format!("nobody was notified: {error}")));
-        }
-        if has_new_catalog {
-            Box::pin(self.fill_indexes(unfilled, &written_by)).await?;
-        }
-        Ok(())
-    }
-
-    /// Something of a statement went wrong outside of it: as if the statement had failed.
-    pub async fn fail(&mut self) {
-        match &self.open {
-            Some(open) if open.is_implicit => self.roll_back().await,
-            Some(_) => {
-                self.is_failed = true;
-                self.release_failed().await;
-            }
-            None => {}
-        }
-    }
-
-    /// Ends the transaction without effect.
-    pub async fn roll_back(&mut self) {
-        self.is_failed = false;
-        let Some(open) = self.open.take() else { return };
-        Store::abort(open.store).await;
-        self.end_cursors(false);
-        self.has_new_settings |= self.settings.all() != open.settings.all();
-        self.settings = open.settings;
-        self.drop_keyspaces(open.keyspaces.made).await;
-    }
-
-    async fn drop_keyspaces(&mut self, names: Vec<String>) {
-        for name in names {
-            if is_temporary(&name) {
-                self.temporary.clear(&name);
-            } else if let Err(error) = self.shared.database.drop_keyspace(&name).await {
-                // Its rows take memory, and nobody sees them.
-                self.notices.push((
-                    "WARNING",
-                    format!("the keyspace {name} is not needed any more and could not be dropped: {error}"),
-                ));
-            }
-        }
     }
 }
 

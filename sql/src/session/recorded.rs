@@ -3,17 +3,17 @@
 //! Writes wait for each other, so that a thousand rows take one request, not a thousand: those that may be refused up to the end of their
 //! statement, others up to the commit, unless somebody scans before.
 //!
-//! While it has savepoints, what was there before each write is remembered, so that a part of the transaction can be taken back. To take a
-//! write back is to write what was there. That is safe: a statement has the locks of rows that it changes, and checks that rows which it adds
-//! are not there, so nobody else can have written them meanwhile and commit as well.
+//! A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
 
 use crate::errand::{Answers, Errand};
-use crate::error::Result;
-use crate::store::{Checked, Page, Put, Range, Reading, Store, Taken, Values};
+use crate::error::{Result, SqlError};
+use crate::locks::Locks;
+use crate::store::{Amendment, Lock, Page, Patience, Put, Range, Reading, Store, Taken, Values};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Writes that wait at the most.
@@ -22,7 +22,10 @@ const WAITING_MAX: usize = 1024;
 /// Bytes of them.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
-/// New keys that are remembered up to the commit.
+/// New keys that a transaction locks. A large `COPY` would need much memory for more. Further keys are only checked, again at the commit.
+const LOCKED_NEW_MAX: usize = 10_000;
+
+/// New keys without a lock that are remembered up to the commit.
 const NEW_MAX: usize = 1024;
 
 /// A keyspace, and a key in it.
@@ -31,8 +34,12 @@ pub(super) type Key = (Arc<str>, Bytes);
 /// See the [module](self).
 pub(super) struct Recorded {
     inner: Box<dyn Store>,
-    /// Keys and what they had, in the order in which they were written.
-    log: Option<Vec<(Key, Option<Bytes>)>>,
+    /// How long the present statement waits for a lock.
+    pub(super) patience: Patience,
+    is_cancelled: Arc<AtomicBool>,
+    session_locks: Locks,
+    /// New keys that were locked.
+    locked_new: usize,
     waiting: Vec<(Put, Option<Taken>)>,
     /// Where each key stands among those.
     places: BTreeMap<Key, usize>,
@@ -48,11 +55,14 @@ pub(super) struct Recorded {
 }
 
 impl Recorded {
-    pub(super) fn new(inner: Box<dyn Store>) -> Self {
+    pub(super) fn new(inner: Box<dyn Store>, is_cancelled: Arc<AtomicBool>, session_locks: Locks) -> Self {
         let (waiting, places, new, written, read_whole) = Default::default();
         Self {
             inner,
-            log: None,
+            patience: Patience::new(None),
+            is_cancelled,
+            session_locks,
+            locked_new: 0,
             waiting,
             places,
             bytes: 0,
@@ -98,35 +108,14 @@ impl Recorded {
             let done = self.inner.write_alone(self.waiting[0].0.clone()).await?;
             if let Some(done) = done {
                 let (_, keys) = self.take_waiting();
-                return self.written(keys, usize::from(done));
+                return self.note_written(keys, usize::from(done));
             }
         }
         self.settle().await
     }
 
-    /// A place to go back to.
-    pub(super) async fn mark(&mut self) -> Result<usize> {
-        self.settle().await?;
-        Ok(self.log.get_or_insert_default().len())
-    }
-
-    /// Takes back all writes since a mark.
-    pub(super) async fn back_to(&mut self, mark: usize) -> Result<()> {
-        self.forget_waiting();
-        let Some(log) = &mut self.log else { return Ok(()) };
-        for ((keyspace, key), value) in log.drain(mark.min(log.len())..).rev() {
-            self.inner.write(&keyspace, key, value).await?;
-        }
-        Ok(())
-    }
-
-    /// There are no savepoints any more.
-    pub(super) fn forget(&mut self) {
-        self.log = None;
-    }
-
     /// What waits is not wanted any more: its statement has failed.
-    pub(super) fn forget_waiting(&mut self) {
+    fn forget_waiting(&mut self) {
         self.waiting.clear();
         self.places.clear();
         self.bytes = 0;
@@ -144,12 +133,17 @@ impl Recorded {
     }
 
     async fn write_waiting(&mut self) -> Result<()> {
-        let (puts, keys) = self.take_waiting();
-        let done = self.write_now(puts).await?;
-        self.written(keys, done)
+        let (mut puts, mut keys) = self.take_waiting();
+        if self.locked_new < LOCKED_NEW_MAX {
+            let free = self.lock_new(&mut puts).await?;
+            keys[..free].iter_mut().for_each(|(_, taken)| *taken = None);
+            puts.truncate(free);
+        }
+        let done = self.inner.write_all(puts).await?;
+        self.note_written(keys, done)
     }
 
-    fn written(&mut self, mut keys: Vec<(Key, Option<Taken>)>, done: usize) -> Result<()> {
+    fn note_written(&mut self, mut keys: Vec<(Key, Option<Taken>)>, done: usize) -> Result<()> {
         if let Some(taken) = keys.get_mut(done).and_then(|(_, taken)| taken.take()) {
             return Err(taken());
         }
@@ -174,24 +168,34 @@ impl Recorded {
         std::mem::take(&mut self.new)
     }
 
-    async fn write_now(&mut self, puts: Vec<Put>) -> Result<usize> {
-        let mut before = Vec::new();
-        if self.log.is_some() {
-            // A statement that has waited for a row's lock overwrites a newer value than its snapshot shows.
-            let how = if self.sees_one_moment() { Reading::Snapshot } else { Reading::ForUpdate };
-            for put in &puts {
-                let value = match put.is_new {
-                    true => None,
-                    false => self.inner.get(&put.keyspace, put.key.clone(), how).await?,
-                };
-                before.push(((put.keyspace.clone(), put.key.clone()), value));
+    /// Locks the keys that must be new, which need no condition then. Answers how many writes come before the first key that is not new.
+    async fn lock_new(&mut self, puts: &mut [Put]) -> Result<usize> {
+        let mut free = puts.len();
+        while let Some(keyspace) = puts[..free].iter().find(|put| put.is_new).map(|put| put.keyspace.clone())
+        {
+            let places: Vec<usize> =
+                (0..free).filter(|&place| puts[place].is_new && puts[place].keyspace == keyspace).collect();
+            let keys: Vec<Bytes> = places.iter().map(|&place| puts[place].key.clone()).collect();
+            let values = self.wait_for(&keyspace, &keys, Lock::Absent).await?;
+            self.locked_new += keys.len();
+            free = values.iter().position(Option::is_some).map_or(free, |taken| places[taken]);
+            places.into_iter().for_each(|place| puts[place].is_new = false);
+        }
+        Ok(free)
+    }
+
+    async fn wait_for(&mut self, keyspace: &Arc<str>, keys: &[Bytes], lock: Lock) -> Result<Values> {
+        let mut patience = self.patience;
+        loop {
+            let values = self.inner.try_lock(keyspace, keys, lock, patience.step()?).await?;
+            if self.is_cancelled.load(Ordering::Relaxed) {
+                return Err(SqlError::canceled());
+            }
+            match values {
+                Some(values) => return Ok(values),
+                None => self.session_locks.stay().await,
             }
         }
-        let done = self.inner.write_all(puts).await?;
-        if let Some(log) = &mut self.log {
-            log.extend(before.into_iter().take(done));
-        }
-        Ok(done)
     }
 }
 
@@ -208,11 +212,47 @@ impl Store for Recorded {
         &'a mut self,
         keyspace: &'a Arc<str>,
         keys: &'a [Bytes],
+        lock: Lock,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         Box::pin(async move {
             self.settle_keys(keyspace, keys).await?;
-            self.inner.try_lock(keyspace, keys, wait).await
+            self.inner.try_lock(keyspace, keys, lock, wait).await
+        })
+    }
+
+    fn lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        lock: Lock,
+    ) -> BoxFuture<'a, Result<Values>> {
+        Box::pin(async move {
+            self.settle_keys(keyspace, keys).await?;
+            self.wait_for(keyspace, keys, lock).await
+        })
+    }
+
+    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            match &amendment {
+                Amendment::Savepoints(_) => self.settle().await?,
+                Amendment::RollBack => self.forget_waiting(),
+                Amendment::Discard(keyspace) => {
+                    self.waiting.retain(|(put, _)| put.keyspace != *keyspace);
+                    let keys = self.waiting.iter().map(|(put, _)| (put.keyspace.clone(), put.key.clone()));
+                    self.places = keys.zip(0..).collect();
+                }
+                Amendment::ForbidReferences(..) => {}
+            }
+            self.inner.amend(amendment).await
+        })
+    }
+
+    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            self.settle().await?;
+            self.inner.written(range).await
         })
     }
 
@@ -251,7 +291,7 @@ impl Store for Recorded {
             if self.has_unwritten(&range.keyspace) {
                 self.settle().await?;
             }
-            if range.checked == Checked::Range && range.start.is_empty() && range.end.is_none() {
+            if range.how == Reading::Checked && range.start.is_empty() && range.end.is_none() {
                 self.read_whole.insert(range.keyspace.clone());
             }
             self.inner.scan(range).await
@@ -268,7 +308,7 @@ impl Store for Recorded {
     fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move {
             self.settle().await?;
-            self.write_now(puts).await
+            self.inner.write_all(puts).await
         })
     }
 

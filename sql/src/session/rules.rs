@@ -4,12 +4,17 @@ use super::Session;
 use crate::catalog::{Catalog, Table};
 use crate::error::Result;
 use crate::schema::Schema;
-use crate::store::{Begin, Checked, Store};
+use crate::store::{Begin, Reading, Store};
 use std::sync::Arc;
 
 impl Session {
     /// Looks at all rows once more when every node knows the rules that a transaction has added. If one breaks them, they go again.
-    pub(super) async fn check_new_rules(&mut self, before: &Catalog, has_waited: bool) -> Result<()> {
+    /// `waited` is the outcome of [`Self::wait_for_writers`], if that was done already.
+    pub(super) async fn check_new_rules(
+        &mut self,
+        before: &Catalog,
+        mut waited: Option<Result<()>>,
+    ) -> Result<()> {
         let catalog = self.shared.of_database(self.shared.catalog(false).await?, self.database.as_ref());
         let is_stricter = |then: &Table, now: &Table| {
             then.rows.keyspace == now.rows.keyspace && !then.keeps_to_rules_of(now)
@@ -19,9 +24,10 @@ impl Session {
             .filter_map(|now| Some((before.table(now.id)?.clone(), now.clone())))
             .filter(|(then, now)| is_stricter(then, now))
             .collect();
-        if !tables.is_empty() && !has_waited {
-            self.shared.database.wait_for_nodes().await;
+        if !tables.is_empty() && waited.is_none() {
+            waited = Some(self.wait_for_writers().await);
         }
+        let mut outcome = Ok(());
         for (then, now) in tables {
             let environment = self.environment(catalog.clone());
             let mut store = self.shared.database.begin(Begin { read_only: true, ..Begin::default() }).await?;
@@ -37,14 +43,14 @@ impl Session {
                 own: Vec::new(),
                 concerns_others: false,
             }
-            .check_rows(&now, Checked::Nothing)
+            .check_rows(&now, Reading::Snapshot)
             .await;
             Store::abort(store).await;
-            if let Err(error) = checked {
+            if let Err(error) = waited.clone().transpose().and(checked) {
                 self.change_table(now.id, |table| table.take_rules_back(&then)).await?;
-                return Err(error);
+                outcome = outcome.and(Err(error));
             }
         }
-        Ok(())
+        outcome
     }
 }

@@ -4,7 +4,7 @@ use crate::catalog::{Catalog, ObjectId, TEMPORARY, Table, is_due, load, read_ver
 use crate::error::Result;
 use crate::sequences::Sequences;
 use crate::statistics::{Builds, Statements};
-use crate::store::{Begin, Database, Once, Reading};
+use crate::store::{Begin, Database, Once};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -106,7 +106,7 @@ impl Shared {
             .database
             .begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() })
             .await?;
-        let found = match read_version(&mut *store, Reading::Snapshot).await {
+        let found = match read_version(&mut *store).await {
             Ok(version) if version == known.version && checked.is_some() => Ok(known),
             Ok(_) => Box::pin(load(&mut *store)).await.map(Arc::new),
             Err(error) => Err(error),

@@ -5,7 +5,7 @@ use super::recorded::Key;
 use crate::catalog::{AtCommit, Catalog, Object, ObjectId};
 use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError, state};
-use crate::store::{Page, Put, Range, Reading, Store, Values, is_temporary};
+use crate::store::{Amendment, Lock, Page, Put, Range, Reading, Store, Values, is_temporary};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -149,7 +149,14 @@ impl Temporary {
 
     /// A transaction that has these rows beside those of the database. They take so many bytes at the most.
     pub(super) fn store(&self, inner: Box<dyn Store>, bytes_max: usize) -> Box<dyn Store> {
-        Box::new(WithRows { inner, rows: self.rows.clone(), undo: Vec::new(), undo_bytes: 0, bytes_max })
+        Box::new(WithRows {
+            inner,
+            rows: self.rows.clone(),
+            undo: Vec::new(),
+            savepoints: Vec::new(),
+            undo_bytes: 0,
+            bytes_max,
+        })
     }
 }
 
@@ -159,6 +166,8 @@ struct WithRows {
     /// What was there before each write, in case it has no effect.
     undo: Vec<(Key, Option<Bytes>)>,
     undo_bytes: usize,
+    /// Entries and bytes of `undo` at each savepoint.
+    savepoints: Vec<(usize, usize)>,
     bytes_max: usize,
 }
 
@@ -199,12 +208,34 @@ impl Store for WithRows {
         &'a mut self,
         keyspace: &'a Arc<str>,
         keys: &'a [Bytes],
+        lock: Lock,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         if !is_temporary(keyspace) {
-            return self.inner.try_lock(keyspace, keys, wait);
+            return self.inner.try_lock(keyspace, keys, lock, wait);
         }
-        Box::pin(async move { self.get_all(keyspace, keys.to_vec(), Reading::ForUpdate).await.map(Some) })
+        Box::pin(async move { self.get_all(keyspace, keys.to_vec(), Reading::Current).await.map(Some) })
+    }
+
+    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
+        match (&amendment, self.savepoints.last()) {
+            (Amendment::Savepoints(count), _) => {
+                self.savepoints.resize(*count, (self.undo.len(), self.undo_bytes))
+            }
+            (Amendment::RollBack, Some(&(entries, bytes))) => {
+                take_back(&self.rows, self.undo.split_off(entries));
+                self.undo_bytes = bytes;
+            }
+            (Amendment::ForbidReferences(keyspace, _), _) if is_temporary(keyspace) => {
+                return Box::pin(std::future::ready(Ok(())));
+            }
+            _ => {}
+        }
+        self.inner.amend(amendment)
+    }
+
+    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        self.inner.written(range)
     }
 
     fn get<'a>(

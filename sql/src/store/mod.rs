@@ -1,12 +1,15 @@
 //! What is asked of the database below: a transactional store of keys and values, in keyspaces.
 
 mod key;
+mod lock;
 mod notification;
 mod roles;
 mod row;
 
 pub(crate) use key::each_key_column;
 pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
+pub(crate) use lock::Patience;
+pub use lock::{Lock, LockMode};
 pub use notification::Notification;
 pub(crate) use notification::check_notification;
 pub use roles::{Grant, RoleChange, Roles};
@@ -19,17 +22,15 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How a key is read.
+/// How a key or a range is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reading {
     /// As the statement's snapshot shows it.
     Snapshot,
-    /// The same, and it must not change before the transaction commits, whatever the isolation level: for constraints.
+    /// The same, but with the commits that the statement has waited for: for constraints.
+    Current,
+    /// As the last one, and it must not change before the transaction commits, whatever the isolation level.
     Checked,
-    /// The same, and there must be a value when the transaction commits, be it another: for what foreign keys refer to.
-    Needed,
-    /// Its newest value, after taking its lock.
-    ForUpdate,
 }
 
 /// Keys that are wanted.
@@ -43,19 +44,8 @@ pub struct Range {
     pub end: Option<Bytes>,
     /// As many at the most.
     pub limit: usize,
-    /// What must be the same when the transaction commits, whatever the isolation level.
-    pub checked: Checked,
-}
-
-/// What of a range must not change before the transaction commits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Checked {
-    /// Nothing.
-    Nothing,
-    /// The keys that were found.
-    Keys,
-    /// These, and none may come.
-    Range,
+    /// How they are read.
+    pub how: Reading,
 }
 
 /// A key that is to be written.
@@ -86,6 +76,20 @@ pub struct Page {
     pub next: Option<Bytes>,
 }
 
+/// See [`Store::amend`].
+#[derive(Debug, Clone)]
+pub enum Amendment {
+    /// Set or release savepoints until there are so many.
+    Savepoints(usize),
+    /// Take back the writes and locks since the last savepoint, which stays.
+    RollBack,
+    /// Take back all writes to a keyspace, which may have been dropped.
+    Discard(Arc<str>),
+    /// Refuse to commit if another transaction commits a reference to this key that [`Reading::Current`] does not show now. A lock in the mode
+    /// [`LockMode::KeyShare`] counts as a reference.
+    ForbidReferences(Arc<str>, Bytes),
+}
+
 /// An open transaction.
 pub trait Store: Send + Sync {
     /// A new statement begins: it sees what was committed until now, if the isolation level wants that.
@@ -97,10 +101,28 @@ pub trait Store: Send + Sync {
         &'a mut self,
         keyspace: &'a Arc<str>,
         keys: &'a [Bytes],
-        _wait: Duration,
-    ) -> BoxFuture<'a, Result<Option<Values>>> {
-        Box::pin(async move { self.get_all(keyspace, keys.to_vec(), Reading::ForUpdate).await.map(Some) })
+        lock: Lock,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>>;
+    /// The same, and waits for as long as that takes.
+    fn lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        lock: Lock,
+    ) -> BoxFuture<'a, Result<Values>> {
+        Box::pin(async move {
+            loop {
+                if let Some(values) = self.try_lock(keyspace, keys, lock, Patience::STEP).await? {
+                    return Ok(values);
+                }
+            }
+        })
     }
+    /// Changes what the transaction will commit.
+    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>>;
+    /// The keys of a range that the transaction has written or removed, without values.
+    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
     /// A key's value.
     fn get<'a>(
         &'a mut self,
@@ -173,7 +195,7 @@ pub trait Store: Send + Sync {
     fn settle_last(&mut self) -> BoxFuture<'_, Result<()>> {
         self.settle_new()
     }
-    /// Closes a keyspace when this commits, if all of it was read as [`Checked::Range`]. A write that waited for the commit is then refused.
+    /// Closes a keyspace when this commits, if all of it was read as [`Reading::Checked`]. A write that waited for the commit is then refused.
     /// Otherwise it would go where nobody reads.
     fn close<'a>(&'a mut self, _: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(std::future::ready(Ok(())))
@@ -301,7 +323,15 @@ pub trait Database: Send + Sync {
     fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>>;
     /// Waits until every node has read the catalog anew.
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
-    /// Drops one, if there is one of that name.
+    /// A commit begins. It runs until the answer is dropped.
+    fn begin_commit(&self) -> Box<dyn Send> {
+        Box::new(())
+    }
+    /// Waits until the commits that run now have ended on all nodes.
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+    /// Drops a keyspace, if there is one of that name.
     fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>>;
     /// Adds to a number in the catalog's keyspace, at once and outside of any transaction, and answers the sum. It begins with zero.
     fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>>;

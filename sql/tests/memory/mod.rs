@@ -5,9 +5,11 @@ use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 use trandb_sql::errand::{Answers, Count, Errand, Found, Run, rows_from_bytes, rows_to_bytes};
 use trandb_sql::store::{
-    Begin, Database, Notification, Page, Placement, Put, Range, Reading, Scratch, Store,
+    Amendment, Begin, Database, Lock, Notification, Page, Placement, Put, Range, Reading, Scratch, Store,
+    Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -56,6 +58,7 @@ struct Txn {
     since: u64,
     written: BTreeMap<Key, Option<Bytes>>,
     checked: BTreeSet<Key>,
+    savepoints: Vec<BTreeMap<Key, Option<Bytes>>>,
 }
 
 impl Txn {
@@ -107,13 +110,37 @@ impl Store for Txn {
         if how != Reading::Snapshot {
             self.checked.insert(key.clone());
         }
-        let own = self.written.get(&key).cloned();
-        let found = match (own, how) {
-            (Some(own), _) => own,
-            (None, Reading::ForUpdate) => self.memory.state().values.get(&key).cloned(),
-            (None, _) => self.snapshot.get(&key).cloned(),
+        ready(Ok(self.read(&key)))
+    }
+
+    fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        _: Lock,
+        _: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        let newest = |key: &Bytes| {
+            let key = (keyspace.clone(), key.clone());
+            self.checked.insert(key.clone());
+            self.written.get(&key).cloned().unwrap_or_else(|| self.memory.state().values.get(&key).cloned())
         };
-        ready(Ok(found))
+        ready(Ok(Some(keys.iter().map(newest).collect())))
+    }
+
+    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
+        match amendment {
+            Amendment::Savepoints(count) => self.savepoints.resize(count, self.written.clone()),
+            Amendment::RollBack => self.written = self.savepoints.last().expect("there is one").clone(),
+            Amendment::Discard(keyspace) => self.written.retain(|key, _| key.0 != keyspace),
+            Amendment::ForbidReferences(..) => {}
+        }
+        ready(Ok(()))
+    }
+
+    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        let keys = self.written.keys().filter(|key| key.0 == range.keyspace);
+        ready(Ok(Page { entries: keys.map(|key| (key.1.clone(), Bytes::new())).collect(), next: None }))
     }
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
@@ -239,6 +266,7 @@ impl Database for Memory {
             since,
             written: BTreeMap::new(),
             checked: BTreeSet::new(),
+            savepoints: Vec::new(),
         };
         ready(Ok(Box::new(txn) as Box<dyn Store>))
     }

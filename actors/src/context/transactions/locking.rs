@@ -3,15 +3,19 @@
 use super::Transactions;
 use crate::context::NodeContext;
 use crate::mailboxes::{COORDINATORS, CoordinatorsMessage, DeadlockCall};
-use std::collections::{BTreeMap, BTreeSet};
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use trandb_cluster::txn::{LOCK_LEASE_MS, Probed, Waits, describe_cycle};
+use trandb_cluster::txn::{HeldLock, HeldLocks, LOCK_LEASE_MS, Probed, Waits, describe_cycle};
 use trandb_cluster::{PartitionId, TxnId};
 
 /// How long a probe may take: one that is lost costs its cycle the deadline of some member.
 const PROBE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
+
+/// How long a new leader waits for a node's locks. A slower node loses them.
+const GATHER_MAX: Duration = Duration::from_secs(2);
 
 /// What the transactions of a node hold and wait for.
 #[derive(Debug, Default)]
@@ -20,7 +24,7 @@ pub(crate) struct Locking {
     /// Told when they must give way.
     victims: BTreeMap<TxnId, oneshot::Sender<String>>,
     /// Where they hold locks or wait for them.
-    pub(crate) partitions: BTreeMap<TxnId, BTreeSet<PartitionId>>,
+    pub(crate) held: HeldLocks,
 }
 
 impl Transactions {
@@ -32,7 +36,7 @@ impl Transactions {
         let (sender, receiver) = oneshot::channel();
         let mut locking = self.locking();
         locking.victims.insert(txn, sender);
-        locking.partitions.entry(txn).or_default().insert(partition);
+        locking.held.asks(txn, partition);
         receiver
     }
 
@@ -47,9 +51,11 @@ impl Transactions {
         let mut locking = self.locking();
         match call {
             // One that waits no more has its lock, or has given up.
-            DeadlockCall::Waits { txn, .. } if !locking.victims.contains_key(&txn) => Probed::Nothing,
+            DeadlockCall::Waits { txn, .. } if !locking.victims.contains_key(&txn) => {
+                Probed::Forward(Vec::new())
+            }
             DeadlockCall::Waits { txn, behind } => locking.waits.set(txn, behind),
-            DeadlockCall::Probe(path) => locking.waits.probe(path),
+            DeadlockCall::Probe(probe) => locking.waits.probe(probe),
             DeadlockCall::Victim(cycle) => {
                 if locking.waits.confirms(&cycle)
                     && let Some(sender) = cycle.first().and_then(|victim| locking.victims.remove(victim))
@@ -58,29 +64,38 @@ impl Transactions {
                     // Whoever waited may have its lock just now.
                     let _ = sender.send(describe_cycle(&cycle));
                 }
-                Probed::Nothing
+                Probed::Forward(Vec::new())
             }
         }
     }
 }
 
-/// Follows waits from node to node until the chain ends or closes.
-pub(crate) fn find_deadlocks(context: &Arc<NodeContext>, mut call: DeadlockCall) {
-    loop {
-        let Some(node) = call.node() else { return };
-        if node != context.node {
-            let hub = context.hub.clone();
-            tokio::spawn(async move {
-                // A probe that is lost costs its cycle the deadline of some member.
-                let make = |reply| CoordinatorsMessage::Deadlock(call.clone(), reply);
-                let _ = hub.call::<_, ()>(node, COORDINATORS, PROBE_MAX, 256, make).await;
-            });
-            return;
-        }
-        call = match context.transactions.learn(call) {
-            Probed::Nothing => return,
-            Probed::Forward(path) => DeadlockCall::Probe(path),
-            Probed::Deadlock(cycle) => DeadlockCall::Victim(cycle),
-        };
+/// Follows waits from node to node until each chain ends or closes.
+pub(crate) fn find_deadlocks(context: &Arc<NodeContext>, call: DeadlockCall) {
+    let Some(node) = call.node() else { return };
+    if node != context.node {
+        let hub = context.hub.clone();
+        tokio::spawn(async move {
+            let make = |reply| CoordinatorsMessage::Deadlock(call.clone(), reply);
+            let _ = hub.call::<_, ()>(node, COORDINATORS, PROBE_MAX, 256, make).await;
+        });
+        return;
     }
+    match context.transactions.learn(call) {
+        Probed::Forward(probes) => {
+            probes.into_iter().for_each(|probe| find_deadlocks(context, DeadlockCall::Probe(probe)))
+        }
+        Probed::Deadlock(cycle) => find_deadlocks(context, DeadlockCall::Victim(cycle)),
+    }
+}
+
+/// Asks all nodes which locks they hold in a partition that this node has begun to lead.
+pub(crate) async fn gather_locks(context: &NodeContext, partition: PartitionId, term: u64) -> Vec<HeldLock> {
+    let make = |reply| CoordinatorsMessage::HeldLocks((partition, term), reply);
+    let others = context.hub.peers().into_keys().filter(|node| *node != context.node);
+    let answers =
+        join_all(others.map(|node| context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make))).await;
+    let mut locks = context.transactions.locking().held.report(partition, term);
+    locks.extend(answers.into_iter().filter_map(Result::ok).flatten());
+    locks
 }

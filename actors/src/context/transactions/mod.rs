@@ -1,11 +1,13 @@
 //! The transactions that began on this node: those that are open, and the last that have ended.
 
+mod commits;
 mod idle;
 mod locking;
 mod snapshots;
 
+pub(crate) use commits::{RunningCommit, wait_for_commits};
 pub(crate) use idle::{IDLE_TICK, Idle, Over};
-pub(crate) use locking::find_deadlocks;
+pub(crate) use locking::{find_deadlocks, gather_locks};
 pub(crate) use snapshots::OpenSnapshot;
 
 use crate::mailboxes::SessionMessage;
@@ -40,6 +42,7 @@ impl Handle {
 pub(crate) struct Transactions {
     state: Mutex<State>,
     locking: Mutex<locking::Locking>,
+    pub(crate) sql_commits: commits::Commits,
     names: Mutex<Names>,
     snapshots: Mutex<snapshots::Snapshots>,
     pub(crate) from_peers: std::sync::atomic::AtomicUsize,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::txn::LOCK_LEASE_MS;
+use trandb_cluster::txn::{LOCK_LEASE_MS, LockMode};
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 
 /// How long a message about locks may take; the lease makes up for what is lost.
@@ -25,11 +25,9 @@ const FREE_MAX: usize = 1024;
 
 /// Keeps alive what the transactions of this node hold.
 pub(super) fn keep_locks(context: &Arc<NodeContext>) {
-    let held = context.transactions.locking().partitions.clone();
-    for (txn, partitions) in held {
-        for partition in partitions {
-            tell(context, partition, txn, LockAsk::Keep);
-        }
+    let leases = context.transactions.locking().held.leases();
+    for (txn, partition) in leases {
+        tell(context, partition, txn, LockAsk::Keep);
     }
 }
 
@@ -59,11 +57,12 @@ impl Database {
         &self,
         txn: TxnId,
         keys: &[EncodedKey],
+        mode: LockMode,
         wait: Option<Duration>,
         request: &RequestContext,
     ) -> Result<bool, Error> {
         if let ([key], None) = (keys, wait) {
-            return self.lock_key(txn, key, None, request).await;
+            return self.lock_key(txn, key, mode, None, request).await;
         }
         let until = wait.map(|wait| Instant::now() + wait);
         let mut places: BTreeMap<Option<PartitionId>, Vec<EncodedKey>> = BTreeMap::new();
@@ -72,10 +71,12 @@ impl Database {
             let partition = partition.ok_or_else(no_map)?;
             for mut keys in keys.chunks(FREE_MAX) {
                 while !keys.is_empty() {
-                    let free = self.lock_free(txn, partition, keys, request).await?;
+                    let free = self.lock_free(txn, partition, keys, mode, request).await?;
                     let Some([taken, rest @ ..]) = keys.get(free..) else { break };
                     // A transaction waits for one lock at a time, so that deadlocks can be found.
-                    if wait == Some(Duration::ZERO) || !self.lock_key(txn, taken, until, request).await? {
+                    if wait == Some(Duration::ZERO)
+                        || !self.lock_key(txn, taken, mode, until, request).await?
+                    {
                         return Ok(false);
                     }
                     keys = rest;
@@ -91,20 +92,24 @@ impl Database {
         txn: TxnId,
         partition: PartitionId,
         keys: &[EncodedKey],
+        mode: LockMode,
         request: &RequestContext,
     ) -> Result<usize, Error> {
         let context = self.context();
-        context.transactions.locking().partitions.entry(txn).or_default().insert(partition);
+        context.transactions.locking().held.asks(txn, partition);
         let here = context.replica(partition);
-        if let Some(taken) =
-            here.and_then(|here| here.change_now(|core| core.lock_at_once(txn, keys, context.now()))?)
+        let answer = match here
+            .and_then(|here| here.change_now(|core| core.lock_at_once(txn, keys, mode, context.now()))?)
         {
-            return Ok(taken);
-        }
-        match self.lock_call(partition, txn, &LockAsk::Free { keys: keys.to_vec() }, request).await? {
-            LockAnswer::Upto(taken) => Ok(taken as usize),
-            _ => Err(strange()),
-        }
+            Some(answer) => answer,
+            None => {
+                self.lock_call(partition, txn, &LockAsk::Free { keys: keys.to_vec(), mode }, request).await?
+            }
+        };
+        let LockAnswer::Granted { count, term } = answer else { return Err(strange()) };
+        let taken = keys.get(..count).ok_or_else(strange)?;
+        context.transactions.locking().held.granted(txn, partition, term, taken, mode)?;
+        Ok(count)
     }
 
     /// Waits for a key's lock until the deadline. False if `until` comes first.
@@ -115,6 +120,7 @@ impl Database {
         &self,
         txn: TxnId,
         key: &EncodedKey,
+        mode: LockMode,
         until: Option<Instant>,
         request: &RequestContext,
     ) -> Result<bool, Error> {
@@ -124,7 +130,7 @@ impl Database {
         let within = request.deadline.saturating_duration_since(began).saturating_sub(MARGIN);
         let within =
             until.map_or(within, |until| within.min(until.saturating_duration_since(began) + PLACE_KEPT));
-        let ask = LockAsk::Lock { key: key.clone(), within_ms: within.as_millis() as u64 };
+        let ask = LockAsk::Lock { key: key.clone(), mode, within_ms: within.as_millis() as u64 };
         let (_span, request) = phase("txn lock wait", context.node, Some(txn), request);
         let victim = context.transactions.begin_wait(txn, partition);
         let answer = tokio::select! {
@@ -136,7 +142,16 @@ impl Database {
         context.transactions.end_wait(txn);
         metrics::histogram!("trandb_txn_lock_wait_seconds").record(began.elapsed().as_secs_f64());
         match answer {
-            Ok(Some(LockAnswer::Granted)) => Ok(true),
+            Ok(Some(LockAnswer::Granted { term, .. })) => {
+                context.transactions.locking().held.granted(
+                    txn,
+                    partition,
+                    term,
+                    std::slice::from_ref(key),
+                    mode,
+                )?;
+                Ok(true)
+            }
             Ok(None) => Ok(false),
             Ok(Some(LockAnswer::TimedOut { .. })) if until.is_some() => Ok(false),
             Ok(Some(LockAnswer::TimedOut { holder })) => {
@@ -145,7 +160,7 @@ impl Database {
                 let key = key.escape_ascii();
                 Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
             }
-            Ok(Some(LockAnswer::Done | LockAnswer::Upto(_))) => Err(strange()),
+            Ok(Some(LockAnswer::Done)) => Err(strange()),
             Err(error) => {
                 tell(context, partition, txn, LockAsk::GiveUp { key: key.clone() });
                 Err(error)
@@ -153,11 +168,33 @@ impl Database {
         }
     }
 
+    /// Weakens locks, and releases those without a mode. If a leader does not hear of it, its locks stay until the transaction ends.
+    pub(super) async fn lower_locks(
+        &self,
+        txn: TxnId,
+        keys: Vec<(EncodedKey, Option<LockMode>)>,
+        request: &RequestContext,
+    ) {
+        let mut places: BTreeMap<PartitionId, Vec<_>> = BTreeMap::new();
+        for (key, mode) in keys {
+            if let Some(partition) = self.partition_of(&key) {
+                places.entry(partition).or_default().push((key, mode));
+            }
+        }
+        for (partition, keys) in places {
+            for keys in keys.chunks(FREE_MAX) {
+                self.context().transactions.locking().held.lower(txn, partition, keys);
+                // It is awaited, so that the next request for one of these locks cannot overtake it.
+                let _ = self.lock_call(partition, txn, &LockAsk::Lower(keys.to_vec()), request).await;
+            }
+        }
+    }
+
     /// Gives back all locks of a transaction.
     pub(super) fn release_locks(&self, txn: TxnId) {
         let context = self.context();
-        let partitions = context.transactions.locking().partitions.remove(&txn);
-        for partition in partitions.into_iter().flatten() {
+        let partitions = context.transactions.locking().held.end(txn);
+        for partition in partitions {
             let here = context.replica(partition);
             if here.and_then(|here| here.change_now(|core| core.unlock_at_once(txn))) != Some(true) {
                 tell(context, partition, txn, LockAsk::Release);

@@ -14,6 +14,7 @@ mod outcome;
 mod session;
 #[cfg(test)]
 mod snapshots_tests;
+mod sql_ops;
 mod trace;
 
 use crate::context::{IDLE_TICK, NodeContext, find_deadlocks};
@@ -66,6 +67,13 @@ impl Actor for CoordinatorsActor {
             CoordinatorsMessage::Deadlock(call, reply) => {
                 find_deadlocks(context, call);
                 reply.send(());
+            }
+            CoordinatorsMessage::HeldLocks((partition, term), reply) => {
+                let locks = context.transactions.locking().held.report(partition, term);
+                reply.send(locks);
+            }
+            CoordinatorsMessage::OldestCommit((), reply) => {
+                reply.send(context.transactions.sql_commits.oldest_ms(context.uptime_ms()))
             }
             CoordinatorsMessage::Tick => {
                 locks::keep_locks(context);

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_cluster::command::Condition;
 use trandb_cluster::limits::{SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
-use trandb_cluster::txn::{Coordinator, TxnKey, TxnOp, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{Coordinator, LockMode, TxnKey, TxnOp, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{Entry, KeyOp, KeyResult, Page, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_gateway::rules;
 
 /// The version of what the transaction itself has written.
-const OWN: Timestamp = Timestamp::ZERO;
+pub(super) const OWN: Timestamp = Timestamp::ZERO;
 
 fn written(value: Bytes) -> Versioned {
     Versioned { value, version: OWN, ends: None }
@@ -55,7 +55,7 @@ pub(super) async fn run(
                 Ok(TxnResponse::Values(values))
             }
             TxnOp::Scan(scan) => {
-                Ok(TxnResponse::Page(page(database, core, scan, Checked::Range, request).await?))
+                Ok(TxnResponse::Page(page(database, core, scan, Reading::Checked, request).await?))
             }
             _ => Err(Error::invalid("only a get or a scan can be checked")),
         },
@@ -63,34 +63,18 @@ pub(super) async fn run(
             let key = encode(database, &key)?;
             Ok(TxnResponse::Value(get(database, core, &key, core.read_at(), request).await?))
         }
-        TxnOp::Exists(key) => {
-            let key = encode(database, &key)?;
-            let value = get(database, core, &key, core.checks_at(), request).await?;
-            if value.is_some() {
-                core.needs(&key)?;
-            }
-            Ok(TxnResponse::Value(value))
-        }
         TxnOp::GetForUpdate(key) => {
             let key = encode(database, &key)?;
-            Ok(TxnResponse::Value(all_for_update(database, core, &[key], request).await?.pop().flatten()))
+            Ok(TxnResponse::Value(for_update(database, core, key, request).await?))
         }
         TxnOp::Lock(key) => {
             let key = encode(database, &key)?;
-            all_for_update(database, core, &[key], request).await?;
+            for_update(database, core, key, request).await?;
             Ok(TxnResponse::Done)
         }
         TxnOp::GetAll(keys) => {
             let keys = encode_all(database, core, &keys)?;
             Ok(TxnResponse::Values(get_all(database, core, &keys, core.read_at(), request).await?))
-        }
-        TxnOp::GetAllForUpdate(keys) => {
-            let keys = encode_all(database, core, &keys)?;
-            Ok(TxnResponse::Values(all_for_update(database, core, &keys, request).await?))
-        }
-        TxnOp::TryForUpdate { keys, wait_ms } => {
-            let keys = encode_all(database, core, &keys)?;
-            try_for_update(database, core, &keys, Duration::from_millis(wait_ms.into()), request).await
         }
         TxnOp::Write(write) => match put(database, core, vec![write], request).await? {
             (1, _) => Ok(TxnResponse::Done),
@@ -98,15 +82,13 @@ pub(super) async fn run(
         },
         TxnOp::Writes(writes) => Ok(TxnResponse::Upto(put(database, core, writes, request).await?.0)),
         TxnOp::Scan(scan) => {
-            Ok(TxnResponse::Page(page(database, core, scan, Checked::Nothing, request).await?))
+            Ok(TxnResponse::Page(page(database, core, scan, Reading::Snapshot, request).await?))
         }
         TxnOp::Close(keyspace) => {
             core.close(database.keyspace(Some(&keyspace))?);
             Ok(TxnResponse::Done)
         }
-        TxnOp::ScanChecked(scan) => {
-            Ok(TxnResponse::Page(page(database, core, scan, Checked::Keys, request).await?))
-        }
+        TxnOp::Sql(op) => super::sql_ops::run(database, core, op, request).await,
     }
 }
 
@@ -123,7 +105,7 @@ fn encode(database: &Database, key: &TxnKey) -> Result<EncodedKey, Error> {
 }
 
 /// Several keys, each of which counts as an operation.
-fn encode_all(
+pub(super) fn encode_all(
     database: &Database,
     core: &mut Coordinator,
     keys: &[TxnKey],
@@ -144,7 +126,7 @@ async fn get(
 }
 
 /// Several of them.
-async fn get_all(
+pub(super) async fn get_all(
     database: &Database,
     core: &mut Coordinator,
     keys: &[EncodedKey],
@@ -165,64 +147,47 @@ async fn get_all(
     Ok(keys.iter().map(value).collect())
 }
 
-/// The newest values of keys, once their locks are held, which must not change from then on until the commit, at any level. Should
-/// a lock be lost with its partition's leader, the commit finds out.
-async fn all_for_update(
+/// A key's newest value, once its lock is held. It must not change from then on until the commit, at any level.
+async fn for_update(
     database: &Database,
     core: &mut Coordinator,
-    keys: &[EncodedKey],
+    key: EncodedKey,
     request: &RequestContext,
-) -> Result<Vec<Option<Versioned>>, Error> {
-    lock(database, core, keys, None, request).await?;
-    let at = database.timestamp(request).await?;
-    let found = read(database, keys, |_| at, request).await?;
-    keys.iter()
-        .zip(found)
-        .map(|(key, found)| {
-            core.saw_for_update(key, at)?;
-            Ok(core.own(key).map_or(found, |own| own.clone().map(written)))
-        })
-        .collect()
+) -> Result<Option<Versioned>, Error> {
+    let keys = [key];
+    lock(database, core, &keys, LockMode::Exclusive, None, request).await?;
+    let (at, mut values) = newest(database, core, &keys, request).await?;
+    core.locked(&keys[0], LockMode::Exclusive, at)?;
+    Ok(values.pop().flatten())
 }
 
-/// See [`TxnOp::TryForUpdate`].
-async fn try_for_update(
-    database: &Database,
-    core: &mut Coordinator,
-    keys: &[EncodedKey],
-    wait: Duration,
-    request: &RequestContext,
-) -> Result<TxnResponse, Error> {
-    if !lock(database, core, keys, Some(wait), request).await? {
-        core.uncount_ops(keys.len().saturating_sub(1));
-        return Ok(TxnResponse::Done);
-    }
-    let at = database.timestamp(request).await?;
-    core.statement_locked(at);
-    let mut values = read(database, keys, |_| at, request).await?;
-    for (key, value) in keys.iter().zip(&mut values) {
-        match value {
-            Some(_) => core.saw_for_update(key, at)?,
-            None => core.missed_for_update(key, at)?,
-        }
-        if let Some(own) = core.own(key) {
-            *value = own.clone().map(written);
-        }
-    }
-    Ok(TxnResponse::Values(values))
-}
-
-async fn lock(
+/// A new timestamp, and the values of keys as of then, with the transaction's own writes over them.
+pub(super) async fn newest(
     database: &Database,
     core: &Coordinator,
     keys: &[EncodedKey],
+    request: &RequestContext,
+) -> Result<(Timestamp, Vec<Option<Versioned>>), Error> {
+    let at = database.timestamp(request).await?;
+    let found = read(database, keys, |_| at, request).await?;
+    let seen = |(key, found)| core.own(key).map_or(found, |own| own.clone().map(written));
+    Ok((at, keys.iter().zip(found).map(seen).collect()))
+}
+
+/// See [`Database::lock_keys`].
+pub(super) async fn lock(
+    database: &Database,
+    core: &mut Coordinator,
+    keys: &[EncodedKey],
+    mode: LockMode,
     wait: Option<Duration>,
     request: &RequestContext,
 ) -> Result<bool, Error> {
     if core.is_read_only() {
         return Err(Error::invalid("the transaction is read only"));
     }
-    let locked = database.lock_keys(core.txn(), keys, wait, request).await;
+    keys.iter().try_for_each(|key| core.will_lock(key))?;
+    let locked = database.lock_keys(core.txn(), keys, mode, wait, request).await;
     locked.inspect_err(|error| count_conflict("deadlock", error))
 }
 
@@ -306,27 +271,28 @@ async fn put(
     Ok((count, None))
 }
 
-/// The part of a scan's answer that is checked again at the commit, whatever the isolation level.
+/// How a scan reads.
 #[derive(Clone, Copy, PartialEq)]
-enum Checked {
-    Nothing,
-    /// The keys that were found.
-    Keys,
-    /// No key may have come or gone either.
-    Range,
+pub(super) enum Reading {
+    /// At the snapshot.
+    Snapshot,
+    /// At [`Coordinator::checks_at`].
+    Current,
+    /// The same, and the commit checks the range whatever the isolation level.
+    Checked,
 }
 
 /// A page of a scan as the transaction sees it.
-async fn page(
+pub(super) async fn page(
     database: &Database,
     core: &mut Coordinator,
     scan: ScanRequest,
-    checked: Checked,
+    reading: Reading,
     request: &RequestContext,
 ) -> Result<Page, Error> {
     let keyspace = database.keyspace(scan.keyspace.as_deref())?;
     let range = Range::of(&scan, keyspace)?;
-    let at = range.at.unwrap_or(if checked == Checked::Nothing { core.read_at() } else { core.checks_at() });
+    let at = range.at.unwrap_or(if reading == Reading::Snapshot { core.read_at() } else { core.checks_at() });
     let keys_only = scan.keys_only;
     let limit = match scan.limit as usize {
         0 => SCAN_PAGE_ENTRIES_DEFAULT,
@@ -365,14 +331,9 @@ async fn page(
         // What was read last may be deleted by the transaction itself; it goes on after it all the same.
         cursor = found_cursor(at, &upto);
     }
-    match checked {
-        Checked::Range => core.check_range(range.start, upto, at)?,
-        Checked::Keys => {
-            for entry in entries.iter().filter(|entry| entry.version != OWN) {
-                core.check(&EncodedKey::from_parts(keyspace, &entry.key), at)?;
-            }
-        }
-        Checked::Nothing => core.saw_range(range.start, upto, at)?,
+    match reading {
+        Reading::Checked => core.check_range(range.start, upto, at)?,
+        Reading::Current | Reading::Snapshot => core.saw_range(range.start, upto, at)?,
     }
     Ok(Page { entries, cursor, at })
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::access::UserId;
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
-use trandb_cluster::txn::{Bounds, Coordinator, Isolation, TxnOp, TxnOutcome, TxnWrite};
+use trandb_cluster::txn::{Bounds, Coordinator, DEADLOCK, Isolation, TxnOp, TxnOutcome, TxnWrite};
 use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
 
 pub(super) struct SessionActor;
@@ -118,6 +118,8 @@ impl Actor for SessionActor {
                 if reply.is_closed() {
                     return Ok(());
                 }
+                // After a deadlock SQL releases locks by itself, and may go on from a savepoint.
+                let survives_deadlock = matches!(*op, TxnOp::Sql(_));
                 let result = match session.has_room(&op) {
                     Ok(()) => super::ops::run(&session.database, &mut session.core, *op, &request).await,
                     Err(error) => Err(error),
@@ -129,6 +131,7 @@ impl Actor for SessionActor {
                 // It gave way in a deadlock, and those that wait for what it holds go on; or its snapshot is gone.
                 if let Err(error) = &result
                     && error.code == ErrorCode::Conflict
+                    && !(survives_deadlock && error.message.starts_with(DEADLOCK))
                 {
                     session.end(&me, Some(TxnOutcome::Aborted(error.message.clone())));
                 }

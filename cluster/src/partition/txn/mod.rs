@@ -25,16 +25,18 @@ mod outcome;
 mod outcome_tests;
 mod pages;
 pub(super) mod records;
+mod references;
 mod step;
 mod unpacked;
 
 pub(super) use outcome::Outcomes;
+pub(super) use references::is_mark;
 
 use crate::digest::Digest;
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, Effects, ReadRange, TxnId};
+use crate::txn::{Blocker, Effects, ReadKey, ReadRange, Reference, TxnId};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
@@ -70,8 +72,10 @@ pub(super) struct Unresolved {
 pub(super) struct Holdings {
     held: BTreeMap<TxnId, Held>,
     unresolved: BTreeMap<TxnId, Unresolved>,
-    /// Who writes a key.
-    intents: BTreeMap<EncodedKey, TxnId>,
+    /// Who writes a key, and whether the write removes it.
+    intents: BTreeMap<EncodedKey, (TxnId, bool)>,
+    /// The transactions that refer to a key.
+    referrers: BTreeMap<EncodedKey, BTreeSet<TxnId>>,
     /// Who has read a key.
     guards: BTreeMap<EncodedKey, BTreeSet<TxnId>>,
     /// Who has read ranges, and which.
@@ -153,13 +157,17 @@ impl Holdings {
         self.digest.add(held_digest(txn, held));
     }
 
+    fn guards_for(&mut self, read: &ReadKey) -> &mut BTreeMap<EncodedKey, BTreeSet<TxnId>> {
+        if read.reference == Some(Reference::Added) { &mut self.referrers } else { &mut self.guards }
+    }
+
     /// Holds one more part.
     pub(super) fn hold(&mut self, txn: TxnId, part: u32, effects: Effects) {
         for write in &effects.writes {
-            self.intents.insert(write.key.clone(), txn);
+            self.intents.insert(write.key.clone(), (txn, write.removes()));
         }
         for read in &effects.reads {
-            self.guards.entry(read.key.clone()).or_default().insert(txn);
+            self.guards_for(read).entry(read.key.clone()).or_default().insert(txn);
         }
         if !effects.ranges.is_empty() {
             self.ranges.entry(txn).or_default().extend(effects.ranges.iter().cloned());
@@ -187,10 +195,10 @@ impl Holdings {
             self.intents.remove(&write.key);
         }
         for read in &effects.reads {
-            if let Some(readers) = self.guards.get_mut(&read.key) {
+            if let Some(readers) = self.guards_for(read).get_mut(&read.key) {
                 readers.remove(&txn);
                 if readers.is_empty() {
-                    self.guards.remove(&read.key);
+                    self.guards_for(read).remove(&read.key);
                 }
             }
         }
@@ -210,7 +218,22 @@ impl Holdings {
 
     /// Which other transaction is going to write the key.
     pub(super) fn writer(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
-        self.intents.get(key).copied().filter(|&txn| Some(txn) != own)
+        self.intents.get(key).map(|&(txn, _)| txn).filter(|&txn| Some(txn) != own)
+    }
+
+    /// Whether a transaction is going to remove the key.
+    pub(super) fn is_being_removed(&self, key: &EncodedKey) -> bool {
+        self.intents.get(key).is_some_and(|&(_, removes)| removes)
+    }
+
+    /// Which other transaction refers to the key.
+    pub(super) fn referrer(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
+        self.referrers.get(key)?.iter().copied().find(|&txn| Some(txn) != own)
+    }
+
+    /// A transaction that holds the key in any way.
+    pub(super) fn any_holder(&self, key: &EncodedKey) -> Option<TxnId> {
+        self.writer(key, None).or_else(|| self.reader(key, None)).or_else(|| self.referrer(key, None))
     }
 
     /// Which other transaction has read the key, or a range with it.
@@ -239,7 +262,7 @@ impl Holdings {
             return None;
         }
         let mut within = self.intents.range((Bound::Included(start), end));
-        within.find(|(_, txn)| Some(**txn) != own).map(|(key, &txn)| (key, txn))
+        within.find(|(_, (txn, _))| Some(*txn) != own).map(|(key, &(txn, _))| (key, txn))
     }
 
     /// The intents of a range.
@@ -248,7 +271,7 @@ impl Holdings {
         start: &'a EncodedKey,
         end: Bound<&'a EncodedKey>,
     ) -> impl Iterator<Item = TxnId> + 'a {
-        self.intents.range((Bound::Included(start), end)).map(|(_, &txn)| txn)
+        self.intents.range((Bound::Included(start), end)).map(|(_, &(txn, _))| txn)
     }
 
     pub(super) fn blocker(&self, txn: TxnId) -> Blocker {

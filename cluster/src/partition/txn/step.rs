@@ -11,7 +11,9 @@ use crate::key::EncodedKey;
 use crate::limits::{TXN_LEASE_MS, TXN_LIFE_MS_MAX};
 use crate::mvcc::VersionView;
 use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, Conflict, Effects, Prepare, TxnApplied, TxnEntry, TxnId, TxnPut, TxnStep};
+use crate::txn::{
+    Blocker, Conflict, Effects, Prepare, ReadKey, Reference, TxnApplied, TxnEntry, TxnId, TxnPut, TxnStep,
+};
 use crate::wire::{RangeScan, Versioned};
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -161,24 +163,21 @@ impl PartitionState {
             unchanged(&write.key, write.since)?;
             blocked(&write.key, self.holdings.writer(&write.key, Some(txn)), true)?;
             blocked(&write.key, self.holdings.reader(&write.key, Some(txn)), false)?;
+            if write.removes() {
+                blocked(&write.key, self.holdings.referrer(&write.key, Some(txn)), false)?;
+            }
         }
         for read in &effects.reads {
-            let unwritten = blocked(&read.key, self.holdings.writer(&read.key, Some(txn)), true);
-            if read.only_exists {
-                // The transaction that writes the key may be committed, and this partition has not been told yet.
-                unwritten?;
-                let newest = self.keys.get(read.key.as_bytes());
-                let ends = match newest.as_ref().map(|chain| chain.newest()) {
-                    Some(newest) if newest.lives_at(now) => newest.ends,
-                    other => {
-                        let version = other.map_or(now, |gone| gone.timestamp);
-                        return Err(Conflict::Changed { key: read.key.clone(), version });
-                    }
-                };
-                needed_until = [needed_until, ends].into_iter().flatten().min();
+            if read.reference == Some(Reference::Forbidden) {
+                known(read.since)?;
+                if let Some(version) = self.last_referred_to(&read.key).filter(|&last| last > read.since) {
+                    return Err(Conflict::Changed { key: read.key.clone(), version });
+                }
+            } else if read.only_exists {
+                needed_until = [needed_until, self.check_exists(txn, read, now)?].into_iter().flatten().min();
             } else {
                 unchanged(&read.key, read.since)?;
-                unwritten?;
+                blocked(&read.key, self.holdings.writer(&read.key, Some(txn)), true)?;
             }
         }
         for range in &effects.ranges {
@@ -198,6 +197,27 @@ impl PartitionState {
             }
         }
         Ok([before, needed_until].into_iter().flatten().min())
+    }
+
+    /// Whether a key has a value and keeps one. If so, when that ends by itself.
+    fn check_exists(
+        &self,
+        txn: TxnId,
+        read: &ReadKey,
+        now: Timestamp,
+    ) -> Result<Option<Timestamp>, Conflict> {
+        let key = &read.key;
+        let newest = self.keys.get(key.as_bytes()).map(|chain| chain.newest());
+        let live = newest.filter(|newest| newest.lives_at(now));
+        let passes_writer =
+            read.reference.is_some() && live.is_some() && !self.holdings.is_being_removed(key);
+        // The writer may be committed, and this partition has not been told yet.
+        if let Some(by) = self.holdings.writer(key, Some(txn)).filter(|_| !passes_writer) {
+            return Err(Conflict::Blocked { key: key.clone(), by, writes: true });
+        }
+        let gone =
+            || Conflict::Changed { key: key.clone(), version: newest.map_or(now, |gone| gone.timestamp) };
+        live.map(|live| live.ends).ok_or_else(gone)
     }
 
     fn push(&mut self, txn: TxnId, expires: Timestamp, now: Timestamp) -> TxnApplied {
@@ -238,6 +258,9 @@ impl PartitionState {
     /// Nobody else wrote the keys since they were checked. If one has a newer version all the same, this was prepared a
     /// second time, by a message that was late, or by another run of the same transaction.
     fn install_all(&mut self, effects: Effects, at: Timestamp) {
+        for read in effects.reads.iter().filter(|read| read.reference == Some(Reference::Added)) {
+            self.mark_referred_to(&read.key, at);
+        }
         for TxnPut { key, value, lifetime, .. } in effects.writes {
             if self.may_install(&key, at) && !self.is_dropped(&key) {
                 let ends = lifetime.and_then(|lifetime| lifetime.end(at));

@@ -213,15 +213,13 @@ impl Shape {
             | TxnOp::GetForUpdate(_)
             | TxnOp::Lock(_)
             | TxnOp::Checked(_)
-            | TxnOp::Exists(_)
             | TxnOp::Writes(_)
             | TxnOp::GetAll(_)
-            | TxnOp::GetAllForUpdate(_)
-            | TxnOp::TryForUpdate { .. }
+            | TxnOp::Sql(_)
             | TxnOp::Close(_)
             | TxnOp::Statement => Self::Read,
             TxnOp::Write(write) => Self::Write { deletes: write.value.is_none() },
-            TxnOp::Scan(scan) | TxnOp::ScanChecked(scan) => Self::Scan { keys_only: scan.keys_only },
+            TxnOp::Scan(scan) => Self::Scan { keys_only: scan.keys_only },
         }
     }
 

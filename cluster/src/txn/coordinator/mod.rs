@@ -1,0 +1,473 @@
+//! What a transaction's coordinator remembers until the commit, and how the commit is parted.
+//!
+//! Writes are buffered; reads are remembered as far as the isolation level wants them checked. The level turns into
+//! *since* timestamps, key by key, which is all that partitions know of it:
+//!
+//! | level | a key that is written must not have changed since | a key or range that was read |
+//! |---|---|---|
+//! | read committed, statements | any time (unless the write had a condition: since that was looked at) | is not checked |
+//! | snapshot | the transaction's snapshot | is not checked |
+//! | serializable | the transaction's snapshot | since it was read |
+//!
+//! A key that was read for an update is checked at every level, from that read on. So is what was read by [`TxnOp::Checked`](super::TxnOp).
+
+mod plan;
+mod savepoints;
+#[cfg(test)]
+mod tests;
+
+pub use plan::Plan;
+
+use super::{Isolation, Keep, LockMode, ReadRange, TxnId};
+use crate::error::Error;
+use crate::ids::KeyspaceId;
+use crate::key::EncodedKey;
+use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX};
+use crate::times::Lifetime;
+use crate::timestamp::Timestamp;
+use bytes::Bytes;
+use savepoints::Savepoint;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::Bound;
+
+/// What the commit checks of one key.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+struct Check {
+    /// It must not have changed since then.
+    read: Option<Timestamp>,
+    /// The same if it is written, in place of what the level says.
+    since: Option<Timestamp>,
+    /// No reference to it may have been committed since then.
+    unreferenced: Option<Timestamp>,
+    /// It must have a value.
+    is_referred_to: bool,
+    lock: Option<LockMode>,
+}
+
+impl Check {
+    /// Whether its lock keeps others from changing it.
+    fn holds_value(&self) -> bool {
+        self.lock > Some(LockMode::KeyShare)
+    }
+}
+
+/// A transaction that is open: what it has read and is going to write.
+#[derive(Debug, Clone)]
+pub struct Coordinator {
+    txn: TxnId,
+    isolation: Isolation,
+    read_only: bool,
+    read_at: Timestamp,
+    /// See [`Self::checks_at`].
+    locked_at: Timestamp,
+    checks: BTreeMap<EncodedKey, Check>,
+    ranges: Vec<ReadRange>,
+    writes: BTreeMap<EncodedKey, Option<Bytes>>,
+    /// How long what it writes stays, where that is not for ever.
+    lifetimes: BTreeMap<EncodedKey, Lifetime>,
+    savepoints: Vec<Savepoint>,
+    ops: usize,
+    write_bytes: usize,
+    read_bytes: usize,
+    bounds: Bounds,
+}
+
+/// How large a transaction may become.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Bounds {
+    /// Operations.
+    pub ops: usize,
+    /// Bytes of keys and values that it writes and, apart from these, of keys and ranges that it has read.
+    pub bytes: usize,
+}
+
+impl Default for Bounds {
+    fn default() -> Self {
+        Self { ops: TXN_OPS_MAX, bytes: TXN_BYTES_MAX }
+    }
+}
+
+impl Coordinator {
+    /// One that reads at `read_at`; [`Timestamp::MAX`] for one that only writes: whatever is there, it is as of when it
+    /// commits.
+    pub fn new(txn: TxnId, isolation: Isolation, read_only: bool, read_at: Timestamp) -> Self {
+        Self {
+            txn,
+            isolation,
+            read_only,
+            read_at,
+            locked_at: Timestamp::ZERO,
+            checks: BTreeMap::new(),
+            ranges: Vec::new(),
+            writes: BTreeMap::new(),
+            lifetimes: BTreeMap::new(),
+            savepoints: Vec::new(),
+            ops: 0,
+            write_bytes: 0,
+            read_bytes: 0,
+            bounds: Bounds::default(),
+        }
+    }
+
+    /// The same with other bounds.
+    #[must_use]
+    pub fn with_bounds(self, bounds: Bounds) -> Self {
+        Self { bounds, ..self }
+    }
+
+    /// The transaction.
+    pub fn txn(&self) -> TxnId {
+        self.txn
+    }
+
+    /// Its level.
+    pub fn isolation(&self) -> Isolation {
+        self.isolation
+    }
+
+    /// Whether it writes nothing.
+    pub fn is_read_only(&self) -> bool {
+        self.read_only
+    }
+
+    /// What it reads at.
+    pub fn read_at(&self) -> Timestamp {
+        self.read_at
+    }
+
+    /// Whether its client has named a point in time to read at, instead of the one at which it began.
+    pub fn reads_chosen_past(&self) -> bool {
+        self.read_only && self.read_at < self.txn.begin
+    }
+
+    /// Whether it is going to write something.
+    pub fn has_written(&self) -> bool {
+        !self.writes.is_empty()
+    }
+
+    /// Whether each operation wants a snapshot of its own.
+    pub fn wants_own_snapshots(&self) -> bool {
+        self.isolation == Isolation::ReadCommitted && !self.read_only
+    }
+
+    /// Whether each statement wants one.
+    pub fn wants_statement_snapshots(&self) -> bool {
+        self.isolation == Isolation::Statements
+    }
+
+    fn lets_others_write(&self) -> bool {
+        matches!(self.isolation, Isolation::ReadCommitted | Isolation::Statements)
+    }
+
+    /// The next statement reads at `at`.
+    pub fn set_statement_snapshot(&mut self, at: Timestamp) {
+        self.read_at = self.read_at.max(at);
+    }
+
+    /// Counts an operation.
+    ///
+    /// # Errors
+    /// `too_large` beyond its [`Bounds`].
+    pub fn count_op(&mut self) -> Result<(), Error> {
+        let max = self.bounds.ops;
+        if self.ops == max {
+            return Err(Error::too_large(format!("a transaction has at most {max} operations")));
+        }
+        self.ops += 1;
+        Ok(())
+    }
+
+    /// Whether it can take so much more, and counts the operations if so.
+    ///
+    /// # Errors
+    /// `too_large` beyond its [`Bounds`].
+    pub fn make_room(&mut self, ops: usize, write_bytes: usize, read_bytes: usize) -> Result<(), Error> {
+        let Bounds { ops: ops_max, bytes: bytes_max } = self.bounds;
+        if self.ops + ops > ops_max {
+            return Err(Error::too_large(format!("a transaction has at most {ops_max} operations")));
+        }
+        if self.write_bytes + write_bytes > bytes_max || self.read_bytes + read_bytes > bytes_max {
+            let limit = bytes_max >> 20;
+            return Err(Error::too_large(format!(
+                "a transaction writes at most {limit} MiB, and remembers as much of what it read"
+            )));
+        }
+        self.ops += ops;
+        Ok(())
+    }
+
+    /// Operations that were counted were not done, and may be asked for again.
+    pub fn uncount_ops(&mut self, ops: usize) {
+        self.ops -= ops;
+    }
+
+    /// Bytes that it holds.
+    pub fn bytes(&self) -> usize {
+        self.write_bytes + self.read_bytes
+    }
+
+    /// What the transaction itself has made of a key: outer none if it has not written it.
+    pub fn own(&self, key: &EncodedKey) -> Option<&Option<Bytes>> {
+        self.writes.get(key)
+    }
+
+    /// Its own writes in a range.
+    pub fn own_in(
+        &self,
+        start: &EncodedKey,
+        end: &EncodedKey,
+    ) -> impl Iterator<Item = (&EncodedKey, &Option<Bytes>)> {
+        let end = end.max(start);
+        self.writes.range((Bound::Included(start), Bound::Excluded(end)))
+    }
+
+    fn checks_reads(&self) -> bool {
+        self.isolation == Isolation::Serializable && !self.read_only
+    }
+
+    fn count_read(&mut self, bytes: usize) -> Result<(), Error> {
+        self.read_bytes = added(self.read_bytes, bytes, self.bounds)?;
+        Ok(())
+    }
+
+    fn check_of(&self, key: &EncodedKey) -> Check {
+        self.checks.get(key).copied().unwrap_or_default()
+    }
+
+    fn check_mut(&mut self, key: &EncodedKey) -> Result<&mut Check, Error> {
+        self.save(key)?;
+        let entry = self.checks.entry(key.clone());
+        if matches!(entry, Entry::Vacant(_)) {
+            self.read_bytes = added(self.read_bytes, check_bytes(key), self.bounds)?;
+        }
+        Ok(entry.or_default())
+    }
+
+    fn uncheck(&mut self, key: &EncodedKey) -> Option<Check> {
+        self.checks.remove(key).inspect(|_| self.read_bytes -= check_bytes(key))
+    }
+
+    /// A key was read as of `at`.
+    ///
+    /// # Errors
+    /// `too_large` beyond its [`Bounds`].
+    pub fn saw(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
+        if self.checks_reads() { self.check(key, at) } else { Ok(()) }
+    }
+
+    /// A key was read as of `at`, and must not have changed since, whatever the level.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn check(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
+        if !self.read_only {
+            self.check_mut(key)?.read.get_or_insert(at);
+        }
+        Ok(())
+    }
+
+    /// The same for a range.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn check_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
+        if self.read_only || end <= start { Ok(()) } else { self.remember_range(start, end, at) }
+    }
+
+    /// A key's lock is about to be asked for. A rollback to a savepoint releases it, even if the answer never comes.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn will_lock(&mut self, key: &EncodedKey) -> Result<(), Error> {
+        if self.savepoints.is_empty() { Ok(()) } else { self.check_mut(key).map(drop) }
+    }
+
+    /// A key was locked, and its newest version was read at `at`. Locks can be lost, so the commit checks what the mode promises.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn locked(&mut self, key: &EncodedKey, mode: LockMode, at: Timestamp) -> Result<(), Error> {
+        let check = self.check_mut(key)?;
+        check.lock = check.lock.max(Some(mode));
+        if mode == LockMode::KeyShare {
+            check.is_referred_to = true;
+        } else if check.read.is_none() {
+            // An earlier check stays: otherwise the key could be read twice, differently.
+            check.read = Some(*check.since.get_or_insert(at));
+        }
+        Ok(())
+    }
+
+    /// As [`Self::locked`], if `keep` wants a key that was found with this version, or with none. False if the lock is to be given back.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`]. `conflict` if a serializable transaction would learn of a key that is newer than its snapshot.
+    pub fn keep_lock(
+        &mut self,
+        key: &EncodedKey,
+        (mode, keep): (LockMode, Keep),
+        version: Option<Timestamp>,
+        at: Timestamp,
+    ) -> Result<bool, Error> {
+        match (keep, version) {
+            (Keep::Absent, Some(version)) if self.checks_reads() && version > self.read_at => {
+                Err(Error::conflict(super::Conflict::Changed { key: key.clone(), version }.to_string()))
+            }
+            (Keep::Absent, Some(_)) | (Keep::Present, None) => self.saw(key, at).map(|()| false),
+            _ => self.locked(key, mode, at).map(|()| true),
+        }
+    }
+
+    /// The mode in which it holds a key's lock.
+    pub fn lock_of(&self, key: &EncodedKey) -> Option<LockMode> {
+        self.check_of(key).lock
+    }
+
+    /// No other transaction may commit a reference to a key after [`Self::checks_at`].
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn forbid_references(&mut self, key: &EncodedKey) -> Result<(), Error> {
+        let at = self.checks_at();
+        self.check_mut(key)?.unreferenced.get_or_insert(at);
+        Ok(())
+    }
+
+    /// A statement has locked keys, and goes on from what they held at `at`.
+    pub fn statement_locked(&mut self, at: Timestamp) {
+        if self.lets_others_write() {
+            self.locked_at = at;
+        }
+    }
+
+    /// As of when constraints are read. They must see the commits that a statement has waited for, which its snapshot does not show.
+    pub fn checks_at(&self) -> Timestamp {
+        self.read_at.max(self.locked_at)
+    }
+
+    /// The same for the condition of a write. If its key is locked, the condition sees what the lock showed.
+    pub fn condition_at(&self, key: &EncodedKey) -> Timestamp {
+        let check = self.check_of(key);
+        match check.since {
+            Some(at) if check.holds_value() && self.lets_others_write() => at.max(self.read_at),
+            _ => self.checks_at(),
+        }
+    }
+
+    /// A key was looked at for a write's condition.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn looked_at(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
+        if self.lets_others_write() {
+            self.check_mut(key)?.since.get_or_insert(at);
+        }
+        self.saw(key, at)
+    }
+
+    /// A range was read.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn saw_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
+        if !self.checks_reads() || end <= start { Ok(()) } else { self.remember_range(start, end, at) }
+    }
+
+    /// Closes a keyspace when the transaction commits, if the transaction has read and checked all of it. A write that waited for the commit is
+    /// then refused. Otherwise it would go where nobody reads.
+    pub fn close(&mut self, keyspace: KeyspaceId) {
+        let [start, end] = [keyspace, KeyspaceId(keyspace.0 + 1)].map(|id| EncodedKey::from_parts(id, b""));
+        // Pages that were read at one time are one range.
+        if let Some(whole) = self.ranges.iter_mut().find(|range| range.start <= start && end <= range.end) {
+            whole.closes = true;
+        }
+    }
+
+    fn remember_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
+        let range = ReadRange { start, end, since: at, closes: false };
+        self.count_read(range.weight())?;
+        // A scan's pages follow each other.
+        match self.ranges.last_mut() {
+            Some(last) if last.end >= range.start && last.start <= range.start && last.since == at => {
+                last.end = range.end.max(last.end.clone());
+            }
+            _ => self.ranges.push(range),
+        }
+        Ok(())
+    }
+
+    /// Writes a key, or deletes it, when the transaction commits. No lifetime is for ever.
+    ///
+    /// # Errors
+    /// `invalid` in a read-only transaction, `too_large` beyond its [`Bounds`].
+    pub fn write(
+        &mut self,
+        key: EncodedKey,
+        value: Option<Bytes>,
+        lifetime: Option<Lifetime>,
+    ) -> Result<(), Error> {
+        if self.read_only {
+            return Err(Error::invalid("the transaction is read only"));
+        }
+        self.save(&key)?;
+        let place = self.writes.entry(key);
+        let before = match &place {
+            Entry::Occupied(written) => write_bytes(written.key(), written.get().as_ref()),
+            Entry::Vacant(_) => 0,
+        };
+        let bytes = self.write_bytes - before + write_bytes(place.key(), value.as_ref());
+        if bytes > self.bounds.bytes {
+            let limit = self.bounds.bytes >> 20;
+            return Err(Error::too_large(format!("a transaction writes at most {limit} MiB")));
+        }
+        self.write_bytes = bytes;
+        match lifetime {
+            Some(lifetime) => drop(self.lifetimes.insert(place.key().clone(), lifetime)),
+            None => drop(self.lifetimes.remove(place.key())),
+        }
+        place.insert_entry(value);
+        Ok(())
+    }
+
+    fn unwrite(&mut self, key: &EncodedKey) {
+        self.lifetimes.remove(key);
+        if let Some(value) = self.writes.remove(key) {
+            self.write_bytes -= write_bytes(key, value.as_ref());
+        }
+    }
+
+    /// Takes back all writes to a keyspace. Its reads are no longer checked, unless the transaction is serializable.
+    ///
+    /// # Errors
+    /// As of [`Self::saw`].
+    pub fn discard(&mut self, keyspace: KeyspaceId) -> Result<(), Error> {
+        let keys = self.writes.keys().chain(self.checks.keys()).filter(|key| key.keyspace() == keyspace);
+        for key in keys.cloned().collect::<Vec<_>>() {
+            self.save(&key)?;
+            self.unwrite(&key);
+            if !self.checks_reads() {
+                self.uncheck(&key);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn check_bytes(key: &EncodedKey) -> usize {
+    key.as_bytes().len() + 32
+}
+
+fn write_bytes(key: &EncodedKey, value: Option<&Bytes>) -> usize {
+    key.as_bytes().len() + value.map_or(0, Bytes::len)
+}
+
+/// Bytes of what was read, with some more.
+fn added(read_bytes: usize, more: usize, bounds: Bounds) -> Result<usize, Error> {
+    let bytes = read_bytes + more;
+    if bytes > bounds.bytes {
+        let limit = bounds.bytes >> 20;
+        return Err(Error::too_large(format!("a transaction remembers at most {limit} MiB of what it read")));
+    }
+    Ok(bytes)
+}

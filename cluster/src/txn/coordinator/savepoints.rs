@@ -1,0 +1,100 @@
+//! Savepoints. Before a key's write or check changes for the first time after a savepoint, the savepoint keeps what it was.
+
+use super::{Check, Coordinator, check_bytes, write_bytes};
+use crate::error::Error;
+use crate::key::EncodedKey;
+use crate::times::Lifetime;
+use crate::txn::LockMode;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// Savepoints that a transaction has at once; beyond it `too_large`.
+const SAVEPOINTS_MAX: usize = 1 << 18;
+
+/// A state to go back to.
+#[derive(Debug, Clone)]
+pub(super) struct Savepoint {
+    keys: BTreeMap<EncodedKey, Saved>,
+    /// How many ranges were read before.
+    ranges: usize,
+}
+
+#[derive(Debug, Clone)]
+struct Saved {
+    check: Check,
+    write: Option<Option<Bytes>>,
+    lifetime: Option<Lifetime>,
+}
+
+impl Saved {
+    fn bytes(&self, key: &EncodedKey) -> usize {
+        check_bytes(key) + self.write.iter().flatten().map(Bytes::len).sum::<usize>()
+    }
+}
+
+impl Coordinator {
+    /// Sets or releases savepoints until there are so many.
+    ///
+    /// # Errors
+    /// `too_large` for too many.
+    pub fn set_savepoints(&mut self, count: usize) -> Result<(), Error> {
+        if count > SAVEPOINTS_MAX {
+            return Err(Error::too_large(format!("a transaction has at most {SAVEPOINTS_MAX} savepoints")));
+        }
+        let released = self.savepoints.split_off(count.min(self.savepoints.len()));
+        for (key, saved) in released.into_iter().flat_map(|savepoint| savepoint.keys) {
+            match self.savepoints.last_mut().filter(|last| !last.keys.contains_key(&key)) {
+                Some(last) => drop(last.keys.insert(key, saved)),
+                None => self.read_bytes -= saved.bytes(&key),
+            }
+        }
+        self.savepoints.resize(count, Savepoint { keys: BTreeMap::new(), ranges: self.ranges.len() });
+        Ok(())
+    }
+
+    /// To be called before anything about a key changes.
+    pub(super) fn save(&mut self, key: &EncodedKey) -> Result<(), Error> {
+        if self.savepoints.last().is_none_or(|last| last.keys.contains_key(key)) {
+            return Ok(());
+        }
+        let (write, lifetime) = (self.writes.get(key).cloned(), self.lifetimes.get(key).copied());
+        let saved = Saved { check: self.check_of(key), write, lifetime };
+        self.count_read(saved.bytes(key))?;
+        self.savepoints.last_mut().expect("it was just seen").keys.insert(key.clone(), saved);
+        Ok(())
+    }
+
+    /// Goes back to the last savepoint. Answers the locks to weaken, each with the mode that it had then.
+    ///
+    /// # Errors
+    /// `invalid` without a savepoint.
+    pub fn roll_back(&mut self) -> Result<Vec<(EncodedKey, Option<LockMode>)>, Error> {
+        // The client has seen what was read, so a serializable transaction still depends on it.
+        let keeps_reads = self.checks_reads();
+        let last =
+            self.savepoints.last_mut().ok_or_else(|| Error::invalid("the transaction has no savepoint"))?;
+        if !keeps_reads {
+            self.ranges.truncate(last.ranges);
+        }
+        let mut locks = Vec::new();
+        for (key, saved) in std::mem::take(&mut last.keys) {
+            self.read_bytes -= saved.bytes(&key);
+            self.unwrite(&key);
+            if let Some(value) = saved.write {
+                self.write_bytes += write_bytes(&key, value.as_ref());
+                self.writes.insert(key.clone(), value);
+                self.lifetimes.extend(saved.lifetime.map(|lifetime| (key.clone(), lifetime)));
+            }
+            let mut check = saved.check;
+            if let Some(undone) = self.uncheck(&key) {
+                check.read = check.read.or(undone.read.filter(|_| keeps_reads));
+                locks.push((key.clone(), check.lock));
+            }
+            if check != Check::default() {
+                self.read_bytes += check_bytes(&key);
+                self.checks.insert(key, check);
+            }
+        }
+        Ok(locks)
+    }
+}

@@ -1,0 +1,159 @@
+use super::*;
+use crate::ids::{NodeId, PartitionId};
+use crate::txn::Effects;
+
+fn key(text: &str) -> EncodedKey {
+    EncodedKey::from_parts(KeyspaceId::DEFAULT, text.as_bytes())
+}
+
+fn open(isolation: Isolation) -> Coordinator {
+    Coordinator::new(TxnId { begin: Timestamp(10), node: NodeId(1) }, isolation, false, Timestamp(10))
+}
+
+const ALL: [PartitionId; 2] = [PartitionId(1), PartitionId(2)];
+
+fn by_parity(key: &EncodedKey) -> Option<PartitionId> {
+    Some(ALL[(key.token().0 % 2) as usize])
+}
+
+fn everywhere(_: &EncodedKey, _: &EncodedKey) -> Vec<PartitionId> {
+    ALL.to_vec()
+}
+
+fn planned(txn: &Coordinator) -> (BTreeMap<PartitionId, Vec<Effects>>, Effects) {
+    match txn.plan(by_parity, everywhere) {
+        Some(Plan::Commit { prepares, last, .. }) => (prepares, last),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_anchor_is_the_first_partition_that_is_written_in() {
+    let in_partition = |wanted: PartitionId| {
+        (0..).map(|number: u32| key(&number.to_string())).find(|key| by_parity(key) == Some(wanted))
+    };
+    let [one, two] = ALL.map(|partition| in_partition(partition).expect("there is one"));
+    for keys in [[&one, &two], [&two, &one]] {
+        let mut txn = open(Isolation::Snapshot);
+        for key in keys {
+            txn.write(key.clone(), None, None).expect("within bounds");
+        }
+        let Some(Plan::Commit { anchor, prepares, .. }) = txn.plan(by_parity, everywhere) else { panic!() };
+        assert_eq!((anchor, prepares.into_keys().collect::<Vec<_>>()), (ALL[0], vec![ALL[1]]));
+    }
+    let mut txn = open(Isolation::Serializable);
+    txn.saw(&one, Timestamp(10)).expect("within bounds");
+    txn.write(two, None, None).expect("within bounds");
+    let Some(Plan::Commit { anchor, .. }) = txn.plan(by_parity, everywhere) else { panic!() };
+    assert_eq!(anchor, ALL[1], "it only reads in the first");
+}
+
+#[test]
+fn what_wrote_nothing_needs_no_commit() {
+    let mut txn = open(Isolation::Serializable);
+    txn.saw(&key("a"), Timestamp(10)).expect("within bounds");
+    assert_eq!(txn.plan(by_parity, everywhere), Some(Plan::Nothing));
+}
+
+#[test]
+fn levels_differ_in_what_is_checked() {
+    for (isolation, since, reads) in [
+        (Isolation::ReadCommitted, Timestamp::MAX, 0),
+        (Isolation::Snapshot, Timestamp(10), 0),
+        (Isolation::Serializable, Timestamp(10), 1),
+    ] {
+        let mut txn = open(isolation);
+        txn.saw(&key("a"), Timestamp(10)).expect("within bounds");
+        txn.write(key("a"), None, None).expect("within bounds");
+        let (prepares, last) = planned(&txn);
+        assert_eq!(prepares, BTreeMap::new(), "one partition");
+        assert_eq!((last.writes[0].since, last.reads.len()), (since, reads), "{isolation:?}");
+    }
+}
+
+#[test]
+fn bounds_are_met() {
+    let mut txn = open(Isolation::Snapshot);
+    for _ in 0..TXN_OPS_MAX {
+        txn.count_op().expect("within bounds");
+    }
+    assert_eq!(
+        txn.count_op().expect_err("one too many").message,
+        "a transaction has at most 10000 operations"
+    );
+    let large = Bytes::from(vec![0; 4 << 20]);
+    for number in 0..15 {
+        txn.write(key(&number.to_string()), Some(large.clone()), None).expect("within bounds");
+    }
+    txn.write(key("0"), Some(large.clone()), None).expect("replaces");
+    let error =
+        txn.write(key("x"), Some(large.clone()), None).and_then(|()| txn.write(key("y"), Some(large), None));
+    assert_eq!(error.expect_err("over").message, "a transaction writes at most 64 MiB");
+    let (prepares, last) = planned(&txn);
+    assert_eq!(last.writes.len(), 1);
+    assert_eq!(prepares.values().map(Vec::len).sum::<usize>(), 14, "{prepares:?}");
+    assert!(prepares.values().flatten().all(|part| part.writes.len() == 1));
+}
+
+#[test]
+fn only_a_keyspace_that_was_read_as_a_whole_is_closed() {
+    let next = EncodedKey::from_parts(KeyspaceId(KeyspaceId::DEFAULT.0 + 1), b"");
+    for (upto, closes) in [(key("f"), false), (next, true)] {
+        let mut txn = open(Isolation::Snapshot);
+        txn.check_range(key(""), upto, Timestamp(10)).expect("within bounds");
+        txn.write(key("a"), None, None).expect("within bounds");
+        txn.close(KeyspaceId::DEFAULT);
+        let (prepares, last) = planned(&txn);
+        let parts = prepares.values().flatten().chain([&last]);
+        assert!(parts.flat_map(|part| &part.ranges).all(|range| range.closes == closes));
+    }
+}
+
+#[test]
+fn a_range_is_guarded_in_every_partition() {
+    let mut txn = open(Isolation::Serializable);
+    txn.saw_range(key("a"), key("c"), Timestamp(10)).expect("within bounds");
+    txn.saw_range(key("c"), key("f"), Timestamp(10)).expect("within bounds");
+    txn.write(key("a"), None, None).expect("within bounds");
+    let (prepares, last) = planned(&txn);
+    assert_eq!(prepares.len(), 1);
+    for part in prepares.values().flatten().chain([&last]) {
+        assert_eq!(
+            part.ranges,
+            [ReadRange { start: key("a"), end: key("f"), since: Timestamp(10), closes: false }]
+        );
+    }
+}
+
+#[test]
+fn a_rollback_takes_back_writes_and_locks_but_not_serializable_reads() {
+    for (isolation, reads) in [(Isolation::Statements, 0), (Isolation::Serializable, 1)] {
+        let mut txn = open(isolation);
+        txn.write(key("a"), None, None).expect("within bounds");
+        let bytes = txn.bytes();
+        for count in [1, 2] {
+            txn.set_savepoints(count).expect("within bounds");
+            txn.locked(&key("b"), LockMode::Update, Timestamp(11)).expect("within bounds");
+            for name in ["a", "b"] {
+                txn.write(key(name), Some(vec![0; count].into()), None).expect("within bounds");
+            }
+        }
+        txn.set_savepoints(1).expect("releases one");
+        assert_eq!(txn.roll_back(), Ok(vec![(key("b"), None)]));
+        assert_eq!((txn.own(&key("a")), txn.own(&key("b"))), (Some(&None), None));
+        let (prepares, last) = planned(&txn);
+        assert_eq!(prepares.values().flatten().chain([&last]).flat_map(|part| &part.reads).count(), reads);
+        assert_eq!(txn.bytes(), bytes + reads * check_bytes(&key("b")));
+    }
+}
+
+#[test]
+fn savepoints_are_bounded() {
+    let mut txn = open(Isolation::Statements).with_bounds(Bounds { ops: 100, bytes: 2500 });
+    txn.roll_back().expect_err("there is no savepoint");
+    txn.set_savepoints(usize::MAX).expect_err("too many");
+    let fits = |&count: &usize| {
+        txn.set_savepoints(count).and_then(|()| txn.write(key("a"), Some(vec![0; 1000].into()), None)).is_ok()
+    };
+    assert_eq!((0..10).take_while(fits).count(), 3, "two old values fit");
+}

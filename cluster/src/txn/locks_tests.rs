@@ -1,0 +1,79 @@
+use super::LockMode::{Exclusive, KeyShare, Share, Update};
+use super::*;
+use crate::Timestamp;
+use crate::ids::{KeyspaceId, NodeId};
+
+fn txn(begin: u64) -> TxnId {
+    TxnId { begin: Timestamp(begin), node: NodeId(1) }
+}
+
+fn key() -> EncodedKey {
+    EncodedKey::from_parts(KeyspaceId::DEFAULT, b"a")
+}
+
+fn ask(locks: &mut Locks, number: u64, mode: LockMode) -> Vec<LockEvent> {
+    locks.ask(&key(), txn(number), mode, 0, 100).expect("there is room")
+}
+
+fn granted(to: u64) -> LockEvent {
+    LockEvent::Granted { key: key(), txn: txn(to) }
+}
+
+fn behind(waiter: u64, others: &[u64]) -> LockEvent {
+    LockEvent::Behind { txn: txn(waiter), behind: others.iter().copied().map(txn).collect() }
+}
+
+#[test]
+fn first_come_first_served() {
+    let mut locks = Locks::default();
+    assert_eq!(ask(&mut locks, 1, Exclusive), [granted(1)]);
+    assert_eq!(ask(&mut locks, 1, Exclusive), [granted(1)], "it holds it already");
+    assert_eq!(ask(&mut locks, 3, Exclusive), [behind(3, &[1])]);
+    assert_eq!(ask(&mut locks, 2, Exclusive), [behind(2, &[3])]);
+    assert_eq!(ask(&mut locks, 3, Exclusive), [behind(3, &[1])], "it keeps its place");
+    assert_eq!(locks.release(txn(1)), [granted(3)]);
+    assert_eq!(locks.release(txn(3)), [granted(2)]);
+    assert_eq!(locks.release(txn(2)), []);
+    assert_eq!((locks.held(), locks.next_due_ms()), (0, None));
+}
+
+#[test]
+fn a_holder_raises_its_lock_ahead_of_other_waiters() {
+    let mut locks = Locks::default();
+    assert_eq!(ask(&mut locks, 1, Share), [granted(1)]);
+    assert_eq!(ask(&mut locks, 2, Share), [granted(2)]);
+    assert_eq!(ask(&mut locks, 3, Update), [behind(3, &[1, 2])]);
+    assert_eq!(ask(&mut locks, 1, Update), [behind(1, &[2])]);
+    assert_eq!(locks.lower(&key(), txn(2), Some(KeyShare)), [granted(1), behind(3, &[1])]);
+    assert_eq!(ask(&mut locks, 1, Exclusive), [behind(1, &[2])]);
+    assert_eq!(locks.give_up(&key(), txn(1)), [], "it keeps the weaker lock");
+    assert_eq!(locks.lower(&key(), txn(1), None), [granted(3)]);
+}
+
+#[test]
+fn waits_and_leases_end() {
+    let mut locks = Locks::default();
+    ask(&mut locks, 1, Exclusive);
+    ask(&mut locks, 2, Exclusive);
+    locks.ask(&key(), txn(3), Exclusive, 0, 9_000).expect("there is room");
+    locks.keep(txn(3), 2_000);
+    let timed_out = LockEvent::TimedOut { key: key(), txn: txn(2), holder: txn(1) };
+    assert_eq!(locks.expire(100), [behind(3, &[1]), timed_out]);
+    assert_eq!(locks.expire(LOCK_LEASE_MS), []);
+    assert_eq!(locks.expire(LOCK_LEASE_MS + 1), [granted(3)], "the holder's coordinator is gone");
+}
+
+#[test]
+fn the_number_of_waiters_is_bounded() {
+    let mut locks = Locks::default();
+    ask(&mut locks, 0, Exclusive);
+    for number in 1..=LOCK_WAITERS_MAX as u64 {
+        let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes());
+        assert!(locks.take_free(&key, txn(0), Exclusive, 0));
+        locks.ask(&key, txn(number), Exclusive, 0, 1).expect("there is room");
+    }
+    let error = locks.ask(&key(), txn(1 << 20), Exclusive, 0, 1).expect_err("one too many");
+    assert_eq!(error.message, "8192 transactions wait for locks in this partition, the limit");
+    locks.release(txn(7));
+    assert_eq!(ask(&mut locks, 1 << 20, Exclusive), [behind(1 << 20, &[0])]);
+}

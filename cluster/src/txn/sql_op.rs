@@ -1,0 +1,68 @@
+//! Operations of an open transaction that only SQL needs: for row locks, foreign keys, savepoints and schema changes.
+
+use super::{LockMode, TxnKey};
+use crate::ids::KeyspaceId;
+use crate::wire::ScanRequest;
+use serde::{Deserialize, Serialize};
+
+/// Which keys stay locked once their values are known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Keep {
+    /// All of them.
+    All,
+    /// Those with a value.
+    Present,
+    /// Those without.
+    Absent,
+}
+
+/// See the [module](self).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SqlOp {
+    /// Locks keys and answers their newest values, or `Done` if a lock is still taken after the wait. A transaction that asks again at once keeps
+    /// its place in the queue. A deadlock fails the operation and leaves the transaction open.
+    Lock {
+        /// The keys.
+        keys: Vec<TxnKey>,
+        /// How strong the locks are.
+        mode: LockMode,
+        /// Which of them stay.
+        keep: Keep,
+        /// How long to wait for locks that others hold; zero: not at all.
+        wait_ms: u32,
+    },
+    /// Values as constraints must see them: with the commits that the statement has waited for.
+    GetCurrent(Vec<TxnKey>),
+    /// A page of keys, seen the same way.
+    ScanCurrent(ScanRequest),
+    /// The commit fails if another transaction commits a reference to the key that [`Self::ScanCurrent`] does not show now.
+    ForbidReferences(TxnKey),
+    /// Sets or releases savepoints until there are so many.
+    Savepoints(usize),
+    /// Takes back the writes and locks since the last savepoint, which stays.
+    RollBack,
+    /// A page of the keys that the transaction has written or deleted, without values.
+    Written(ScanRequest),
+    /// Takes back all writes to a keyspace. It goes by number, because it may have been dropped.
+    Discard(KeyspaceId),
+}
+
+impl SqlOp {
+    /// The keys that it names.
+    pub fn keys(&self) -> &[TxnKey] {
+        match self {
+            Self::Lock { keys, .. } | Self::GetCurrent(keys) => keys,
+            Self::ForbidReferences(key) => std::slice::from_ref(key),
+            Self::ScanCurrent(_)
+            | Self::Savepoints(_)
+            | Self::RollBack
+            | Self::Written(_)
+            | Self::Discard(_) => &[],
+        }
+    }
+
+    /// Whether it keeps others from changing the values of its keys. That takes the right to write them.
+    pub fn blocks_updates(&self) -> bool {
+        matches!(self, Self::Lock { mode, .. } if *mode > LockMode::KeyShare)
+    }
+}

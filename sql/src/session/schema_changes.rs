@@ -1,0 +1,130 @@
+//! Schema changes and the transactions that are open meanwhile.
+//!
+//! ```text
+//! changer:  commit the change ─▶ wait until all nodes know it ─▶ wait for running commits ─▶ fill indexes, check rows
+//! writer:   before each statement and before its commit, bring its own rows up to the newest catalog
+//! ```
+//!
+//! So each row is either committed before the changer looks, or written by the new definition.
+
+use super::Session;
+use crate::catalog::{Catalog, Index, Object, TEMPORARY, Table};
+use crate::change::catch_up;
+use crate::error::{Result, SqlError, state};
+use crate::store::{Amendment, Store};
+use futures_util::future::{Either, select};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// How often a waiting schema change looks for a cancellation, in microseconds.
+const LOOK_MICROS: u64 = 200_000;
+
+/// The indexes of a table that a later definition lacks.
+fn dropped<'a>(table: &'a Table, later: &'a Table) -> impl Iterator<Item = &'a Index> {
+    table.indexes.iter().filter(|index| later.indexes.iter().all(|other| other.id != index.id))
+}
+
+impl Session {
+    /// The catalog for the next statement. The rows that the transaction has written agree with it afterwards.
+    pub(super) async fn statement_catalog(&mut self) -> Result<Arc<Catalog>> {
+        let catalog = self.catalog(false).await?;
+        if self.open.as_ref().is_some_and(|open| !open.has_new_catalog) {
+            self.follow(&catalog).await?;
+        }
+        Ok(catalog)
+    }
+
+    /// Brings the transaction's rows up to a catalog that others have committed.
+    ///
+    /// # Errors
+    /// Those of new constraints. `40001` if a table that it has written to was emptied or rewritten.
+    pub(super) async fn follow(&mut self, now: &Arc<Catalog>) -> Result<()> {
+        let Some(open) = self.open.as_mut().filter(|open| open.written_by.version < now.version) else {
+            return Ok(());
+        };
+        let then = std::mem::replace(&mut open.written_by, now.clone());
+        let is_written =
+            |table: &&Arc<Table>| table.schema != TEMPORARY && open.store.has_written(&table.rows.keyspace);
+        // A table that was dropped refuses the commit by itself.
+        let tables: Vec<_> = then
+            .tables()
+            .filter(is_written)
+            .filter_map(|table| Some((table, now.table(table.id)?)))
+            .collect();
+        for (table, later) in &tables {
+            if table.rows.keyspace != later.rows.keyspace {
+                let message = format!(
+                    "could not serialize access: table \"{}\" was emptied or rewritten meanwhile",
+                    table.name
+                );
+                return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
+            }
+            for index in dropped(table, later) {
+                open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
+            }
+        }
+        for (table, later) in tables {
+            Box::pin(async {
+                let usable = self.without_later_indexes(now).unwrap_or_else(|| now.clone());
+                let environment = self.environment(usable);
+                catch_up(&then, table, later, &mut self.exec(&environment, &[])).await
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// For a transaction that sees one moment: the catalog without the indexes that were not filled at that moment. None if there are no such indexes.
+    pub(super) fn without_later_indexes(&mut self, catalog: &Arc<Catalog>) -> Option<Arc<Catalog>> {
+        let open =
+            self.open.as_mut().filter(|open| open.store.sees_one_moment() && open.begin.once.is_none())?;
+        let first = open.first_catalog.get_or_insert_with(|| catalog.clone());
+        if first.version == catalog.version {
+            return None;
+        }
+        let mut usable: Option<Catalog> = None;
+        for table in catalog.tables().filter(|table| table.schema != TEMPORARY) {
+            let Some(known) = first.table(table.id).map(|then| &then.indexes) else { continue };
+            let is_late =
+                |index: &Index| !known.iter().any(|known| known.id == index.id && !known.is_building);
+            if table.indexes.iter().any(is_late) {
+                let mut table = (**table).clone();
+                table.indexes.iter_mut().for_each(|index| index.is_building |= is_late(index));
+                usable.get_or_insert_with(|| (**catalog).clone()).put(Object::Table(Arc::new(table)));
+            }
+        }
+        usable.map(Arc::new)
+    }
+
+    /// Waits until no transaction can commit by an older catalog any more.
+    ///
+    /// # Errors
+    /// `57014` if the statement is cancelled.
+    pub(super) async fn wait_for_writers(&self) -> Result<()> {
+        let database = &self.shared.database;
+        database.wait_for_nodes().await;
+        let mut commits = database.wait_for_commits();
+        while let Either::Right(_) = select(&mut commits, database.sleep(LOOK_MICROS)).await {
+            self.go_on().await?;
+        }
+        Ok(())
+    }
+
+    /// Between two steps of long work: ends it if the statement is cancelled, and keeps the session's locks alive.
+    pub(super) async fn go_on(&self) -> Result<()> {
+        self.locks.stay().await;
+        if self.is_cancelled.load(Ordering::Relaxed) { Err(SqlError::canceled()) } else { Ok(()) }
+    }
+
+    /// If indexes were dropped, waits until nobody writes to them. Then their keyspaces can go.
+    pub(super) async fn retire_indexes(&self, before: &Catalog, after: &Catalog) {
+        let has_lost = |table: &Arc<Table>| {
+            table.schema != TEMPORARY
+                && after.table(table.id).is_some_and(|later| dropped(table, later).next().is_some())
+        };
+        if before.tables().any(has_lost) {
+            // After a cancellation, late writers have to try again.
+            drop(self.wait_for_writers().await);
+        }
+    }
+}
