@@ -44,6 +44,12 @@ fn node_js() {
 }
 
 #[test]
+#[ignore = "needs Node.js and Drizzle: .ci/run drivers"]
+fn drizzle() {
+    runs(Some("drizzle.js"), "DRIVERS_NODE");
+}
+
+#[test]
 #[ignore = "needs Java and its driver: .ci/run drivers"]
 fn java() {
     runs(Some("Program.java"), "DRIVERS_JAVA");

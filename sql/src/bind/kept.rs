@@ -91,7 +91,14 @@ pub fn shown_query(text: &str, environment: &Environment) -> String {
 /// The text of an expression, about rows of a table if there is one, for the session that asks.
 pub fn shown_expression(text: &str, table: Option<&Table>, environment: &Environment) -> String {
     let binder = reading_expression(text, table, environment);
-    binder.map_or_else(|_| text.to_owned(), |binder| binder.rewrite(text, Reader::Session))
+    let shown = binder.map_or_else(|_| text.to_owned(), |binder| binder.rewrite(text, Reader::Session));
+    // The parser writes types in capitals. Migration tools expect a default such as `'{}'::jsonb`.
+    match shown.rsplit_once("'::") {
+        Some((value, ty)) if value.starts_with('\'') && !ty.contains(['\'', '"', '$']) => {
+            format!("{value}'::{}", ty.to_ascii_lowercase())
+        }
+        _ => shown,
+    }
 }
 
 /// A binder that has read a query and knows what it mentions.

@@ -191,6 +191,9 @@ pub struct IndexColumn {
     /// Greater values come first.
     #[serde(default)]
     pub descending: bool,
+    /// It was declared `NULLS FIRST` or `DESC NULLS LAST`. Entries lie in the usual order all the same, and a query that wants this one sorts.
+    #[serde(default)]
+    pub moves_nulls: bool,
 }
 
 /// What must hold of each row.

@@ -102,6 +102,10 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         (Value::Text(text), to) if to.is_object_number() && to != Type::Oid => {
             Value::Int(names::number_of(&text, to, environment)?)
         }
+        (Value::Text(text), Type::Array(element)) if element.is_object_number() => {
+            let names = Type::Array(&Type::Text);
+            convert(from_text(&text, names)?, names, to, environment)?
+        }
         (Value::Text(text), to) => from_text(&text, to)?,
         (Value::Int(number), to) if to.is_integer() || to.is_object_number() => {
             let (least, greatest) = bounds(to);

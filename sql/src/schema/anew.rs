@@ -144,7 +144,7 @@ impl Schema<'_> {
         }
         let before = table.clone();
         let column = row_id(table);
-        table.rows.columns = vec![IndexColumn { column: column.id, descending: false }];
+        table.rows.columns = vec![IndexColumn { column: column.id, descending: false, moves_nulls: false }];
         table.columns.push(column);
         (table.rows.id, table.rows.is_constraint) = (table.id, false);
         table.rows.name.clear();

@@ -133,8 +133,10 @@ impl Schema<'_> {
             check_type(column.ty())?;
             column.not_null = true;
         }
-        table.rows.columns =
-            ids.into_iter().map(|column| IndexColumn { column, descending: false }).collect();
+        table.rows.columns = ids
+            .into_iter()
+            .map(|column| IndexColumn { column, descending: false, moves_nulls: false })
+            .collect();
         table.rows.is_constraint = true;
         table.rows.name =
             wanted.name.unwrap_or_else(|| self.free_name(table.schema, &[&table.name], "pkey", &[]));
@@ -165,8 +167,10 @@ impl Schema<'_> {
                 let parts: Vec<&str> =
                     std::iter::once(&*table.name).chain(names.iter().map(String::as_str)).collect();
                 let name = wanted.name.unwrap_or_else(|| self.free_name(table.schema, &parts, "key", &taken));
-                let columns =
-                    columns.into_iter().map(|column| IndexColumn { column, descending: false }).collect();
+                let columns = columns
+                    .into_iter()
+                    .map(|column| IndexColumn { column, descending: false, moves_nulls: false })
+                    .collect();
                 let index = Index {
                     id,
                     name,

@@ -106,10 +106,8 @@ impl Schema<'_> {
                 }
             };
             let descending = part.column.options.sort == Some(OrderBySort::Desc);
-            if part.column.options.nulls_first.is_some_and(|first| first != descending) {
-                return Err(SqlError::unsupported("an index with NULLS FIRST or LAST against its order"));
-            }
-            columns.push(IndexColumn { column, descending });
+            let moves_nulls = part.column.options.nulls_first == Some(!descending);
+            columns.push(IndexColumn { column, descending, moves_nulls });
             let numbered = (1..).map(|number| format!("{name}{number}"));
             let free = std::iter::once(name.clone()).chain(numbered).find(|name| !names.contains(name));
             names.extend(free);

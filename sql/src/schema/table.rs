@@ -194,7 +194,8 @@ impl Schema<'_> {
             Some(primary) => self.primary_key(&mut table, primary).await?,
             None => {
                 let column = row_id(&table);
-                table.rows.columns = vec![IndexColumn { column: column.id, descending: false }];
+                table.rows.columns =
+                    vec![IndexColumn { column: column.id, descending: false, moves_nulls: false }];
                 table.columns.push(column);
             }
         }

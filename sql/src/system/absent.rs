@@ -9,6 +9,33 @@ const LETTERS: Type = Type::Array(&OneChar);
 
 pub(super) const TABLES: &[SystemTable] = &[
     table(
+        2600,
+        "pg_aggregate",
+        &[("aggfnoid", Regproc), ("aggkind", OneChar), ("aggtransfn", Regproc)],
+        none,
+    ),
+    table(
+        12_033,
+        "pg_available_extensions",
+        &[("name", Name), ("default_version", Text), ("installed_version", Text), ("comment", Text)],
+        none,
+    ),
+    table(
+        12_034,
+        "pg_policies",
+        &[
+            ("schemaname", Name),
+            ("tablename", Name),
+            ("policyname", Name),
+            ("permissive", Text),
+            ("roles", Type::Array(&Name)),
+            ("cmd", Text),
+            ("qual", Text),
+            ("with_check", Text),
+        ],
+        none,
+    ),
+    table(
         1261,
         "pg_auth_members",
         &[("roleid", Oid), ("member", Oid), ("grantor", Oid), ("admin_option", Bool)],

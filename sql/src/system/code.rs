@@ -97,7 +97,7 @@ pub(super) const TABLES: &[SystemTable] = &[
             ("opcdefault", Bool),
             ("opckeytype", Oid),
         ],
-        none,
+        super::views::operator_classes,
     ),
     table(
         2617,

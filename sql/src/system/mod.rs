@@ -9,6 +9,7 @@ mod rows;
 mod standard;
 mod statements;
 mod statistics;
+mod views;
 
 use crate::catalog::ObjectId;
 use crate::expr::Environment;
@@ -50,6 +51,7 @@ pub fn all() -> impl Iterator<Item = &'static SystemTable> {
         .chain(code::TABLES)
         .chain(statements::TABLES)
         .chain(statistics::TABLES)
+        .chain(views::TABLES)
 }
 
 /// The one of that name.

@@ -283,43 +283,46 @@ pub(super) fn each_index(environment: &Environment) -> impl Iterator<Item = (&Ar
 }
 
 pub(super) fn indexes(environment: &Environment) -> Vec<Vec<Value>> {
-    let row = |(table, index, is_primary): (&Arc<Table>, &Index, bool)| {
-        let count = index.columns.len() as i64;
-        let is_computed = |id| table.column(id).is_some_and(Column::is_computed);
-        let text_of = |ids: Vec<u32>| {
-            let texts: Vec<String> =
-                ids.into_iter().filter_map(|id| table.column(id)?.generated.clone()).collect();
-            if texts.is_empty() { Value::Null } else { text(texts.join(", ")) }
+    let row =
+        |(table, index, is_primary): (&Arc<Table>, &Index, bool)| {
+            let count = index.columns.len() as i64;
+            let is_computed = |id| table.column(id).is_some_and(Column::is_computed);
+            let text_of = |ids: Vec<u32>| {
+                let texts: Vec<String> =
+                    ids.into_iter().filter_map(|id| table.column(id)?.generated.clone()).collect();
+                if texts.is_empty() { Value::Null } else { text(texts.join(", ")) }
+            };
+            vec![
+                id(index.id),
+                id(table.id),
+                int(count),
+                int(count),
+                flag(index.is_unique),
+                flag(false),
+                flag(is_primary),
+                flag(false),
+                flag(true),
+                flag(false),
+                flag(!index.is_building),
+                flag(false),
+                flag(!index.is_building),
+                flag(true),
+                flag(false),
+                vector(
+                    index
+                        .columns
+                        .iter()
+                        .map(|part| if is_computed(part.column) { 0 } else { part.column.into() }),
+                ),
+                vector(index.columns.iter().map(|_| 0)),
+                vector(table.parts(index).iter().map(|part| super::views::operator_class(part.ty).0.into())),
+                vector(index.columns.iter().map(|part| {
+                    i64::from(part.descending) + 2 * i64::from(part.descending != part.moves_nulls)
+                })),
+                text_of(index.columns.iter().map(|part| part.column).filter(|id| is_computed(*id)).collect()),
+                text_of(index.only_if.into_iter().collect()),
+            ]
         };
-        vec![
-            id(index.id),
-            id(table.id),
-            int(count),
-            int(count),
-            flag(index.is_unique),
-            flag(false),
-            flag(is_primary),
-            flag(false),
-            flag(true),
-            flag(false),
-            flag(!index.is_building),
-            flag(false),
-            flag(!index.is_building),
-            flag(true),
-            flag(false),
-            vector(
-                index
-                    .columns
-                    .iter()
-                    .map(|part| if is_computed(part.column) { 0 } else { part.column.into() }),
-            ),
-            vector(index.columns.iter().map(|_| 0)),
-            vector(index.columns.iter().map(|_| 0)),
-            vector(index.columns.iter().map(|part| if part.descending { 3 } else { 0 })),
-            text_of(index.columns.iter().map(|part| part.column).filter(|id| is_computed(*id)).collect()),
-            text_of(index.only_if.into_iter().collect()),
-        ]
-    };
     each_index(environment).map(row).collect()
 }
 

@@ -1,8 +1,8 @@
 //! `information_schema`, as far as it is asked for.
 
 use super::{SystemTable, id, optional, text};
-use crate::bind::{shown_expression, shown_query};
-use crate::catalog::{Column, INFORMATION_SCHEMA, Identity, Object, OnChange, TEMPORARY, Table};
+use crate::bind::{of_row, shown_expression, shown_query};
+use crate::catalog::{Column, Deferral, INFORMATION_SCHEMA, Identity, Object, OnChange, TEMPORARY, Table};
 use crate::expr::Environment;
 use crate::expr::functions::system::default_of;
 use crate::types::Type::{self, Int4, Name, Text};
@@ -42,8 +42,15 @@ fn column(
     name: &str,
     ty: Type,
     modifier: i32,
-    column: Option<&Column>,
+    of_table: Option<(&Table, &Column)>,
 ) -> Vec<Value> {
+    let column = of_table.map(|(_, column)| column);
+    let sequence = of_table.filter(|(_, column)| column.identity.is_some()).and_then(|(table, column)| {
+        environment.catalog.objects().find_map(|object| match object {
+            Object::Sequence(sequence) if sequence.owner == Some((table.id, column.id)) => Some(sequence),
+            _ => None,
+        })
+    });
     let length =
         crate::types::Modifier(modifier).characters().filter(|_| matches!(ty, Type::Varchar | Type::Char));
     let digits = crate::types::Modifier(modifier).precision_and_scale().filter(|_| ty == Type::Numeric);
@@ -77,13 +84,28 @@ fn column(
         number_or_null(precision),
         number_or_null(scale),
         Value::Null,
-        text("pg_catalog"),
+        text(match ty.element().unwrap_or(ty) {
+            Type::Enum(own) => environment.catalog.schema_name(own.schema),
+            _ => "pg_catalog".to_owned(),
+        }),
         text(ty.catalog_name()),
         yes(identity.is_some()),
         optional(identity.map(|identity| if identity == Identity::Always { "ALWAYS" } else { "BY DEFAULT" })),
         text(if generated.is_some() { "ALWAYS" } else { "NEVER" }),
         optional(generated),
         yes(true),
+        number_or_null(match ty {
+            Type::Date => Some(0),
+            Type::Time | Type::Timestamp | Type::Timestamptz | Type::Interval => {
+                Some(if (0..6).contains(&modifier) { modifier.into() } else { 6 })
+            }
+            _ => None,
+        }),
+        optional(sequence.map(|sequence| sequence.start.to_string())),
+        optional(sequence.map(|sequence| sequence.increment.to_string())),
+        optional(sequence.map(|sequence| sequence.max.to_string())),
+        optional(sequence.map(|sequence| sequence.min.to_string())),
+        yes(sequence.is_some_and(|sequence| sequence.cycles)),
     ]
 }
 
@@ -101,7 +123,7 @@ fn columns(environment: &Environment) -> Vec<Vec<Value>> {
                         &found.name,
                         found.ty(),
                         found.modifier,
-                        Some(found),
+                        Some((table, found)),
                     );
                     if let Some(default) = default_of(found).filter(|_| found.generated.is_none()) {
                         row[5] = text(shown_expression(&default, Some(table), environment));
@@ -160,7 +182,7 @@ fn each_constraint(environment: &Environment) -> Vec<Constraint<'_>> {
 
 fn constraints(environment: &Environment) -> Vec<Vec<Value>> {
     let all = each_constraint(environment).into_iter();
-    all.map(|(table, name, kind, _, _)| {
+    all.map(|(table, name, kind, _, key)| {
         let schema = text(environment.catalog.schema_name(table.schema));
         vec![
             text(environment.catalog.database_name()),
@@ -170,8 +192,8 @@ fn constraints(environment: &Environment) -> Vec<Vec<Value>> {
             schema,
             text(table.name.clone()),
             text(kind),
-            yes(false),
-            yes(false),
+            yes(key.is_some_and(|key| key.deferral != Deferral::Never)),
+            yes(key.is_some_and(|key| key.deferral == Deferral::Always)),
         ]
     })
     .collect()
@@ -195,6 +217,31 @@ fn key_columns(environment: &Environment) -> Vec<Vec<Value>> {
                 id(number),
                 position,
             ]);
+        }
+    }
+    rows
+}
+
+/// The columns that constraints rely on: of a foreign key, those of its parent.
+fn constraint_columns(environment: &Environment) -> Vec<Vec<Value>> {
+    let catalog = &environment.catalog;
+    let mut rows = Vec::new();
+    for (table, name, _, mut columns, key) in each_constraint(environment) {
+        let check = table.checks.iter().find(|check| check.name == name);
+        if let Some(Ok(condition)) = check.map(|check| of_row(table, &check.expression, None, environment)) {
+            condition.columns(0, &mut |place| columns.push(table.columns[place].id));
+        }
+        let (used, columns) =
+            key.and_then(|key| Some((catalog.table(key.to)?, &key.to_columns))).unwrap_or((table, &columns));
+        let [database, of_used, schema] = [
+            catalog.database_name().to_owned(),
+            catalog.schema_name(used.schema),
+            catalog.schema_name(table.schema),
+        ];
+        for column in used.columns.iter().filter(|column| columns.contains(&column.id)) {
+            rows.push(
+                [&database, &of_used, &used.name, &column.name, &database, &schema, &name].map(text).to_vec(),
+            );
         }
     }
     rows
@@ -279,6 +326,12 @@ pub(super) const TABLES: &[SystemTable] = &[
             ("is_generated", Text),
             ("generation_expression", Text),
             ("is_updatable", Text),
+            ("datetime_precision", Int4),
+            ("identity_start", Text),
+            ("identity_increment", Text),
+            ("identity_maximum", Text),
+            ("identity_minimum", Text),
+            ("identity_cycle", Text),
         ],
         columns,
     ),
@@ -324,6 +377,20 @@ pub(super) const TABLES: &[SystemTable] = &[
             ("position_in_unique_constraint", Int4),
         ],
         key_columns,
+    ),
+    table(
+        13_008,
+        "constraint_column_usage",
+        &[
+            ("table_catalog", Name),
+            ("table_schema", Name),
+            ("table_name", Name),
+            ("column_name", Name),
+            ("constraint_catalog", Name),
+            ("constraint_schema", Name),
+            ("constraint_name", Name),
+        ],
+        constraint_columns,
     ),
     table(
         13_006,

@@ -24,3 +24,10 @@ CREATE TABLE f AS SELECT 'NaN'::float8 AS x, 1 AS n;
 BEGIN ISOLATION LEVEL REPEATABLE READ;
 UPDATE f SET n = 2 RETURNING n;
 COMMIT;
+-- A child cannot fall back to the very parent that is deleted.
+CREATE TABLE shelves (id int PRIMARY KEY);
+CREATE TABLE books (shelf int DEFAULT 1 REFERENCES shelves ON DELETE SET DEFAULT);
+INSERT INTO shelves VALUES (1);
+INSERT INTO books VALUES (1);
+DELETE FROM shelves;
+SELECT * FROM shelves, books FOR KEY SHARE OF shelves, books NOWAIT;

@@ -31,7 +31,13 @@ fn index_definition(table: &Table, index: &Index, environment: &Environment) -> 
     let unique = if index.is_unique { "UNIQUE " } else { "" };
     let keys = index.columns.iter().filter_map(|part| {
         let name = part_text(table, part.column, environment)?;
-        Some(if part.descending { format!("{name} DESC") } else { name })
+        let order = match (part.descending, part.moves_nulls) {
+            (false, false) => "",
+            (false, true) => " NULLS FIRST",
+            (true, false) => " DESC",
+            (true, true) => " DESC NULLS LAST",
+        };
+        Some(name + order)
     });
     let keys = keys.collect::<Vec<_>>().join(", ");
     let schema = quote_name(&environment.catalog.schema_name(table.schema));

@@ -75,8 +75,25 @@ pub(super) fn yes(_: &[Value], _: &Environment) -> Result<Value> {
     Ok(Value::Bool(true))
 }
 
-fn zero(_: &[Value], _: &Environment) -> Result<Value> {
-    Ok(Value::Int(0))
+/// Bytes of the values in a table or an index, in a table's indexes, or in both. It is an estimate from the last `ANALYZE`.
+fn size(args: &[Value], environment: &Environment, of_itself: bool, of_indexes: bool) -> Result<Value> {
+    let is_asked = |id: u32| i64::from(id) == int_at(args, 0);
+    let mut bytes = 0;
+    for table in environment.catalog.tables() {
+        let Some(known) = &table.statistics else { continue };
+        let counts = |index: &&Index| of_itself && is_asked(index.id) || of_indexes && is_asked(table.id);
+        for column in &known.columns {
+            let entries = table
+                .indexes
+                .iter()
+                .filter(counts)
+                .flat_map(|index| index.columns.iter().chain(&table.rows.columns));
+            let copies = entries.filter(|part| part.column == column.column).count()
+                + usize::from(of_itself && is_asked(table.id));
+            bytes += known.rows as i64 * i64::from(column.width) * copies as i64;
+        }
+    }
+    Ok(Value::Int(bytes))
 }
 
 pub(super) fn nothing(_: &[Value], _: &Environment) -> Result<Value> {
@@ -155,7 +172,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_ts_parser_is_visible", &[Oid], Bool, yes),
     f("pg_ts_template_is_visible", &[Oid], Bool, yes),
     f("pg_tablespace_location", &[Oid], Text, nothing),
-    f("pg_tablespace_size", &[Oid], Int8, zero),
+    f("pg_tablespace_size", &[Oid], Int8, nothing),
     f("pg_get_serial_sequence", &[Text, Text], Text, |args, environment| {
         let table = number_of(text_at(args, 0), Regclass, Some(environment))?;
         let Some(Object::Table(table)) = object(table, environment) else { return Ok(Value::Null) };
@@ -191,11 +208,16 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("shobj_description", &[Oid, Name], Text, nothing),
     f("pg_encoding_to_char", &[Int4], Name, |_, _| Ok(Value::text("UTF8"))),
     f("pg_client_encoding", &[], Name, |_, _| Ok(Value::text("UTF8"))),
-    f("pg_relation_size", &[Regclass], Int8, zero),
-    f("pg_total_relation_size", &[Regclass], Int8, zero),
-    f("pg_table_size", &[Regclass], Int8, zero),
-    f("pg_indexes_size", &[Regclass], Int8, zero),
-    f("pg_database_size", &[Name], Int8, zero),
+    f("pg_char_to_encoding", &[Name], Int4, |args, _| {
+        Ok(Value::Int(if text_at(args, 0).eq_ignore_ascii_case("UTF8") { 6 } else { -1 }))
+    }),
+    f("pg_stat_get_numscans", &[Oid], Int8, nothing),
+    f("pg_relation_size", &[Regclass], Int8, |args, environment| size(args, environment, true, false)),
+    f("pg_table_size", &[Regclass], Int8, |args, environment| size(args, environment, true, false)),
+    f("pg_indexes_size", &[Regclass], Int8, |args, environment| size(args, environment, false, true)),
+    f("pg_total_relation_size", &[Regclass], Int8, |args, environment| size(args, environment, true, true)),
+    f("pg_database_size", &[Name], Int8, nothing),
+    f("pg_database_size", &[Oid], Int8, nothing),
     f("pg_size_pretty", &[Int8], Text, |args, _| {
         let (mut size, mut unit) = (int_at(args, 0), 0);
         while size.abs() >= 10 * 1024 && unit < 5 {

@@ -1,0 +1,20 @@
+-- What migration tools and database browsers ask of the catalog.
+CREATE TYPE mood AS ENUM ('sad', 'glad');
+CREATE TABLE parent (id int GENERATED ALWAYS AS IDENTITY (START WITH 5 INCREMENT BY 2) PRIMARY KEY, name varchar(9) UNIQUE, mood mood, at timestamp(3), notes jsonb DEFAULT '{}'::jsonb);
+CREATE TABLE child (a int REFERENCES parent DEFERRABLE, b int, CONSTRAINT ordered CHECK (a < b));
+CREATE INDEX moved ON child (a NULLS FIRST, b DESC NULLS LAST);
+SELECT pg_get_indexdef(indexrelid), indoption FROM pg_index WHERE indrelid = 'child'::regclass;
+INSERT INTO parent DEFAULT VALUES;
+INSERT INTO child VALUES (5, 6), (5, NULL), (NULL, 1), (5, 7);
+SELECT * FROM child ORDER BY a NULLS FIRST, b DESC NULLS LAST;
+SELECT opcname, opcdefault FROM pg_index JOIN pg_opclass class ON class.oid = indclass[0] WHERE indrelid = 'parent'::regclass ORDER BY 1;
+SELECT sequencename, data_type, start_value, increment_by, max_value, cycle FROM pg_sequences;
+SELECT column_name, column_default, udt_schema, datetime_precision, identity_start, identity_increment, identity_cycle FROM information_schema.columns WHERE table_name = 'parent' ORDER BY 1;
+SELECT constraint_name, table_name, column_name FROM information_schema.constraint_column_usage WHERE table_schema = 'public' ORDER BY 1, 3;
+SELECT is_deferrable, initially_deferred FROM information_schema.table_constraints WHERE constraint_type = 'FOREIGN KEY';
+SELECT relname, indexrelname FROM pg_stat_user_indexes ORDER BY 2;
+SELECT relname FROM pg_stat_user_tables ORDER BY 1;
+SELECT count(*) FROM pg_policies;
+SELECT 23::oid = ANY ('{int,int8}'::regtype[]), pg_char_to_encoding('UTF8'), pg_has_role('pg_read_all_stats', 'USAGE');
+ANALYZE child;
+SELECT pg_table_size('child') > 0, pg_relation_size('moved') > 0, pg_total_relation_size('child') = pg_table_size('child') + pg_indexes_size('child');
