@@ -112,8 +112,10 @@ fn known() -> MutexGuard<'static, BTreeMap<ObjectId, Known>> {
 /// There is such a type.
 pub(crate) fn learn(definition: &Enum, database: Option<&str>) {
     let mut known = known();
-    let is_same = |(old, ..): &Known| {
-        (&old.labels, &old.name, old.schema) == (&definition.labels, &definition.name, definition.schema)
+    let is_same = |(old, _, place): &Known| {
+        place.as_deref() == database
+            && (&old.labels, &old.name, old.schema)
+                == (&definition.labels, &definition.name, definition.schema)
     };
     if !known.get(&definition.id).is_some_and(is_same) {
         let kept: &'static Enum = Box::leak(Box::new(definition.clone()));

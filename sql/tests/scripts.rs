@@ -29,7 +29,7 @@ macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { branches changes characters comments cursors deferred dumped enums expressions functions indexes lateral locking merge modes psql queries refused savepoints schema statistics temporary together tools transactions with zones }
+scripts! { branches changes characters columns comments cursors deferred dumped enums expressions functions indexes lateral locking merge modes psql queries refused savepoints schema statistics temporary together tools transactions with zones }
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
@@ -391,15 +391,34 @@ fn all_nodes_begin_anew_with_a_sequence() {
 }
 
 #[test]
-fn rows_written_before_a_new_index_are_refused_also_if_their_transaction_makes_tables() {
+fn rows_written_before_a_new_index_get_into_it_also_if_their_transaction_makes_tables() {
     for own in ["CREATE TABLE own (a int)", "CREATE TEMP TABLE own (a int)"] {
         let shared = Arc::new(shared(1 << 20));
         let [mut writer, mut other] = [1, 2].map(|number| Session::new(shared.clone(), "trandb", number));
         for text in ["CREATE TABLE t (id int PRIMARY KEY, n int)", "BEGIN", "INSERT INTO t VALUES (1, 1)"] {
             run(&mut writer, text).expect(text);
         }
-        run(&mut other, "CREATE INDEX ON t (n)").expect("is made");
+        run(&mut other, "CREATE UNIQUE INDEX ON t (n)").expect("is made");
         run(&mut writer, own).expect(own);
-        assert_eq!(run(&mut writer, "COMMIT").expect_err(own).state(), "40001");
+        run(&mut writer, "COMMIT").expect(own);
+        assert_eq!(run(&mut other, "INSERT INTO t VALUES (2, 1)").expect_err(own).state(), "23505");
+    }
+}
+
+#[test]
+fn forms_that_the_parser_lacks_are_refused_by_name() {
+    let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
+    run(&mut session, "CREATE TABLE t (a int)").expect("is made");
+    for (text, state, why) in [
+        ("alter table t set schema other", "0A000", "SET SCHEMA"),
+        ("DO $$ BEGIN END $$", "0A000", "DO"),
+        ("UPDATE t SET a[1] = 2", "0A000", "["),
+        ("CREATE INDEX ON t (a other_ops)", "0A000", "other_ops"),
+        ("SELECT '{}'::jsonb @? '$.a'", "0A000", "@?"),
+        ("INSERT INTO t VALUES (1) ON CONFLICT DO", "42601", "end of input"),
+        ("SELECT FROM t FOR KEY UPDATE", "42601", "KEY"),
+    ] {
+        let error = run(&mut session, text).expect_err(text);
+        assert!(error.state() == state && error.to_string().contains(why), "{text}: {error}");
     }
 }

@@ -92,3 +92,38 @@ fn a_waiting_build_ends_with_a_timeout_or_with_its_index() {
     assert_eq!(building.join().expect("it ends"), "42704");
     run(&mut writer, "COMMIT");
 }
+
+#[test]
+fn a_renamed_database_keeps_its_tables_and_types() {
+    let (cluster, [mut changer, ..]) = start();
+    let enter = |name: &str| {
+        Client::connect(
+            &format!("postgres://ada@{}/{name}", cluster.nodes[0].ports.postgres),
+            postgres::NoTls,
+        )
+    };
+    run(&mut changer, "CREATE DATABASE old");
+    run(
+        &mut enter("old").expect("is there"),
+        "CREATE TYPE mood AS ENUM ('glad'); CREATE SCHEMA s; CREATE TABLE s.t AS SELECT 'glad'::mood AS m",
+    );
+    for (names, state) in
+        [("old RENAME TO trandb", "42P04"), ("old RENAME TO new", ""), ("old RENAME TO other", "3D000")]
+    {
+        assert_eq!(ask(&mut changer, &format!("ALTER DATABASE {names}")), state);
+    }
+    assert_eq!(ask(&mut enter("new").expect("is there"), "SELECT m FROM s.t WHERE m = 'glad'::mood"), "glad");
+}
+
+#[test]
+fn a_new_column_of_an_empty_table_is_not_left_null_by_an_open_transaction() {
+    let (_cluster, [mut changer, mut writer, _]) = start();
+    for (column, expected) in
+        [("DEFAULT 7", "7"), ("NOT NULL", "23502"), ("GENERATED ALWAYS AS (id) STORED", "40001")]
+    {
+        run(&mut changer, "DELETE FROM t; ALTER TABLE t DROP n");
+        run(&mut writer, "BEGIN; INSERT INTO t VALUES (1)");
+        run(&mut changer, &format!("ALTER TABLE t ADD n int {column}"));
+        assert_eq!(ask(&mut writer, "COMMIT; SELECT n FROM t"), expected);
+    }
+}

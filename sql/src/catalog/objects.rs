@@ -178,7 +178,7 @@ pub struct Index {
 
 impl Index {
     /// The columns that it is made of.
-    fn needs(&self) -> impl Iterator<Item = u32> {
+    pub(crate) fn needs(&self) -> impl Iterator<Item = u32> {
         self.columns.iter().map(|part| part.column).chain(self.only_if)
     }
 }

@@ -3,6 +3,7 @@
 mod own;
 mod rewrite;
 mod sequence;
+mod unsupported;
 
 pub use own::{Own, name_in, own};
 pub use rewrite::NO_DATA;
@@ -11,7 +12,7 @@ use crate::error::{Result, SqlError, state};
 use sqlparser::ast::{Expr, SelectInto, SetExpr, Statement};
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, Tokenizer, Word};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Word};
 use std::fmt::Write;
 
 /// Expressions within expressions at the most.
@@ -58,12 +59,36 @@ pub fn statements(text: &str) -> Result<Vec<Statement>> {
         return Err(SqlError::unsupported("an ON CONFLICT target with expressions or WHERE")
             .hint("Name only the columns: they find a partial index, too."));
     }
-    let parsed = tokens.map_err(ParserError::from).and_then(|tokens| {
-        let parser = Parser::new(&dialect).with_recursion_limit(DEPTH_MAX);
-        parser.with_tokens_with_locations(rewrite::rewrite(tokens)).parse_statements()
-    });
-    let parsed = parsed.map_err(|error| syntax_error(error, text))?;
+    let parsed = tokens.map_err(ParserError::from).and_then(parse);
+    let parsed = parsed.map_err(|error| {
+        unsupported_form(text).map_or_else(|| syntax_error(error, text), SqlError::unsupported)
+    })?;
     parsed.into_iter().map(into_table).collect()
+}
+
+fn parse(tokens: Vec<TokenWithSpan>) -> Result<Vec<Statement>, ParserError> {
+    let parser = Parser::new(&PostgreSqlDialect {}).with_recursion_limit(DEPTH_MAX);
+    parser.with_tokens_with_locations(rewrite::rewrite(tokens)).parse_statements()
+}
+
+/// The form of the first statement that cannot be read, if PostgreSQL has that form.
+fn unsupported_form(text: &str) -> Option<&'static str> {
+    let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize_with_location().ok()?;
+    let mut statements = tokens.split(|token| token.token == Token::SemiColon);
+    unsupported::form_of(statements.find(|statement| parse(statement.to_vec()).is_err())?)
+}
+
+/// An expression with another name for a column. Names of functions, tables and types stay. It goes by words alone, so the caller checks the result.
+pub(crate) fn with_column_renamed(text: &str, old: &str, new: &str) -> String {
+    let tokens =
+        Tokenizer::new(&PostgreSqlDialect {}, text).with_unescape(false).tokenize().unwrap_or_default();
+    let written = |(place, token): (usize, &Token)| {
+        let is_old = matches!(token, Token::Word(word) if old == if word.quote_style.is_some() { word.value.clone() } else { word.value.to_lowercase() });
+        let is_other = matches!(tokens.get(place + 1), Some(Token::LParen | Token::Period))
+            || tokens[..place].last() == Some(&Token::DoubleColon);
+        if is_old && !is_other { new.to_owned() } else { token.to_string() }
+    };
+    tokens.iter().enumerate().map(written).collect()
 }
 
 /// `SELECT … INTO` is an older way to write `CREATE TABLE … AS`.

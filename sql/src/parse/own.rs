@@ -11,6 +11,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
 const OWNER: &str = "ALTER OWNER";
+const DATABASE: &str = "ALTER DATABASE";
 const SEQUENCE: &str = "ALTER SEQUENCE";
 const CONSTRAINTS: &str = "SET CONSTRAINTS";
 const REFRESH: &str = "REFRESH MATERIALIZED VIEW";
@@ -24,6 +25,13 @@ pub enum Own {
         kind: String,
         /// The object.
         name: ObjectName,
+    },
+    /// `ALTER DATABASE … RENAME TO …`.
+    RenameDatabase {
+        /// Its name.
+        old: ObjectName,
+        /// Its next name.
+        new: ObjectName,
     },
     /// `ALTER SEQUENCE`.
     Sequence {
@@ -67,6 +75,7 @@ pub fn own(call: &Function) -> Result<Option<Own>> {
     let statement = call.name.0.first().and_then(|part| part.as_ident()).map_or("", |name| &name.value);
     Ok(Some(match (statement, &texts[..]) {
         (OWNER, [kind, name]) => Own::Owner { kind: kind.clone(), name: name_in(name)? },
+        (DATABASE, [old, new]) => Own::RenameDatabase { old: name_in(old)?, new: name_in(new)? },
         (SEQUENCE, [if_exists, wanted, restart]) => {
             let wanted = super::statements(wanted)?.pop();
             let number = || {
@@ -138,6 +147,8 @@ pub(super) fn as_call(tokens: &mut Vec<TokenWithSpan>) {
             let name = if is(2, &["view", "table", "language"]) { 3 } else { 2 };
             let kind = places[1..name].iter().map(|&place| tokens[place].token.to_string().to_uppercase());
             (OWNER, vec![kind.collect::<Vec<_>>().join(" "), rest(name, places[count - 3])])
+        } else if count == 6 && is(1, &["database"]) && is(3, &["rename"]) && is(4, &["to"]) {
+            (DATABASE, vec![rest(2, places[3]), rest(5, end)])
         } else if count > 4 && is(count - 3, &["rename"]) && is(count - 2, &["to"]) {
             // `ALTER TABLE` renames sequences and views as well.
             let words = if is(1, &["materialized"]) { 2 } else { 1 };

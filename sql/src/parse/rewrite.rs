@@ -23,6 +23,7 @@ pub(super) fn rewrite(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             Some(first) if is("fetch") => fetch(&mut words, first),
             Some(_) if is("create") || is("alter") || is("drop") || is("refresh") => {
                 user(&mut words);
+                drop_concurrently(&mut words);
                 sequences(&mut words);
                 with_data(&mut words);
                 as_call(&mut words);
@@ -98,6 +99,17 @@ fn operators(tokens: &mut Vec<TokenWithSpan>) {
     }) {
         tokens.drain(place + 5..place + 6);
         tokens.drain(place..place + 4);
+    }
+}
+
+/// `DROP INDEX CONCURRENTLY` is `DROP INDEX`, which stops no writer either.
+fn drop_concurrently(tokens: &mut Vec<TokenWithSpan>) {
+    if let [drop, index, how, ..] = places(tokens)[..]
+        && [(drop, "drop"), (index, "index"), (how, "concurrently")]
+            .iter()
+            .all(|&(place, word)| is_word(&tokens[place].token, &[word]))
+    {
+        tokens.remove(how);
     }
 }
 
@@ -298,10 +310,11 @@ fn lock_clauses(tokens: &mut Vec<TokenWithSpan>) {
     let is = |number: usize, names: &[&str]| token(number).is_some_and(|token| is_word(token, names));
     let mut replaced = Vec::new();
     for first in (1..places.len()).filter(|&number| is(number - 1, &["for"])) {
-        let mode = first + (first..first + 2).take_while(|&number| is(number, &["no", "key"])).count();
-        if !is(mode, &["update", "share"]) {
+        let modes: [&[&str]; 4] = [&["update"], &["share"], &["key", "share"], &["no", "key", "update"]];
+        let stands = |words: &&[&str]| (first..).zip(*words).all(|(number, word)| is(number, &[word]));
+        let Some(mode) = modes.into_iter().find(stands).map(|words| first + words.len() - 1) else {
             continue;
-        }
+        };
         let (mut clauses, mut last) = (Vec::new(), mode);
         while is(mode + 1, &["of"])
             && (last == mode || token(last + 1) == Some(&Token::Comma))

@@ -90,10 +90,9 @@ impl Schema<'_> {
                 let mut wanted = Vec::new();
                 let mut column = self.column(table, column_def, &mut wanted).await?;
                 let before = table.clone();
-                // A column with one value for all old rows does not depend on them, so writers do not conflict with it.
+                // Also for a table that looks empty: an open transaction may have rows in it.
                 let source = match self.value_for_old_rows(&mut column) {
-                    Ok(None) => None,
-                    _ if self.is_empty(table).await? => None,
+                    Err(_) if self.is_empty(table).await? => None,
                     source => source?,
                 };
                 table.columns.push(column);
@@ -125,7 +124,7 @@ impl Schema<'_> {
                         }
                         return Err(missing(&name, table));
                     };
-                    self.drop_column(table, id, *drop_behavior == Some(ast::DropBehavior::Cascade))?;
+                    self.drop_column(table, id, *drop_behavior == Some(ast::DropBehavior::Cascade)).await?;
                 }
             }
             AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
@@ -141,23 +140,8 @@ impl Schema<'_> {
                 if self.catalog.objects().any(shows_it) {
                     return Err(SqlError::unsupported("renaming a column that a view names"));
                 }
-                let is_named = table
-                    .checks
-                    .iter()
-                    .map(|check| &check.expression)
-                    .chain(table.columns.iter().filter_map(|column| column.generated.as_ref()))
-                    .any(|text| text.to_lowercase().contains(&old));
-                if is_named {
-                    return Err(SqlError::unsupported(
-                        "renaming a column that a check or a generated column names",
-                    ));
-                }
-                let column =
-                    table.columns.iter_mut().find(|column| column.is_visible() && column.name == old);
-                match column {
-                    Some(column) => column.name = new,
-                    None => return Err(missing(&old, table)),
-                }
+                let id = table.column_named(&old).ok_or_else(|| missing(&old, table))?.id;
+                self.rename_column(table, id, new)?;
             }
             AlterTableOperation::RenameTable { table_name } => {
                 let (RenameTableNameKind::As(name) | RenameTableNameKind::To(name)) = table_name;
@@ -259,43 +243,6 @@ impl Schema<'_> {
         let value = eval(&expr, &[], context)?;
         column.missing = (!value.is_null()).then(|| to_text(&value, column.ty()));
         Ok(None)
-    }
-
-    fn drop_column(&mut self, table: &mut Table, id: u32, cascade: bool) -> Result<()> {
-        let Some(column) = table.column(id).cloned() else { return Ok(()) };
-        if table.rows.columns.iter().any(|part| part.column == id) {
-            return Err(SqlError::unsupported("dropping a column of the primary key"));
-        }
-        let refers = |(_, key): &(Arc<Table>, crate::catalog::ForeignKey)| key.to_columns.contains(&id);
-        if let Some((from, key)) =
-            self.catalog.references_to(table.id).into_iter().find(refers).filter(|_| !cascade)
-        {
-            let message = format!(
-                "cannot drop column {} of table {} because other objects depend on it",
-                column.name, table.name
-            );
-            let detail = format!("constraint {} on table {} depends on it", key.name, from.name);
-            return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(detail));
-        }
-        self.refuse_read(table.id, "dropping a column of a table that a view reads")?;
-        for index in table.indexes.iter().filter(|index| index.columns.iter().any(|part| part.column == id)) {
-            self.keyspaces.dropped.push(index.keyspace.to_string());
-        }
-        table.remove_indexes(|index| index.columns.iter().any(|part| part.column == id));
-        table.foreign_keys.retain(|key| !key.columns.contains(&id));
-        table.checks.retain(|check| {
-            !crate::parse::first_words(&check.expression, usize::MAX)
-                .iter()
-                .any(|word| word.eq_ignore_ascii_case(&column.name))
-        });
-        if let Some(column) = table.columns.iter_mut().find(|column| column.id == id) {
-            column.is_dropped = true;
-            column.not_null = false;
-            column.default = None;
-            column.generated = None;
-            column.name = format!("........pg.dropped.{id}........");
-        }
-        Ok(())
     }
 
     async fn alter_column(

@@ -7,6 +7,10 @@ use crate::error::{Result, SqlError, state};
 use sqlparser::ast::ObjectName;
 use std::sync::Arc;
 
+fn is_built_in(name: &str) -> bool {
+    name == crate::DATABASE || name == "postgres"
+}
+
 impl Schema<'_> {
     /// Makes a database with the schema `public`.
     ///
@@ -14,9 +18,7 @@ impl Schema<'_> {
     /// `42P04` where there is one of that name.
     pub async fn create_database(&mut self, name: &ObjectName, if_not_exists: bool) -> Result<()> {
         let name = parts(name).pop().unwrap_or_default();
-        let is_there = name == crate::DATABASE
-            || name == "postgres"
-            || self.catalog.databases().iter().any(|(_, known)| *known == name);
+        let is_there = self.has_database(&name);
         if is_there && if_not_exists {
             self.notices.push(format!("database \"{name}\" already exists, skipping"));
             return Ok(());
@@ -28,6 +30,42 @@ impl Schema<'_> {
         let id = self.next_id().await?;
         self.put(Object::Schema(Arc::new(Named { id, name: "public".to_owned(), database: Some(name) })))
             .await
+    }
+
+    fn has_database(&self, name: &str) -> bool {
+        is_built_in(name) || self.catalog.databases().iter().any(|(_, known)| known == name)
+    }
+
+    /// Gives a database another name. Sessions that are connected to it find no tables any more, as if it was dropped.
+    ///
+    /// # Errors
+    /// `3D000` if there is none, `42P04` if the name is taken, `0A000` for the session's own and the built-in one.
+    pub async fn rename_database(&mut self, old: &ObjectName, new: &ObjectName) -> Result<()> {
+        let [old, new] = [old, new].map(|name| parts(name).pop().unwrap_or_default());
+        if !self.has_database(&old) {
+            return Err(SqlError::new(
+                state::INVALID_CATALOG_NAME,
+                format!("database \"{old}\" does not exist"),
+            ));
+        }
+        if self.has_database(&new) {
+            return Err(SqlError::new(
+                state::DUPLICATE_DATABASE,
+                format!("database \"{new}\" already exists"),
+            ));
+        }
+        if is_built_in(&old) || old == self.catalog.database_name() {
+            return Err(SqlError::unsupported("renaming the current or the built-in database"));
+        }
+        let renamed = self.catalog.of_database(Some(old));
+        for (id, name) in renamed.schemas().into_iter().filter(|(id, _)| renamed.object(*id).is_some()) {
+            self.put(Object::Schema(Arc::new(Named { id, name, database: Some(new.clone()) }))).await?;
+        }
+        // Enums are registered under the name of their database.
+        for own in renamed.objects().filter(|object| matches!(object, Object::Type(_))) {
+            self.put(own.clone()).await?;
+        }
+        Ok(())
     }
 
     /// Drops a database with all that it has.

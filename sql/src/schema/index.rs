@@ -12,6 +12,7 @@ use crate::error::{Result, SqlError, state};
 use crate::exec::{entry_key, read_row, row_value};
 use crate::expr::{Context, Environment, eval};
 use crate::store::{Begin, Database, Lock, LockMode, Placement, Put, Range, Reading, Store, check_type};
+use crate::system::operator_class;
 use bytes::Bytes;
 use sqlparser::ast::{self, Expr, OrderBySort};
 use std::collections::BTreeMap;
@@ -20,6 +21,10 @@ use std::time::Duration;
 
 /// Rows that are put into an index by one transaction.
 pub(crate) const ROWS_AT_ONCE: usize = 500;
+
+/// Text is ordered by its bytes, so these operator classes are all the usual one.
+const TEXT_CLASSES: [&str; 4] =
+    ["varchar_ops", "text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops"];
 
 /// How long the builder waits in the queue of one row before it looks for a cancellation.
 const ROW_WAIT: Duration = Duration::from_secs(2);
@@ -105,6 +110,12 @@ impl Schema<'_> {
                     (name, self.computed_column(&mut table, expr)?)
                 }
             };
+            if let Some(class) = part.operator_class.as_ref().and_then(|class| parts(class).pop())
+                && !TEXT_CLASSES.contains(&&*class)
+                && table.column(column).is_some_and(|column| operator_class(column.ty()).1 != class)
+            {
+                return Err(SqlError::unsupported(format!("the operator class {class} for {name}")));
+            }
             let descending = part.column.options.sort == Some(OrderBySort::Desc);
             let moves_nulls = part.column.options.nulls_first == Some(!descending);
             columns.push(IndexColumn { column, descending, moves_nulls });

@@ -6,6 +6,7 @@
 mod alter;
 mod analyze;
 mod anew;
+mod column;
 mod comment;
 mod constraint;
 mod database;

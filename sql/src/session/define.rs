@@ -342,6 +342,10 @@ async fn define_own(statement: Own, schema: &mut Schema<'_>) -> Result<Defined> 
             schema.give(&kind, &name)?;
             return Ok(Defined::tag(&format!("ALTER {kind}")));
         }
+        Own::RenameDatabase { old, new } => {
+            schema.rename_database(&old, &new).await?;
+            "ALTER DATABASE"
+        }
         Own::Sequence { if_exists, wanted, restart } => {
             schema.alter_sequence(if_exists, &wanted, restart).await?;
             "ALTER SEQUENCE"

@@ -11,6 +11,8 @@ mod statements;
 mod statistics;
 mod views;
 
+pub(crate) use views::operator_class;
+
 use crate::catalog::ObjectId;
 use crate::expr::Environment;
 use crate::types::Type;

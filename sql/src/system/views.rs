@@ -15,7 +15,7 @@ const ANY_ARRAY: u32 = 2277;
 const ANY_ENUM: u32 = 3500;
 
 /// The number and the name of the operator class that orders a type. It has the number of the type that it takes.
-pub(super) fn operator_class(ty: Type) -> (u32, String) {
+pub(crate) fn operator_class(ty: Type) -> (u32, String) {
     match ty {
         Type::Varchar => operator_class(Type::Text),
         Type::Array(_) => (ANY_ARRAY, "array_ops".to_owned()),

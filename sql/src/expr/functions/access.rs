@@ -50,6 +50,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("has_schema_privilege", &[Oid, Text], Bool, yes),
     f("has_database_privilege", &[Text, Text], Bool, yes),
     f("has_column_privilege", &[Oid, Int4, Text], Bool, yes),
-    f("pg_has_role", &[Name, Text], Bool, yes),
+    f("pg_has_role", &[Text, Text], Bool, yes),
     f("pg_has_role", &[Oid, Text], Bool, yes),
 ];

@@ -218,6 +218,9 @@ pub(crate) fn resolve(name: &str, args: &[Type]) -> Result<&'static Function> {
         return Err(SqlError::new(state::AMBIGUOUS_FUNCTION, message)
             .hint("Could not choose a best candidate operator. You might need to add explicit type casts."));
     }
+    if matches!(name, "@?" | "@@") || name.starts_with("jsonb_path_") {
+        return Err(SqlError::unsupported(format!("{name}, like all of JSON paths and text search,")));
+    }
     let fitting: Vec<(&'static Function, (usize, usize))> =
         named(name).filter_map(|function| Some((function, function.fit(args)?))).collect();
     let Some(best) = fitting.iter().map(|(_, fit)| *fit).max() else {

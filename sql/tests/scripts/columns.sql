@@ -1,0 +1,22 @@
+-- What depends on a column follows its new name, and goes with it.
+CREATE TABLE t (length int CHECK (length >= 0), name text CHECK (length(name) < 9 AND name <> 'it''s name'), twice int GENERATED ALWAYS AS (length * 2) STORED, code int UNIQUE);
+CREATE UNIQUE INDEX lowered ON t (lower(name));
+CREATE INDEX some_codes ON t (code) WHERE length > 0;
+ALTER TABLE t RENAME length TO "Size";
+ALTER TABLE t RENAME name TO title;
+INSERT INTO t VALUES (-1, 'a');
+INSERT INTO t VALUES (2, 'a') RETURNING *;
+INSERT INTO t VALUES (3, 'A');
+ALTER TABLE t RENAME "Size" TO length;
+ALTER TABLE t DROP length;
+ALTER TABLE t DROP length CASCADE;
+INSERT INTO t VALUES ('much too long');
+SELECT * FROM t;
+ALTER TABLE t DROP title;
+CREATE INDEX CONCURRENTLY brief ON t (code);
+DROP INDEX CONCURRENTLY IF EXISTS brief;
+SELECT indexname FROM pg_indexes WHERE tablename = 't';
+CREATE TABLE child (a int REFERENCES t (code), b int REFERENCES t (code));
+ALTER TABLE t DROP code;
+ALTER TABLE t DROP code CASCADE;
+INSERT INTO child VALUES (1, 2) RETURNING *;
