@@ -127,3 +127,17 @@ fn a_new_column_of_an_empty_table_is_not_left_null_by_an_open_transaction() {
         assert_eq!(ask(&mut writer, "COMMIT; SELECT n FROM t"), expected);
     }
 }
+
+#[test]
+fn a_node_that_does_not_know_an_index_yet_leaves_no_entry_behind() {
+    let (cluster, mut early, mut late) = crate::row_locks::start();
+    let mut changer = connect(&cluster.nodes[0].ports.postgres);
+    // From here on its node trusts the old catalog for half a second.
+    run(&mut late, "SELECT FROM t");
+    let building = std::thread::spawn(move || run(&mut changer, "CREATE UNIQUE INDEX by_n ON t (n)"));
+    wait_for_row(&mut early, "SELECT 1 FROM pg_indexes WHERE indexname = 'by_n'");
+    run(&mut early, "INSERT INTO t VALUES (4, 40)");
+    run(&mut late, "DELETE FROM t WHERE id = 4");
+    building.join().expect("it is built");
+    run(&mut early, "INSERT INTO t VALUES (5, 40)");
+}

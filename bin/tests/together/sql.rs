@@ -591,12 +591,9 @@ fn another_node_finishes_an_index_whose_builder_died() {
         Ok(rows) if !rows.is_empty() => Ok(()),
         other => Err(format!("{other:?}")),
     };
+    // The builder waits for this row, so it cannot finish before it is killed.
+    beside.batch_execute("BEGIN; SELECT FROM big WHERE id = 20000 FOR UPDATE").expect("is begun");
     let building = std::thread::spawn(move || builder.batch_execute("CREATE UNIQUE INDEX big_g ON big (g)"));
-    eventually("the index is known", || {
-        finds(&mut beside, "SELECT FROM pg_indexes WHERE indexname = 'big_g'")
-    });
-    // This holds the catalog's lock, so the builder cannot finish before it is killed.
-    beside.batch_execute("BEGIN; CREATE SCHEMA held").expect("is begun");
     let progress = "SELECT FROM pg_stat_progress_create_index WHERE tuples_done > 0";
     eventually("some rows are done", || finds(&mut beside, progress));
     cluster.nodes[0].kill9();

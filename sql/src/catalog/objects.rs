@@ -171,6 +171,10 @@ pub struct Index {
     /// It is being built: it is written, and not read.
     #[serde(default)]
     pub is_building: bool,
+    /// The first state of a build: writers remove entries and add none. A node that does not know the index yet would leave an entry behind when
+    /// it deletes the row.
+    #[serde(default)]
+    pub only_deletes: bool,
     /// It has only rows for which this column is true: a hidden one with the condition.
     #[serde(default)]
     pub only_if: Option<u32>,
@@ -333,10 +337,16 @@ fn one() -> i64 {
 impl Table {
     /// Whether rows that were written by this definition are as a later one wants them: no index lacks them, and they keep to all rules.
     pub fn writes_as(&self, later: &Self) -> bool {
-        let knows = |index: &Index| self.indexes.iter().any(|known| known.keyspace == index.keyspace);
         self.rows.keyspace == later.rows.keyspace
-            && later.indexes.iter().all(knows)
+            && later.indexes.iter().all(|index| self.maintains(index))
             && self.keeps_to_rules_of(later)
+    }
+
+    /// Whether writers by this definition treat an index as a later definition wants.
+    pub(crate) fn maintains(&self, index: &Index) -> bool {
+        self.indexes
+            .iter()
+            .any(|known| known.keyspace == index.keyspace && known.only_deletes == index.only_deletes)
     }
 
     /// Whether it has all rules for rows that a later definition has.

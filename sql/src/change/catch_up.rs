@@ -30,7 +30,7 @@ pub(crate) async fn catch_up(
     }
     // It is not known any more whether a row was deleted or got another key, so no action can be chosen.
     references.iter_mut().for_each(|(_, key)| key.on_delete = OnChange::NoAction);
-    let is_new = |&place: &usize| old.indexes.iter().all(|known| known.id != table.indexes[place].id);
+    let is_new = |&place: &usize| !old.maintains(&table.indexes[place]);
     let indexes: Vec<usize> = (0..table.indexes.len()).filter(is_new).collect();
     let (rules, outer): (_, Outer) = (crate::bind::rules(table, exec.environment)?, Arc::from([]));
     // The rows are locked, so what is committed is what they were before.

@@ -81,8 +81,9 @@ pub(super) async fn find_conflicting(
     let still_conflicts =
         |row: &StoredRow| is_alone(table, index, &row.values) && entry_of(&row.values) == entry;
     let how = if sees_one_moment { Reading::Checked } else { Reading::Current };
+    let mut has_entry = false;
     loop {
-        if let Some(mut seen) = find_unique(exec, table, index, new, how).await? {
+        if let Some(mut seen) = find_unique(exec, table, index, new, how).await?.filter(still_conflicts) {
             if !updates {
                 return Ok(Some(seen));
             }
@@ -90,8 +91,12 @@ pub(super) async fn find_conflicting(
             if let Some(row) = locked.filter(still_conflicts) {
                 return Ok(Some(row));
             }
+        } else if has_entry {
+            // The entry has no row: the index was dropped, and other nodes maintain it no more.
+            return Err(changed_meanwhile());
         }
-        if exec.lock(&index.keyspace, &entry, Lock::Absent).await?.is_none() {
+        has_entry = exec.lock(&index.keyspace, &entry, Lock::Absent).await?.is_some();
+        if !has_entry {
             return Ok(None);
         }
         if sees_one_moment {

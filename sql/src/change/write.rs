@@ -96,7 +96,7 @@ pub(super) async fn insert_entry(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let index = &table.indexes[place];
-    if !table.is_in(index, row) {
+    if index.only_deletes || !table.is_in(index, row) {
         return Ok(());
     }
     let (entry, value) = entry_key(table, index, row, key);

@@ -102,7 +102,7 @@ fn operators(tokens: &mut Vec<TokenWithSpan>) {
     }
 }
 
-/// `DROP INDEX CONCURRENTLY` is `DROP INDEX`, which stops no writer either.
+/// `DROP INDEX CONCURRENTLY` is `DROP INDEX`, which takes no lock on the table either.
 fn drop_concurrently(tokens: &mut Vec<TokenWithSpan>) {
     if let [drop, index, how, ..] = places(tokens)[..]
         && [(drop, "drop"), (index, "index"), (how, "concurrently")]

@@ -179,6 +179,7 @@ impl Schema<'_> {
                     is_unique: true,
                     is_constraint: true,
                     is_building: false,
+                    only_deletes: false,
                     only_if: None,
                 };
                 self.add_index(table, index, placement).await?;

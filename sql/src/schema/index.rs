@@ -1,7 +1,6 @@
 //! `CREATE INDEX`, and filling an index with the rows that are there.
 //!
-//! An index of a table that may have rows goes through three states: it is written by everybody and read by nobody; after all nodes know of it,
-//! the rows that are there are put into it, some at a time; then it is read. Clients write meanwhile.
+//! An index of a table that others write to is filled after the commit. `session::building` takes it through its states.
 
 use super::Schema;
 use super::constraint::{names_of, without_brackets};
@@ -152,6 +151,7 @@ impl Schema<'_> {
             is_unique: create.unique,
             is_constraint: false,
             is_building: false,
+            only_deletes: false,
             only_if,
         };
         self.add_index(&mut table, index, Placement::Column).await?;

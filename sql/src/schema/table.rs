@@ -114,6 +114,7 @@ impl Schema<'_> {
             is_unique: true,
             is_constraint: false,
             is_building: false,
+            only_deletes: false,
             only_if: None,
         };
         let mut table = Table {

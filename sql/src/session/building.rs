@@ -1,7 +1,7 @@
 //! Building indexes of tables that others write to.
 //!
 //! ```text
-//! look for duplicates ─▶ commit: all nodes write the index ─▶ fill it, page by page ─▶ queries read it
+//! look for duplicates ─▶ commit: all nodes remove entries ─▶ all add entries, too ─▶ fill it, page by page ─▶ queries read it
 //! ```
 //!
 //! The session that made the index fills it, and holds a lock meanwhile. If its node dies, the lock's lease ends, and another node fills the index
@@ -10,12 +10,13 @@
 //! **Caveat:** a node takes over after a statement of one of its clients, with that client's rights. In a cluster with users that must be a superuser.
 
 use super::{Answer, Session};
-use crate::catalog::{Catalog, Index, ObjectId, Table};
+use crate::catalog::{Catalog, Index, Object, ObjectId, Table, write_object};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::text::quote_name;
 use crate::schema::{ROWS_AT_ONCE, duplicate, fill_next};
-use crate::store::{Begin, CATALOG, Lock, LockMode, Store};
+use crate::store::{Amendment, Begin, CATALOG, Lock, LockMode, Store};
 use bytes::Bytes;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -28,6 +29,10 @@ type Build = (ObjectId, ObjectId);
 fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
     let table = catalog.table(table)?;
     Some((table, table.indexes.iter().find(|other| other.id == index)?))
+}
+
+fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Index)) {
+    table.indexes.iter_mut().filter(|index| index.id == id).for_each(change);
 }
 
 /// Takes the builders' locks, or keeps them. False if another session has one.
@@ -78,7 +83,40 @@ impl Session {
                 }
             }
         }
+        self.enter_first_state().await
+    }
+
+    /// The transaction has written its own rows to its new indexes. It commits the indexes without entries: see [`Index::only_deletes`].
+    async fn enter_first_state(&mut self) -> Result<()> {
+        let Some(open) = &mut self.open else { return Ok(()) };
+        for &build in &open.unfilled {
+            let Some((table, index)) = find(&open.catalog, build).filter(|(_, index)| index.is_building)
+            else {
+                continue;
+            };
+            open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
+            let mut table = table.clone();
+            change_index(&mut table, index.id, |index| index.only_deletes = true);
+            let table = Object::Table(Arc::new(table));
+            write_object(&mut *open.store, build.0, Some(&table)).await?;
+            Arc::make_mut(&mut open.catalog).put(table);
+        }
         Ok(())
+    }
+
+    /// Has all writers add entries, once all of them remove entries.
+    async fn enter_second_state(&self, builds: &[Build]) -> Result<()> {
+        self.wait_for_writers().await?;
+        let catalog = self.shared.catalog(true).await?;
+        for &(table, index) in builds {
+            if find(&catalog, (table, index)).is_some_and(|(_, index)| index.only_deletes) {
+                self.change_table(table, |table| {
+                    change_index(table, index, |index| index.only_deletes = false)
+                })
+                .await?;
+            }
+        }
+        self.wait_for_writers().await
     }
 
     /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`.
@@ -86,13 +124,15 @@ impl Session {
     pub(super) async fn fill_indexes(&mut self, unfilled: Vec<Build>, before: &Catalog) -> Result<()> {
         let (mut built, mut waited) = (Ok(()), None);
         if !unfilled.is_empty() {
-            // A cancellation also ends each build, which removes its index.
-            waited = Some(self.wait_for_writers().await);
+            let ready = waited.insert(self.enter_second_state(&unfilled).await);
             let mut locks = self.shared.database.begin(Begin::default()).await?;
             // The client waits for the outcome, so this session builds with or without the locks.
             drop(claim(&mut *locks, &unfilled).await);
             for build in unfilled.iter().copied() {
-                built = built.and(self.build(build, &mut *locks, |_| true).await);
+                built = built.and(match ready.clone() {
+                    Ok(()) => self.build(build, &mut *locks, |_| true).await,
+                    failed => self.end_build(build, failed).await,
+                });
             }
             locks.abort().await;
         }
@@ -117,9 +157,6 @@ impl Session {
         }
         let mut session = Self::new(self.shared.clone(), &self.user, 0);
         Some(Box::pin(async move {
-            session.wait_for_writers().await?;
-            // The session that made the index goes first, if it is alive.
-            session.shared.database.wait_for_nodes().await;
             let mut locks = session.shared.database.begin(Begin::default()).await?;
             let done = session.take_over(builds, &mut *locks).await;
             locks.abort().await;
@@ -131,6 +168,9 @@ impl Session {
     }
 
     async fn take_over(&mut self, builds: Vec<Build>, locks: &mut dyn Store) -> Result<()> {
+        self.enter_second_state(&builds).await?;
+        // The session that made the index goes first, if it is alive.
+        self.shared.database.wait_for_nodes().await;
         for build in builds {
             if claim(locks, &[build]).await? {
                 // Only errors about the rows are final. After others, the next look tries again.
@@ -190,13 +230,7 @@ impl Session {
     /// Lets queries read an index that was filled, or removes one that was not.
     async fn end_build(&mut self, build @ (table, index): Build, filled: Result<()>) -> Result<()> {
         if filled.is_ok() {
-            let publish = |table: &mut Table| {
-                table
-                    .indexes
-                    .iter_mut()
-                    .filter(|other| other.id == index)
-                    .for_each(|index| index.is_building = false);
-            };
+            let publish = |table: &mut Table| change_index(table, index, |index| index.is_building = false);
             return self.change_table(table, publish).await;
         }
         let catalog = self.shared.catalog(true).await?;

@@ -64,9 +64,9 @@ impl Session {
         let catalog = if has_new_catalog { self.temporary.keep(catalog) } else { catalog };
         self.temporary.committed();
         if has_new_catalog {
-            self.shared.changed(catalog.clone());
-            Box::pin(self.retire_indexes(&written_by, &catalog)).await;
+            self.shared.changed(catalog);
         }
+        // At once: a node with an older catalog must not read an index that the others maintain no more.
         self.drop_keyspaces(keyspaces.dropped).await;
         // It is committed, whoever hears of it.
         if let Err(error) = self.get(wanted).await {

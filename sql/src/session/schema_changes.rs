@@ -115,16 +115,4 @@ impl Session {
         self.locks.stay().await;
         if self.is_cancelled.load(Ordering::Relaxed) { Err(SqlError::canceled()) } else { Ok(()) }
     }
-
-    /// If indexes were dropped, waits until nobody writes to them. Then their keyspaces can go.
-    pub(super) async fn retire_indexes(&self, before: &Catalog, after: &Catalog) {
-        let has_lost = |table: &Arc<Table>| {
-            table.schema != TEMPORARY
-                && after.table(table.id).is_some_and(|later| dropped(table, later).next().is_some())
-        };
-        if before.tables().any(has_lost) {
-            // After a cancellation, late writers have to try again.
-            drop(self.wait_for_writers().await);
-        }
-    }
 }
