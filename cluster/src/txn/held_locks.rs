@@ -19,7 +19,7 @@ pub type HeldLock = (TxnId, EncodedKey, LockMode);
 
 type Modes = BTreeMap<EncodedKey, LockMode>;
 
-/// See the [module](self).
+/// What a node tells a new leader, and where it keeps leases alive.
 #[derive(Debug, Default)]
 pub struct HeldLocks {
     held: BTreeMap<TxnId, BTreeMap<PartitionId, Modes>>,

@@ -16,7 +16,7 @@ pub enum Keep {
     Absent,
 }
 
-/// See the [module](self).
+/// An operation that only SQL needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SqlOp {
     /// Locks keys and answers their newest values, or `Done` if a lock is still taken after the wait. A transaction that asks again at once keeps
