@@ -422,3 +422,12 @@ fn forms_that_the_parser_lacks_are_refused_by_name() {
         assert!(error.state() == state && error.to_string().contains(why), "{text}: {error}");
     }
 }
+
+#[test]
+fn a_series_is_not_gathered_in_memory() {
+    let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
+    let endless = "FROM generate_series(1, 1000000000000) n";
+    assert_eq!(shown(&mut session, &format!("SELECT n {endless} OFFSET 2000 LIMIT 1")), "2001\n");
+    let error = run(&mut session, &format!("SELECT array_agg(n) {endless}")).expect_err("is too much");
+    assert_eq!(error.state(), "53200");
+}

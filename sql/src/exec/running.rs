@@ -13,6 +13,7 @@ use super::{BATCH, Exec, Outer, Row, needs_database, place_of};
 use crate::change::Locking;
 use crate::errand::Sieve;
 use crate::error::{Result, SqlError, state};
+use crate::expr::functions::rows::integers;
 use crate::expr::{Expr, Kind, RowsCall};
 use crate::plan::{Plan, is_movable};
 use crate::sequences::{key_of, last_value};
@@ -38,6 +39,8 @@ enum State<'p> {
     Held(Held),
     /// They are there, and others use them as well.
     Shared(Arc<Vec<Row>>, usize),
+    /// A series of integers, which may be too long for memory.
+    Series(Box<dyn Iterator<Item = i64> + Send + Sync>),
     /// They are on disk.
     Kept(Kept),
     Recursive(Box<Recursive<'p>>),
@@ -151,6 +154,11 @@ impl<'p> Running<'p> {
                         let batch: Vec<Row> = rows.take(BATCH).collect();
                         if batch.is_empty() { None } else { Some(batch) }
                     }
+                    State::Series(numbers) => {
+                        let batch: Vec<Row> =
+                            numbers.take(BATCH).map(|number| vec![Value::Int(number)]).collect();
+                        if batch.is_empty() { None } else { Some(batch) }
+                    }
                     State::Held(held) => held.next(exec),
                     State::Shared(rows, next) => {
                         let end = (*next + BATCH).min(rows.len());
@@ -250,6 +258,14 @@ impl<'p> Running<'p> {
                 let ahead = exec.database.add(key_of(sequence.id), 0).await?;
                 let (last, is_called) = last_value(sequence, ahead);
                 vec![vec![Value::Int(last), Value::Int(0), Value::Bool(is_called)]]
+            }
+            Plan::Rows { calls, with_number: false }
+                if let [(call, 1)] = &calls[..]
+                    && matches!(call.function.columns, [("generate_series", ty)] if ty.is_integer()) =>
+            {
+                let mut args = Row::new();
+                Each::new(&call.args).compute(&[], outer, exec, &mut args).await?;
+                return Ok(State::Series(Box::new(integers(&args)?)));
             }
             Plan::Rows { calls, with_number } => side_by_side(calls, *with_number, outer, exec).await?,
             Plan::Sort { input, keys, limit } => {

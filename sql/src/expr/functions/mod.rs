@@ -20,7 +20,7 @@ mod digits;
 mod json;
 pub(crate) mod names;
 mod pattern;
-mod rows;
+pub(crate) mod rows;
 pub(crate) mod system;
 pub(crate) mod text;
 mod time;

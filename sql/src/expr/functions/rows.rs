@@ -63,26 +63,25 @@ fn too_many() -> SqlError {
     SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, format!("a function answers at most {ROWS_MAX} rows"))
 }
 
-fn series(args: &[Value], _: &Environment) -> Result<Vec<Vec<Value>>> {
-    let [Value::Int(start), Value::Int(stop), rest @ ..] = args else { return Ok(Vec::new()) };
-    let step = match rest.first() {
-        None => 1,
-        Some(Value::Int(0)) => {
-            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "step size cannot equal zero"));
-        }
-        Some(Value::Int(step)) => *step,
-        Some(_) => return Ok(Vec::new()),
+/// The numbers of `generate_series`, made one by one.
+pub(crate) fn integers(args: &[Value]) -> Result<impl Iterator<Item = i64> + use<>> {
+    let (start, stop, step) = match *args {
+        [Value::Int(start), Value::Int(stop)] => (Some(start), stop, 1),
+        [Value::Int(start), Value::Int(stop), Value::Int(step)] => (Some(start), stop, step),
+        _ => (None, 0, 1),
     };
-    let mut rows = Vec::new();
-    let mut next = Some(*start);
-    while let Some(number) = next.filter(|number| if step > 0 { number <= stop } else { number >= stop }) {
-        if rows.len() == ROWS_MAX {
-            return Err(too_many());
-        }
-        rows.push(vec![Value::Int(number)]);
-        next = number.checked_add(step);
+    if step == 0 {
+        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "step size cannot equal zero"));
     }
-    Ok(rows)
+    let all = std::iter::successors(start, move |number| number.checked_add(step));
+    Ok(all.take_while(move |&number| if step > 0 { number <= stop } else { number >= stop }))
+}
+
+fn series(args: &[Value], _: &Environment) -> Result<Vec<Vec<Value>>> {
+    if integers(args)?.nth(ROWS_MAX).is_some() {
+        return Err(too_many());
+    }
+    one(integers(args)?.map(Value::Int))
 }
 
 fn exact_series(args: &[Value], _: &Environment) -> Result<Vec<Vec<Value>>> {
