@@ -181,10 +181,12 @@ impl Backend for Database {
         Some(self.context.announcements.subscribe())
     }
 
+    /// Needs no right: it only counts, and the commit itself is checked.
     fn begin_commit(&self) -> Box<dyn Send> {
         Box::new(RunningCommit::new(self.context.clone()))
     }
 
+    /// Needs no right: it only waits.
     fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
         Box::pin(wait_for_commits(self.context.clone()))
     }

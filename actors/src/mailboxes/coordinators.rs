@@ -13,7 +13,7 @@ use trandb_runtime::rpc::Reply;
 /// Under which name a node's coordinators are reached by others.
 pub(crate) const COORDINATORS: &str = "txn";
 
-/// What the supervisor is sent. All but the last come from other nodes.
+/// The messages of the coordinators' supervisor. Other nodes send all of them except `Tick`.
 #[derive(Debug)]
 pub(crate) enum CoordinatorsMessage {
     /// A request about a transaction that began on this node.

@@ -72,7 +72,7 @@ pub(super) struct Unresolved {
 pub(super) struct Holdings {
     held: BTreeMap<TxnId, Held>,
     unresolved: BTreeMap<TxnId, Unresolved>,
-    /// Who writes a key, and whether the write removes it.
+    /// For each key, the transaction that writes it, and whether that write removes the key.
     intents: BTreeMap<EncodedKey, (TxnId, bool)>,
     /// The transactions that refer to a key.
     referrers: BTreeMap<EncodedKey, BTreeSet<TxnId>>,

@@ -1,4 +1,4 @@
-//! What a transaction's coordinator remembers until the commit, and how the commit is parted.
+//! A coordinator remembers its transaction's reads and writes until the commit, and then splits them by partition.
 //!
 //! Writes are buffered; reads are remembered as far as the isolation level wants them checked. The level turns into
 //! *since* timestamps, key by key, which is all that partitions know of it:
@@ -31,7 +31,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
 
-/// What the commit checks of one key.
+/// The conditions that one key must meet at the commit.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct Check {
     /// It must not have changed since then.
@@ -89,8 +89,7 @@ impl Default for Bounds {
 }
 
 impl Coordinator {
-    /// One that reads at `read_at`; [`Timestamp::MAX`] for one that only writes: whatever is there, it is as of when it
-    /// commits.
+    /// A transaction that reads at `read_at`. A transaction that only writes passes [`Timestamp::MAX`], so no earlier write conflicts with it.
     pub fn new(txn: TxnId, isolation: Isolation, read_only: bool, read_at: Timestamp) -> Self {
         Self {
             txn,
@@ -131,7 +130,7 @@ impl Coordinator {
         self.read_only
     }
 
-    /// What it reads at.
+    /// The timestamp of its snapshot.
     pub fn read_at(&self) -> Timestamp {
         self.read_at
     }
@@ -207,7 +206,7 @@ impl Coordinator {
         self.write_bytes + self.read_bytes
     }
 
-    /// What the transaction itself has made of a key: outer none if it has not written it.
+    /// The transaction's own write of a key, if there is one. `Some(None)` is a delete.
     pub fn own(&self, key: &EncodedKey) -> Option<&Option<Bytes>> {
         self.writes.get(key)
     }

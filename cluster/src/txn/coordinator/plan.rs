@@ -19,8 +19,7 @@ pub enum Plan {
         /// Where it is decided: the first of the partitions that it writes in, so that of two that meet in the same two
         /// partitions one comes first in both.
         anchor: PartitionId,
-        /// What each partition prepares before, in parts, one entry each; of the anchor, all parts but the last. Empty if
-        /// one entry does it all.
+        /// The parts that each partition prepares, one log entry each. The anchor's last part is not among them. Empty if the commit is one entry.
         prepares: BTreeMap<PartitionId, Vec<Effects>>,
         /// The anchor's last part, which commits.
         last: Effects,
