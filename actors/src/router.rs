@@ -120,8 +120,11 @@ impl Actor for RouterActor {
 impl RouterState {
     fn map_changed(&mut self) {
         let system = self.context.system();
-        let table = RoutingTable::from_state(&system);
+        let mut table = RoutingTable::from_state(&system);
         let to_reach = self.context.system_to_reach();
+        if to_reach.epoch > system.epoch {
+            table.take_rules_from(&to_reach);
+        }
         self.context.hub.set_instances(to_reach.instances());
         self.context.hub.set_peers(self.whereabouts.peers(&to_reach, self.context.node));
         self.routes.table = Arc::new(table);

@@ -44,6 +44,11 @@ impl RoutingTable {
         }
     }
 
+    /// Replaces its users and rights with those of a later state.
+    pub fn take_rules_from(&mut self, later: &SystemState) {
+        self.rules = Self::from_state(later).rules;
+    }
+
     /// The epoch that it shows.
     pub fn epoch(&self) -> Epoch {
         self.epoch

@@ -42,7 +42,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::{Semaphore, broadcast, watch};
+use tokio::sync::{Semaphore, SetOnce, broadcast, watch};
 use tokio::time::Instant;
 use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::replica::Now;
@@ -122,6 +122,8 @@ pub(crate) struct NodeContext {
     /// Why the node can go on no more, once that is so.
     pub(crate) failed: watch::Sender<Option<Fatal>>,
     pub(crate) stopping: AtomicBool,
+    /// Set once the routes have every change that the system group committed before this node started.
+    pub(crate) caught_up: SetOnce<()>,
     /// The system group's state as applied here.
     pub(crate) system: watch::Sender<Arc<SystemState>>,
     /// The same as the log had it when the node started, until it shows what became of that.
@@ -188,6 +190,19 @@ impl NodeContext {
     /// Milliseconds since the node started.
     pub(crate) fn uptime_ms(&self) -> u64 {
         self.started.elapsed().as_millis() as u64
+    }
+
+    /// Checks that this node's users and keyspaces are not those from before its start.
+    ///
+    /// # Errors
+    /// `unavailable` until it has caught up with the system group.
+    pub(crate) fn check_caught_up(&self) -> Result<(), Error> {
+        match self.caught_up.initialized() {
+            true => Ok(()),
+            false => {
+                Err(Error::unavailable("the node has not caught up with the system group since it started"))
+            }
+        }
     }
 
     /// Whether this node is handing over and will stop.

@@ -34,8 +34,8 @@ impl SystemGroup {
     }
 }
 
-/// The system group's state as it will be if all of this node's log is committed. It may not be: this says by which peers a node
-/// that restarts finds out, and nothing else.
+/// The system group's state as it will be if all of this node's log is committed. It may not be. So a node that restarts takes
+/// only two things from it: the peers to ask, and the users that may see its status meanwhile.
 #[derive(Debug, Clone)]
 pub(crate) struct ExpectedSystem {
     pub(crate) state: SystemState,

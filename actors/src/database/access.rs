@@ -38,11 +38,13 @@ impl Database {
     /// The user with these credentials; none as long as there are no users.
     ///
     /// # Errors
-    /// `unauthenticated` for wrong credentials, and for none where there are users; `overloaded` when many sign in at once.
+    /// `unauthenticated` for wrong credentials, and for none where there are users; `overloaded` when many sign in at once;
+    /// `unavailable` for credentials that the node may not know yet.
     pub async fn sign_in(&self, credentials: Option<Credentials>) -> Result<Option<SignedIn>, Error> {
+        let can_tell = if credentials.is_some() { self.context.check_caught_up() } else { Ok(()) };
         let rules = self.rules();
         if rules.are_open() {
-            return Ok(None);
+            return can_tell.map(|()| None);
         }
         let result = match credentials {
             None => rules.check(None, &Need::SignedIn).map(|()| None),
@@ -59,6 +61,7 @@ impl Database {
         };
         if result.is_err() {
             metrics::counter!("trandb_sign_ins_refused_total").increment(1);
+            can_tell?;
         }
         result
     }
@@ -99,6 +102,15 @@ impl Database {
         Ok(signed)
     }
 
+    /// The rules that requests are checked against.
+    ///
+    /// # Errors
+    /// `unavailable` until the node has caught up with the system group.
+    pub(super) fn current_rules(&self) -> Result<Arc<Rules>, Error> {
+        self.context.check_caught_up().map(|()| self.rules())
+    }
+
+    /// The rules as far as this node knows them. They may be old just after a start.
     pub(super) fn rules(&self) -> Arc<Rules> {
         self.routes.borrow().table.rules().clone()
     }
@@ -180,7 +192,7 @@ impl Database {
     /// # Errors
     /// `unauthenticated` for nobody, `denied` for a user who may not.
     pub(super) fn allow(&self, context: &RequestContext, need: &Need<'_>) -> Result<(), Error> {
-        let rules = self.rules();
+        let rules = self.current_rules()?;
         rules.check(self.user(&rules, context), need)
     }
 

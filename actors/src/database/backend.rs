@@ -22,6 +22,7 @@ use trandb_gateway::{Backend, Place};
 
 impl Backend for Database {
     fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
+        self.context.check_caught_up()?;
         Database::keyspace(self, name)
     }
 
@@ -147,7 +148,9 @@ impl Backend for Database {
     }
 
     fn may_look(&self, user: Option<SignedIn>) -> Result<(), Error> {
-        self.allow(&RequestContext { user, ..RequestContext::until(Instant::now()) }, &Need::SignedIn)
+        let (rules, context) =
+            (self.rules(), RequestContext { user, ..RequestContext::until(Instant::now()) });
+        rules.check(self.user(&rules, &context), &Need::SignedIn)
     }
 
     fn access(

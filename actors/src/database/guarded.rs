@@ -1,6 +1,6 @@
 //! Requests of clients: done if whoever asks may, within his limits, and told to the audit log where a keyspace wants that.
 
-use super::{Database, OpReply, RequestContext};
+use super::{Database, OpReply, RequestContext, refuse_all};
 use crate::context::Whose;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -48,7 +48,10 @@ fn answer_bytes(response: &TxnResponse) -> usize {
 impl Database {
     /// Does the operations that whoever asks may do, and refuses the others.
     pub(super) async fn execute_allowed(&self, ops: Vec<KeyOp>, context: &RequestContext) -> Vec<OpReply> {
-        let rules = self.rules();
+        let rules = match self.current_rules() {
+            Ok(rules) => rules,
+            Err(error) => return refuse_all(&ops, &error),
+        };
         if rules.are_silent() {
             return self.execute(ops, context).await;
         }
@@ -93,7 +96,7 @@ impl Database {
         scan: ScanRequest,
         context: &RequestContext,
     ) -> Result<Page, Error> {
-        let rules = self.rules();
+        let rules = self.current_rules()?;
         if rules.are_silent() {
             return self.scan(scan, context).await;
         }
@@ -118,7 +121,7 @@ impl Database {
         request: TxnRequest,
         context: &RequestContext,
     ) -> Result<TxnResponse, Error> {
-        let rules = self.rules();
+        let rules = self.current_rules()?;
         if rules.are_silent() {
             return self.txn(request, context).await;
         }

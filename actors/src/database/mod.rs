@@ -74,6 +74,10 @@ fn within_limit(routes: &Routes, key: &EncodedKey) -> Result<(), Error> {
     routes.over_limit.get(&key.keyspace()).map_or(Ok(()), |why| Err(Error::over_limit(why)))
 }
 
+fn refuse_all(ops: &[KeyOp], error: &Error) -> Vec<OpReply> {
+    ops.iter().map(|_| OpReply { result: Err(error.clone()), forwarded: false }).collect()
+}
+
 /// Makes the value in an answer what it was when it was written.
 fn restore(keyspace: KeyspaceId, answer: &mut Result<KeyResult, Error>) {
     if keyspace.compression() != Compression::None
@@ -166,7 +170,7 @@ impl Database {
     /// Does operations on keys; results come in the same order. They may be done in any order.
     pub async fn execute(&self, ops: Vec<KeyOp>, context: &RequestContext) -> Vec<OpReply> {
         if let Err(error) = self.check_past(&ops, context).await {
-            return ops.iter().map(|_| OpReply { result: Err(error.clone()), forwarded: false }).collect();
+            return refuse_all(&ops, &error);
         }
         let replies = self.execute_settled(ops, context).await.into_iter();
         replies

@@ -125,6 +125,7 @@ impl Database {
         let partitions = state.partitions.keys().map(|&id| (id, leaders.of(id)));
         let (partitions, lacking) = PartitionsHealth::assess(leaders.of(PartitionId::SYSTEM), partitions);
         reasons.extend(lacking);
+        reasons.extend(self.context.check_caught_up().err().map(|why| why.message));
         // Others serve in place of wrong replicas.
         let mut details = self.context.alarms.texts();
         // Reads and deletes go on, and no other node would take the values.

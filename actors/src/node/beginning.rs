@@ -4,7 +4,7 @@ use super::forming::{self, Formed, Newcomer, Receptionist};
 use super::parts::Parts;
 use super::root::{self, RootArguments};
 use super::storage::Storage;
-use super::{Addresses, Doors, StartError, gateway_options, http_options, members, room};
+use super::{Addresses, Doors, StartError, catching_up, gateway_options, http_options, members, room};
 use crate::alarms::Alarms;
 use crate::context::{
     ExpectedSystem, Fatal, Granted, Memory, Meters, NodeContext, Routes, SignIns, SystemGroup, Timestamps,
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::{Semaphore, broadcast, watch};
+use tokio::sync::{Semaphore, SetOnce, broadcast, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -119,6 +119,7 @@ impl Beginning {
             announcements: broadcast::Sender::new(ANNOUNCEMENTS_MAX),
             failed: watch::Sender::new(None),
             stopping: AtomicBool::new(false),
+            caught_up: SetOnce::new(),
             system: watch::Sender::new(Arc::default()),
             expected_system: Arc::new(ArcSwapOption::new(place.expected)),
             routes: watch::Sender::new(Arc::new(Routes::default())),
@@ -157,6 +158,7 @@ impl Beginning {
         parts.root = Some(root);
         parts.chores = vec![
             tokio::spawn(crate::replica::checkpoint_loop(context.clone(), system.clone())),
+            tokio::spawn(catching_up::watch(context.clone(), system.clone())),
             tokio::spawn(crate::retention::keep_log_short(context.clone(), system, wal_actor)),
             tokio::spawn(room::watch_log(context.clone())),
             tokio::spawn(members::heed_reverted(context.clone())),
@@ -175,6 +177,7 @@ impl Beginning {
         let cluster = wait_for_cluster(&context, &failed, storage.identity().cluster).await?;
         storage.remember(place.me, cluster)?;
         hub.set_cluster(cluster);
+        catching_up::wait(&context).await;
 
         let database = Database::new(context.clone());
         let backend = Arc::new(database.clone());

@@ -11,6 +11,7 @@
 //! exit code, and nothing is left behind.
 
 mod beginning;
+mod catching_up;
 mod error;
 mod forming;
 mod handover;

@@ -107,6 +107,11 @@ impl SystemMachine {
         self.applied.lock().expect("no holder of the lock panics")
     }
 
+    /// The term of the last entry that the published state holds.
+    pub(crate) fn applied_term(&self) -> u64 {
+        self.applied_now().at.id.term
+    }
+
     /// Entries applied since the last checkpoint.
     pub(crate) fn entries_since_checkpoint(&self) -> u64 {
         let applied = self.applied_now().at.id.index;

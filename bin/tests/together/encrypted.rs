@@ -162,7 +162,8 @@ fn the_secret_of_the_disk_and_rights_change_under_load_without_a_failed_request(
             node.sigterm();
             assert_eq!(node.wait_exit(), Some(0));
             node.restart();
-            assert_eq!(trandb(&addrs, &["role", "grant", "seller", "read,write", name]).0, 0);
+            let (code, _, error) = trandb(&addrs, &["role", "grant", "seller", "read,write", name]);
+            assert_eq!(code, 0, "{error}");
             let before = done.load(Ordering::Relaxed);
             eventually("further writes", || match done.load(Ordering::Relaxed) {
                 now if now >= before + 20 => Ok(()),

@@ -419,3 +419,42 @@ fn somebody_else_may_say_who_it_is() {
     };
     assert!(connect("ada").is_ok() && connect("bob").is_err());
 }
+
+/// Without a majority the node cannot catch up, so it stays in the state that otherwise lasts for a moment.
+#[test]
+fn a_restarted_node_does_not_use_old_rights() {
+    let mut cluster = Cluster::start(3, &["--partitions", "4", "--replication", "1"]);
+    let paths: Vec<String> = (0..24).map(|key| format!("/keys/k{key}")).collect();
+    for path in &paths {
+        assert_eq!(status(&cluster.nodes[0], "", "PUT", path, "secret"), 200);
+    }
+    // A node without a checkpoint of the system group would not open its doors at all. It writes one twice a second.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    let [first, second, third] = &mut cluster.nodes[..] else { unreachable!("three were started") };
+    let [ada, rita, will] = ["ada", "rita", "will"].map(|name| basic(name, PASSWORD));
+    put_user(first, "", "ada", &["admin"]);
+    put_user(first, &ada, "rita", &["reader"]);
+    first.sigterm();
+    assert_eq!(first.wait_exit(), Some(0));
+    put_user(second, &ada, "rita", &[]);
+    put_user(second, &ada, "will", &["writer"]);
+    second.kill9();
+    third.kill9();
+
+    first.restart_with(&[]);
+    first.wait_logged_times("the node serves", 2);
+    let once = |who: &str, path: &str| first.http_once("GET", path, &[("authorization", who)], b"").status;
+    for path in &paths {
+        assert_eq!(once(&rita, path), 503, "her right was revoked while the node was down");
+    }
+    assert_eq!(once(&will, &paths[0]), 503, "the node cannot know that the password is wrong");
+    assert_eq!(once(&ada, "/admin/users"), 503, "the list would be old");
+    assert_eq!(once(&ada, "/admin/cluster"), 200);
+    assert_eq!(status(first, "", "GET", "/admin/cluster", ""), 401);
+    assert!(first.http_once("GET", "/readyz", &[], b"").text().contains("has not caught up"));
+
+    second.restart_with(&[]);
+    third.restart();
+    assert_eq!(status(first, &rita, "GET", &paths[0], ""), 403);
+    assert_eq!(status(first, &will, "GET", &paths[0], ""), 200);
+}

@@ -131,9 +131,13 @@ impl Source {
 
     /// Makes the keyspace of the catalog, unless it is there.
     async fn catalog(&self) -> Result<()> {
-        match self.backend.keyspace(Some(CATALOG)) {
-            Ok(_) => Ok(()),
-            Err(_) => self.make(CATALOG, KeyPlacement::Hash).await,
+        let look = || self.backend.keyspace(Some(CATALOG)).map(drop);
+        if look().is_ok() {
+            return Ok(());
+        }
+        match self.ask(REQUEST_MAX, |_| std::future::ready(look())).await {
+            Err(error) if error.code == ErrorCode::NotFound => self.make(CATALOG, KeyPlacement::Hash).await,
+            found => found.map_err(translated),
         }
     }
 
