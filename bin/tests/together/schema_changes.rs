@@ -141,3 +141,35 @@ fn a_node_that_does_not_know_an_index_yet_leaves_no_entry_behind() {
     building.join().expect("it is built");
     run(&mut early, "INSERT INTO t VALUES (5, 40)");
 }
+
+#[test]
+fn a_build_that_waits_for_the_catalog_can_be_cancelled_and_is_finished_later() {
+    let (_cluster, [mut changer, mut writer, mut other]) = start();
+    run(&mut writer, "BEGIN; UPDATE t SET n = 0");
+    let cancel = changer.cancel_token();
+    let building = std::thread::spawn(move || ask(&mut changer, "CREATE INDEX waits ON t (n)"));
+    wait_for_row(&mut other, "SELECT 1 FROM pg_stat_progress_create_index");
+    run(&mut other, "BEGIN; CREATE TABLE holds_the_catalog ()");
+    cancel.cancel_query(postgres::NoTls).expect("is sent");
+    eventually("the end of the build", || if building.is_finished() { Ok(()) } else { Err("it waits") });
+    assert_eq!(building.join().expect("it ends"), "57014");
+    run(&mut writer, "COMMIT");
+    run(&mut other, "ROLLBACK");
+    wait_for_row(&mut other, "SELECT 1 FROM pg_index WHERE indexrelid = 'waits'::regclass AND indisvalid");
+}
+
+#[test]
+fn no_node_reads_an_index_after_its_drop() {
+    let cluster = Cluster::start(3, &["--partitions", "2"]);
+    let [mut changer, mut reader] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
+    run(
+        &mut changer,
+        "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE INDEX goes ON t (n); INSERT INTO t VALUES (1, 10)",
+    );
+    let query = "SELECT id FROM t WHERE n = 10";
+    assert!(ask(&mut reader, &format!("EXPLAIN {query}")).contains("goes"));
+    // Outside of `BEGIN`, the server would hide a failure by repeating the statement.
+    run(&mut reader, "BEGIN");
+    run(&mut changer, "DROP INDEX goes");
+    assert_eq!(ask(&mut reader, query), "1");
+}

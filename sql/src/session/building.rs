@@ -9,13 +9,14 @@
 //!
 //! **Caveat:** a node takes over after a statement of one of its clients, with that client's rights. In a cluster with users that must be a superuser.
 
-use super::{Answer, Session};
-use crate::catalog::{Catalog, Index, Object, ObjectId, Table, write_object};
+use super::{Answer, Prepared, Session};
+use crate::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table, write_object};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::text::quote_name;
 use crate::schema::{ROWS_AT_ONCE, duplicate, fill_next};
-use crate::store::{Amendment, Begin, CATALOG, Lock, LockMode, Store};
+use crate::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode, Store};
 use bytes::Bytes;
+use sqlparser::ast::Statement;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -138,6 +139,37 @@ impl Session {
         }
         let checked = self.check_new_rules(before, waited).await;
         built.and(checked).map_err(|error| error.hint("The rest of the transaction is committed."))
+    }
+
+    /// Before a `DROP INDEX`: all nodes stop reading its indexes while they still write them. If the drop never comes, the indexes count as
+    /// abandoned builds, and are published again.
+    pub(super) async fn retire_indexes(&mut self, prepared: &Prepared, statement: &Statement) -> Result<()> {
+        // A trial finds the indexes, and the reasons for which they must stay.
+        let (before, notices) = (self.catalog(true).await?, self.notices.len());
+        self.begin(Some(Isolation::ReadCommitted), None, true, None).await?;
+        // The statement itself is repeated after a conflict.
+        if let Err(error) = self.run(prepared, statement, &[], None).await
+            && !error.is_retryable()
+        {
+            return Err(error);
+        }
+        let after = self.catalog(false).await?;
+        self.roll_back().await;
+        self.notices.truncate(notices);
+        let mut has_retired = false;
+        for table in before.tables().filter(|table| table.schema != TEMPORARY) {
+            let goes = |index: &&Index| !index.is_building && find(&after, (table.id, index.id)).is_none();
+            for index in table.indexes.iter().filter(goes) {
+                let retire =
+                    |table: &mut Table| change_index(table, index.id, |index| index.is_building = true);
+                self.change_table(table.id, retire).await?;
+                has_retired = true;
+            }
+        }
+        if has_retired {
+            self.shared.database.wait_for_nodes().await;
+        }
+        Ok(())
     }
 
     /// Work for another task, now and then: it finishes the indexes whose builder has died.

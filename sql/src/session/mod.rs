@@ -24,6 +24,7 @@ mod rules;
 mod schema_changes;
 mod settings;
 mod shared;
+mod table_steps;
 mod temporary;
 
 pub use copy::{CopyIn, Format};
@@ -416,6 +417,11 @@ impl Session {
         mut receiver: Option<&mut dyn Receiver>,
     ) -> Result<Answer> {
         let may_repeat = is_alone && self.open.is_none();
+        if may_repeat
+            && matches!(statement, Statement::Drop { object_type: sqlparser::ast::ObjectType::Index, .. })
+        {
+            Box::pin(self.retire_indexes(prepared, statement)).await?;
+        }
         for run in 1.. {
             if self.open.is_none() {
                 let once = if may_repeat && run == 1 { self.once(prepared, statement).await? } else { None };
@@ -427,7 +433,8 @@ impl Session {
             let mut taken = 0;
             let receiver =
                 receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
-            let result = match self.run(prepared, statement, params, receiver).await {
+            let result = self.run(prepared, statement, params, receiver).await;
+            let result = match result {
                 Ok(answer) if is_alone && !matches!(answer, Answer::CopyIn(_)) => {
                     self.end_implicit().await.map(|()| answer)
                 }

@@ -4,15 +4,13 @@
 
 use super::{Answer, Planned, Prepared, Receiver, Session};
 use crate::bind::object_name;
-use crate::catalog::{Catalog, ForeignKey, Object, ObjectId, Relation, Table, bump_version, write_object};
+use crate::catalog::{Catalog, ForeignKey, ObjectId, Relation, Table};
 use crate::change::{Change, ChangeKind};
-use crate::error::{Result, SqlError, state};
+use crate::error::{Result, SqlError};
 use crate::expr::Environment;
-use crate::store::{Begin, Isolation};
 use crate::value::Value;
 use sqlparser::ast::{CopySource, Statement};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// How long writers wait at first. Where it was not enough, they wait for twice as long.
@@ -118,49 +116,6 @@ impl Session {
                 return Err(SqlError::canceled());
             }
             self.shared.database.sleep(LOOK_MICROS).await;
-        }
-    }
-
-    /// Changes what is known of a table, in a transaction of its own. Another change of it may come first: then this one begins again.
-    pub(super) async fn change_table(
-        &self,
-        id: ObjectId,
-        change: impl Fn(&mut Table) + Send + Sync,
-    ) -> Result<()> {
-        let database = &self.shared.database;
-        loop {
-            let catalog = self.shared.catalog(true).await?;
-            let Some(table) = catalog.table(id) else { return Ok(()) };
-            let mut table = (**table).clone();
-            change(&mut table);
-            let mut store =
-                database.begin(Begin { isolation: Isolation::RepeatableRead, ..Begin::default() }).await?;
-            let object = Object::Table(Arc::new(table));
-            let written = match bump_version(&mut *store).await {
-                Ok(version) if version != catalog.version + 1 => {
-                    Err(SqlError::new(state::SERIALIZATION_FAILURE, "the catalog has changed"))
-                }
-                Ok(version) => write_object(&mut *store, id, Some(&object)).await.map(|()| version),
-                Err(error) => Err(error),
-            };
-            let done = match written {
-                Ok(version) => store.commit().await.map(|()| version),
-                Err(error) => {
-                    store.abort().await;
-                    Err(error)
-                }
-            };
-            match done {
-                Ok(version) => {
-                    let mut newer = (*catalog).clone();
-                    newer.put(object);
-                    newer.version = version;
-                    self.shared.changed(Arc::new(newer));
-                    return Ok(());
-                }
-                Err(error) if error.is_retryable() || error.is_open() => {}
-                Err(error) => return Err(error),
-            }
         }
     }
 }

@@ -47,7 +47,7 @@ impl Session {
             .await;
             Store::abort(store).await;
             if let Err(error) = waited.clone().transpose().and(checked) {
-                self.change_table(now.id, |table| table.take_rules_back(&then)).await?;
+                self.repair_table(now.id, |table| table.take_rules_back(&then)).await?;
                 outcome = outcome.and(Err(error));
             }
         }

@@ -1,0 +1,90 @@
+//! The steps of a schema change that are transactions of their own, before or after the client's.
+
+use super::Session;
+use crate::catalog::{Object, ObjectId, Table, VERSION, bump_version, write_object};
+use crate::error::{Result, SqlError, state};
+use crate::store::{Begin, CATALOG, Isolation, Lock, LockMode, Store};
+use bytes::Bytes;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a step waits for the catalog's lock before it looks for a cancellation. So a cancelled statement can usually still clean up.
+const LOCK_WAIT: Duration = Duration::from_secs(1);
+
+impl Session {
+    /// Changes a table's definition.
+    ///
+    /// # Errors
+    /// `57014` if the statement is cancelled while another transaction holds the catalog's lock.
+    pub(super) async fn change_table(
+        &self,
+        id: ObjectId,
+        change: impl Fn(&mut Table) + Send + Sync,
+    ) -> Result<()> {
+        self.take_step(id, &change, true).await
+    }
+
+    /// The same for a change that no other session would make up for. It cannot be cancelled.
+    pub(super) async fn repair_table(
+        &self,
+        id: ObjectId,
+        change: impl Fn(&mut Table) + Send + Sync,
+    ) -> Result<()> {
+        self.take_step(id, &change, false).await
+    }
+
+    async fn next_version(&self, store: &mut dyn Store, may_give_up: bool) -> Result<i64> {
+        let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
+        while store.try_lock(&CATALOG.into(), &keys, lock, LOCK_WAIT).await?.is_none() {
+            let wanted = self.go_on().await;
+            if may_give_up {
+                wanted?;
+            }
+        }
+        bump_version(store).await
+    }
+
+    /// If another change of the catalog comes first, the step begins again.
+    async fn take_step(
+        &self,
+        id: ObjectId,
+        change: &(dyn Fn(&mut Table) + Send + Sync),
+        may_give_up: bool,
+    ) -> Result<()> {
+        let database = &self.shared.database;
+        loop {
+            let catalog = self.shared.catalog(true).await?;
+            let Some(table) = catalog.table(id) else { return Ok(()) };
+            let mut table = (**table).clone();
+            change(&mut table);
+            let mut store =
+                database.begin(Begin { isolation: Isolation::RepeatableRead, ..Begin::default() }).await?;
+            let object = Object::Table(Arc::new(table));
+            let written = match self.next_version(&mut *store, may_give_up).await {
+                Ok(version) if version != catalog.version + 1 => {
+                    Err(SqlError::new(state::SERIALIZATION_FAILURE, "the catalog has changed"))
+                }
+                Ok(version) => write_object(&mut *store, id, Some(&object)).await.map(|()| version),
+                Err(error) => Err(error),
+            };
+            let done = match written {
+                Ok(version) => store.commit().await.map(|()| version),
+                Err(error) => {
+                    store.abort().await;
+                    Err(error)
+                }
+            };
+            match done {
+                Ok(version) => {
+                    let mut newer = (*catalog).clone();
+                    newer.put(object);
+                    newer.version = version;
+                    self.shared.changed(Arc::new(newer));
+                    return Ok(());
+                }
+                Err(error) if error.is_retryable() || error.is_open() => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
