@@ -129,6 +129,13 @@ pub trait Backend: Send + Sync + 'static {
     fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {
         None
     }
+    /// Whether a statement may take so many more bytes of the node's memory.
+    ///
+    /// # Errors
+    /// `overloaded`, with the figures.
+    fn check_memory(&self, _bytes: u64) -> Result<(), Error> {
+        Ok(())
+    }
     /// An SQL commit begins. It runs until the answer is dropped.
     fn begin_commit(&self) -> Box<dyn Send> {
         Box::new(())

@@ -26,3 +26,4 @@ pub use http::{Admission, HttpOptions, serve_http, serve_waiting};
 pub use native::serve_native;
 pub use options::{GatewayOptions, LARGE_BYTES, REQUEST_TIMEOUT_MAX_MS};
 pub use postgres::{PostgresOptions, run_errand, serve_postgres};
+pub use trandb_sql::STACK_BYTES;

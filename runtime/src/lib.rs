@@ -24,3 +24,4 @@ pub mod strangers;
 pub mod telemetry;
 pub mod tls;
 pub mod wal;
+pub mod workers;

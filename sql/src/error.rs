@@ -150,6 +150,8 @@ pub mod state {
     pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
     /// A statement is nested too deep.
     pub const STATEMENT_TOO_COMPLEX: &str = "54001";
+    /// A query selects too many columns.
+    pub const TOO_MANY_COLUMNS: &str = "54011";
     /// As many are connected as may be.
     pub const TOO_MANY_CONNECTIONS: &str = "53300";
     /// The node stops.

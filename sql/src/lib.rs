@@ -12,16 +12,18 @@
 //! | `parse.rs`, `bind/` | from text to plans |
 //! | `plan/`, `exec/`, `expr/` | plans, running them, and the expressions in them |
 //! | `errand/` | what is done with rows where they lie |
+//! | `effort.rs` | counts the work of a statement, so that a heavy one can be stopped |
 //! | `change/`, `schema/` | statements that change rows, and those that change tables |
 //! | `catalog/`, `system/` | what there is, and how clients ask about it |
 //! | `store/` | keys, rows, and the database below |
 //! | `types.rs`, `value/` | types and values |
 //!
-//! Nothing here has a clock, a task or a network: [`store::Database`] brings them. So the simulation runs this code as it ships.
+//! Nothing here has a clock, a task or a network: [`store::Database`] brings them.
 
 pub mod bind;
 pub mod catalog;
 pub mod change;
+pub mod effort;
 pub mod enums;
 pub mod errand;
 pub mod error;
@@ -43,3 +45,6 @@ pub use error::{Result, SqlError, state};
 
 /// The name of the only database.
 pub const DATABASE: &str = "trandb";
+
+/// The stack that a thread needs for the deepest statement that is accepted, in an unoptimised build. Only the part in use takes memory.
+pub const STACK_BYTES: usize = 256 << 20;

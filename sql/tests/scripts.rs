@@ -29,7 +29,7 @@ macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { branches changes characters columns comments cursors deferred dumped enums expressions functions indexes lateral locking merge modes psql queries refused savepoints schema statistics temporary together tools transactions with zones }
+scripts! { branches changes characters columns comments cursors deferred dumped enums expressions extremes functions indexes lateral locking merge modes psql queries refused savepoints schema statistics temporary together tools transactions with zones }
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
@@ -428,6 +428,13 @@ fn a_series_is_not_gathered_in_memory() {
     let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
     let endless = "FROM generate_series(1, 1000000000000) n";
     assert_eq!(shown(&mut session, &format!("SELECT n {endless} OFFSET 2000 LIMIT 1")), "2001\n");
+    for (rows, answer) in [
+        ("generate_series(1, 1000000000000), unnest(ARRAY[1]) IS NULL", "2001|t\n"),
+        ("* FROM generate_series(0.5, 1e15) WITH ORDINALITY", "2000.5|2001\n"),
+        ("generate_series('2000-01-01'::timestamp, '3000-01-01', '1 s')", "2000-01-01 00:33:20\n"),
+    ] {
+        assert_eq!(shown(&mut session, &format!("SELECT {rows} OFFSET 2000 LIMIT 1")), answer);
+    }
     let error = run(&mut session, &format!("SELECT array_agg(n) {endless}")).expect_err("is too much");
     assert_eq!(error.state(), "53200");
 }

@@ -28,7 +28,7 @@ const READ: Duration = Duration::from_millis(100);
 const REST: Duration = Duration::from_secs(2);
 
 /// More bytes than a node can take up in a second.
-const FILLED_PER_SECOND: u64 = 4 << 30;
+pub(super) const FILLED_PER_SECOND: u64 = 4 << 30;
 
 /// What a value costs beside its own bytes and its key's, whatever its size: its places in the state, in the log's buffers
 /// and in what waits to be checkpointed.

@@ -3,6 +3,7 @@
 
 mod fatal;
 mod granted;
+mod headroom;
 pub(crate) mod limits;
 mod load;
 mod memory;
@@ -17,6 +18,7 @@ mod transactions;
 
 pub use fatal::Fatal;
 pub(crate) use granted::Granted;
+pub(crate) use headroom::Headroom;
 pub(crate) use load::{Load, tell_loads};
 pub(crate) use memory::{Memory, watch_memory};
 pub(crate) use meters::{Held, Meters, Whose};
@@ -101,6 +103,8 @@ pub(crate) struct NodeContext {
     pub large_writes: LargeWrites,
     /// What may be put here yet.
     pub memory: Memory,
+    /// The memory that is left for SQL statements.
+    pub(crate) headroom: Headroom,
     /// The transactions that began here.
     pub transactions: Transactions,
     /// Passwords that are being checked.

@@ -184,6 +184,11 @@ impl Backend for Database {
         Some(self.context.announcements.subscribe())
     }
 
+    /// Needs no right: it only measures.
+    fn check_memory(&self, bytes: u64) -> Result<(), Error> {
+        self.context.headroom.check(bytes, self.context.now())
+    }
+
     /// Needs no right: it only counts, and the commit itself is checked.
     fn begin_commit(&self) -> Box<dyn Send> {
         Box::new(RunningCommit::new(self.context.clone()))

@@ -15,7 +15,7 @@ pub(crate) async fn serve_errand(context: &Arc<NodeContext>, call: ErrandCall) -
     let ErrandCall { errand, within_ms, user, from } = call;
     let until = Instant::now() + Duration::from_millis(within_ms);
     let asked = RequestContext { user, from, ..RequestContext::until(until) };
-    run_errand(&Database::new(context.clone()), &errand, asked).await
+    run_errand(Arc::new(Database::new(context.clone())), &errand, asked).await
 }
 
 impl Database {

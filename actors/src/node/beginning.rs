@@ -7,8 +7,8 @@ use super::storage::Storage;
 use super::{Addresses, Doors, StartError, catching_up, gateway_options, http_options, members, room};
 use crate::alarms::Alarms;
 use crate::context::{
-    ExpectedSystem, Fatal, Granted, Memory, Meters, NodeContext, Routes, SignIns, SystemGroup, Timestamps,
-    Transactions, tell_loads, watch_memory,
+    ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, Routes, SignIns, SystemGroup,
+    Timestamps, Transactions, tell_loads, watch_memory,
 };
 use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
 use crate::gauges::Gauges;
@@ -114,6 +114,7 @@ impl Beginning {
             checkpoint_turn: Semaphore::new(1),
             large_writes: LargeWrites::new(large::at_once(config.node.worker_threads())),
             memory,
+            headroom: Headroom::new(self.memory_bytes, self.meter.clone()),
             gauges: Gauges::default(),
             alarms: Alarms::default(),
             announcements: broadcast::Sender::new(ANNOUNCEMENTS_MAX),

@@ -36,6 +36,7 @@ pub use crate::context::Fatal;
 pub use error::StartError;
 pub use options::{DiskWork, Doors, NodeOptions, StorageDoor};
 pub use recovery::{Recovery, RecoveryError};
+pub use trandb_gateway::STACK_BYTES;
 pub use waiting::start_when_there_is_room;
 
 use crate::context::NodeContext;

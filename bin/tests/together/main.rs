@@ -20,6 +20,7 @@ mod errands;
 mod failures;
 mod gone;
 mod health;
+mod heavy;
 mod idle;
 mod invitations;
 mod joining;

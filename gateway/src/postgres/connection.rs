@@ -7,6 +7,7 @@ use super::output::Output;
 use super::running::execute;
 use super::sending::{Early, send};
 use super::store::User;
+use super::watch::Limits;
 use super::{Cancellable, Postgres};
 use crate::backend::Backend;
 use crate::connection::{Closed, Connection, farewell};
@@ -32,6 +33,7 @@ use trandb_cluster::Error;
 use trandb_cluster::access::{Credentials, Hidden, SignedIn};
 use trandb_cluster::wire::Announcement;
 use trandb_runtime::strangers::{Door, Opening, Protocol, recognise, turn_away};
+use trandb_sql::effort::{Watch, watched};
 use trandb_sql::session::{Answer, CopyIn, Session, Status};
 use trandb_sql::{DATABASE, Result, SqlError, state};
 
@@ -255,18 +257,21 @@ async fn run(
 /// Answers messages until the client has no more.
 async fn answer(wire: &mut Wire, session: &mut Session) -> Result<(), End> {
     let mut extended = Extended::default();
+    let watch: Arc<dyn Watch> = Arc::new(Limits::of(&wire.backend));
     while let Some(message) = next(wire, session).await? {
         match message {
             Message::Query(query) => {
                 extended.forget_unnamed();
-                Box::pin(simple(wire, session, &query.query)).await?;
-                look_at_changes(session);
+                watched(watch.clone(), Box::pin(simple(wire, session, &query.query))).await?;
+                look_at_changes(wire, session);
                 ready(wire, session);
             }
             Message::Terminate(_) => break,
             // What comes after a `COPY` has failed.
             Message::CopyData(_) | Message::CopyDone(_) | Message::CopyFail(_) => {}
-            message if message.is_extended_query() => extended.take(message, wire, session).await?,
+            message if message.is_extended_query() => {
+                watched(watch.clone(), std::pin::pin!(extended.take(message, wire, session))).await?
+            }
             _ => return Err(violation("a message came that has no place here")),
         }
     }
@@ -454,8 +459,9 @@ pub(super) fn tell_news(wire: &mut Wire, session: &mut Session) {
 }
 
 /// Has somebody look at a table beside, if much of it has changed.
-pub(super) fn look_at_changes(session: &Session) {
+pub(super) fn look_at_changes(wire: &Wire, session: &Session) {
     if let Some(building) = session.abandoned_builds() {
+        let building = Limits::of(&wire.backend).run(Box::pin(building));
         tokio::spawn(async move {
             if let Err(error) = building.await {
                 tracing::info!(state = error.state(), "could not take over the building of an index");
@@ -463,6 +469,7 @@ pub(super) fn look_at_changes(session: &Session) {
         });
     }
     if let Some(looking) = session.looking() {
+        let looking = Limits::of(&wire.backend).run(Box::pin(looking));
         tokio::spawn(async move {
             if let Err(error) = looking.await {
                 tracing::debug!(%error, "nothing was found out about the rows of a table");
@@ -487,7 +494,10 @@ async fn simple(wire: &mut Wire, session: &mut Session, text: &str) -> Result<()
     }
     let is_alone = statements.len() == 1;
     for statement in statements {
-        let result = match session.prepare_statement(Some(statement), Vec::new()).await {
+        let limits = Limits::of_statement(&wire.backend, session);
+        let prepared =
+            limits.run(std::pin::pin!(session.prepare_statement(Some(statement), Vec::new()))).await;
+        let result = match prepared {
             Ok(prepared) => {
                 let prepared = if is_alone { prepared.of_text(text) } else { prepared };
                 let early = Early { formats: &[], with_columns: true };

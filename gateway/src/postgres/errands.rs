@@ -5,11 +5,13 @@
 
 use super::store::{REQUEST_MAX, Source, translated};
 use super::transaction::{page_of, scan_of};
+use super::watch::Limits;
 use crate::backend::{Backend, RequestContext};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -77,9 +79,12 @@ impl Rest {
     /// Runs an errand on that page. Answers rows that are ready, and whether there are more pages.
     fn step(&mut self, run: &mut Run, page: wire::Page) -> Result<(Vec<Row>, bool)> {
         let page = page_of(page);
-        let rows = run.take(page.entries)?;
-        let has_more = page.next.is_some();
-        self.start = page.next.unwrap_or_default();
+        let mut entries = page.entries.into_iter();
+        let rows = run.take(&mut entries)?;
+        // Rows that had no turn are read again.
+        let next = entries.next().map(|(key, _)| key).or(page.next);
+        let has_more = next.is_some();
+        self.start = next.unwrap_or_default();
         Ok((rows, has_more))
     }
 }
@@ -89,10 +94,15 @@ impl Rest {
 /// # Errors
 /// `invalid` for one that this node does not understand or that fails; those of the database.
 pub async fn run_errand(
-    backend: &dyn Backend,
+    backend: Arc<dyn Backend>,
     request: &[u8],
     context: RequestContext,
 ) -> Result<Bytes, Error> {
+    let limits = Limits { until: Some(context.deadline), ..Limits::of(&backend) };
+    limits.run(Box::pin(run_pages(&*backend, request, context))).await
+}
+
+async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContext) -> Result<Bytes, Error> {
     let failed = |error: SqlError| Error::invalid(error.to_string());
     let Request { errand, mut rest } = wire::decode(request)?;
     let mut run = Run::new(Arc::new(Errand::from_bytes(&errand).map_err(failed)?));
@@ -189,6 +199,14 @@ impl Work {
 struct Coming {
     workers: JoinSet<()>,
     answers: mpsc::Receiver<Result<Found>>,
+    /// Stops a worker within a long computation, where its task cannot be aborted.
+    is_cancelled: Arc<AtomicBool>,
+}
+
+impl Drop for Coming {
+    fn drop(&mut self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Answers for Coming {
@@ -226,7 +244,7 @@ pub(super) fn send(
         by_node.entry(leader.filter(|leader| *leader != own)).or_default().push_back(rest);
     }
     let (sender, answers) = mpsc::channel(WAITING_MAX);
-    let mut workers = JoinSet::new();
+    let (mut workers, is_cancelled) = (JoinSet::new(), Arc::new(AtomicBool::new(false)));
     for (node, partitions) in by_node {
         // Where there are more than two processors, some are left to others.
         let processors = std::thread::available_parallelism().map_or(1, |count| count.get() / 2 + 1);
@@ -234,8 +252,10 @@ pub(super) fn send(
         let (source, errand, answers) = (source.clone(), errand.clone(), sender.clone());
         let work = Arc::new(Work { source, errand, partitions: Mutex::new(partitions), answers });
         for _ in 0..count {
-            workers.spawn(work.clone().work(node));
+            let limits =
+                Limits { is_cancelled: Some(is_cancelled.clone()), ..Limits::of(&work.source.backend) };
+            workers.spawn(limits.run(Box::pin(work.clone().work(node))));
         }
     }
-    Ok(Box::new(Coming { workers, answers }))
+    Ok(Box::new(Coming { workers, answers, is_cancelled }))
 }

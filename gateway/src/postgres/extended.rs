@@ -5,6 +5,7 @@ use super::notifications::ready;
 use super::output::format_of;
 use super::running::execute as execute_statement;
 use super::sending::Early;
+use super::watch::Limits;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::data::NoData;
 use pgwire::messages::extendedquery::{
@@ -80,7 +81,7 @@ impl Extended {
                 wire.output.error(&error);
             }
             tell_news(wire, session);
-            look_at_changes(session);
+            look_at_changes(wire, session);
             // Portals end with their transaction.
             if session.status() == trandb_sql::session::Status::Idle {
                 self.portals.clear();
@@ -136,7 +137,8 @@ impl Extended {
             }),
         };
         let types = parse.type_oids.iter().map(ty).collect::<Result<_>>()?;
-        let prepared = session.prepare(&parse.query, types).await?;
+        let limits = Limits::of_statement(&wire.backend, session);
+        let prepared = limits.run(std::pin::pin!(session.prepare(&parse.query, types))).await?;
         self.statements.insert(name, Arc::new(prepared));
         wire.output.push(&ParseComplete::new());
         Ok(())

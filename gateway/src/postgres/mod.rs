@@ -16,6 +16,7 @@ mod scratch;
 mod sending;
 mod store;
 mod transaction;
+mod watch;
 
 pub use errands::run_errand;
 

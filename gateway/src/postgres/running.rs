@@ -3,6 +3,7 @@
 use super::connection::{End, Wire, copy_in, tell_news};
 use super::notifications::follow;
 use super::sending::{Early, Sending};
+use super::watch::{Limits, timed_out};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -59,9 +60,10 @@ async fn execute_in_time(
     is_alone: bool,
     receiver: Option<&mut dyn Receiver>,
 ) -> Result<Answer> {
-    let until = session.settings().known().statement_timeout.map(|limit| Instant::now() + limit);
-    let is_cancelled = session.is_cancelled.clone();
-    let mut statement = std::pin::pin!(session.execute(prepared, params, is_alone, receiver));
+    let limits = Limits::of_statement(&wire.lock().await.backend, session);
+    let (until, is_cancelled) = (limits.until, session.is_cancelled.clone());
+    let statement = std::pin::pin!(session.execute(prepared, params, is_alone, receiver));
+    let mut statement = limits.run(statement);
     loop {
         let look = Instant::now() + LOOK;
         let next = until.map_or(look, |until| until.min(look));
@@ -73,9 +75,7 @@ async fn execute_in_time(
         if is_late || wire.try_lock().is_ok_and(|mut wire| wire.has_client_gone()) {
             is_cancelled.store(true, Ordering::Relaxed);
             return statement.await.map_err(|error| match error.state() {
-                state::QUERY_CANCELED if is_late => {
-                    SqlError::new(state::QUERY_CANCELED, "canceling statement due to statement timeout")
-                }
+                state::QUERY_CANCELED if is_late => timed_out(),
                 _ => error,
             });
         }

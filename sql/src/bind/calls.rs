@@ -103,9 +103,8 @@ impl Binder<'_> {
             return self.array_of(subquery, scope);
         }
         let arguments = arguments(function)?;
-        let bind = |exprs: &[&ast::Expr]| {
-            exprs.iter().map(|expr| self.expr(expr, scope)).collect::<Result<Vec<_>>>()
-        };
+        let mut args =
+            arguments.exprs.iter().map(|expr| self.expr(expr, scope)).collect::<Result<Vec<_>>>()?;
         let filter = function
             .filter
             .as_deref()
@@ -113,16 +112,15 @@ impl Binder<'_> {
             .transpose()?;
         let filter = filter.map(Box::new);
         if let Some(over) = &function.over {
-            return self.window(&name, bind(&arguments.exprs)?, filter, over, scope);
+            return self.window(&name, args, filter, over, scope);
         }
-        let first = arguments.exprs.first().map(|expr| self.expr(expr, scope)).transpose()?;
-        if let Some(found) = AggregateKind::named(&name, first.map(|first| first.ty)) {
+        if let Some(found) = AggregateKind::named(&name, args.first().map(|first| first.ty)) {
             let (kind, ty) = found?;
             if kind == AggregateKind::CountRows && !arguments.is_star {
                 let message = "count(*) must be used to call a parameterless aggregate function";
                 return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
             }
-            let args = self.aggregate_args(kind, bind(&arguments.exprs)?)?;
+            let args = self.aggregate_args(kind, args)?;
             // PostgreSQL computes such an aggregate for the query whose columns these are.
             let mut is_own = !args.iter().any(|arg| arg.reaches(1));
             args.iter().for_each(|arg| arg.columns(0, &mut |_| is_own = true));
@@ -134,14 +132,13 @@ impl Binder<'_> {
             return Ok(Expr::new(Kind::Aggregate(Box::new(aggregate)), ty));
         }
         if name == "grouping" {
-            return self.grouping(bind(&arguments.exprs)?);
+            return self.grouping(args);
         }
         if filter.is_some() || arguments.is_distinct || !arguments.order.is_empty() {
             let message =
                 format!("DISTINCT, FILTER or ORDER BY specified, but {name} is not an aggregate function");
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
         }
-        let mut args = bind(&arguments.exprs)?;
         if let Some((_, names)) = WITH_DEFAULTS.iter().find(|(function, _)| *function == name) {
             args = with_defaults(names, args, &arguments.names)?;
         } else if !arguments.names.is_empty() {

@@ -17,6 +17,10 @@ impl Binder<'_> {
     /// # Errors
     /// Those of names, types and what is not supported.
     pub fn expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        self.operands(|| self.any_expr(expr, scope))
+    }
+
+    fn any_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         use ast::Expr as E;
         let bind = |expr: &ast::Expr| self.expr(expr, scope);
         let condition = |expr: &ast::Expr, what: &str| self.boolean(self.expr(expr, scope)?, what);
@@ -59,7 +63,7 @@ impl Binder<'_> {
             E::IsNotDistinctFrom(left, right) => self.same(bind(left)?, bind(right)?)?,
             E::Between { expr: inner, negated, low, high } => {
                 let (value, low, high) = (bind(inner)?, bind(low)?, bind(high)?);
-                let above = self.compare(Comparison::GreaterOrEqual, value.clone(), low)?;
+                let above = self.compare(Comparison::GreaterOrEqual, self.copy(&value)?, low)?;
                 let below = self.compare(Comparison::LessOrEqual, value, high)?;
                 negate(Expr::new(Kind::And(vec![above, below]), Type::Bool), *negated)
             }
@@ -71,7 +75,7 @@ impl Binder<'_> {
                     let any = all
                         .into_iter()
                         .skip(1)
-                        .map(|item| self.compare(Comparison::Equal, wanted.clone(), item));
+                        .map(|item| self.compare(Comparison::Equal, self.copy(&wanted)?, item));
                     return Ok(negate(
                         Expr::new(Kind::Or(any.collect::<Result<_>>()?), Type::Bool),
                         *negated,
@@ -121,7 +125,7 @@ impl Binder<'_> {
                 for when in conditions {
                     tests.push(match &operand {
                         Some(operand) => {
-                            self.compare(Comparison::Equal, operand.clone(), bind(&when.condition)?)?
+                            self.compare(Comparison::Equal, self.copy(operand)?, bind(&when.condition)?)?
                         }
                         None => condition(&when.condition, "CASE/WHEN")?,
                     });
@@ -203,7 +207,9 @@ impl Binder<'_> {
 
     fn identifier(&self, name: &str, scope: &Scope<'_>) -> Result<Expr> {
         match scope.column(None, name) {
-            Err(error) if error.state() == state::UNDEFINED_COLUMN => scope.whole_row(name).ok_or(error),
+            Err(error) if error.state() == state::UNDEFINED_COLUMN => {
+                self.copy(&scope.whole_row(name).ok_or(error)?)
+            }
             other => other,
         }
     }
@@ -384,6 +390,7 @@ impl Binder<'_> {
             }
             _ => self.expr(root, scope)?,
         };
+        super::bounds::check_subscripts(chain.len())?;
         let mut numbers = Vec::new();
         for access in chain {
             match access {

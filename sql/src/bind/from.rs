@@ -183,6 +183,7 @@ impl Binder<'_> {
         scope: &Scope<'_>,
         before: Option<&Query>,
     ) -> Result<(Query, bool)> {
+        self.count_table(before.map_or(0, |before| before.fields.len()))?;
         let siblings = Scope {
             fields: before.map(|before| before.fields.clone()).unwrap_or_default(),
             parent: scope.parent,

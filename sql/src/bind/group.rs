@@ -29,14 +29,17 @@ impl Binder<'_> {
             return Err(SqlError::unsupported("GROUP BY ALL"));
         };
         let mut exprs: Vec<Expr> = Vec::new();
+        let mut count = 0;
         let mut place = |item: &ast::Expr| -> Result<usize> {
+            count += 1;
+            super::bounds::check_columns(count)?;
             // A name means a column of a table first, and an output only if there is none.
             let is_name = matches!(item, ast::Expr::Identifier(_));
             let is_own = |expr: &Expr| matches!(expr.kind, Kind::Column { level: 0, .. });
             let column = if is_name { self.expr(item, names).ok().filter(is_own) } else { None };
             let expr = match (column, self.output_named(item, fields)?) {
                 (Some(column), _) => column,
-                (None, Some(at)) => outputs[at].clone(),
+                (None, Some(at)) => self.copy(&outputs[at])?,
                 (None, None) => self.settled(self.expr(item, names)?)?,
             };
             super::select::refuse_aggregates(std::slice::from_ref(&expr), "GROUP BY")?;

@@ -9,6 +9,7 @@
 //! | `kept.rs` | texts that the catalog keeps |
 
 mod assign;
+mod bounds;
 mod calls;
 mod change;
 mod expr;
@@ -52,6 +53,10 @@ pub struct Binder<'a> {
     pub params: RefCell<Vec<Type>>,
     next: Cell<usize>,
     depth: Cell<usize>,
+    /// The three counts that `bounds.rs` limits.
+    operators: Cell<usize>,
+    tables: Cell<usize>,
+    copies: Cell<usize>,
     /// What the `WITH` in front of the statement names.
     named: RefCell<Rc<Vec<NamedQuery>>>,
     /// Where the text names objects, if somebody wants to know.
@@ -100,6 +105,9 @@ impl<'a> Binder<'a> {
             params: RefCell::new(params),
             next: Cell::new(0),
             depth: Cell::new(0),
+            operators: Cell::new(0),
+            tables: Cell::new(0),
+            copies: Cell::new(0),
             named: RefCell::default(),
             mentions: RefCell::default(),
         }

@@ -112,6 +112,7 @@ impl Binder<'_> {
     pub(super) fn with(&self, with: Option<&ast::With>, scope: &mut Names<'_>) -> Result<Vec<(usize, Plan)>> {
         let mut plans = Vec::new();
         for cte in with.iter().flat_map(|with| &with.cte_tables) {
+            self.count_table(0)?;
             let name = ident(&cte.alias.name);
             let is_recursive = with.is_some_and(|with| with.recursive);
             let mut query = match (&*cte.query.body, is_recursive) {
@@ -207,7 +208,7 @@ impl Binder<'_> {
                     other => return Err(SqlError::unsupported(format!("{op} {other}"))),
                 };
                 let (left, right) =
-                    self.nested(|| Ok((self.set_expr(left, scope)?, self.set_expr(right, scope)?)))?;
+                    self.operands(|| Ok((self.set_expr(left, scope)?, self.set_expr(right, scope)?)))?;
                 self.combine(*op, all, left, right)
             }
             other => Err(SqlError::unsupported(format!("{other} as a query"))),
@@ -216,6 +217,7 @@ impl Binder<'_> {
 
     /// All visible columns of a relation.
     fn whole(&self, relation: Relation) -> Result<Query> {
+        self.count_table(0)?;
         let query = self.relation(relation)?;
         let visible = query.fields.iter().enumerate().filter(|(_, field)| !field.is_hidden);
         let exprs = visible.map(|(index, field)| Expr::column(index, field.ty, field.modifier)).collect();
@@ -225,6 +227,7 @@ impl Binder<'_> {
 
     fn values(&self, values: &ast::Values, scope: &Names<'_>) -> Result<Query> {
         let width = values.rows.first().map_or(0, |row| row.content.len());
+        super::bounds::check_columns(width)?;
         let inner = Scope::below(scope.parent);
         let mut columns: Vec<Vec<Expr>> = vec![Vec::with_capacity(values.rows.len()); width];
         for row in &values.rows {

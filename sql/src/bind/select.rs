@@ -49,7 +49,7 @@ impl Binder<'_> {
         let mut keys = Vec::new();
         for key in order {
             let expr = match self.output_named(&key.expr, &selected.fields)? {
-                Some(at) => selected.outputs[at].clone(),
+                Some(at) => self.copy(&selected.outputs[at])?,
                 None => self.expr(&key.expr, &names)?,
             };
             keys.push(self.sort_key(key, expr)?);
@@ -58,7 +58,7 @@ impl Binder<'_> {
         if let Some(Distinct::On(exprs)) = &select.distinct {
             for expr in exprs {
                 on.push(match self.output_named(expr, &selected.fields)? {
-                    Some(at) => selected.outputs[at].clone(),
+                    Some(at) => self.copy(&selected.outputs[at])?,
                     None => self.settled(self.expr(expr, &names)?)?,
                 });
             }
@@ -95,18 +95,19 @@ impl Binder<'_> {
         let mut push = |expr: Expr, name: String, source: Option<(u32, u32)>| {
             fields.push(Field { source, ..Field::new(name, expr.ty, expr.modifier) });
             outputs.push(expr);
+            super::bounds::check_columns(outputs.len())
         };
         for item in projection {
             match item {
                 SelectItem::UnnamedExpr(expr) => {
                     let bound = self.expr(expr, names)?;
                     let source = source_of(&bound, names);
-                    push(bound, name_of(expr), source);
+                    push(bound, name_of(expr), source)?;
                 }
                 SelectItem::ExprWithAlias { expr, alias } => {
                     let bound = self.expr(expr, names)?;
                     let source = source_of(&bound, names);
-                    push(bound, ident(alias), source);
+                    push(bound, ident(alias), source)?;
                 }
                 SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => {
                     let table = match item {
@@ -127,7 +128,11 @@ impl Binder<'_> {
                     for (index, field) in names.fields.iter().enumerate().filter(|(_, field)| is_meant(field))
                     {
                         is_empty = false;
-                        push(Expr::column(index, field.ty, field.modifier), field.name.clone(), field.source);
+                        push(
+                            Expr::column(index, field.ty, field.modifier),
+                            field.name.clone(),
+                            field.source,
+                        )?;
                     }
                     self.mention_columns(item, || names.fields.iter().filter(is_meant));
                     if is_empty && (table.is_some() || names.fields.is_empty()) {

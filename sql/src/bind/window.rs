@@ -205,7 +205,7 @@ impl Binder<'_> {
         }
         let edge =
             ast::Expr::BinaryOp { left: Box::new(key.expr.clone()), op, right: Box::new(offset.clone()) };
-        let edge = self.expr(&edge, scope)?;
+        let edge = self.copy(&self.expr(&edge, scope)?)?;
         self.coerce(edge, sort.expr.ty, Modifier::NONE, CastKind::Assignment).map(Box::new)
     }
 }

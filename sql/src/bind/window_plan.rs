@@ -20,6 +20,7 @@ pub(super) fn plan_windows(input: &mut Plan, exprs: &mut [&mut Expr], width: usi
     if calls.is_empty() {
         return Ok(width);
     }
+    super::bounds::check_columns(calls.len())?;
     let mut computed = Vec::new();
     let mut windows: Vec<Window> = Vec::new();
     for (number, call) in calls.iter().enumerate() {
@@ -82,7 +83,7 @@ fn calls_in(exprs: &mut [&mut Expr]) -> Result<Vec<WindowCall>> {
             if let Kind::Window(call) = &expr.kind {
                 let is_window = |expr: &Expr| matches!(expr.kind, Kind::Window(_));
                 is_nested |= expr.children().iter().any(|child| child.any(&mut |expr| is_window(expr)));
-                if !calls.contains(call) {
+                if super::bounds::check_columns(calls.len()).is_ok() && !calls.contains(call) {
                     calls.push((**call).clone());
                 }
             }

@@ -225,6 +225,7 @@ async fn answer(
         for expr in returning {
             values.push(exec.compute(expr, row, outer).await?);
         }
+        exec.charge(values.iter().map(Value::weight).sum())?;
         changed.rows.push(values);
     }
     Ok(())

@@ -23,6 +23,7 @@ pub(super) async fn complete(
     for (place, expr) in &rules.generated {
         row[*place] = exec.compute(expr, row, outer).await?;
     }
+    crate::value::size::announce(row.iter().map(Value::weight).sum())?;
     for (column, value) in table.columns.iter().zip(&*row) {
         if column.not_null && value.is_null() && !column.is_dropped {
             let message = format!(

@@ -10,6 +10,7 @@ mod wire;
 pub(crate) use sieve::Sieve;
 pub(crate) use wire::function;
 
+use crate::effort::{Allowance, TURN, reserve};
 use crate::error::{Result, SqlError, state};
 use crate::exec::{ByHash, Row, RowReader, hash};
 use crate::expr::{Accumulator, Aggregate, Context, Environment, Expr, Slot, eval};
@@ -157,27 +158,34 @@ impl Run {
         }
     }
 
-    /// Takes rows as they are stored. Answers those that can be handed on already.
+    /// Takes stored rows, as many as one turn allows. Answers those that can be handed on already.
     ///
     /// # Errors
     /// Those of the expressions in it.
-    pub fn take(&mut self, entries: Vec<(Bytes, Bytes)>) -> Result<Vec<Row>> {
+    pub fn take(&mut self, entries: &mut impl Iterator<Item = (Bytes, Bytes)>) -> Result<Vec<Row>> {
         let errand = self.errand.clone();
         within(&errand.zone, || {
             // Most rows are left out or only counted, so they all use the same memory.
             let (mut ready, mut row, mut spare) = (Vec::new(), Row::new(), Row::new());
-            for (key, value) in &entries {
+            let turn = Allowance::of(TURN);
+            while turn.is_left()
+                && let Some((key, value)) = entries.next()
+            {
                 self.count.read += 1;
-                errand.reader.read_into(key, value, &mut row)?;
+                errand.reader.read_into(&key, &value, &mut row)?;
                 if !self.take_steps(&errand, &mut row, &mut spare)? {
                     continue;
                 }
                 self.count.kept += 1;
                 match &errand.groups {
-                    None => ready.push(std::mem::take(&mut row)),
+                    None => {
+                        reserve(row.iter().map(Value::weight).sum())?;
+                        ready.push(std::mem::take(&mut row));
+                    }
                     Some((by, aggregates)) => {
                         self.group(by, aggregates, &row, &mut spare)?;
                         if self.groups.len() >= GROUPS_MAX || self.bytes >= GROUP_BYTES_MAX {
+                            reserve(self.bytes)?;
                             ready.append(&mut self.groups());
                         }
                     }

@@ -5,6 +5,7 @@ use super::hashing::{ByHash, hash};
 use super::kept::Kept;
 use super::sent::Sent;
 use super::{BATCH, Exec, Outer, Row, Running};
+use crate::effort::{STEP, spend};
 use crate::errand::Errand;
 use crate::error::Result;
 use crate::expr::{Accumulator, Aggregate, AggregateKind, Expr, Kind};
@@ -222,7 +223,7 @@ impl<'p> Groups<'p> {
                     for &group in &of_row {
                         let gathered = &mut groups[group].aggregates[at];
                         if waits(aggregate) || keeps_all(aggregate.kind) {
-                            let bytes = args.iter().map(Value::weight).sum();
+                            let bytes = args.iter().chain(&order).map(Value::weight).sum();
                             exec.charge(bytes)?;
                             self.bytes += bytes;
                         }
@@ -267,6 +268,7 @@ impl<'p> Groups<'p> {
 
 fn take_waiting(gathered: &mut Gathered, aggregate: &Aggregate) -> Result<()> {
     let mut waiting = std::mem::take(&mut gathered.waiting);
+    spend(waiting.len() * waiting.len().max(1).ilog2() as usize * STEP)?;
     if aggregate.distinct {
         waiting.sort_by(|(left, _), (right, _)| compare_all(left, right));
         waiting.dedup_by(|(left, _), (right, _)| equal(left, right));

@@ -6,7 +6,8 @@
 
 use super::hashing::{HashIndex, hash};
 use super::kept::Kept;
-use super::{Exec, Outer, Row, Running, needs_database, place_of, weight, within};
+use super::{Exec, Outer, Row, Running, computed_weight, needs_database, place_of, weight, within};
+use crate::effort::{STEP, spend};
 use crate::errand::Sieve;
 use crate::error::Result;
 use crate::expr::Kind;
@@ -237,7 +238,7 @@ impl<'p> JoinState<'p> {
         Ok(())
     }
 
-    fn indexed(&self, rows: Vec<Row>, bytes: usize, exec: &Exec<'_>) -> Result<Right> {
+    fn indexed(&self, rows: Vec<Row>, mut bytes: usize, exec: &mut Exec<'_>) -> Result<Right> {
         let met = vec![false; rows.len()];
         if self.join.keys.is_empty() {
             return Ok(Right { rows, met, by_key: None, keys: Vec::new(), bytes });
@@ -245,7 +246,11 @@ impl<'p> JoinState<'p> {
         let mut keys = Vec::with_capacity(rows.len() * self.join.keys.len());
         for row in &rows {
             for (_, right) in &self.join.keys {
-                keys.push(exec.value(right, row, &self.outer)?);
+                let key = exec.value(right, row, &self.outer)?;
+                let more = computed_weight(std::iter::once(right), std::slice::from_ref(&key));
+                exec.charge(more)?;
+                bytes += more;
+                keys.push(key);
             }
         }
         let by_key = HashIndex::new(keys.chunks(self.join.keys.len()).map(hash));
@@ -260,8 +265,8 @@ impl<'p> JoinState<'p> {
         if let Some(right) = self.unread.take() {
             self.gather_right(right, exec).await?;
         }
-        let mut pairs = Vec::new();
-        while pairs.len() < BATCH {
+        let (mut pairs, room) = (Vec::new(), exec.batch_room());
+        while pairs.len() < BATCH && room.is_left() {
             if self.current.is_none() {
                 let Some(left) = self.lefts.next() else {
                     let lefts = match &mut self.left {
@@ -332,6 +337,7 @@ impl<'p> JoinState<'p> {
                 return Ok(tried);
             };
             current.tried += 1;
+            spend((current.left.len() + other.len()) * STEP)?;
             let mut pair = Vec::with_capacity(current.left.len() + other.len());
             pair.extend_from_slice(&current.left);
             pair.extend_from_slice(other);

@@ -1,6 +1,7 @@
 //! Rows that were gathered: in memory, and on disk for what is more than a statement may have there.
 
 use super::{BATCH, Exec, Row};
+use crate::effort::reserve;
 use crate::error::{Result, SqlError};
 use crate::store::Scratch;
 use crate::value::{Value, pack, unpack};
@@ -155,6 +156,7 @@ impl Exec<'_> {
 
 impl Kept {
     pub(super) async fn push(&mut self, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+        reserve(row.iter().map(Value::weight).sum())?;
         pack(row, &mut self.open);
         self.open_rows += 1;
         if self.open.len() >= exec.part_bytes() { self.close(exec).await } else { Ok(()) }
@@ -199,6 +201,7 @@ impl Kept {
 impl Part {
     async fn read(&self, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let bytes = exec.disk()?.read(self.number).await?;
+        reserve(bytes.len())?;
         let (mut rest, mut rows) = (&bytes[..], Vec::with_capacity(self.rows));
         while !rest.is_empty() {
             rows.push(unpack(&mut rest)?);

@@ -16,6 +16,7 @@ mod join;
 mod kept;
 mod locking;
 mod lookup;
+mod project;
 mod recursive;
 mod running;
 mod scan;
@@ -31,6 +32,7 @@ pub(crate) use scan::{find_unique, key_of, rows_with};
 pub(crate) use stored::is_alone;
 pub use stored::{RowReader, StoredRow, entry_key, read_row, row_key, row_value};
 
+use crate::effort::{Allowance, TURN, spend};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Context, Environment, Expr, Kind, Slot, eval};
 use crate::locks::Locks;
@@ -81,6 +83,8 @@ pub struct Exec<'a> {
     memory: usize,
     /// Rows since others last had their turn.
     worked: usize,
+    /// Work until they have the next one.
+    turn: Allowance,
     slots: BTreeMap<usize, Slot>,
     sets: BTreeMap<usize, Arc<ahead::Found>>,
     named: BTreeMap<usize, Shared>,
@@ -138,6 +142,7 @@ impl<'a> Exec<'a> {
             memory_max,
             memory: 0,
             worked: 0,
+            turn: Allowance::of(TURN),
             slots: BTreeMap::new(),
             sets: BTreeMap::new(),
             named: BTreeMap::new(),
@@ -192,7 +197,7 @@ impl<'a> Exec<'a> {
     pub(crate) fn charge(&mut self, bytes: usize) -> Result<()> {
         self.memory += bytes;
         if self.memory <= self.memory_max {
-            return Ok(());
+            return spend(bytes);
         }
         Err(self.no_room_for("What this statement gathers"))
     }
@@ -210,14 +215,23 @@ impl<'a> Exec<'a> {
         self.memory = self.memory.saturating_sub(bytes);
     }
 
+    /// The work that may go into one batch. It keeps a batch of large rows small.
+    fn batch_room(&self) -> Allowance {
+        Allowance::of(TURN.min(self.memory_max / 8))
+    }
+
+    fn is_turn_over(&self) -> bool {
+        self.worked > ROWS_AT_ONCE || !self.turn.is_left()
+    }
+
     /// So many rows were looked at. Now and then other statements have their turn, and one that is not wanted any more ends.
     ///
     /// # Errors
     /// `57014`.
     async fn pause(&mut self, rows: usize) -> Result<()> {
         self.worked += rows + 1;
-        if self.worked > ROWS_AT_ONCE {
-            self.worked = 0;
+        if self.is_turn_over() {
+            (self.worked, self.turn) = (0, Allowance::of(TURN));
             let mut is_over = false;
             std::future::poll_fn(|context| {
                 if std::mem::replace(&mut is_over, true) {
@@ -319,6 +333,12 @@ impl<'a> Exec<'a> {
 /// About how many bytes rows take.
 pub(crate) fn weight(rows: &[Row]) -> usize {
     rows.len() * (size_of::<Row>() + 16) + rows.iter().flatten().map(Value::weight).sum::<usize>()
+}
+
+/// About how many bytes values take that were computed for a row. A column that is only named shares its memory with the row.
+fn computed_weight<'e>(exprs: impl Iterator<Item = &'e Expr>, values: &[Value]) -> usize {
+    let computed = exprs.zip(values).filter(|(expr, _)| !matches!(expr.kind, Kind::Column { .. }));
+    computed.map(|(_, value)| value.weight() - size_of::<Value>()).sum()
 }
 
 /// Whether something has to be prepared before an expression is computed.

@@ -4,6 +4,7 @@ use super::gather::Each;
 use super::groups::Groups;
 use super::join::JoinState;
 use super::kept::{Held, Kept, Shared};
+use super::project::{Project, SideBySide};
 use super::recursive::Recursive;
 use super::scan::ScanState;
 use super::sets::{Distinct, Set};
@@ -13,8 +14,7 @@ use super::{BATCH, Exec, Outer, Row, needs_database, place_of};
 use crate::change::Locking;
 use crate::errand::Sieve;
 use crate::error::{Result, SqlError, state};
-use crate::expr::functions::rows::integers;
-use crate::expr::{Expr, Kind, RowsCall};
+use crate::expr::{Expr, Kind};
 use crate::plan::{Plan, is_movable};
 use crate::sequences::{key_of, last_value};
 use crate::value::Value;
@@ -39,14 +39,14 @@ enum State<'p> {
     Held(Held),
     /// They are there, and others use them as well.
     Shared(Arc<Vec<Row>>, usize),
-    /// A series of integers, which may be too long for memory.
-    Series(Box<dyn Iterator<Item = i64> + Send + Sync>),
+    /// Functions make them as they are needed.
+    Made(SideBySide),
     /// They are on disk.
     Kept(Kept),
     Recursive(Box<Recursive<'p>>),
     Scan(Box<ScanState<'p>>),
     Filter(Box<Running<'p>>, &'p Expr),
-    Project(Box<Running<'p>>, &'p [Expr]),
+    Project(Box<Project<'p>>),
     Join(Box<JoinState<'p>>),
     Groups(Box<Groups<'p>>),
     Windows(Box<Windows<'p>>),
@@ -72,7 +72,9 @@ impl<'p> Running<'p> {
         let state = match plan {
             Plan::Scan(scan) => State::Scan(Box::new(ScanState::new(scan, outer.clone()))),
             Plan::Filter { input: below, condition } => State::Filter(input(below), condition),
-            Plan::Project { input: below, exprs } => State::Project(input(below), exprs),
+            Plan::Project { input, exprs } => {
+                State::Project(Box::new(Project::new(Self::new(input, outer.clone()), exprs)))
+            }
             Plan::Join(join) => State::Join(Box::new(JoinState::new(join, outer.clone()))),
             Plan::Aggregate(grouping) => State::Groups(Box::new(Groups::new(grouping, outer.clone()))),
             Plan::Window { input, calls } => {
@@ -108,13 +110,13 @@ impl<'p> Running<'p> {
     /// Below a `LIMIT`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
     fn compute_no_more_than_asked(&mut self) {
         let (input, exprs) = match &mut self.state {
-            State::Filter(input, condition) => (input, std::slice::from_ref(*condition)),
-            State::Project(input, exprs) => (input, *exprs),
+            State::Filter(input, condition) => (&mut **input, std::slice::from_ref(*condition)),
+            State::Project(project) => (&mut project.input, project.exprs),
             _ => return,
         };
         input.compute_no_more_than_asked();
         if exprs.iter().any(needs_database) {
-            let rows = std::mem::replace(&mut **input, Self::new(&Plan::Nothing, self.outer.clone()));
+            let rows = std::mem::replace(input, Self::new(&Plan::Nothing, self.outer.clone()));
             input.state = State::Singly(Box::new(rows), Vec::new().into_iter());
         }
     }
@@ -126,9 +128,9 @@ impl<'p> Running<'p> {
             State::Scan(scan) => scan.sieve(column, make),
             State::Join(join) => join.sieve(column, make),
             State::Filter(input, condition) if is_movable(condition) => input.sieve(column, make),
-            State::Project(input, exprs) if exprs.iter().all(is_movable) => {
-                if let Kind::Column { level: 0, index } = exprs[column].kind {
-                    input.sieve(index, make);
+            State::Project(project) if project.exprs.iter().all(is_movable) => {
+                if let Kind::Column { level: 0, index } = project.exprs[column].kind {
+                    project.input.sieve(index, make);
                 }
             }
             _ => {}
@@ -154,11 +156,7 @@ impl<'p> Running<'p> {
                         let batch: Vec<Row> = rows.take(BATCH).collect();
                         if batch.is_empty() { None } else { Some(batch) }
                     }
-                    State::Series(numbers) => {
-                        let batch: Vec<Row> =
-                            numbers.take(BATCH).map(|number| vec![Value::Int(number)]).collect();
-                        if batch.is_empty() { None } else { Some(batch) }
-                    }
+                    State::Made(functions) => functions.next(exec)?,
                     State::Held(held) => held.next(exec),
                     State::Shared(rows, next) => {
                         let end = (*next + BATCH).min(rows.len());
@@ -173,10 +171,7 @@ impl<'p> Running<'p> {
                         Some(rows) => Some(filter(rows, condition, &self.outer, exec).await?),
                         None => None,
                     },
-                    State::Project(input, exprs) => match input.next(exec).await? {
-                        Some(rows) => Some(project(rows, exprs, &self.outer, exec).await?),
-                        None => None,
-                    },
+                    State::Project(project) => project.next(&self.outer, exec).await?,
                     State::Join(join) => Box::pin(join.next(exec)).await?,
                     State::Groups(groups) => Box::pin(groups.next(exec)).await?,
                     State::Windows(windows) => Box::pin(windows.next(exec)).await?,
@@ -259,15 +254,9 @@ impl<'p> Running<'p> {
                 let (last, is_called) = last_value(sequence, ahead);
                 vec![vec![Value::Int(last), Value::Int(0), Value::Bool(is_called)]]
             }
-            Plan::Rows { calls, with_number: false }
-                if let [(call, 1)] = &calls[..]
-                    && matches!(call.function.columns, [("generate_series", ty)] if ty.is_integer()) =>
-            {
-                let mut args = Row::new();
-                Each::new(&call.args).compute(&[], outer, exec, &mut args).await?;
-                return Ok(State::Series(Box::new(integers(&args)?)));
+            Plan::Rows { calls, with_number } => {
+                return SideBySide::of_tables(calls, *with_number, outer, exec).await.map(State::Made);
             }
-            Plan::Rows { calls, with_number } => side_by_side(calls, *with_number, outer, exec).await?,
             Plan::Sort { input, keys, limit } => {
                 match sort(input, keys, limit.as_ref(), outer, exec).await? {
                     Sorted::Here(held) => return Ok(State::Held(held)),
@@ -315,81 +304,11 @@ async fn filter(rows: Vec<Row>, condition: &Expr, outer: &Outer, exec: &mut Exec
         if condition.hold(&row, outer, exec).await? {
             kept.push(row);
         }
+        if exec.is_turn_over() {
+            exec.pause(0).await?;
+        }
     }
     Ok(kept)
-}
-
-async fn project(rows: Vec<Row>, exprs: &[Expr], outer: &Outer, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
-    let needs: Vec<&Expr> = exprs.iter().filter(|expr| needs_database(expr)).collect();
-    let answers_rows = exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
-    let mut made = Vec::with_capacity(rows.len());
-    for row in rows {
-        for expr in &needs {
-            exec.prepare(expr, &row, outer).await?;
-        }
-        if answers_rows {
-            expand(&row, exprs, outer, exec, &mut made)?;
-            continue;
-        }
-        made.push(exprs.iter().map(|expr| exec.value(expr, &row, outer)).collect::<Result<Row>>()?);
-    }
-    Ok(made)
-}
-
-/// One row for each that a function answers; those that answer fewer rows than others end with NULL.
-fn expand(row: &[Value], exprs: &[Expr], outer: &Outer, exec: &Exec<'_>, made: &mut Vec<Row>) -> Result<()> {
-    let mut columns = Vec::with_capacity(exprs.len());
-    let mut count = 0;
-    for expr in exprs {
-        columns.push(match &expr.kind {
-            Kind::Rows(call) => {
-                let values = call_rows(call, row, outer, exec)?;
-                count = count.max(values.len());
-                let one = |mut fields: Row| {
-                    if fields.len() == 1 { fields.remove(0) } else { Value::Record(fields.into()) }
-                };
-                Err(values.into_iter().map(one).collect::<Vec<Value>>())
-            }
-            _ => Ok(exec.value(expr, row, outer)?),
-        });
-    }
-    for number in 0..count {
-        let value = |column: &Result<Value, Vec<Value>>| match column {
-            Ok(value) => value.clone(),
-            Err(values) => values.get(number).cloned().unwrap_or(Value::Null),
-        };
-        made.push(columns.iter().map(value).collect());
-    }
-    Ok(())
-}
-
-fn call_rows(call: &RowsCall, row: &[Value], outer: &Outer, exec: &Exec<'_>) -> Result<Vec<Row>> {
-    let args = call.args.iter().map(|arg| exec.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
-    (call.function.run)(&args, exec.environment)
-}
-
-async fn side_by_side(
-    calls: &[(RowsCall, usize)],
-    with_number: bool,
-    outer: &Outer,
-    exec: &mut Exec<'_>,
-) -> Result<Vec<Row>> {
-    let mut parts = Vec::with_capacity(calls.len());
-    for (call, width) in calls {
-        for arg in call.args.iter().filter(|arg| needs_database(arg)) {
-            exec.prepare(arg, &[], outer).await?;
-        }
-        parts.push((call_rows(call, &[], outer, exec)?, *width));
-    }
-    let count = parts.iter().map(|(rows, _)| rows.len()).max().unwrap_or(0);
-    let row = |number: usize| {
-        let part = |(rows, width): &(Vec<Row>, usize)| {
-            rows.get(number).cloned().unwrap_or_else(|| vec![Value::Null; *width])
-        };
-        let values = parts.iter().flat_map(part);
-        values.chain(with_number.then_some(Value::Int(number as i64 + 1))).collect()
-    };
-    Ok((0..count).map(row).collect())
 }
 
 async fn limits(

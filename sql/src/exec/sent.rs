@@ -60,6 +60,9 @@ impl<'p> Sent<'p> {
             };
             let Some(Found { rows, count }) = found? else { return Ok(None) };
             exec.note(place_of(self.scan), |scan| scan.left_out += count.read - count.kept);
+            // Another task has made them. The last one stands for all: a large row ends its batch.
+            let last = &rows[rows.len().saturating_sub(1)..];
+            crate::effort::spend(super::weight(last) * rows.len())?;
             return Ok(Some(rows));
         }
     }

@@ -27,8 +27,8 @@ impl<'p> Set<'p> {
 
     /// The next rows; none at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
-        let mut batch = Vec::new();
-        while batch.len() < BATCH {
+        let (mut batch, room) = (Vec::new(), exec.batch_room());
+        while batch.len() < BATCH && (batch.is_empty() || room.is_left()) {
             let (row, times) = match self.rest.take() {
                 Some(rest) => rest,
                 None => match self.rows.next() {

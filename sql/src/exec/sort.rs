@@ -2,7 +2,8 @@
 
 use super::gather::{Each, order};
 use super::kept::{Held, Kept};
-use super::{BATCH, Exec, Outer, Row, Running, weight};
+use super::{BATCH, Exec, Outer, Row, Running, computed_weight, weight};
+use crate::effort::{STEP, spend};
 use crate::error::Result;
 use crate::expr::{Expr, SortKey};
 use crate::plan::Plan;
@@ -69,8 +70,9 @@ impl<'p> Merge<'p> {
 
     /// The next rows; none at the end.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
-        let mut batch = Vec::with_capacity(BATCH);
+        let (mut batch, room) = (Vec::with_capacity(BATCH), exec.batch_room());
         while batch.len() < BATCH
+            && room.is_left()
             && let Some(mut run) = self.runs.pop()
         {
             batch.push(run.next.split_off(self.keys.len()));
@@ -83,9 +85,15 @@ impl<'p> Merge<'p> {
     }
 }
 
+fn sort_here(keys: &[SortKey], rows: &mut [Keyed]) -> Result<()> {
+    spend(rows.len() * rows.len().max(1).ilog2() as usize * STEP)?;
+    rows.sort_by(|(left, _), (right, _)| order(keys, left, right));
+    Ok(())
+}
+
 /// Sorts what there is and keeps it on disk.
 async fn keep_run(keys: &[SortKey], rows: &mut Vec<Keyed>, exec: &mut Exec<'_>) -> Result<Kept> {
-    rows.sort_by(|(left, _), (right, _)| order(keys, left, right));
+    sort_here(keys, rows)?;
     let mut run = Kept::default();
     for (mut keyed, row) in rows.drain(..) {
         keyed.extend(row);
@@ -113,20 +121,22 @@ pub(super) async fn sort<'p>(
     let (mut all, mut runs): (Vec<Keyed>, Vec<Kept>) = Default::default();
     let mut bytes = 0;
     while let Some(rows) = running.next(exec).await? {
-        let more = weight(&rows);
-        // Half of the memory is for others.
-        if !exec.has_room(more + exec.memory_max / 2) && exec.may_keep(bytes) {
-            runs.push(keep_run(keys, &mut all, exec).await?);
-            exec.release(std::mem::take(&mut bytes));
-        }
-        exec.charge(more)?;
-        bytes += more;
         for row in rows {
-            all.push((by.values(&row, outer, exec).await?, row));
+            let values = by.values(&row, outer, exec).await?;
+            let more = weight(std::slice::from_ref(&row))
+                + computed_weight(keys.iter().map(|key| &key.expr), &values);
+            // Half of the memory is for others.
+            if !exec.has_room(more + exec.memory_max / 2) && exec.may_keep(bytes) {
+                runs.push(keep_run(keys, &mut all, exec).await?);
+                exec.release(std::mem::take(&mut bytes));
+            }
+            exec.charge(more)?;
+            bytes += more;
+            all.push((values, row));
         }
         // Rows beyond those that are wanted need not be kept.
         if let Some(limit) = limit.filter(|limit| all.len() / 2 > limit.saturating_add(2048)) {
-            all.sort_by(|(left, _), (right, _)| order(keys, left, right));
+            sort_here(keys, &mut all)?;
             let kept = bytes / all.len() * limit;
             all.truncate(limit);
             exec.release(bytes - kept);
@@ -134,7 +144,7 @@ pub(super) async fn sort<'p>(
         }
     }
     if runs.is_empty() {
-        all.sort_by(|(left, _), (right, _)| order(keys, left, right));
+        sort_here(keys, &mut all)?;
         let rows = all.into_iter().map(|(_, row)| row).take(limit.unwrap_or(usize::MAX)).collect();
         return Ok(Sorted::Here(Held::new(rows, bytes)));
     }

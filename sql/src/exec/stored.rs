@@ -2,6 +2,7 @@
 
 use super::Row;
 use crate::catalog::{Column, Index, Table};
+use crate::effort::spend;
 use crate::error::Result;
 use crate::store::{
     Cell, KeyBuilder, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row,
@@ -133,6 +134,7 @@ impl RowReader {
 
     /// The same into a row that was used before.
     pub(crate) fn read_into(&self, key: &[u8], value: &Bytes, values: &mut Row) -> Result<()> {
+        spend(value.len())?;
         values.clear();
         values.reserve_exact(self.empty.len());
         values
@@ -159,6 +161,7 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
         Some(text) if !column.is_dropped => from_text(text, column.ty()),
         _ => Ok(Value::Null),
     };
+    spend(value.len())?;
     let mut values = table.columns.iter().map(missing).collect::<Result<Row>>()?;
     let place = |id: u32| {
         table

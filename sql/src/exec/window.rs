@@ -105,8 +105,8 @@ impl<'p> Windows<'p> {
                 return Ok(Some(rows));
             }
             // Small partitions are answered together.
-            let (mut rows, mut bytes) = (Vec::new(), 0);
-            while rows.len() < BATCH {
+            let (mut rows, mut bytes, room) = (Vec::new(), 0, exec.batch_room());
+            while rows.len() < BATCH && (rows.is_empty() || room.is_left()) {
                 if self.open.is_none() {
                     self.open = self.gather(exec).await?;
                 }

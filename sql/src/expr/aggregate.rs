@@ -1,6 +1,7 @@
 //! Aggregates: one value out of many rows.
 
 use super::{Expr, SortKey};
+use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use crate::value::{Array, Decimal, Interval, Json, Value, compare, to_text};
@@ -309,6 +310,7 @@ impl Accumulator {
         if self.count == 0 {
             return Ok(Value::Null);
         }
+        reserve(2 * self.weight())?;
         Ok(match self.kind {
             AggregateKind::Sum => match (&self.value, self.ty) {
                 (Value::Int(number), Type::Numeric) => Value::numeric((*number).into()),
@@ -340,7 +342,7 @@ impl Accumulator {
             AggregateKind::Mode => mode(&self.list),
             AggregateKind::JsonArray => {
                 let elements = self.list.iter().map(|value| to_json(value, self.arg)).collect();
-                self.json(Json::Array(elements))
+                self.json(Json::Array(elements))?
             }
             AggregateKind::JsonObject => {
                 let members = self.list.chunks(2).map(|pair| {
@@ -348,14 +350,17 @@ impl Accumulator {
                     (to_text(&pair[0], self.arg), to_json(value, crate::value::natural_type(value)))
                 });
                 let members = members.collect();
-                self.json(if self.ty == Type::Jsonb { Json::object(members) } else { Json::Object(members) })
+                self.json(if self.ty == Type::Jsonb { Json::object(members) } else { Json::Object(members) })?
             }
             _ => self.value.clone(),
         })
     }
 
-    fn json(&self, json: Json) -> Value {
-        if self.ty == Type::Json { Value::text(json.to_string()) } else { Value::Json(Arc::new(json)) }
+    fn json(&self, json: Json) -> Result<Value> {
+        json.check_depth()?;
+        // This also reports a refusal that came while an element was parsed.
+        reserve(json.weight())?;
+        Ok(if self.ty == Type::Json { Value::text(json.to_string()) } else { Value::Json(Arc::new(json)) })
     }
 
     fn spread(&self, deviation: bool, sample: bool) -> Result<Value> {

@@ -2,8 +2,10 @@
 
 use super::Environment;
 use super::functions::names;
+use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::types::{Modifier, Type};
+use crate::value::size;
 use crate::value::zone::present;
 use crate::value::{Array, DAY, Decimal, Json, Value, bounds, from_text, to_text, without_blanks};
 use std::sync::Arc;
@@ -80,8 +82,10 @@ pub fn cast(
     if value.is_null() {
         return Ok(value);
     }
+    reserve(value.weight())?;
     let converted = convert(value, from, to, environment)?;
-    fit(converted, to, modifier, is_explicit)
+    let fitted = fit(converted, to, modifier, is_explicit)?;
+    size::made(&fitted).map(|()| fitted)
 }
 
 fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>) -> Result<Value> {
@@ -179,7 +183,7 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
                     convert(element.clone(), from, to, environment)
                 }
             });
-            let elements = elements.collect::<Result<_>>()?;
+            let elements = size::collect(elements)?;
             Value::Array(Arc::new(Array { dimensions: array.dimensions.clone(), elements }))
         }
         (_, to) => {
@@ -243,7 +247,7 @@ pub fn fit(value: Value, ty: Type, modifier: Modifier, is_explicit: bool) -> Res
         (Value::Array(array), Type::Array(element)) => {
             let elements =
                 array.elements.iter().map(|value| fit(value.clone(), *element, modifier, is_explicit));
-            let elements = elements.collect::<Result<_>>()?;
+            let elements = size::collect(elements)?;
             Value::Array(Arc::new(Array { dimensions: array.dimensions.clone(), elements }))
         }
         (other, _) => other,

@@ -1,13 +1,14 @@
 //! Computing expressions.
 
-use super::{Expr, Kind, Test, cast};
+use super::{Expr, Function, Kind, Test, cast};
 use crate::catalog::Catalog;
 use crate::change::Deferred;
+use crate::effort::{STEP, reserve, spend};
 use crate::error::{Result, SqlError, state};
 use crate::statistics::{Builds, Statements};
 use crate::store::Begin;
 use crate::types::Type;
-use crate::value::{Array, Value, compare};
+use crate::value::{Array, Json, Value, compare, size};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -131,6 +132,15 @@ fn look<'a>(expr: &'a Expr, row: &'a [Value], context: Context<'a>) -> Result<Co
     })
 }
 
+/// Calls a function, and counts the work.
+#[inline]
+fn call(function: &Function, args: &[Value], environment: &Environment) -> Result<Value> {
+    // Many functions take a text apart into characters.
+    reserve(args.iter().map(Value::text_bytes).sum::<usize>() * size_of::<char>())?;
+    let result = (function.run)(args, environment)?;
+    size::made(&result).map(|()| result)
+}
+
 /// Computes an expression for a row.
 ///
 /// # Errors
@@ -160,7 +170,7 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             if function.strict && right.is_null() {
                 return Ok(Value::Null);
             }
-            (function.run)(&[left, right], context.environment)?
+            call(function, &[left, right], context.environment)?
         }
         Kind::Call { function, args } => {
             let mut values = Vec::with_capacity(args.len());
@@ -171,7 +181,11 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
                 }
                 values.push(value);
             }
-            (function.run)(&values, context.environment)?
+            // A list of arguments may name one large array many times.
+            if values.len() > 2 {
+                reserve(values.iter().map(Value::weight).sum())?;
+            }
+            call(function, &values, context.environment)?
         }
         Kind::Cast { expr: inner, is_explicit } => {
             let value = value(inner)?;
@@ -179,6 +193,7 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
         }
         Kind::Compare { op, left, right } => {
             let (left, right) = (look(left)?, look(right)?);
+            spend(left.text_bytes().min(right.text_bytes()))?;
             match (&*left, &*right) {
                 (Value::Null, _) | (_, Value::Null) => Value::Null,
                 (Value::Record(left), Value::Record(right)) => compare_rows(*op, left, right)?,
@@ -197,6 +212,7 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             result
         }
         Kind::Or(parts) => {
+            spend(parts.len() * STEP)?;
             let mut result = Value::Bool(false);
             for part in parts {
                 match value(part)? {
@@ -228,6 +244,7 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
                 return Ok(Value::Null);
             }
             let mut result = Value::Bool(false);
+            spend(list.len() * STEP)?;
             for item in list {
                 match &*look(item)? {
                     Value::Null => result = Value::Null,
@@ -238,6 +255,7 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             result
         }
         Kind::Case { branches, otherwise } => {
+            spend(branches.len() * STEP)?;
             for (condition, result) in branches {
                 if value(condition)?.is_true() {
                     return value(result);
@@ -302,6 +320,7 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
                         _ => None,
                     };
                 }
+                reserve(found.map_or(0, Json::weight))?;
                 found.map_or(Value::Null, |json| Value::Json(Arc::new(json.clone())))
             }
             _ => Value::Null,
@@ -320,9 +339,13 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             let first = array.dimensions.first().map_or(1, |(_, first)| i64::from(*first));
             let numbered = array.elements.iter().zip(first..);
             let chosen = numbered.filter(|(_, number)| (limits[0]..=limits[1]).contains(number));
-            Value::Array(Arc::new(Array::of(chosen.map(|(element, _)| element.clone()).collect())))
+            Value::Array(Arc::new(Array::of(size::collect(chosen.map(|(element, _)| Ok(element.clone())))?)))
         }
-        Kind::Row(exprs) => Value::Record(exprs.iter().map(value).collect::<Result<_>>()?),
+        Kind::Row(exprs) => {
+            let record = Value::Record(size::collect(exprs.iter().map(value))?.into());
+            size::made(&record)?;
+            record
+        }
         Kind::Ahead(ahead) => match context.slots.get(&ahead.slot) {
             Some(slot) => slot.0.clone(),
             None => return Err(SqlError::internal("a subquery was not run")),
@@ -366,12 +389,13 @@ pub(crate) fn quantified(
 ) -> Result<Value> {
     let mut result = Value::Bool(all);
     for element in elements {
+        spend(STEP)?;
         let holds = match (left, element, test) {
             (Value::Null, _, _) | (_, Value::Null, _) => Value::Null,
             (Value::Record(left), Value::Record(right), Test::Compare(op)) => compare_rows(*op, left, right)?,
             (left, right, Test::Compare(op)) => Value::Bool(op.holds(compare(left, right))),
             (left, right, Test::Call(function)) => {
-                (function.run)(&[left.clone(), right.clone()], environment)?
+                call(function, &[left.clone(), right.clone()], environment)?
             }
         };
         match holds {
@@ -385,7 +409,7 @@ pub(crate) fn quantified(
 
 /// An array of values; of arrays, one with a dimension more.
 fn array(exprs: &[Expr], row: &[Value], context: Context<'_>) -> Result<Value> {
-    let values: Vec<Value> = exprs.iter().map(|expr| eval(expr, row, context)).collect::<Result<_>>()?;
+    let values = size::collect(exprs.iter().map(|expr| eval(expr, row, context)))?;
     let is_nested = exprs.first().is_some_and(|expr| matches!(expr.ty, Type::Array(_)));
     if !is_nested {
         return Ok(Value::Array(Arc::new(Array::of(values))));

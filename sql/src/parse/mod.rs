@@ -1,5 +1,6 @@
 //! Reading statements.
 
+mod bounds;
 mod own;
 mod rewrite;
 mod sequence;
@@ -51,7 +52,9 @@ fn syntax_error(error: ParserError, text: &str) -> SqlError {
 /// `42601` with the place.
 pub fn statements(text: &str) -> Result<Vec<Statement>> {
     let dialect = PostgreSqlDialect {};
+    bounds::check_text(text)?;
     let tokens = Tokenizer::new(&dialect, text).tokenize_with_location();
+    bounds::check_tokens(tokens.as_deref().unwrap_or_default())?;
     if let Some(name) = tokens.as_ref().ok().and_then(|tokens| rewrite::odd_name(tokens)) {
         return Err(SqlError::unsupported(format!("the name {name}, with its quotes,")));
     }

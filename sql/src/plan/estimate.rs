@@ -2,6 +2,7 @@
 
 use super::{Access, Join, JoinKind, Many, Plan, Scan};
 use crate::catalog::{ColumnStatistics, Table};
+use crate::effort::{STEP, spend};
 use crate::expr::{Comparison, Expr, Kind};
 use crate::value::Value;
 
@@ -188,6 +189,7 @@ pub(super) fn base(plan: &Plan) -> f64 {
 
 /// What is known of a column of a plan's rows.
 pub(super) fn column_known(plan: &Plan, column: usize) -> Option<Known<'_>> {
+    spend(STEP).ok()?;
     match plan {
         Plan::Scan(scan) => {
             let place =
@@ -222,6 +224,10 @@ pub(super) fn column_known(plan: &Plan, column: usize) -> Option<Known<'_>> {
 
 /// About how many rows a plan answers.
 pub(super) fn expected_rows(plan: &Plan) -> f64 {
+    // After a refusal the estimate does not matter: the statement ends.
+    if spend(STEP).is_err() {
+        return 1.0;
+    }
     match plan {
         Plan::Nothing => 1.0,
         Plan::Values(rows) => rows.len() as f64,

@@ -434,7 +434,7 @@ impl Session {
             let receiver =
                 receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
             let result = self.run(prepared, statement, params, receiver).await;
-            let result = match result {
+            let result = match crate::effort::check_refused().and(result) {
                 Ok(answer) if is_alone && !matches!(answer, Answer::CopyIn(_)) => {
                     self.end_implicit().await.map(|()| answer)
                 }

@@ -216,6 +216,7 @@ impl Session {
         if let Planned::Change(change, _) = &planned {
             change.check()?;
         }
+        crate::effort::check_refused()?;
         let mut params = binder.params.borrow().clone();
         // As PostgreSQL does for parameters that can be anything.
         params.iter_mut().filter(|ty| **ty == Type::Unknown).for_each(|ty| *ty = Type::Text);

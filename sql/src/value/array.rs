@@ -1,6 +1,8 @@
 //! Arrays: their elements in a row, and the dimensions that they stand in.
 
+use super::size;
 use super::{Value, from_text, to_text};
+use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 
@@ -86,6 +88,7 @@ impl Array {
         if !trimmed.starts_with('{') {
             return Err(malformed().detail("Array value must start with \"{\" or dimension information."));
         }
+        reserve(text.matches(',').count() * 2 * size_of::<String>())?;
         let mut reader = Reader { rest: trimmed, element, elements: Vec::new(), lengths: Vec::new() };
         reader.braces(0).and_then(|()| reader.rest.trim().is_empty().then_some(())).ok_or_else(malformed)?;
         let Reader { elements, lengths, .. } = reader;
@@ -97,10 +100,8 @@ impl Array {
                 malformed().detail("Multidimensional arrays must have sub-arrays with matching dimensions.")
             );
         }
-        let elements: Result<Vec<Value>> = elements
-            .into_iter()
-            .map(|item| item.map_or(Ok(Value::Null), |item| from_text(&item, element)))
-            .collect();
+        let read = |item: Option<String>| item.map_or(Ok(Value::Null), |item| from_text(&item, element));
+        let elements = size::collect(elements.into_iter().map(read));
         let dimensions: Vec<(usize, i32)> = lengths.into_iter().map(|length| (length, 1)).collect();
         let lengths =
             |dimensions: &[(usize, i32)]| dimensions.iter().map(|(length, _)| *length).collect::<Vec<_>>();

@@ -137,8 +137,10 @@ fn array(mut bytes: Bytes, element: Type) -> Result<Array> {
         dimensions.push((length, number(&mut bytes)?));
         count = count.checked_mul(length).filter(|count| *count <= bytes.len()).ok_or_else(malformed)?;
     }
+    super::size::announce(count * size_of::<Value>())?;
     let mut elements = Vec::with_capacity(count);
     for _ in 0..count {
+        crate::effort::spend(elements.last().map_or(0, Value::weight))?;
         let length = number(&mut bytes)?;
         elements.push(match usize::try_from(length) {
             Err(_) => Value::Null,

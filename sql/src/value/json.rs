@@ -1,12 +1,16 @@
 //! Values of `jsonb`: numbers keep all their digits, and the members of an object are in one order, each once.
 
 use super::Decimal;
+use crate::effort::{STEP, reserve, spend};
 use crate::error::{Result, SqlError, state};
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use std::cmp::Ordering;
 use std::fmt;
+
+/// Arrays and objects within each other. All code that walks a document recurses. Beyond it: `54001`.
+const DEPTH_MAX: usize = 1000;
 
 /// A value of `jsonb`.
 #[derive(Debug, Clone, PartialEq)]
@@ -54,32 +58,54 @@ impl Json {
     /// Reads a text.
     ///
     /// # Errors
-    /// `22P02` with the reason.
+    /// `22P02` with the reason, `54001` if it is nested too deep.
     pub fn parse(text: &str) -> Result<Self> {
+        // The elements of an array are listed before the first one is counted.
+        reserve(text.len() * size_of::<&RawValue>() / 2)?;
         let raw: &RawValue = serde_json::from_str(text).map_err(invalid)?;
-        Self::of_raw(raw)
+        Self::of_raw(raw, 0)
     }
 
-    fn of_raw(raw: &RawValue) -> Result<Self> {
-        let text = raw.get();
+    fn of_raw(raw: &RawValue, depth: usize) -> Result<Self> {
+        let (text, inner) = (raw.get(), |raw| Self::of_raw(raw, depth + 1));
+        spend(size_of::<Self>() + text.len())?;
         Ok(match text.as_bytes().first() {
+            Some(b'[' | b'{') if depth == DEPTH_MAX => return Err(too_deep()),
             Some(b'n') => Self::Null,
             Some(b't') => Self::Bool(true),
             Some(b'f') => Self::Bool(false),
             Some(b'"') => Self::Text(serde_json::from_str(text).map_err(invalid)?),
             Some(b'[') => {
                 let elements: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid)?;
-                Self::Array(elements.into_iter().map(Self::of_raw).collect::<Result<_>>()?)
+                Self::Array(elements.into_iter().map(inner).collect::<Result<_>>()?)
             }
             Some(b'{') => {
                 let members: Members<'_> = serde_json::from_str(text).map_err(invalid)?;
-                let members = members.0.into_iter().map(|(name, raw)| Ok((name, Self::of_raw(raw)?)));
+                let members = members.0.into_iter().map(|(name, raw)| Ok((name, inner(raw)?)));
                 Self::object(members.collect::<Result<_>>()?)
             }
-            _ => Self::Number(Decimal::parse(text).ok_or_else(|| {
-                SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "the number is too long for jsonb")
-            })?),
+            _ => {
+                let number = Decimal::parse(text).ok_or_else(|| {
+                    SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "the number is too long for jsonb")
+                })?;
+                spend(number.weight())?;
+                Self::Number(number)
+            }
         })
+    }
+
+    /// How many arrays and objects lie within each other.
+    pub(crate) fn depth(&self) -> usize {
+        match self {
+            Self::Array(elements) => 1 + elements.iter().map(Self::depth).max().unwrap_or(0),
+            Self::Object(members) => 1 + members.iter().map(|(_, value)| value.depth()).max().unwrap_or(0),
+            _ => 0,
+        }
+    }
+
+    /// Refuses a document that could not be read again.
+    pub(crate) fn check_depth(&self) -> Result<()> {
+        if self.depth() <= DEPTH_MAX { Ok(()) } else { Err(too_deep()) }
     }
 
     /// An object of these members. Of those with the same name the last one counts.
@@ -126,7 +152,9 @@ impl Json {
                 .iter()
                 .all(|(name, wanted)| self.member(name).is_some_and(|found| found.contains(wanted))),
             (Self::Array(found), Self::Array(wanted)) => {
-                wanted.iter().all(|wanted| found.iter().any(|found| found.contains(wanted)))
+                // After a refusal the answer does not matter: the statement ends.
+                let may_go_on = || spend(found.len() * STEP).is_ok();
+                wanted.iter().all(|wanted| may_go_on() && found.iter().any(|found| found.contains(wanted)))
             }
             // An array contains a value that stands in it by itself.
             (Self::Array(found), wanted) if !matches!(wanted, Self::Object(_)) => found.contains(wanted),
@@ -203,6 +231,10 @@ impl Json {
             _ => self.rank().cmp(&other.rank()),
         }
     }
+}
+
+fn too_deep() -> SqlError {
+    SqlError::new(state::STATEMENT_TOO_COMPLEX, format!("JSON is nested more than {DEPTH_MAX} deep"))
 }
 
 fn by_length(left: &str, right: &str) -> Ordering {

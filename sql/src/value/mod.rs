@@ -9,6 +9,7 @@ mod decimal;
 mod interval;
 mod json;
 mod packed;
+pub(crate) mod size;
 mod text;
 pub mod zone;
 
@@ -95,6 +96,15 @@ impl Value {
     /// Whether it is true: NULL is not.
     pub fn is_true(&self) -> bool {
         matches!(self, Self::Bool(true))
+    }
+
+    /// The bytes of a text or a `bytea`; zero for other values.
+    pub(crate) fn text_bytes(&self) -> usize {
+        match self {
+            Self::Text(text) | Self::Character(text) => text.len(),
+            Self::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        }
     }
 
     /// About how many bytes it takes in memory.

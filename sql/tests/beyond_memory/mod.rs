@@ -199,3 +199,23 @@ fn rows_of_a_table_are_inserted_into_it_beyond_memory() {
     }
     sessions.ask("SELECT count(*), sum(id), sum(length(t)) FROM t", "8000|32004000|3200000\n");
 }
+
+#[test]
+fn large_computed_values_count_as_memory() {
+    let mut sessions = Sessions::new();
+    let (large, rows) = ("repeat('x', 20000 - n)", "generate_series(1, 500) n");
+    sessions.ask(
+        &format!("SELECT sum(length(v)) FROM (SELECT {large} AS v FROM {rows} ORDER BY -n) s"),
+        "9874750\n",
+    );
+    sessions.ask(&format!("SELECT n FROM {rows} ORDER BY {large} OFFSET 499"), "1\n");
+    run(&mut sessions.tight, &format!("CREATE TABLE t AS SELECT n FROM {rows}")).expect("is made");
+    for statement in [
+        "SELECT n FROM t ORDER BY repeat('x', 2000000 + n)".to_owned(),
+        format!("SELECT array_agg(n ORDER BY {large}) FROM t"),
+        format!("SELECT count(*) FROM generate_series(1, 500) m JOIN t ON {large} = repeat('x', 20000 - m)"),
+        format!("DELETE FROM t RETURNING {large}"),
+    ] {
+        assert_eq!(run(&mut sessions.tight, &statement).expect_err(&statement).state(), "53200");
+    }
+}

@@ -162,8 +162,10 @@ impl Store for Txn {
             let errand = Errand::from_bytes(&errand.to_bytes()?)?;
             let mut run = Run::new(Arc::new(errand));
             let share = entries.len().div_ceil(NODES);
-            let own = entries.iter().skip(node * share).take(share).cloned().collect();
-            let mut rows = run.take(own)?;
+            let (mut own, mut rows) = (entries.iter().skip(node * share).take(share).cloned(), Vec::new());
+            while own.len() > 0 {
+                rows.extend(run.take(&mut own)?);
+            }
             rows.extend(run.groups());
             Ok((rows_to_bytes(&rows), run.count()))
         };

@@ -126,7 +126,7 @@ fn power(args: &[Value], _: &Environment) -> Result<Value> {
 }
 
 fn common_divisor(left: i64, right: i64) -> i64 {
-    if right == 0 { left } else { common_divisor(right, left % right) }
+    if right == 0 { left } else { common_divisor(right, left.wrapping_rem(right)) }
 }
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -275,14 +275,17 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Ok(Value::Float((environment.random() >> 11) as f64 / (1_u64 << 53) as f64))
     }),
     f("gcd", &[Int8, Int8], Int8, |args, _| {
-        Ok(Value::Int(common_divisor(int_at(args, 0), int_at(args, 1)).abs()))
+        let divisor = common_divisor(int_at(args, 0), int_at(args, 1)).checked_abs();
+        divisor.map(Value::Int).ok_or_else(|| out_of_range(Int8))
     }),
     f("lcm", &[Int8, Int8], Int8, |args, _| {
         let (left, right) = (int_at(args, 0), int_at(args, 1));
         if left == 0 || right == 0 {
             return Ok(Value::Int(0));
         }
-        let multiple = (left / common_divisor(left, right)).checked_mul(right).and_then(i64::checked_abs);
+        let multiple = left
+            .checked_div(common_divisor(left, right))
+            .and_then(|part| part.checked_mul(right)?.checked_abs());
         multiple.map(Value::Int).ok_or_else(|| out_of_range(Int8))
     }),
     f("factorial", &[Int8], Numeric, |args, _| {

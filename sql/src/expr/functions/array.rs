@@ -1,6 +1,7 @@
 //! Functions and operators of arrays.
 
 use super::{ANY, ANY_ARRAY, Function, Returns, f, int_at, lax, same};
+use crate::effort::{STEP, spend};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{Bool, Int4, Text};
 use crate::value::{Array, Value, compare};
@@ -30,8 +31,19 @@ fn has(array: &Array, wanted: &Value) -> bool {
         && array.elements.iter().any(|element| !element.is_null() && compare(element, wanted).is_eq())
 }
 
+/// Whether an element of `part` is in `whole`. Without `is_there`: whether one is missing.
+fn finds(whole: &Array, part: &Array, is_there: bool) -> Result<bool> {
+    for element in &part.elements {
+        spend(whole.elements.len() * STEP)?;
+        if has(whole, element) == is_there {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 fn contains(whole: &Array, part: &Array) -> Result<Value> {
-    Ok(Value::Bool(part.elements.iter().all(|element| has(whole, element))))
+    Ok(Value::Bool(!finds(whole, part, false)?))
 }
 
 fn cat(args: &[Value]) -> Result<Value> {
@@ -53,6 +65,7 @@ fn position(args: &[Value]) -> Result<Value> {
         let message = "searching for elements in multidimensional arrays is not supported";
         return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
     }
+    spend(array.elements.len() * STEP)?;
     let found = array.elements.iter().position(|element| compare(element, wanted).is_eq());
     Ok(found.map_or(Value::Null, |at| Value::Int(at as i64 + 1)))
 }
@@ -68,8 +81,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("@>", &[ANY_ARRAY, ANY_ARRAY], Bool, |args, _| contains(&array(args, 0), &array(args, 1))),
     f("<@", &[ANY_ARRAY, ANY_ARRAY], Bool, |args, _| contains(&array(args, 1), &array(args, 0))),
     f("&&", &[ANY_ARRAY, ANY_ARRAY], Bool, |args, _| {
-        let right = array(args, 1);
-        Ok(Value::Bool(array(args, 0).elements.iter().any(|element| has(&right, element))))
+        finds(&array(args, 1), &array(args, 0), true).map(Value::Bool)
     }),
     f("array_length", &[ANY_ARRAY, Int4], Int4, |args, _| {
         let array = array(args, 0);

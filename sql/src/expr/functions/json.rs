@@ -5,6 +5,7 @@ use crate::error::{Result, SqlError, state};
 use crate::expr::aggregate::to_json;
 use crate::types::Type::{self, Bool, Int4, Json as Plain, Jsonb, Text};
 use crate::value::{Json, Value, natural_type, to_text};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 fn json(args: &[Value], at: usize) -> Result<Arc<Json>> {
@@ -47,8 +48,17 @@ fn has_key(json: &Json, key: &str) -> bool {
     }
 }
 
-fn keys(args: &[Value]) -> Vec<String> {
-    let Some(Value::Array(array)) = args.get(1) else { return Vec::new() };
+/// How many of these keys a document has.
+fn count_keys(json: &Json, keys: &BTreeSet<String>) -> usize {
+    let Json::Array(elements) = json else { return keys.iter().filter(|key| has_key(json, key)).count() };
+    let found = elements
+        .iter()
+        .filter_map(|element| if let Json::Text(text) = element { keys.get(text) } else { None });
+    found.collect::<BTreeSet<_>>().len()
+}
+
+fn keys(args: &[Value]) -> BTreeSet<String> {
+    let Some(Value::Array(array)) = args.get(1) else { return BTreeSet::new() };
     array.elements.iter().filter_map(Value::as_text).map(str::to_owned).collect()
 }
 
@@ -74,7 +84,7 @@ fn whole(json: Arc<Json>, what: &str) -> Result<Arc<Json>> {
     }
 }
 
-fn without(args: &[Value], keys: &[String]) -> Result<Value> {
+fn without(args: &[Value], keys: &BTreeSet<String>) -> Result<Value> {
     jsonb(match &*whole(json(args, 0)?, "delete from")? {
         Json::Object(members) => {
             Json::Object(members.iter().filter(|(name, _)| !keys.contains(name)).cloned().collect())
@@ -201,16 +211,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("@>", &[Jsonb, Jsonb], Bool, |args, _| Ok(Value::Bool(json(args, 0)?.contains(&*json(args, 1)?)))),
     f("<@", &[Jsonb, Jsonb], Bool, |args, _| Ok(Value::Bool(json(args, 1)?.contains(&*json(args, 0)?)))),
     f("?", &[Jsonb, Text], Bool, |args, _| Ok(Value::Bool(has_key(&*json(args, 0)?, text_at(args, 1))))),
-    f("?|", &[Jsonb, TEXTS], Bool, |args, _| {
-        let json = json(args, 0)?;
-        Ok(Value::Bool(keys(args).iter().any(|key| has_key(&json, key))))
-    }),
+    f("?|", &[Jsonb, TEXTS], Bool, |args, _| Ok(Value::Bool(count_keys(&*json(args, 0)?, &keys(args)) > 0))),
     f("?&", &[Jsonb, TEXTS], Bool, |args, _| {
-        let json = json(args, 0)?;
-        Ok(Value::Bool(keys(args).iter().all(|key| has_key(&json, key))))
+        let keys = keys(args);
+        Ok(Value::Bool(count_keys(&*json(args, 0)?, &keys) == keys.len()))
     }),
     f("||", &[Jsonb, Jsonb], Jsonb, |args, _| jsonb(join(&*json(args, 0)?, &*json(args, 1)?))),
-    f("-", &[Jsonb, Text], Jsonb, |args, _| without(args, &[text_at(args, 1).to_owned()])),
+    f("-", &[Jsonb, Text], Jsonb, |args, _| without(args, &[text_at(args, 1).to_owned()].into())),
     f("-", &[Jsonb, TEXTS], Jsonb, |args, _| without(args, &keys(args))),
     f("-", &[Jsonb, Int4], Jsonb, |args, _| match &*whole(json(args, 0)?, "delete from")? {
         Json::Object(_) => Err(invalid("cannot delete from object using integer index")),
@@ -226,7 +233,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("jsonb_array_length", &[Jsonb], Int4, length),
     f("json_array_length", &[Plain], Int4, length),
     f("jsonb_pretty", &[Jsonb], Text, |args, _| {
-        let text = json(args, 0)?.to_string();
+        let json = json(args, 0)?;
+        let text = json.to_string();
+        // Each line is indented by its depth.
+        crate::effort::reserve(json.weight() + text.len() * json.depth())?;
         let value: serde_json::Value =
             serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         Ok(Value::text(serde_json::to_string_pretty(&value).map_err(|error| invalid(error.to_string()))?))

@@ -1,14 +1,34 @@
 //! Patterns: `LIKE`, and regular expressions.
 
 use super::{Environment, Function, f, text_at};
+use crate::effort::{STEP, TURN, reserve, spend};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{self, Bool, Int4, Name, Text};
-use crate::value::{Array, Value};
+use crate::value::{Array, Value, size};
 use regex::{Regex, RegexBuilder};
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// Bytes that a compiled expression may take.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
+
+/// About the bytes that compiling takes for each byte of an expression.
+const COMPILING_BYTES: usize = 512;
+
+/// How much longer an expression is taken to be if it has a count, as in `a{900}`.
+const REPETITIONS: usize = 1024;
+
+/// Expressions that a thread keeps compiled, since most rows ask for the same ones.
+const KEPT_MAX: usize = 8;
+
+/// A longer expression is not kept.
+const KEPT_BYTES_MAX: usize = 4096;
+
+thread_local! {
+    /// Each with its flags, the newest first.
+    static COMPILED: RefCell<Vec<(Rc<Regex>, String)>> = const { RefCell::new(Vec::new()) };
+}
 
 /// Whether a text is like a pattern, in which `%` stands for any characters and `_` for one.
 fn is_like(text: &str, pattern: &str, escape: Option<char>) -> Result<bool> {
@@ -46,6 +66,7 @@ fn is_like(text: &str, pattern: &str, escape: Option<char>) -> Result<bool> {
             Some(Step::Is(wanted)) if *wanted == text[at] => (at, step) = (at + 1, step + 1),
             _ => match back {
                 Some((from, any)) => {
+                    spend(at - from)?;
                     back = Some((from + 1, any));
                     (at, step) = (from + 1, any + 1);
                 }
@@ -88,7 +109,30 @@ fn similar(pattern: &str) -> String {
     out + ")$"
 }
 
-fn compile(pattern: &str, flags: &str) -> Result<Regex> {
+/// The expression for a search in a text. A search cannot be interrupted, so one that may take long is counted beforehand.
+fn compile(text: &str, pattern: &str, flags: &str) -> Result<Rc<Regex>> {
+    let worst =
+        text.len().saturating_mul(pattern.len() + if pattern.contains('{') { REPETITIONS } else { 0 });
+    if worst > 4 * TURN {
+        spend(worst)?;
+    }
+    COMPILED.with_borrow_mut(|kept| {
+        if let Some((regex, _)) =
+            kept.iter().find(|(regex, known)| regex.as_str() == pattern && known == flags)
+        {
+            return Ok(regex.clone());
+        }
+        let regex = Rc::new(build(pattern, flags)?);
+        if pattern.len() + flags.len() <= KEPT_BYTES_MAX {
+            kept.truncate(KEPT_MAX - 1);
+            kept.insert(0, (regex.clone(), flags.to_owned()));
+        }
+        Ok(regex)
+    })
+}
+
+fn build(pattern: &str, flags: &str) -> Result<Regex> {
+    reserve(pattern.len() * COMPILING_BYTES)?;
     let mut builder = RegexBuilder::new(pattern);
     builder.size_limit(COMPILED_BYTES_MAX).dot_matches_new_line(true);
     for flag in flags.chars() {
@@ -111,12 +155,12 @@ fn compile(pattern: &str, flags: &str) -> Result<Regex> {
 }
 
 fn matches(args: &[Value], flags: &str) -> Result<bool> {
-    Ok(compile(text_at(args, 1), flags)?.is_match(text_at(args, 0)))
+    Ok(compile(text_at(args, 0), text_at(args, 1), flags)?.is_match(text_at(args, 0)))
 }
 
 fn replace(args: &[Value], _: &Environment) -> Result<Value> {
     let flags = text_at(args, 3);
-    let regex = compile(text_at(args, 1), flags)?;
+    let regex = compile(text_at(args, 0), text_at(args, 1), flags)?;
     // `\1` and `\&` are `${1}` and `${0}` there.
     let mut with = String::new();
     let mut characters = text_at(args, 2).chars();
@@ -132,35 +176,45 @@ fn replace(args: &[Value], _: &Environment) -> Result<Value> {
         }
     }
     let text = text_at(args, 0);
-    let count = if flags.contains('g') { 0 } else { 1 };
-    Ok(Value::text(regex.replacen(text, count, with.as_str()).into_owned()))
+    let count = if flags.contains('g') { usize::MAX } else { 1 };
+    let (mut out, mut done, references) = (String::new(), 0, with.matches("${").count());
+    for captures in regex.captures_iter(text).take(count) {
+        let found = captures.get(0).expect("the whole match is always there");
+        size::check(out.len())?;
+        size::announce(STEP + with.len() + references * found.len())?;
+        out.push_str(&text[done..found.start()]);
+        captures.expand(&with, &mut out);
+        done = found.end();
+    }
+    Ok(Value::text(out + &text[done..]))
 }
 
 /// The groups of a match, or all of it where there are none.
-pub(super) fn groups(captures: &regex::Captures<'_>) -> Value {
+pub(super) fn groups(captures: &regex::Captures<'_>) -> Result<Value> {
     let value =
         |group: Option<regex::Match<'_>>| group.map_or(Value::Null, |group| Value::text(group.as_str()));
     let skipped = usize::from(captures.len() > 1);
-    Value::Array(Arc::new(Array::of(captures.iter().skip(skipped).map(value).collect())))
+    let groups = size::collect(captures.iter().skip(skipped).map(value).map(Ok))?;
+    Ok(Value::Array(Arc::new(Array::of(groups))))
 }
 
 /// All matches, or the first one unless `g` is among the flags.
 pub(super) fn all_groups(args: &[Value]) -> Result<Vec<Value>> {
     let flags = text_at(args, 2);
-    let regex = compile(text_at(args, 1), flags)?;
+    let regex = compile(text_at(args, 0), text_at(args, 1), flags)?;
     let count = if flags.contains('g') { usize::MAX } else { 1 };
-    Ok(regex.captures_iter(text_at(args, 0)).take(count).map(|captures| groups(&captures)).collect())
+    size::collect(regex.captures_iter(text_at(args, 0)).take(count).map(|captures| groups(&captures)))
 }
 
 /// The parts of a text between matches.
 pub(super) fn split(args: &[Value]) -> Result<Vec<Value>> {
-    let regex = compile(text_at(args, 1), text_at(args, 2))?;
-    Ok(regex.split(text_at(args, 0)).map(Value::text).collect())
+    let regex = compile(text_at(args, 0), text_at(args, 1), text_at(args, 2))?;
+    size::collect(regex.split(text_at(args, 0)).map(Value::text).map(Ok))
 }
 
 fn first_match(args: &[Value]) -> Result<Value> {
-    let regex = compile(text_at(args, 1), text_at(args, 2))?;
-    Ok(regex.captures(text_at(args, 0)).map_or(Value::Null, |captures| groups(&captures)))
+    let regex = compile(text_at(args, 0), text_at(args, 1), text_at(args, 2))?;
+    regex.captures(text_at(args, 0)).map_or(Ok(Value::Null), |captures| groups(&captures))
 }
 
 const TEXTS: Type = Type::Array(&Text);
@@ -178,11 +232,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("~*", &[Text, Text], Bool, |args, _| matches(args, "i").map(Value::Bool)),
     f("!~*", &[Text, Text], Bool, |args, _| matches(args, "i").map(|is| Value::Bool(!is))),
     f("similar_to", &[Text, Text], Bool, |args, _| {
-        Ok(Value::Bool(compile(&similar(text_at(args, 1)), "")?.is_match(text_at(args, 0))))
+        Ok(Value::Bool(compile(text_at(args, 0), &similar(text_at(args, 1)), "")?.is_match(text_at(args, 0))))
     }),
     f("regexp_replace", &[Text, Text, Text], Text, replace),
     f("regexp_count", &[Text, Text], Int4, |args, _| {
-        Ok(Value::Int(compile(text_at(args, 1), "")?.find_iter(text_at(args, 0)).count() as i64))
+        Ok(Value::Int(
+            compile(text_at(args, 0), text_at(args, 1), "")?.find_iter(text_at(args, 0)).count() as i64
+        ))
     }),
     f("regexp_replace", &[Text, Text, Text, Text], Text, replace),
     f("regexp_match", &[Text, Text], TEXTS, |args, _| first_match(args)),
@@ -191,7 +247,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Ok(Value::Array(Arc::new(Array::of(split(args)?))))
     }),
     f("substring", &[Text, Text], Text, |args, _| {
-        let regex = compile(text_at(args, 1), "")?;
+        let regex = compile(text_at(args, 0), text_at(args, 1), "")?;
         let found = regex.captures(text_at(args, 0)).and_then(|captures| {
             captures.get(usize::from(captures.len() > 1)).map(|found| found.as_str().to_owned())
         });

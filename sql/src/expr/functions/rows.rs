@@ -6,14 +6,15 @@ use crate::error::{Result, SqlError, state};
 use crate::types::Type::{
     self, Int4, Int8, Interval as Span, Json as Plain, Jsonb, Numeric, Text, Timestamp, Timestamptz,
 };
-use crate::value::{Array, Decimal, Json, Value};
+use crate::value::{Decimal, Json, Value};
+use std::iter::successors;
 use std::sync::Arc;
 
-/// Rows that one call answers at the most.
-const ROWS_MAX: usize = 10_000_000;
+/// The rows of one call, made as they are needed.
+pub(crate) type Rows = Box<dyn Iterator<Item = Result<Vec<Value>>> + Send + Sync>;
 
-/// What computes the rows of a function.
-type Run = fn(&[Value], &Environment) -> Result<Vec<Vec<Value>>>;
+/// Begins a call.
+type Run = fn(&[Value], &Environment) -> Result<Rows>;
 
 /// A function that answers several rows.
 pub struct RowsFunction {
@@ -55,99 +56,82 @@ pub(crate) fn record_field(name: &str) -> Option<(usize, Type)> {
     })
 }
 
-fn one(values: impl IntoIterator<Item = Value>) -> Result<Vec<Vec<Value>>> {
-    Ok(values.into_iter().map(|value| vec![value]).collect())
+fn rows(rows: impl Iterator<Item = Vec<Value>> + Send + Sync + 'static) -> Result<Rows> {
+    Ok(Box::new(rows.map(Ok)))
 }
 
-fn too_many() -> SqlError {
-    SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, format!("a function answers at most {ROWS_MAX} rows"))
+/// Rows of one column.
+fn one(values: impl IntoIterator<Item = Value, IntoIter: Send + Sync + 'static>) -> Result<Rows> {
+    rows(values.into_iter().map(|value| vec![value]))
 }
 
-/// The numbers of `generate_series`, made one by one.
-pub(crate) fn integers(args: &[Value]) -> Result<impl Iterator<Item = i64> + use<>> {
+fn zero_step() -> SqlError {
+    SqlError::new(state::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
+}
+
+fn series(args: &[Value], _: &Environment) -> Result<Rows> {
     let (start, stop, step) = match *args {
-        [Value::Int(start), Value::Int(stop)] => (Some(start), stop, 1),
-        [Value::Int(start), Value::Int(stop), Value::Int(step)] => (Some(start), stop, step),
-        _ => (None, 0, 1),
+        [Value::Int(_), Value::Int(_), Value::Int(0)] => return Err(zero_step()),
+        [Value::Int(start), Value::Int(stop)] => (start, stop, 1),
+        [Value::Int(start), Value::Int(stop), Value::Int(step)] => (start, stop, step),
+        _ => return one([]),
     };
-    if step == 0 {
-        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "step size cannot equal zero"));
-    }
-    let all = std::iter::successors(start, move |number| number.checked_add(step));
-    Ok(all.take_while(move |&number| if step > 0 { number <= stop } else { number >= stop }))
+    let all = successors(Some(start), move |number| number.checked_add(step));
+    one(all.take_while(move |&number| if step > 0 { number <= stop } else { number >= stop }).map(Value::Int))
 }
 
-fn series(args: &[Value], _: &Environment) -> Result<Vec<Vec<Value>>> {
-    if integers(args)?.nth(ROWS_MAX).is_some() {
-        return Err(too_many());
-    }
-    one(integers(args)?.map(Value::Int))
-}
-
-fn exact_series(args: &[Value], _: &Environment) -> Result<Vec<Vec<Value>>> {
-    let [Value::Numeric(start), Value::Numeric(stop), rest @ ..] = args else { return Ok(Vec::new()) };
+fn exact_series(args: &[Value], _: &Environment) -> Result<Rows> {
+    let [Value::Numeric(start), Value::Numeric(stop), rest @ ..] = args else { return one([]) };
     let step = match rest.first() {
         None => Decimal::from(1),
-        Some(Value::Numeric(step)) if step.is_zero() => {
-            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "step size cannot equal zero"));
-        }
+        Some(Value::Numeric(step)) if step.is_zero() => return Err(zero_step()),
         Some(Value::Numeric(step)) => step.clone(),
-        Some(_) => return Ok(Vec::new()),
+        Some(_) => return one([]),
     };
-    let mut rows = Vec::new();
-    let mut number = start.clone();
-    while if step.signum() > 0 { number.cmp(stop).is_le() } else { number.cmp(stop).is_ge() } {
-        if rows.len() == ROWS_MAX {
-            return Err(too_many());
-        }
-        rows.push(vec![Value::numeric(number.clone())]);
-        number = number.add(&step);
-    }
-    Ok(rows)
+    let (stop, beyond) = (stop.clone(), step.signum().cmp(&0));
+    let all = successors(Some(start.clone()), move |number| Some(number.add(&step)));
+    one(all.take_while(move |number| Decimal::cmp(number, &stop) != beyond).map(Value::numeric))
 }
 
-fn time_series(args: &[Value], environment: &Environment) -> Result<Vec<Vec<Value>>> {
+fn time_series(args: &[Value], environment: &Environment) -> Result<Rows> {
     times(args, Timestamp, environment)
 }
 
-fn series_in_zone(args: &[Value], environment: &Environment) -> Result<Vec<Vec<Value>>> {
+fn series_in_zone(args: &[Value], environment: &Environment) -> Result<Rows> {
     times(args, Timestamptz, environment)
 }
 
-fn times(args: &[Value], ty: Type, environment: &Environment) -> Result<Vec<Vec<Value>>> {
-    let [start @ Value::Timestamp(_), Value::Timestamp(stop), step @ Value::Interval(width)] = args else {
-        return Ok(Vec::new());
+fn times(args: &[Value], ty: Type, environment: &Environment) -> Result<Rows> {
+    let [Value::Timestamp(start), Value::Timestamp(stop), Value::Interval(step)] = *args else {
+        return one([]);
     };
-    let is_forward = match width.length() {
-        0 => return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "step size cannot equal zero")),
-        length => length > 0,
-    };
-    let add = super::resolve("+", &[ty, Span])?;
-    let mut rows = Vec::new();
-    let mut next = start.clone();
-    while let Value::Timestamp(at) = next
-        && if is_forward { at <= *stop } else { at >= *stop }
-    {
-        if rows.len() == ROWS_MAX {
-            return Err(too_many());
-        }
-        next = (add.run)(&[next.clone(), step.clone()], environment)?;
-        rows.push(vec![Value::Timestamp(at)]);
+    let beyond = step.length().cmp(&0);
+    if beyond.is_eq() {
+        return Err(zero_step());
     }
-    Ok(rows)
+    let add = super::resolve("+", &[ty, Span])?.run;
+    let environment = Environment::of_times((environment.now, environment.statement_time));
+    let all = successors(Some(Ok(Value::Timestamp(start))), move |last: &Result<Value>| {
+        Some(add(&[last.clone().ok()?, Value::Interval(step)], &environment))
+    });
+    let within =
+        all.take_while(move |next| !matches!(next, Ok(Value::Timestamp(at)) if at.cmp(&stop) == beyond));
+    Ok(Box::new(within.map(|next| Ok(vec![next?]))))
 }
 
-fn unnest(args: &[Value], _: &Environment) -> Result<Vec<Vec<Value>>> {
-    if let Some(Value::Array(array)) = args.first() {
-        one(array.elements.iter().cloned())
-    } else {
-        Ok(Vec::new())
-    }
+/// The elements of the first argument, which is an array or NULL.
+fn each_element(args: &[Value]) -> impl Iterator<Item = Value> + use<> {
+    let array = if let Some(Value::Array(array)) = args.first() { array.clone() } else { Arc::default() };
+    (0..array.elements.len()).map(move |at| array.elements[at].clone())
+}
+
+fn unnest(args: &[Value], _: &Environment) -> Result<Rows> {
+    one(each_element(args))
 }
 
 fn json(args: &[Value]) -> Result<Arc<Json>> {
     match args.first() {
-        Some(Value::Json(json)) => Ok(json.clone()),
+        Some(Value::Json(json)) => crate::effort::reserve(json.weight()).map(|()| json.clone()),
         Some(Value::Text(text)) => Json::parse(text).map(Arc::new),
         _ => Ok(Arc::new(Json::Null)),
     }
@@ -170,15 +154,15 @@ fn members(args: &[Value]) -> Result<Vec<(String, Json)>> {
     }
 }
 
-fn shown(json: &Json) -> Value {
-    Value::Json(Arc::new(json.clone()))
+fn shown(json: Json) -> Value {
+    Value::Json(Arc::new(json))
 }
 
-fn plain(json: &Json) -> Value {
+fn plain(json: Json) -> Value {
     Value::text(json.to_string())
 }
 
-fn as_text(json: &Json) -> Value {
+fn as_text(json: Json) -> Value {
     json.to_plain_text().map_or(Value::Null, Value::text)
 }
 
@@ -208,43 +192,32 @@ const FUNCTIONS: &[RowsFunction] = &[
         series_in_zone,
     ),
     f("generate_subscripts", &[ANY_ARRAY, Int4], 0, &[("generate_subscripts", Int4)], |args, _| {
-        let [Value::Array(array), Value::Int(dimension)] = args else { return Ok(Vec::new()) };
+        let [Value::Array(array), Value::Int(dimension)] = args else { return one([]) };
         let found = usize::try_from(dimension - 1).ok().and_then(|at| array.dimensions.get(at));
-        one(found
-            .into_iter()
-            .flat_map(|(length, first)| (0..*length as i64).map(|at| Value::Int(i64::from(*first) + at))))
+        let (length, first) = found.copied().unwrap_or_default();
+        one((i64::from(first)..).take(length).map(Value::Int))
     }),
     f("unnest", &[ANY_ARRAY], 0, &[("unnest", Type::Unknown)], unnest),
     f("_pg_expandarray", &[ANY_ARRAY], 0, &[("x", Type::Unknown), ("n", Int4)], |args, _| {
-        let array = if let Some(Value::Array(array)) = args.first() {
-            array.clone()
-        } else {
-            Arc::new(Array::default())
-        };
-        Ok(array
-            .elements
-            .iter()
-            .zip(1..)
-            .map(|(element, number)| vec![element.clone(), Value::Int(number)])
-            .collect())
+        rows(each_element(args).zip(1..).map(|(element, number)| vec![element, Value::Int(number)]))
     }),
     f("jsonb_array_elements", &[Jsonb], 0, &[("value", Jsonb)], |args, _| {
-        one(elements(args)?.iter().map(shown))
+        one(elements(args)?.into_iter().map(shown))
     }),
     f("json_array_elements", &[Plain], 0, &[("value", Plain)], |args, _| {
-        one(elements(args)?.iter().map(plain))
+        one(elements(args)?.into_iter().map(plain))
     }),
     f("jsonb_array_elements_text", &[Jsonb], 0, &[("value", Text)], |args, _| {
-        one(elements(args)?.iter().map(as_text))
+        one(elements(args)?.into_iter().map(as_text))
     }),
     f("json_array_elements_text", &[Plain], 0, &[("value", Text)], |args, _| {
-        one(elements(args)?.iter().map(as_text))
+        one(elements(args)?.into_iter().map(as_text))
     }),
     f("jsonb_each", &[Jsonb], 0, &[("key", Text), ("value", Jsonb)], |args, _| {
-        Ok(members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), shown(&value)]).collect())
+        rows(members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), shown(value)]))
     }),
     f("jsonb_each_text", &[Jsonb], 0, &[("key", Text), ("value", Text)], |args, _| {
-        Ok(members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), as_text(&value)]).collect())
+        rows(members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), as_text(value)]))
     }),
     f("jsonb_object_keys", &[Jsonb], 0, &[("jsonb_object_keys", Text)], |args, _| {
         one(members(args)?.into_iter().map(|(name, _)| Value::text(name)))
@@ -253,7 +226,7 @@ const FUNCTIONS: &[RowsFunction] = &[
         one(members(args)?.into_iter().map(|(name, _)| Value::text(name)))
     }),
     f("regexp_split_to_table", &[Text, Text, Text], 1, &[("regexp_split_to_table", Text)], |args, _| {
-        if args.iter().take(2).any(Value::is_null) { Ok(Vec::new()) } else { one(pattern::split(args)?) }
+        if args.iter().take(2).any(Value::is_null) { one([]) } else { one(pattern::split(args)?) }
     }),
     f("regexp_matches", &[Text, Text, Text], 1, &[("regexp_matches", Type::Array(&Text))], |args, _| {
         one(pattern::all_groups(args)?)
@@ -262,16 +235,13 @@ const FUNCTIONS: &[RowsFunction] = &[
         let split = super::resolve("string_to_array", &[Text, Text])?;
         unnest(&[(split.run)(args, environment)?], environment)
     }),
-    f("pg_partition_ancestors", &[Type::Regclass], 0, &[("relid", Type::Regclass)], |_, _| Ok(Vec::new())),
+    f("pg_partition_ancestors", &[Type::Regclass], 0, &[("relid", Type::Regclass)], |_, _| one([])),
     f("pg_options_to_table", &[TEXTS], 0, &[("option_name", Text), ("option_value", Text)], |args, _| {
-        let Some(Value::Array(options)) = args.first() else { return Ok(Vec::new()) };
-        let row = |option: &Value| {
+        let row = |option: Value| {
             let (name, value) = option.as_text()?.split_once('=')?;
             Some(vec![Value::text(name), Value::text(value)])
         };
-        Ok(options.elements.iter().filter_map(row).collect())
+        rows(each_element(args).filter_map(row))
     }),
-    f("pg_get_keywords", &[], 0, &[("word", Text), ("catcode", Text), ("catdesc", Text)], |_, _| {
-        Ok(Vec::new())
-    }),
+    f("pg_get_keywords", &[], 0, &[("word", Text), ("catcode", Text), ("catdesc", Text)], |_, _| one([])),
 ];

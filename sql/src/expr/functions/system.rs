@@ -219,9 +219,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_database_size", &[Name], Int8, nothing),
     f("pg_database_size", &[Oid], Int8, nothing),
     f("pg_size_pretty", &[Int8], Text, |args, _| {
-        let (mut size, mut unit) = (int_at(args, 0), 0);
+        let (mut size, mut unit) = (i128::from(int_at(args, 0)), 0);
         while size.abs() >= 10 * 1024 && unit < 5 {
-            size = (size + 512) / 1024;
+            size = (size + 512 * size.signum()) / 1024;
             unit += 1;
         }
         Ok(Value::text(format!("{size} {}", ["bytes", "kB", "MB", "GB", "TB", "PB"][unit])))

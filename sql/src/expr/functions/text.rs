@@ -1,16 +1,15 @@
 //! Functions of texts and bytes.
 
 use super::{ANY, Function, f, int_at, invalid, lax, text_at, variadic};
+use crate::effort::{STEP, spend};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{self, Bool, Bytea, Int4, Int8, Text};
-use crate::value::{Array, Value, natural_type, to_text};
+use crate::value::{Array, Value, natural_type, size, to_text};
 use md5::{Digest, Md5};
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::str::Chars;
 use std::sync::Arc;
-
-/// Characters that a text may get by padding or repeating.
-const LENGTH_MAX: usize = 64 << 20;
 
 fn bytes_at(args: &[Value], at: usize) -> &[u8] {
     match args.get(at) {
@@ -30,16 +29,10 @@ fn substring(text: &str, start: i64, length: Option<i64>) -> Result<Value> {
     Ok(Value::text(text.chars().skip(skipped as usize).take(taken as usize).collect::<String>()))
 }
 
-fn too_long() -> SqlError {
-    SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "requested length too large")
-}
-
 fn pad(args: &[Value], is_left: bool) -> Result<Value> {
     let text = text_at(args, 0);
     let length = int_at(args, 1).max(0) as usize;
-    if length > LENGTH_MAX {
-        return Err(too_long());
-    }
+    size::announce(length)?;
     let fill = args.get(2).and_then(Value::as_text).unwrap_or(" ");
     let missing = length.saturating_sub(text.chars().count());
     let padding: String = fill.chars().cycle().take(if fill.is_empty() { 0 } else { missing }).collect();
@@ -48,13 +41,13 @@ fn pad(args: &[Value], is_left: bool) -> Result<Value> {
 }
 
 fn trim(args: &[Value], left: bool, right: bool) -> Result<Value> {
-    let set: Vec<char> = args.get(1).and_then(Value::as_text).unwrap_or(" ").chars().collect();
+    let set: BTreeSet<char> = args.get(1).and_then(Value::as_text).unwrap_or(" ").chars().collect();
     let mut text = text_at(args, 0);
     if left {
-        text = text.trim_start_matches(&set[..]);
+        text = text.trim_start_matches(|character| set.contains(&character));
     }
     if right {
-        text = text.trim_end_matches(&set[..]);
+        text = text.trim_end_matches(|character| set.contains(&character));
     }
     Ok(Value::text(text))
 }
@@ -92,9 +85,9 @@ fn split_part(args: &[Value]) -> Result<Value> {
     if number == 0 {
         return Err(invalid("field position must not be zero"));
     }
-    let parts: Vec<&str> = if delimiter.is_empty() { vec![text] } else { text.split(delimiter).collect() };
-    let at = if number > 0 { number - 1 } else { parts.len() as i64 + number };
-    Ok(Value::text(usize::try_from(at).ok().and_then(|at| parts.get(at)).copied().unwrap_or_default()))
+    let parts = || text.splitn(if delimiter.is_empty() { 1 } else { usize::MAX }, delimiter);
+    let at = if number > 0 { number - 1 } else { parts().count() as i64 + number };
+    Ok(Value::text(usize::try_from(at).ok().and_then(|at| parts().nth(at)).unwrap_or_default()))
 }
 
 /// Words that are names only where they are quoted.
@@ -151,9 +144,7 @@ fn format(args: &[Value]) -> Result<Value> {
         if width == 0 {
             width = number(&mut characters);
         }
-        if out.len().saturating_add(width) > LENGTH_MAX {
-            return Err(too_long());
-        }
+        size::check(out.len().saturating_add(width))?;
         match characters.next() {
             Some('%') => out.push('%'),
             Some(kind @ ('s' | 'I' | 'L')) => {
@@ -209,20 +200,31 @@ fn join(args: &[Value]) -> Result<Value> {
         .elements
         .iter()
         .filter_map(|element| if element.is_null() { null.map(str::to_owned) } else { Some(shown(element)) });
-    Ok(Value::text(shown_all.collect::<Vec<_>>().join(between)))
+    joined(shown_all, between)
+}
+
+fn joined(parts: impl Iterator<Item = impl AsRef<str>>, between: &str) -> Result<Value> {
+    let mut out = String::new();
+    for (number, part) in parts.enumerate() {
+        let (before, part) = (if number == 0 { "" } else { between }, part.as_ref());
+        size::check(out.len() + before.len() + part.len())?;
+        spend(STEP + before.len() + part.len())?;
+        out.extend([before, part]);
+    }
+    Ok(Value::text(out))
 }
 
 fn split(args: &[Value]) -> Result<Value> {
     let Some(text) = args.first().and_then(Value::as_text) else { return Ok(Value::Null) };
     let null = args.get(2).and_then(Value::as_text);
-    let parts: Vec<String> = match args.get(1).and_then(Value::as_text) {
+    let part = |part: &str| Ok(if null == Some(part) { Value::Null } else { Value::text(part) });
+    let parts = match args.get(1).and_then(Value::as_text) {
         _ if text.is_empty() => Vec::new(),
-        None => text.chars().map(String::from).collect(),
-        Some("") => vec![text.to_owned()],
-        Some(between) => text.split(between).map(str::to_owned).collect(),
+        None => size::collect(text.split_inclusive(|_| true).map(part))?,
+        Some("") => vec![part(text)?],
+        Some(between) => size::collect(text.split(between).map(part))?,
     };
-    let part = |part: String| if null == Some(part.as_str()) { Value::Null } else { Value::text(part) };
-    Ok(Value::Array(Arc::new(Array::of(parts.into_iter().map(part).collect()))))
+    Ok(Value::Array(Arc::new(Array::of(parts))))
 }
 
 const TEXTS: Type = Type::Array(&Text);
@@ -264,19 +266,18 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("btrim", &[Text, Text], Text, |args, _| trim(args, true, true)),
     f("replace", &[Text, Text, Text], Text, |args, _| {
         let from = text_at(args, 1);
-        Ok(if from.is_empty() {
-            args[0].clone()
+        if from.is_empty() {
+            Ok(args[0].clone())
         } else {
-            Value::text(text_at(args, 0).replace(from, text_at(args, 2)))
-        })
+            joined(text_at(args, 0).split(from), text_at(args, 2))
+        }
     }),
     f("translate", &[Text, Text, Text], Text, |args, _| {
-        let (from, to): (Vec<char>, Vec<char>) =
-            (text_at(args, 1).chars().collect(), text_at(args, 2).chars().collect());
-        let change = |character: char| match from.iter().position(|other| *other == character) {
-            Some(at) => to.get(at).copied(),
-            None => Some(character),
-        };
+        let (mut changes, mut to) = (BTreeMap::new(), text_at(args, 2).chars());
+        for from in text_at(args, 1).chars() {
+            changes.entry(from).or_insert(to.next());
+        }
+        let change = |character| changes.get(&character).copied().unwrap_or(Some(character));
         Ok(Value::text(text_at(args, 0).chars().filter_map(change).collect::<String>()))
     }),
     f("reverse", &[Text], Text, |args, _| {
@@ -284,9 +285,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     f("repeat", &[Text, Int4], Text, |args, _| {
         let (text, times) = (text_at(args, 0), int_at(args, 1).max(0) as usize);
-        if text.len().saturating_mul(times) > LENGTH_MAX {
-            return Err(too_long());
-        }
+        size::announce(text.len().saturating_mul(times))?;
         Ok(Value::text(text.repeat(times)))
     }),
     f("strpos", &[Text, Text], Int4, |args, _| {
@@ -329,13 +328,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     f("convert_to", &[Text, Text], Bytea, |args, _| Ok(Value::Bytes(text_at(args, 0).as_bytes().into()))),
     variadic("concat", &[ANY], Text, |args, _| {
-        Ok(Value::text(args.iter().filter(|arg| !arg.is_null()).map(shown).collect::<String>()))
+        joined(args.iter().filter(|arg| !arg.is_null()).map(shown), "")
     }),
     variadic("concat_ws", &[Text, ANY], Text, |args, _| {
         let Some(between) = args[0].as_text() else { return Ok(Value::Null) };
-        Ok(Value::text(
-            args[1..].iter().filter(|arg| !arg.is_null()).map(shown).collect::<Vec<_>>().join(between),
-        ))
+        joined(args[1..].iter().filter(|arg| !arg.is_null()).map(shown), between)
     }),
     variadic(
         "format",

@@ -15,12 +15,26 @@ const TO_2000: i64 = 10_957 * DAY;
 fn moment(args: &[Value], at: usize) -> i64 {
     match args.get(at) {
         Some(Value::Timestamp(moment) | Value::Time(moment)) => *moment,
-        Some(Value::Date(days)) => i64::from(*days) * DAY,
         _ => 0,
     }
 }
 
-/// The same as local time.
+/// The first moment of a date. Dates reach further than timestamps.
+fn midnight(args: &[Value], at: usize) -> Result<i64> {
+    match i32::try_from(days(args, at)) {
+        Ok(i32::MAX) => Ok(i64::MAX),
+        Ok(i32::MIN) => Ok(i64::MIN),
+        _ => days(args, at).checked_mul(DAY).ok_or_else(|| out_of_range("date")),
+    }
+}
+
+/// The result of a computation that may have overflowed.
+fn timestamp(at: Option<i64>) -> Result<Value> {
+    let at = at.filter(|at| date_of(*at).timestamp().is_some());
+    at.map(Value::Timestamp).ok_or_else(|| out_of_range("timestamp"))
+}
+
+/// A moment as local time.
 fn local(args: &[Value], at: usize) -> i64 {
     present().to_local(moment(args, at))
 }
@@ -74,11 +88,8 @@ fn add(moment: i64, interval: Interval) -> Result<Value> {
         return Ok(Value::Timestamp(moment));
     }
     let parts = date_of(moment).add_months(interval.months);
-    let sum = parts
-        .timestamp()
-        .and_then(|at| at.checked_add(i64::from(interval.days) * DAY)?.checked_add(interval.micros));
-    let sum = sum.filter(|at| date_of(*at).timestamp().is_some());
-    sum.map(Value::Timestamp).ok_or_else(|| out_of_range("timestamp"))
+    let days = i64::from(interval.days).checked_mul(DAY);
+    timestamp(parts.timestamp().and_then(|at| at.checked_add(days?)?.checked_add(interval.micros)))
 }
 
 fn subtract(moment: i64, interval: Interval) -> Result<Value> {
@@ -266,14 +277,16 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("+", &[Timestamp, Span], Timestamp, |args, _| add(moment(args, 0), span(args, 1))),
     f("+", &[Span, Timestamp], Timestamp, |args, _| add(moment(args, 1), span(args, 0))),
     f("-", &[Timestamp, Span], Timestamp, |args, _| subtract(moment(args, 0), span(args, 1))),
-    f("+", &[Date, Span], Timestamp, |args, _| add(moment(args, 0), span(args, 1))),
-    f("+", &[Span, Date], Timestamp, |args, _| add(moment(args, 1), span(args, 0))),
-    f("-", &[Date, Span], Timestamp, |args, _| subtract(moment(args, 0), span(args, 1))),
+    f("+", &[Date, Span], Timestamp, |args, _| add(midnight(args, 0)?, span(args, 1))),
+    f("+", &[Span, Date], Timestamp, |args, _| add(midnight(args, 1)?, span(args, 0))),
+    f("-", &[Date, Span], Timestamp, |args, _| subtract(midnight(args, 0)?, span(args, 1))),
     f("+", &[Date, Int4], Date, |args, _| day(days(args, 0) + int_at(args, 1))),
     f("+", &[Int4, Date], Date, |args, _| day(days(args, 1) + int_at(args, 0))),
     f("-", &[Date, Int4], Date, |args, _| day(days(args, 0) - int_at(args, 1))),
     f("-", &[Date, Date], Int4, |args, _| Ok(Value::Int(days(args, 0) - days(args, 1)))),
-    f("+", &[Date, Time], Timestamp, |args, _| Ok(Value::Timestamp(moment(args, 0) + moment(args, 1)))),
+    f("+", &[Date, Time], Timestamp, |args, _| {
+        add(midnight(args, 0)?, Interval { micros: moment(args, 1), ..Interval::default() })
+    }),
     f("-", &[Timestamptz, Timestamptz], Span, |args, _| between(moment(args, 0), moment(args, 1))),
     f("-", &[Timestamp, Timestamp], Span, |args, _| between(moment(args, 0), moment(args, 1))),
     f("-", &[Time, Time], Span, |args, _| {
@@ -323,7 +336,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         field(text_at(args, 0), moment(args, 1), Timestamp).map(Value::numeric)
     }),
     f("extract", &[Text, Date], Numeric, |args, _| {
-        field(text_at(args, 0), moment(args, 1), Date).map(Value::numeric)
+        field(text_at(args, 0), midnight(args, 1)?, Date).map(Value::numeric)
     }),
     f("extract", &[Text, Time], Numeric, |args, _| {
         field(text_at(args, 0), moment(args, 1), Time).map(Value::numeric)
@@ -337,7 +350,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("date_part", &[Text, Timestamp], Float8, |args, _| {
         real(field(text_at(args, 0), moment(args, 1), Timestamp)?)
     }),
-    f("date_part", &[Text, Date], Float8, |args, _| real(field(text_at(args, 0), moment(args, 1), Date)?)),
+    f("date_part", &[Text, Date], Float8, |args, _| real(field(text_at(args, 0), midnight(args, 1)?, Date)?)),
     f("date_part", &[Text, Span], Float8, |args, _| real(span_field(text_at(args, 0), span(args, 1))?)),
     f("date_trunc", &[Text, Timestamptz], Timestamptz, |args, _| {
         truncate(text_at(args, 0), local(args, 1)).map(global)
@@ -365,13 +378,23 @@ pub(super) const FUNCTIONS: &[Function] = &[
         day(make(args)?.timestamp().unwrap_or_default().div_euclid(DAY))
     }),
     f("make_timestamp", &[Int4, Int4, Int4, Int4, Int4, Float8], Timestamp, |args, _| {
+        if !(0..=24).contains(&int_at(args, 3))
+            || !(0..60).contains(&int_at(args, 4))
+            || !(0.0..=60.0).contains(&float_at(args, 5))
+        {
+            return Err(out_of_range("time field value"));
+        }
         let clock = int_at(args, 3) * 3_600_000_000
             + int_at(args, 4) * 60_000_000
             + (float_at(args, 5) * 1e6).round() as i64;
         Ok(Value::Timestamp(make(args)?.timestamp().unwrap_or_default() + clock))
     }),
-    f("to_timestamp", &[Float8], Timestamptz, |args, _| {
-        Ok(Value::Timestamp((float_at(args, 0) * 1e6).round() as i64 - TO_2000))
+    f("to_timestamp", &[Float8], Timestamptz, |args, _| match float_at(args, 0) {
+        seconds if seconds.is_infinite() => Ok(Value::Timestamp(seconds as i64)),
+        seconds if seconds.is_nan() => timestamp(None),
+        seconds => {
+            timestamp(((seconds * 1e6).round() as i128).saturating_sub(TO_2000.into()).try_into().ok())
+        }
     }),
     f("to_char", &[Timestamptz, Text], Text, |args, _| to_char(local(args, 0), text_at(args, 1))),
     f("to_char", &[Timestamp, Text], Text, |args, _| to_char(moment(args, 0), text_at(args, 1))),

@@ -109,6 +109,8 @@ impl Long {
         let digits = match scale.cmp(&self.scale) {
             Ordering::Equal => self.digits.clone(),
             Ordering::Greater => &self.digits * power_of_ten(scale - self.scale),
+            // No digit is left, and the divisor could have millions.
+            Ordering::Less if u64::from(self.scale - scale) > self.digits.bits() => 0.into(),
             Ordering::Less => divide_rounding(&self.digits, &power_of_ten(self.scale - scale)),
         };
         Self { digits, scale }
