@@ -416,6 +416,7 @@ fn forms_that_the_parser_lacks_are_refused_by_name() {
         ("CREATE INDEX ON t (a other_ops)", "0A000", "other_ops"),
         ("SELECT '{}'::jsonb @? '$.a'", "0A000", "@?"),
         ("INSERT INTO t VALUES (1) ON CONFLICT DO", "42601", "end of input"),
+        ("SELECT extract(year FROM 'infinity'::date)", "0A000", "infinite date"),
         ("SELECT FROM t FOR KEY UPDATE", "42601", "KEY"),
     ] {
         let error = run(&mut session, text).expect_err(text);

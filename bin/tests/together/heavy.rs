@@ -156,3 +156,12 @@ fn a_long_call_lets_others_work_and_can_be_stopped() {
         assert_eq!(running.join().expect("it ends"), "57014");
     }
 }
+
+/// Its errands keep answering, but only with how many rows they have left out.
+#[test]
+fn a_slow_aggregate_ends_with_its_timeout() {
+    let (_cluster, mut client) = start();
+    run(&mut client, "INSERT INTO t SELECT generate_series(3001, 30000)");
+    run(&mut client, "SET statement_timeout = '1s'");
+    expect(&mut client, "SELECT count(*) FROM t WHERE md5(repeat('x', 1000000 + n)) = ''", "57014");
+}

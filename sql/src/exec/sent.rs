@@ -63,6 +63,8 @@ impl<'p> Sent<'p> {
             // Another task has made them. The last one stands for all: a large row ends its batch.
             let last = &rows[rows.len().saturating_sub(1)..];
             crate::effort::spend(super::weight(last) * rows.len())?;
+            exec.check()?;
+            exec.stay().await;
             return Ok(Some(rows));
         }
     }

@@ -9,6 +9,8 @@ SELECT make_timestamp(2026, 1, 1, 24, 0, 0);
 SELECT to_timestamp('-inf'::float8), to_timestamp('inf'::float8);
 SELECT to_timestamp('nan'::float8);
 SELECT to_timestamp(1e300::float8);
+SELECT date_trunc('week', '-infinity'::timestamp), date_trunc('day', 'infinity'::timestamptz);
+SELECT extract(epoch FROM '1000000 years'::interval), extract(epoch FROM '294276-01-01'::date);
 SELECT gcd(-9223372036854775807 - 1, 0);
 SELECT gcd(-9223372036854775807 - 1, -1);
 SELECT lcm(-9223372036854775807 - 1, 9223372036854775807);

@@ -132,6 +132,9 @@ fn decimal(micros: i64, scale: u32) -> Decimal {
 
 /// A field of a moment; `ty` is the type that it has.
 fn field(name: &str, at: i64, ty: Type) -> Result<Decimal> {
+    if matches!(at, i64::MAX | i64::MIN) {
+        return Err(SqlError::unsupported(format!("a field of an infinite {ty}")));
+    }
     let parts = date_of(at);
     let (year, month) = (parts.year, i64::from(parts.month));
     let day_number = at.div_euclid(DAY);
@@ -142,7 +145,7 @@ fn field(name: &str, at: i64, ty: Type) -> Result<Decimal> {
     let has_time = ty != Date;
     Ok(match name.as_str() {
         "epoch" if ty == Time => decimal(at, 6),
-        "epoch" if ty == Date => ((at + TO_2000) / 1_000_000).into(),
+        "epoch" if ty == Date => (at / 1_000_000 + TO_2000 / 1_000_000).into(),
         "epoch" => decimal(at + TO_2000, 6),
         "year" | "years" if has_date => (if year <= 0 { year - 1 } else { year }).into(),
         "month" | "months" if has_date => month.into(),
@@ -196,7 +199,7 @@ fn span_field(name: &str, span: Interval) -> Result<Decimal> {
         // A year has 365.25 days here, and a month 30.
         "epoch" => {
             let seconds = months / 12 * 31_557_600 + (months % 12 * 30 + i64::from(span.days)) * 86_400;
-            decimal(seconds * 1_000_000 + micros, 6)
+            Decimal::from(seconds).add(&decimal(micros, 6))
         }
         "year" | "years" => (months / 12).into(),
         "month" | "months" => (months % 12).into(),
@@ -215,6 +218,9 @@ fn span_field(name: &str, span: Interval) -> Result<Decimal> {
 
 /// The beginning of the hour, day, month … that a moment is in.
 fn truncate(unit: &str, at: i64) -> Result<Value> {
+    if matches!(at, i64::MAX | i64::MIN) {
+        return Ok(Value::Timestamp(at));
+    }
     let parts = date_of(at);
     let day = |year, month, day| DateParts { year, month, day, micros: 0 };
     let clock = |micros: i64| DateParts { micros: parts.micros / micros * micros, ..parts };
