@@ -146,7 +146,7 @@ fn field(name: &str, at: i64, ty: Type) -> Result<Decimal> {
     Ok(match name.as_str() {
         "epoch" if ty == Time => decimal(at, 6),
         "epoch" if ty == Date => (at / 1_000_000 + TO_2000 / 1_000_000).into(),
-        "epoch" => decimal(at + TO_2000, 6),
+        "epoch" => decimal(at, 6).add(&decimal(TO_2000, 6)),
         "year" | "years" if has_date => (if year <= 0 { year - 1 } else { year }).into(),
         "month" | "months" if has_date => month.into(),
         "day" | "days" if has_date => i64::from(parts.day).into(),
@@ -177,7 +177,7 @@ fn field(name: &str, at: i64, ty: Type) -> Result<Decimal> {
 fn field_in_zone(name: &str, at: i64) -> Result<Decimal> {
     let ahead = || i64::from(present().ahead(at));
     Ok(match name.to_lowercase().as_str() {
-        "epoch" => decimal(at + TO_2000, 6),
+        "epoch" => decimal(at, 6).add(&decimal(TO_2000, 6)),
         "timezone" => ahead().into(),
         "timezone_hour" => (ahead() / 3600).into(),
         "timezone_minute" => (ahead() / 60 % 60).into(),
