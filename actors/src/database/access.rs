@@ -80,7 +80,7 @@ impl Database {
     }
 
     async fn check_password(&self, name: &str, text: &str) -> Result<SignedIn, Error> {
-        let (sign_ins, system) = (&self.context.sign_ins, self.context.system());
+        let (sign_ins, system) = (&self.context.sign_ins, self.context.system_to_reach());
         let user = system.access.users.get(name);
         let kept = user.and_then(|user| user.password.as_ref());
         let fingerprint = kept.map(|kept| password::fingerprint(sign_ins.key(), name, text, kept));
