@@ -250,7 +250,7 @@ impl NodeContext {
         self.system.borrow().clone()
     }
 
-    /// By which peers are looked for: that state, or what is to be expected of this node's log while that is newer. The state
+    /// The source of peers and users: that state, or the one expected of this node's log while that is newer. The state
     /// begins with the last checkpoint and is led on by the group's leader, who may be where only the log says.
     pub(crate) fn system_to_reach(&self) -> Arc<SystemState> {
         let system = self.system();

@@ -453,8 +453,11 @@ fn a_restarted_node_does_not_use_old_rights() {
     assert_eq!(status(first, "", "GET", "/admin/cluster", ""), 401);
     assert!(first.http_once("GET", "/readyz", &[], b"").text().contains("has not caught up"));
 
-    second.restart_with(&[]);
-    third.restart();
+    // Each has partitions of its own, so neither gets ready without the other.
+    std::thread::scope(|scope| {
+        scope.spawn(|| second.restart());
+        third.restart();
+    });
     assert_eq!(status(first, &rita, "GET", &paths[0], ""), 403);
     assert_eq!(status(first, &will, "GET", &paths[0], ""), 200);
 }
