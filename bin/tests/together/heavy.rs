@@ -63,7 +63,7 @@ fn the_deepest_statements_run_and_deeper_ones_are_refused() {
         format!("SELECT length('{}'::jsonb::text)", nested("[", "", "]", depth))
     });
     bound(1000, "1000", "54001", |depth| repeated("'1'::jsonb", "jsonb_build_array(v)", depth));
-    // These trees are made, cloned and dropped before they are refused.
+    // These are refused before their trees take any memory.
     expect(&mut client, &format!("CREATE TABLE u (n int CHECK ({} > 0))", list("n", "+", 19_900)), "54001");
     expect(&mut client, &format!("CREATE TABLE u AS {}", list("(SELECT 1)", " UNION ", 19_900)), "54001");
     expect(&mut client, &format!("SELECT 7 IN ({})", list("-#::int", ",", 30_000)), "f");

@@ -4,9 +4,7 @@ use super::Binder;
 use crate::effort::{reserve, spend};
 use crate::error::{Result, SqlError, state};
 use crate::expr::Expr;
-
-/// Operators within each other, `UNION` among them. A chain of `AND` or `OR` counts as one.
-const OPERATORS_MAX: usize = 1000;
+use crate::parse::OPERATORS_MAX;
 
 /// Tables, subqueries and named queries of a statement, with those of its views.
 const TABLES_MAX: usize = 1000;

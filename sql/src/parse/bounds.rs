@@ -6,11 +6,24 @@
 use super::rewrite::is_word;
 use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
+use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::keywords::Keyword;
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use std::collections::BTreeMap;
 
 /// Operators and keywords on the way to the deepest part of a statement. Beyond it: `54001`. Items of a list do not add up.
 const CHAIN_MAX: usize = 20_000;
+
+/// Operators nested in each other, where a chain of `AND` or `OR` counts as one. Beyond it: `54001`.
+pub(crate) const OPERATORS_MAX: usize = 1000;
+
+/// Words that end an expression, and with it every chain of operators other than the set operators.
+const EXPRESSION_ENDS: &[&str] = &["and", "or", "when", "then", "else", "on", "join", "where", "having"];
+
+/// The precedences of the set operators. Those that the parser gives to all other operators are higher.
+const UNION: u8 = 1;
+const INTERSECT: u8 = 2;
 
 /// See [`check_calls_read_twice`].
 const READ_TWICE: &[&str] = &["position"];
@@ -55,14 +68,66 @@ pub(super) fn check_tokens(tokens: &[TokenWithSpan]) -> Result<()> {
         Token::SemiColon => size_of::<sqlparser::ast::Statement>(),
         _ => TREE_BYTES,
     };
-    if tokens.len() > CHAIN_MAX && longest_chain(tokens) > CHAIN_MAX {
+    let chain = if tokens.len() > OPERATORS_MAX { longest_chain(tokens) } else { 0 };
+    if chain > CHAIN_MAX {
         let message = format!("the statement chains more than {CHAIN_MAX} operators and keywords");
         return Err(
             SqlError::new(state::STATEMENT_TOO_COMPLEX, message).hint("Use a list, as in IN or VALUES.")
         );
     }
+    if chain > OPERATORS_MAX {
+        check_operators(tokens)?;
+    }
     check_calls_read_twice(tokens)?;
     reserve(tokens.iter().map(bytes).sum())
+}
+
+/// Refuses a chain of operators that the binder would refuse, before its tree takes any memory.
+///
+/// Operators of equal precedence nest in each other unless a weaker one stands between them. So their number is a lower bound of the depth.
+fn check_operators(tokens: &[TokenWithSpan]) -> Result<()> {
+    let mut parser = Parser::new(&PostgreSqlDialect {}).with_tokens_with_locations(tokens.to_vec());
+    // The lengths of the open chains by precedence, within the innermost brackets and around them.
+    let (mut chains, mut around) = (BTreeMap::<u8, usize>::new(), Vec::new());
+    let mut follows_operator = false;
+    loop {
+        let precedence = match &parser.peek_token_ref().token {
+            Token::EOF => return Ok(()),
+            Token::LParen | Token::LBracket => {
+                around.push(std::mem::take(&mut chains));
+                0
+            }
+            Token::RParen | Token::RBracket => {
+                chains = around.pop().unwrap_or_default();
+                0
+            }
+            Token::SemiColon => {
+                chains.clear();
+                0
+            }
+            token if is_word(token, &["union", "except"]) => UNION,
+            token if is_word(token, &["intersect"]) => INTERSECT,
+            token if *token == Token::Comma || is_word(token, EXPRESSION_ENDS) => {
+                chains.retain(|precedence, _| *precedence <= INTERSECT);
+                0
+            }
+            // A sign, or the second word of an operator.
+            _ if follows_operator => 0,
+            _ => parser.get_next_precedence().unwrap_or(0),
+        };
+        if precedence > 0 {
+            chains.retain(|other, _| *other <= precedence);
+            let length = chains.entry(precedence).or_default();
+            *length += 1;
+            if *length > OPERATORS_MAX {
+                let message =
+                    format!("the statement has more than {OPERATORS_MAX} operators within each other");
+                return Err(SqlError::new(state::STATEMENT_TOO_COMPLEX, message));
+            }
+        }
+        follows_operator = precedence > 0;
+        parser.advance_token();
+    }
 }
 
 /// The parser reads the arguments of some functions again if their special syntax does not fit. Each such call within another doubles its work.
@@ -144,7 +209,49 @@ fn longest_chain(tokens: &[TokenWithSpan]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::tokens_at_most;
+    use super::*;
+    use sqlparser::tokenizer::Tokenizer;
+
+    /// Checks the tokens of a statement that repeats `link`.
+    fn check(start: &str, link: &str, count: usize) -> Result<()> {
+        let text = format!("{start}{}", link.repeat(count));
+        check_tokens(
+            &Tokenizer::new(&PostgreSqlDialect {}, &text).tokenize_with_location().expect("has tokens"),
+        )
+    }
+
+    #[test]
+    fn deep_chains_are_refused_before_they_are_parsed() {
+        for link in [
+            "+n",
+            " + value",
+            " * -n - (n + n)",
+            " || f(n, n)",
+            "::int",
+            " IS NOT NULL",
+            " NOT LIKE n",
+            " COLLATE c",
+            " UNION ALL SELECT n, n WHERE n AND n",
+            " INTERSECT (SELECT n)",
+        ] {
+            check("SELECT n", link, OPERATORS_MAX - 1).expect(link);
+            let error = check("SELECT n", link, OPERATORS_MAX + 1).expect_err(link);
+            assert_eq!(error.state(), "54001", "{link}");
+        }
+    }
+
+    #[test]
+    fn long_flat_statements_are_not_taken_for_deep_ones() {
+        for (start, link) in [
+            ("SELECT n", " OR n + 1 = 2"),
+            ("SELECT n", " AND n NOT BETWEEN -1 AND -2"),
+            ("SELECT n", ", n + 1"),
+            ("SELECT CASE", " WHEN n = 1 THEN n + 1"),
+            ("SELECT 1", "; SELECT 1 UNION SELECT 1 + 1"),
+        ] {
+            check(start, link, 2 * OPERATORS_MAX).expect(link);
+        }
+    }
 
     #[test]
     fn a_literal_is_one_token_and_a_stray_quote_hides_none() {

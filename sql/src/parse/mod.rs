@@ -6,6 +6,7 @@ mod rewrite;
 mod sequence;
 mod unsupported;
 
+pub(crate) use bounds::OPERATORS_MAX;
 pub use own::{Own, name_in, own};
 pub use rewrite::NO_DATA;
 
