@@ -37,8 +37,8 @@ pub(super) struct Waiting {
     pub(super) key: ObjectId,
     /// The values that it refers to.
     pub(super) wanted: Row,
-    /// The row that refers; none where the one that is referred to went.
-    pub(super) row: Option<Bytes>,
+    /// The keyspace and key of the row that refers; none where the one that is referred to went.
+    pub(super) row: Option<(Arc<str>, Bytes)>,
 }
 
 impl Deferred {
@@ -95,14 +95,16 @@ pub async fn check_deferred(exec: &mut Exec<'_>, all: bool) -> Result<()> {
         if !all && deferred.waits(key) || parent_exists(key, &waiting.wanted, exec).await? {
             continue;
         }
-        match &waiting.row {
-            Some(row) if still_refers(&from, key, row, &waiting.wanted, exec).await? => {
-                return Err(missing(&from, key, &waiting.wanted, exec));
+        let is_broken = match &waiting.row {
+            Some((keyspace, row)) if *keyspace == from.rows.keyspace => {
+                still_refers(&from, key, row, &waiting.wanted, exec).await?
             }
-            None if !rows_with(exec, &from, &key.columns, &waiting.wanted).await?.is_empty() => {
-                return Err(still_needed(&from, key, &waiting.wanted, exec));
-            }
-            _ => {}
+            // A table rewrite may have given the row another key.
+            _ => !rows_with(exec, &from, &key.columns, &waiting.wanted).await?.is_empty(),
+        };
+        if is_broken {
+            let error = if waiting.row.is_some() { missing } else { still_needed };
+            return Err(error(&from, key, &waiting.wanted, exec));
         }
     }
     Ok(())

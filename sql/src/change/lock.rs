@@ -1,9 +1,10 @@
 //! Taking the locks of rows that were found, and looking at them again.
 
+use super::references::columns;
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
 use crate::exec::{
-    Exec, Outer, Row, Running, StoredRow, entry_key, find_unique, is_alone, read_row, row_key,
+    Exec, Outer, Row, Running, StoredRow, entry_key, find_unique, is_alone, read_row, row_key, rows_with,
 };
 use crate::expr::Expr;
 use crate::plan::LockWait;
@@ -71,6 +72,12 @@ pub(super) async fn find_conflicting(
     if !is_alone(table, index, new) {
         return Ok(None);
     }
+    if index.is_building {
+        let mode = if updates { LockMode::Update } else { LockMode::KeyShare };
+        if let Some(row) = find_unindexed(table, index, new, mode, exec).await? {
+            return Ok(Some(row));
+        }
+    }
     let entry_of = |row: &[Value]| entry_key(table, index, row, &Bytes::new()).0;
     let (entry, is_primary) = (entry_of(new), index.id == table.rows.id);
     let sees_one_moment = exec.store.sees_one_moment();
@@ -103,6 +110,30 @@ pub(super) async fn find_conflicting(
             return Err(changed_meanwhile());
         }
     }
+}
+
+/// Finds and locks the row that has the same values as `wanted` in a unique index that is not filled yet. It reads the table instead.
+pub(super) async fn find_unindexed(
+    table: &Arc<Table>,
+    index: &Index,
+    wanted: &[Value],
+    mode: LockMode,
+    exec: &mut Exec<'_>,
+) -> Result<Option<StoredRow>> {
+    let ids: Vec<u32> = index.columns.iter().map(|part| part.column).collect();
+    let wanted = columns(table, &ids, wanted);
+    let matches = |row: &StoredRow| {
+        table.is_in(index, &row.values) && equal(&columns(table, &ids, &row.values), &wanted)
+    };
+    // A row that changed while its lock was awaited may be back under another key.
+    while let Some(mut row) = rows_with(exec, table, &ids, &wanted).await?.into_iter().find(matches) {
+        let locked = lock(table, &mut row.values, mode, None, &Arc::from([]), exec).await?;
+        if let Some(row) = locked.filter(matches) {
+            return Ok(Some(row));
+        }
+        exec.check()?;
+    }
+    Ok(None)
 }
 
 pub(super) fn changed_meanwhile() -> SqlError {

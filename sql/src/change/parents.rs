@@ -1,9 +1,9 @@
 //! Finds and locks the rows that foreign keys refer to.
 
-use super::lock::changed_meanwhile;
+use super::lock::{changed_meanwhile, find_unindexed};
 use crate::catalog::{ForeignKey, Index, Table};
 use crate::error::Result;
-use crate::exec::{Exec, entry_key};
+use crate::exec::{Exec, Row, entry_key};
 use crate::store::{Lock, LockMode, Reading};
 use crate::value::{Value, as_in_column};
 use bytes::Bytes;
@@ -13,23 +13,32 @@ const KEY_SHARE: Lock = Lock::Present(LockMode::KeyShare);
 
 /// The unique index that a foreign key refers to.
 pub(super) fn index_of<'a>(key: &ForeignKey, to: &'a Table) -> Option<&'a Index> {
-    to.all_indexes().find(|index| {
-        index.is_unique
-            && index.only_if.is_none()
-            && index.columns.len() == key.to_columns.len()
-            && index.columns.iter().all(|part| key.to_columns.contains(&part.column))
-    })
+    to.all_indexes().filter(|index| is_key_of(index, &key.to_columns)).min_by_key(|index| index.is_building)
+}
+
+/// Whether an index keeps exactly these columns unique among all rows, so that a foreign key can refer to them.
+pub(crate) fn is_key_of(index: &Index, columns: &[u32]) -> bool {
+    index.is_unique
+        && index.only_if.is_none()
+        && index.columns.len() == columns.len()
+        && index.columns.iter().all(|part| columns.contains(&part.column))
+        && columns.iter().all(|column| index.columns.iter().any(|part| part.column == *column))
 }
 
 /// The key in that index of the parent with these values.
 pub(super) fn entry_of(key: &ForeignKey, to: &Table, index: &Index, wanted: &[Value]) -> Bytes {
+    entry_key(to, index, &parent_row(key, to, wanted), &Bytes::new()).0
+}
+
+/// A row of the parent table with these values in the referenced columns, and NULL in the others.
+fn parent_row(key: &ForeignKey, to: &Table, wanted: &[Value]) -> Row {
     let mut row = vec![Value::Null; to.columns.len()];
     for (id, value) in key.to_columns.iter().zip(wanted) {
         if let Some(place) = to.place(*id) {
             row[place] = as_in_column(value, to.columns[place].ty());
         }
     }
-    entry_key(to, index, &row, &Bytes::new()).0
+    row
 }
 
 /// Whether there is a parent with these values. It stays until the transaction ends.
@@ -64,7 +73,14 @@ pub(super) async fn parents_exist(
         return Err(changed_meanwhile());
     }
     let found = present(entries, found);
-    Ok(all.iter().map(|entry| found.binary_search(entry).is_ok()).collect())
+    let mut exist: Vec<bool> = all.iter().map(|entry| found.binary_search(entry).is_ok()).collect();
+    if index.is_building {
+        for (wanted, exists) in wanted.iter().zip(&mut exist).filter(|(_, exists)| !**exists) {
+            let row = parent_row(key, to, wanted);
+            *exists = find_unindexed(to, index, &row, LockMode::KeyShare, exec).await?.is_some();
+        }
+    }
+    Ok(exist)
 }
 
 /// Locks the rows that entries of a unique index lead to. Answers the entries that have one.

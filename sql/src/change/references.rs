@@ -7,23 +7,25 @@ use super::deferred::{Waiting, missing, still_needed};
 use super::lock::lock;
 use super::parents::{entry_of, index_of, parents_exist};
 use super::write;
-use crate::catalog::{ForeignKey, Index, OnChange, Table};
+use crate::catalog::{Column, ForeignKey, Index, OnChange, Table};
 use crate::error::Result;
 use crate::exec::{Exec, Outer, Row, StoredRow, read_row, row_key, rows_with};
+use crate::expr::cast;
 use crate::store::{Amendment, Lock, LockMode, Reading};
-use crate::value::{Value, as_in_column, equal, to_text};
+use crate::value::{Value, equal, to_text};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// What a statement has written that other tables may be concerned with.
 #[derive(Debug, Default)]
-pub(super) struct Written {
+pub(crate) struct Written {
     /// Rows as they are now, whose foreign keys must be there.
     new: Vec<(Arc<Table>, Row)>,
-    /// Rows as they were, and as they are now, to which others may refer.
-    old: Vec<(Arc<Table>, Row, Option<Row>)>,
+    /// Rows as they were, and as they are now, to which others may refer. They are followed in the order of their changes: a row can take a key
+    /// only after another one has given it up, so the children of that one have moved by then.
+    old: VecDeque<(Arc<Table>, Row, Option<Row>)>,
     /// By keyspace, rows that have other values in a unique index now. Their locks must become exclusive.
     rekeyed: BTreeMap<Arc<str>, Vec<Bytes>>,
 }
@@ -34,7 +36,7 @@ const ROWS_AT_ONCE: usize = 1024;
 /// Rows that a change may reach by way of foreign keys, one after the other.
 const STEPS_MAX: usize = 1_000_000;
 
-fn columns(table: &Table, ids: &[u32], row: &[Value]) -> Row {
+pub(super) fn columns(table: &Table, ids: &[u32], row: &[Value]) -> Row {
     ids.iter().map(|id| table.place(*id).map_or(Value::Null, |place| row[place].clone())).collect()
 }
 
@@ -53,6 +55,19 @@ impl Written {
         self.new.is_empty() && self.old.is_empty() && self.rekeyed.is_empty()
     }
 
+    /// Adds later changes.
+    pub(super) fn append(&mut self, mut later: Self) {
+        if self.is_empty() {
+            *self = later;
+            return;
+        }
+        self.new.append(&mut later.new);
+        self.old.append(&mut later.old);
+        for (keyspace, keys) in later.rekeyed {
+            self.rekeyed.entry(keyspace).or_default().extend(keys);
+        }
+    }
+
     /// A row is there.
     pub(super) fn added(&mut self, table: &Arc<Table>, row: &Row) {
         if !table.foreign_keys.is_empty() {
@@ -69,7 +84,7 @@ impl Written {
             })
         };
         if references.iter().any(|(_, key)| is_other(key)) {
-            self.old.push((table.clone(), before.clone(), after.cloned()));
+            self.old.push_back((table.clone(), before.clone(), after.cloned()));
         }
         if let Some(after) = after {
             let is_rekeyed = |index: &Index| {
@@ -84,7 +99,10 @@ impl Written {
             let changes = |key: &ForeignKey| {
                 !equal(&columns(table, &key.columns, before), &columns(table, &key.columns, after))
             };
-            if table.foreign_keys.iter().any(changes) {
+            // A deferred check finds its row by the primary key, so a row that moves needs a new one.
+            let has_moved =
+                || !exec.environment.deferred.is_empty() && row_key(table, before) != row_key(table, after);
+            if table.foreign_keys.iter().any(changes) || !table.foreign_keys.is_empty() && has_moved() {
                 self.added(table, after);
             }
         }
@@ -102,7 +120,7 @@ impl Written {
                     exec.store.lock(&keyspace, keys, Lock::Any(LockMode::Exclusive)).await?;
                 }
             }
-            let Some((table, before, after)) = self.old.pop() else { break };
+            let Some((table, before, after)) = self.old.pop_front() else { break };
             steps += 1;
             if steps > STEPS_MAX {
                 let message = format!("a statement changes at most {STEPS_MAX} rows by way of foreign keys");
@@ -111,7 +129,10 @@ impl Written {
                     message,
                 ));
             }
-            for (from, key) in exec.environment.catalog.references_to(table.id) {
+            // PostgreSQL follows foreign keys in the order of their creation.
+            let mut references = exec.environment.catalog.references_to(table.id);
+            references.sort_by_key(|(_, key)| key.id);
+            for (from, key) in references {
                 self.follow(&table, &from, &key, (&before, after.as_ref()), outer, exec).await?;
             }
         }
@@ -166,7 +187,7 @@ impl Written {
                     match locked.filter(|row| equal(&columns(from, &key.columns, &row.values), &seen)) {
                         None => looks_again = true,
                         Some(row) if action.changes() => {
-                            self.change(from, key, row, action, new.as_ref(), outer, exec).await?
+                            self.change((from, to), key, row, action, new.as_ref(), outer, exec).await?
                         }
                         Some(_) if action == OnChange::NoAction && exec.environment.deferred.waits(key) => {
                             return exec.environment.deferred.push(Waiting {
@@ -187,7 +208,7 @@ impl Written {
     #[allow(clippy::too_many_arguments, reason = "one call for all actions")]
     async fn change(
         &mut self,
-        from: &Arc<Table>,
+        (from, to): (&Arc<Table>, &Table),
         key: &ForeignKey,
         locked: StoredRow,
         action: OnChange,
@@ -205,7 +226,18 @@ impl Written {
         for (number, id) in key.columns.iter().enumerate() {
             let Some(place) = from.place(*id) else { continue };
             changed[place] = match (action, new) {
-                (OnChange::Cascade, Some(new)) => as_in_column(&new[number], from.columns[place].ty()),
+                (OnChange::Cascade, Some(new)) => {
+                    let column = &from.columns[place];
+                    let ty = to.column(key.to_columns[number]).map_or(column.ty(), Column::ty);
+                    cast(
+                        new[number].clone(),
+                        ty,
+                        column.ty(),
+                        column.modifier(),
+                        false,
+                        Some(exec.environment),
+                    )?
+                }
                 (OnChange::SetDefault, _) => match crate::bind::default_value(from, place, exec.environment)?
                 {
                     Some(default) => exec.compute(&default, &[], outer).await?,
@@ -217,8 +249,8 @@ impl Written {
         write::complete(from, &rules, &mut changed, outer, exec).await?;
         write::update(from, &locked, &changed, exec).await?;
         self.changed(from, &locked.values, Some(&changed), exec);
-        // The default may be the very value that went.
-        if action == OnChange::SetDefault {
+        // A default, or a new key that was rounded to fit, may be the very value that went.
+        if equal(&columns(from, &key.columns, &locked.values), &columns(from, &key.columns, &changed)) {
             self.added(from, &changed);
         }
         Ok(())
@@ -260,7 +292,7 @@ async fn check_children(key: &ForeignKey, rows: &[(Arc<Table>, Row)], exec: &mut
             table: table.id,
             key: key.id,
             wanted,
-            row: Some(row_key(table, row)),
+            row: Some((table.rows.keyspace.clone(), row_key(table, row))),
         })?;
     }
     Ok(())

@@ -6,7 +6,7 @@ use super::references::Written;
 use super::{Assignments, Change, ChangeKind, Conflict, write};
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{Exec, Outer, Row, Running, StoredRow, key_of, needs_database, read_row, row_key};
+use crate::exec::{Exec, Outer, Row, Running, StoredRow, key_of, needs_database, read_row, row_key, weight};
 use crate::expr::Expr;
 use crate::plan::{Plan, Scan};
 use crate::store::{Lock, LockMode};
@@ -35,17 +35,40 @@ const LOCKED_AT_ONCE: usize = 4096;
 /// # Errors
 /// Those of constraints, expressions and the database. The transaction may hold a part of its changes then, and must not commit.
 pub async fn run(change: &Change, exec: &mut Exec<'_>) -> Result<Changed> {
-    let outer: Outer = Arc::from([]);
+    exec.written = Some(Written::default());
+    let done = run_part(change, exec).await;
+    finish(done, exec).await
+}
+
+/// Runs a query whose `WITH` changes rows.
+pub(crate) async fn run_query(plan: &Plan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
+    exec.written = Some(Written::default());
+    let done = exec.collect(plan, outer).await;
+    let rows = finish(done, exec).await?;
+    // The caller counts them again.
+    exec.release(weight(&rows));
+    Ok(rows)
+}
+
+/// Runs one of the changes of a statement. Its foreign keys wait for the end of the statement.
+pub(crate) async fn run_part(change: &Change, exec: &mut Exec<'_>) -> Result<Changed> {
     let mut written = Written::default();
-    let done = run_rows(change, &mut written, &outer, exec).await;
+    let changed = run_rows(change, &mut written, &Arc::from([]), exec).await?;
+    exec.written.get_or_insert_default().append(written);
+    Ok(changed)
+}
+
+/// Ends a statement: checks its unique keys, then checks its foreign keys and runs their actions.
+async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T> {
+    let written = exec.written.take().unwrap_or_default();
     if done.is_err() || !written.is_empty() {
-        // Of two errors the first one counts, and what waits came first.
+        // Of two errors the first one counts, and the buffered writes came first.
         exec.store.settle_new().await?;
     }
-    let changed = done?;
-    written.settle(&outer, exec).await?;
+    let done = done?;
+    written.settle(&Arc::from([]), exec).await?;
     exec.store.settle_last().await?;
-    Ok(changed)
+    Ok(done)
 }
 
 async fn run_rows(
@@ -259,7 +282,6 @@ pub(super) async fn insert(
                 return Err(SqlError::new(state::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
                     .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
             }
-            touched.insert(before.key.clone());
             let both: Row = before.values.iter().chain(&row).cloned().collect();
             if let Some(condition) = &conflict.condition
                 && !exec.compute(condition, &both, outer).await?.is_true()
@@ -268,7 +290,9 @@ pub(super) async fn insert(
             }
             let mut after = before.values.clone();
             assign(assignments, &mut after, &both, outer, exec).await?;
-            return update(change, before, after, &both, written, changed, outer, exec).await;
+            write::complete(table, &change.rules, &mut after, outer, exec).await?;
+            touched.insert(row_key(table, &after));
+            return write_update(change, before, after, &both, written, changed, outer, exec).await;
         }
         touched.insert(row_key(table, &row));
     }
@@ -288,8 +312,23 @@ pub(super) async fn update(
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<()> {
+    write::complete(&change.table, &change.rules, &mut row, outer, exec).await?;
+    write_update(change, before, row, found, written, changed, outer, exec).await
+}
+
+/// Writes a row that is complete and checked.
+#[allow(clippy::too_many_arguments, reason = "the parts of one statement")]
+async fn write_update(
+    change: &Change,
+    before: StoredRow,
+    row: Row,
+    found: &Row,
+    written: &mut Written,
+    changed: &mut Changed,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
     let table = &change.table;
-    write::complete(table, &change.rules, &mut row, outer, exec).await?;
     write::update(table, &before, &row, exec).await?;
     written.changed(table, &before.values, Some(&row), exec);
     let shown: Row = row.into_iter().chain(found.iter().skip(table.columns.len()).cloned()).collect();

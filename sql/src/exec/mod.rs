@@ -32,6 +32,7 @@ pub(crate) use scan::{find_unique, key_of, rows_with};
 pub(crate) use stored::is_alone;
 pub use stored::{RowReader, StoredRow, entry_key, read_row, row_key, row_value};
 
+use crate::change::Written;
 use crate::effort::{Allowance, TURN, spend};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Context, Environment, Expr, Kind, Slot, eval};
@@ -80,6 +81,8 @@ pub struct Exec<'a> {
     pub is_cancelled: &'a AtomicBool,
     /// Bytes that it may gather.
     pub memory_max: usize,
+    /// Changes whose foreign keys are checked at the end of the statement. None: the statement has not begun to change rows.
+    pub(crate) written: Option<Written>,
     memory: usize,
     /// Rows since others last had their turn.
     worked: usize,
@@ -140,6 +143,7 @@ impl<'a> Exec<'a> {
             locks,
             is_cancelled,
             memory_max,
+            written: None,
             memory: 0,
             worked: 0,
             turn: Allowance::of(TURN),

@@ -11,7 +11,7 @@ use super::sets::{Distinct, Set};
 use super::sort::{Merge, Sorted, sort};
 use super::window::Windows;
 use super::{BATCH, Exec, Outer, Row, needs_database, place_of};
-use crate::change::Locking;
+use crate::change::{Locking, run_part, run_query};
 use crate::errand::Sieve;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind};
@@ -263,6 +263,9 @@ impl<'p> Running<'p> {
                     Sorted::Merged(merge) => return Ok(State::Merge(merge)),
                 }
             }
+            Plan::With { rows, .. } if exec.written.is_none() && !rows.changes().is_empty() => {
+                Box::pin(run_query(plan, outer, exec)).await?
+            }
             Plan::With { id, rows, input } => {
                 if rows.reaches(1) {
                     exec.forget_subqueries(input);
@@ -277,7 +280,7 @@ impl<'p> Running<'p> {
                     None => Err(SqlError::internal("a named query was not run")),
                 };
             }
-            Plan::Change(change) => crate::change::run(change, exec).await?.rows,
+            Plan::Change(change) => run_part(change, exec).await?.rows,
             Plan::Scan(_)
             | Plan::Lock { .. }
             | Plan::Filter { .. }

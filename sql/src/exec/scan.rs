@@ -11,7 +11,7 @@ use crate::expr::{Comparison, Expr, Kind};
 use crate::plan::{Access, Many, Scan, choose_access};
 use crate::store::{KeyBuilder, Range, Reading};
 use crate::types::Type;
-use crate::value::{Value, as_in_column, compare};
+use crate::value::{Value, as_in_column, compare, without_blanks};
 use bytes::Bytes;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -377,6 +377,33 @@ pub(crate) async fn find_unique(
     value.map(|value| read_row(table, key, value)).transpose()
 }
 
+/// The conditions under which a column equals a value, as the value's own type compares them.
+fn equals(column: Expr, value: &Value) -> Vec<Expr> {
+    let ty = column.ty;
+    let compare = |op, left: Expr, value: Value| {
+        let right = Box::new(Expr::value(value, left.ty));
+        Expr::new(Kind::Compare { op, left: Box::new(left), right }, Type::Bool)
+    };
+    match value {
+        // Trailing spaces do not count. The range lets an index find the candidates: `!` follows the space.
+        Value::Character(text) if ty != Type::Char => {
+            let text = without_blanks(text);
+            let padded =
+                Expr::new(Kind::Cast { expr: Box::new(column.clone()), is_explicit: false }, Type::Char);
+            vec![
+                compare(Comparison::GreaterOrEqual, column.clone(), text.into()),
+                compare(Comparison::Less, column, format!("{text}!").into()),
+                compare(Comparison::Equal, padded, value.clone()),
+            ]
+        }
+        // Cast to text, no `character` ends with a space.
+        Value::Text(text) if ty == Type::Char && text.ends_with(' ') => {
+            vec![compare(Comparison::Equal, column, Value::Null)]
+        }
+        _ => vec![compare(Comparison::Equal, column, as_in_column(value, ty))],
+    }
+}
+
 /// The rows that have these values, as of [`Reading::Current`].
 pub(crate) async fn rows_with(
     exec: &mut Exec<'_>,
@@ -387,15 +414,9 @@ pub(crate) async fn rows_with(
     let condition = |(id, value): (&u32, &Value)| {
         let place = table.place(*id)?;
         let column = &table.columns[place];
-        let value = as_in_column(value, column.ty());
-        let (left, right) =
-            (Expr::column(place, column.ty(), column.modifier()), Expr::value(value, column.ty()));
-        Some(Expr::new(
-            Kind::Compare { op: Comparison::Equal, left: Box::new(left), right: Box::new(right) },
-            Type::Bool,
-        ))
+        Some(equals(Expr::column(place, column.ty(), column.modifier()), value))
     };
-    let conditions: Vec<Expr> = columns.iter().zip(values).filter_map(condition).collect();
+    let conditions: Vec<Expr> = columns.iter().zip(values).filter_map(condition).flatten().collect();
     let access = choose_access(table, &conditions);
     let computed = Arc::from([]);
     let scan = Scan {

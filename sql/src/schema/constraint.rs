@@ -3,6 +3,7 @@
 use super::Schema;
 use crate::bind::{ident, object_name};
 use crate::catalog::{Check, Deferral, ForeignKey, Index, IndexColumn, OnChange, Relation, TEMPORARY, Table};
+use crate::change::is_key_of;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, can_cast};
 use crate::store::{Placement, check_type};
@@ -200,7 +201,9 @@ impl Schema<'_> {
                     .catalog
                     .relation(&object_name(&key.foreign_table)?, &self.environment.path)
                 {
-                    Ok(Relation::Table(to)) => to,
+                    // This statement may have added the key that it refers to.
+                    Ok(Relation::Table(to)) if to.id == table.id => Arc::new(table.clone()),
+                    Ok(Relation::Table(to)) if to.holds.is_none() => to,
                     Ok(_) => {
                         return Err(SqlError::new(
                             state::WRONG_OBJECT_TYPE,
@@ -264,12 +267,7 @@ fn foreign_key(
             "number of referencing and referenced columns for foreign key disagree",
         ));
     }
-    let is_key = |index: &Index| {
-        index.is_unique
-            && index.columns.len() == to_columns.len()
-            && index.columns.iter().all(|part| to_columns.contains(&part.column))
-    };
-    if !to.all_indexes().any(is_key) {
+    if !to.all_indexes().any(|index| is_key_of(index, &to_columns)) {
         let message =
             format!("there is no unique constraint matching given keys for referenced table \"{}\"", to.name);
         return Err(SqlError::new(state::INVALID_FOREIGN_KEY, message));
