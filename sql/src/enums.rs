@@ -1,17 +1,16 @@
-//! Types that are a list of labels: `CREATE TYPE … AS ENUM`.
+//! Enum types: `CREATE TYPE … AS ENUM`.
 //!
-//! A value is stored as its label's place in the order, a number with room before and behind it for labels that come later. Types are copied
-//! everywhere as if they were numbers, so what belongs to such a type is kept here for as long as the process runs.
+//! A value is stored as a number that gives its label's sort order, with gaps for labels that are added later.
 
 use crate::catalog::ObjectId;
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
-use crate::value::zone::present_database;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::OnceLock;
 
 /// From one label to the next, as long as none came between them.
 const STEP: i64 = 1 << 32;
@@ -29,6 +28,24 @@ pub struct Enum {
     pub name: String,
     /// Its labels in order, by the numbers that stand for them.
     pub labels: BTreeMap<i64, String>,
+    #[serde(skip)]
+    element: Element,
+}
+
+/// The type that the array type of an enum refers to. It refers back to its definition, so a copy of the definition starts without it.
+#[derive(Default)]
+struct Element(OnceLock<Type>);
+
+impl Clone for Element {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl fmt::Debug for Element {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
 }
 
 impl PartialEq for Enum {
@@ -58,9 +75,21 @@ impl Hash for Enum {
 }
 
 impl Enum {
-    /// The numbers of a new type's labels.
-    pub fn numbered(labels: Vec<String>) -> BTreeMap<i64, String> {
-        (1..).map(|place| place * STEP).zip(labels).collect()
+    /// A new type with these labels, in order.
+    pub fn new(
+        id: ObjectId,
+        array_id: ObjectId,
+        schema: ObjectId,
+        name: String,
+        labels: Vec<String>,
+    ) -> Self {
+        let labels = (1..).map(|place| place * STEP).zip(labels).collect();
+        Self { id, array_id, schema, name, labels, element: Element::default() }
+    }
+
+    /// The type of arrays of this enum.
+    pub fn array(&'static self) -> Type {
+        Type::Array(self.element.0.get_or_init(|| Type::Enum(self)))
     }
 
     /// The number of a label.
@@ -98,51 +127,4 @@ impl Enum {
         }
         Ok(between)
     }
-}
-
-/// A type with its arrays, and its database.
-type Known = (&'static Enum, &'static Type, Option<Arc<str>>);
-
-static KNOWN: Mutex<BTreeMap<ObjectId, Known>> = Mutex::new(BTreeMap::new());
-
-fn known() -> MutexGuard<'static, BTreeMap<ObjectId, Known>> {
-    KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// There is such a type.
-pub(crate) fn learn(definition: &Enum, database: Option<&str>) {
-    let mut known = known();
-    let is_same = |(old, _, place): &Known| {
-        place.as_deref() == database
-            && (&old.labels, &old.name, old.schema)
-                == (&definition.labels, &definition.name, definition.schema)
-    };
-    if !known.get(&definition.id).is_some_and(is_same) {
-        let kept: &'static Enum = Box::leak(Box::new(definition.clone()));
-        known.insert(definition.id, (kept, Box::leak(Box::new(Type::Enum(kept))), database.map(Arc::from)));
-    }
-}
-
-/// There is no such type any more.
-pub(crate) fn forget(id: ObjectId) {
-    known().remove(&id);
-}
-
-/// The type of that number, or arrays of it.
-pub(crate) fn of_oid(oid: u32) -> Option<Type> {
-    let known = known();
-    let own = known.get(&oid).map(|(_, ty, _)| **ty);
-    own.or_else(|| known.values().find(|(kept, ..)| kept.array_id == oid).map(|(_, ty, _)| Type::Array(ty)))
-}
-
-/// The type of that name in the database of the running statement.
-pub(crate) fn named(name: &str) -> Option<Type> {
-    let database = present_database();
-    let is_meant = |(kept, _, place): &&Known| kept.name == name && *place == database;
-    known().values().find(is_meant).map(|(_, ty, _)| **ty)
-}
-
-/// Arrays of it.
-pub(crate) fn array(of: &Enum) -> Option<Type> {
-    known().get(&of.id).map(|(_, ty, _)| Type::Array(ty))
 }

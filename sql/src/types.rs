@@ -1,7 +1,6 @@
 //! Types, by PostgreSQL's numbers and names for them, so that clients recognise them.
 
-use crate::catalog::FIRST_ID;
-use crate::enums::{self, Enum};
+use crate::enums::Enum;
 use crate::error::{Result, SqlError, state};
 use serde::{Deserialize, Serialize};
 use sqlparser::ast::{
@@ -152,21 +151,20 @@ impl Type {
         }
     }
 
-    /// The type of that number.
+    /// The built-in type with this OID. The catalog resolves user-defined types.
     pub fn of_oid(oid: u32) -> Option<Self> {
-        let fixed = FACTS.iter().find_map(|facts| match oid {
+        FACTS.iter().find_map(|facts| match oid {
             0 => None,
             _ if facts.oid == oid => Some(facts.ty),
             _ if facts.array_oid == oid => facts.ty.array(),
             _ => None,
-        });
-        if oid < FIRST_ID { fixed } else { enums::of_oid(oid) }
+        })
     }
 
     /// Arrays of it.
     pub fn array(self) -> Option<Self> {
         if let Self::Enum(of) = self {
-            return enums::array(of);
+            return Some(of.array());
         }
         ARRAYS.iter().find(|(element, _)| *element == self).map(|(_, array)| *array)
     }
@@ -215,7 +213,7 @@ impl Type {
         }
     }
 
-    /// The type of that name, as a statement would write it in one word.
+    /// The built-in type with this name, as a statement would write it in one word.
     pub fn named(name: &str) -> Option<Self> {
         if let Some(element) = name.strip_prefix('_').or_else(|| name.strip_suffix("[]")) {
             return Self::named(element).and_then(Self::array);
@@ -223,8 +221,12 @@ impl Type {
         if name == "char" {
             return Some(Self::Char);
         }
-        let fixed = FACTS.iter().find(|facts| facts.names.contains(&name)).map(|facts| facts.ty);
-        fixed.or_else(|| enums::named(name))
+        FACTS.iter().find(|facts| facts.names.contains(&name)).map(|facts| facts.ty)
+    }
+
+    /// Whether it is an enum or an array of one.
+    pub fn is_user_defined(self) -> bool {
+        matches!(self, Self::Enum(_) | Self::Array(Self::Enum(_)))
     }
 
     /// Whether it is a number.
@@ -319,11 +321,11 @@ impl Modifier {
     }
 }
 
-/// The type that a statement names.
+/// The type that a statement names. `resolve` looks up names that are not keywords.
 ///
 /// # Errors
 /// `0A000` for one that is not supported, `42704` for an unknown name.
-pub fn of_sql(ty: &DataType) -> Result<(Type, Modifier)> {
+pub fn of_sql(ty: &DataType, resolve: &dyn Fn(&ObjectName) -> Option<Type>) -> Result<(Type, Modifier)> {
     let plain = |ty| Ok((ty, Modifier::NONE));
     let text = |ty, length: &Option<CharacterLength>, default: Option<u32>| match length {
         Some(CharacterLength::IntegerLength { length, .. }) => match u32::try_from(*length) {
@@ -388,12 +390,12 @@ pub fn of_sql(ty: &DataType) -> Result<(Type, Modifier)> {
             | ArrayElemTypeDef::AngleBracket(element)
             | ArrayElemTypeDef::Qualified(element, _),
         ) => {
-            let (element, modifier) = of_sql(element)?;
+            let (element, modifier) = of_sql(element, resolve)?;
             // PostgreSQL has no arrays of arrays: the number of dimensions belongs to the value.
             let array = if let Type::Array(_) = element { Some(element) } else { element.array() };
             array.map(|array| (array, modifier)).ok_or_else(|| SqlError::unsupported(format!("type {ty}")))
         }
-        DataType::Custom(name, arguments) => match (custom(name)?, &arguments[..]) {
+        DataType::Custom(name, arguments) => match (custom(name, resolve)?, &arguments[..]) {
             (ty, []) => plain(ty),
             (Type::Char, [length]) if let Ok(length) = length.parse() => {
                 text(Type::Char, &Some(CharacterLength::IntegerLength { length, unit: None }), None)
@@ -425,13 +427,10 @@ fn numeric(info: &ExactNumberInfo) -> Result<(Type, Modifier)> {
     Ok((Type::Numeric, Modifier::digits(precision as u16, scale as i16)))
 }
 
-fn custom(name: &ObjectName) -> Result<Type> {
+fn custom(name: &ObjectName, resolve: &dyn Fn(&ObjectName) -> Option<Type>) -> Result<Type> {
     let word = name.0.last().and_then(|part| part.as_ident());
-    let found = word.and_then(|word| match (word.quote_style, word.value.as_str()) {
-        (Some(_), "char") => Some(Type::OneChar),
-        (Some(_), exact) => Type::named(exact),
-        (None, any) => Type::named(&any.to_lowercase()),
-    });
+    let is_one_char = word.is_some_and(|word| word.quote_style.is_some() && word.value == "char");
+    let found = if is_one_char { Some(Type::OneChar) } else { resolve(name) };
     found.ok_or_else(|| SqlError::new(state::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist")))
 }
 

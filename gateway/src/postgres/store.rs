@@ -20,6 +20,7 @@ use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement 
 use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
+use trandb_runtime::telemetry::current_trace_context;
 use trandb_sql::store::{
     Begin, CATALOG, Database, Grant, Notification, Placement, RoleChange, Roles, Scratch, Store,
 };
@@ -36,6 +37,9 @@ const CATALOG_WAIT: Duration = Duration::from_millis(1500);
 
 /// The same where there is one node, which knows it at once.
 const REQUEST_WAIT: Duration = Duration::from_millis(100);
+
+/// If SQL time is further ahead of the clock than this, the clock was set back. SQL time then follows it, as in PostgreSQL.
+const AHEAD_MICROS_MAX: i64 = 100_000;
 
 /// Microseconds from 1970 to 2000.
 const TO_2000: i64 = 946_684_800_000_000;
@@ -54,7 +58,7 @@ pub(super) struct User {
 
 impl User {
     pub(super) fn context(self, within: Duration) -> RequestContext {
-        let RequestContext { deadline, trace, .. } = RequestContext::until(Instant::now() + within);
+        let (deadline, trace) = (Instant::now() + within, current_trace_context());
         RequestContext { deadline, trace, user: self.signed, from: Some(self.from) }
     }
 }
@@ -216,6 +220,11 @@ impl Database for Source {
         Box::pin(async move { source.make(&name, placement).await })
     }
 
+    fn placement(&self, keyspace: &str) -> Result<Placement> {
+        let is_ordered = self.backend.keyspace(Some(keyspace)).map_err(translated)?.placement().is_ordered();
+        Ok(if is_ordered { Placement::Range } else { Placement::Column })
+    }
+
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
         let is_alone = self.backend.topology().nodes.len() < 2;
         Box::pin(tokio::time::sleep(if is_alone { REQUEST_WAIT } else { CATALOG_WAIT }))
@@ -324,9 +333,10 @@ impl Database for Source {
     fn now(&self) -> i64 {
         // The clock counts milliseconds. Each moment is told once, so that what is made later has a later time.
         let clock = self.options.clock.now_ms() as i64 * 1000 - TO_2000;
-        let next = |last: i64| Some(clock.max(last + 1));
-        match self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next) {
-            Ok(last) | Err(last) => clock.max(last + 1),
+        let next =
+            |last: i64| if (clock..clock + AHEAD_MICROS_MAX).contains(&last) { last + 1 } else { clock };
+        match self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last))) {
+            Ok(last) | Err(last) => next(last),
         }
     }
 

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
+use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 use trandb_cluster::txn::{
     self, Isolation as Level, Keep, SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite,
 };
 use trandb_cluster::wire::{self, ScanRequest};
-use trandb_cluster::{Error, ErrorCode, KeyspaceId, TxnId};
+use trandb_cluster::{Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
 use trandb_sql::store::{
     Amendment, Begin, Isolation, Lock, LockMode, Page, Put, Range, Reading, Store, Values,
 };
@@ -30,8 +31,12 @@ pub(super) struct Transaction {
     is_stale: bool,
     /// How many keys, each as often as it was written.
     written: u32,
+    /// It has asked for a lock, and so may have seen more than its snapshot.
+    has_locked: bool,
     /// The numbers of the keyspaces that it has written to. A dropped keyspace has no name any more.
     keyspaces: BTreeMap<Arc<str>, KeyspaceId>,
+    /// The timestamp of the first snapshot scan of each keyspace.
+    first_scans: BTreeMap<Arc<str>, Timestamp>,
     /// Savepoints that were set before it began.
     early_savepoints: usize,
 }
@@ -56,7 +61,9 @@ impl Transaction {
             begin,
             is_stale: false,
             written: 0,
+            has_locked: false,
             keyspaces: BTreeMap::new(),
+            first_scans: BTreeMap::new(),
             early_savepoints: 0,
         }
     }
@@ -109,10 +116,58 @@ impl Transaction {
     }
 
     async fn page(&mut self, op: TxnOp) -> Result<Page> {
+        self.wire_page(op).await.map(page_of)
+    }
+
+    async fn wire_page(&mut self, op: TxnOp) -> Result<wire::Page> {
         match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
-            TxnResponse::Page(page) => Ok(page_of(page)),
+            TxnResponse::Page(page) => Ok(page),
             other => Err(SqlError::internal(format!("a scan was answered with {other:?}"))),
         }
+    }
+
+    async fn snapshot_scan(&mut self, keyspace: Arc<str>, scan: ScanRequest) -> Result<Page> {
+        let page = self.wire_page(TxnOp::Scan(scan)).await?;
+        self.first_scans.entry(keyspace).or_insert(page.at);
+        Ok(page_of(page))
+    }
+
+    /// See [`Amendment::ForbidWrites`]. After a checked scan of all keys, the commit validates the keyspace from the time of that scan on.
+    async fn forbid_writes(&mut self, rows: Arc<str>, indexes: &[Arc<str>], closes: bool) -> Result<()> {
+        let scans = indexes.iter().chain([&rows]).filter_map(|keyspace| self.first_scans.get(keyspace));
+        let Some(&since) = scans.min() else { return Ok(()) };
+
+        let (mut next, mut checked_from) = (Some(Bytes::new()), since);
+        while let Some(start) = next {
+            let page = self.wire_page(TxnOp::Checked(Box::new(TxnOp::Scan(keys_from(&rows, start))))).await?;
+            checked_from = page.at;
+            next = page_of(page).next;
+        }
+        if checked_from != since
+            && self.summary(&rows, since).await? != self.summary(&rows, checked_from).await?
+        {
+            let message =
+                "could not serialize access: a table was written to after this transaction had read it";
+            return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
+        }
+
+        if closes { self.close(&rows).await } else { Ok(()) }
+    }
+
+    /// The number of committed keys in a keyspace and their newest version. Every write that leaves a trace changes one of the two.
+    async fn summary(&mut self, keyspace: &Arc<str>, at: Timestamp) -> Result<(usize, Timestamp)> {
+        let (mut next, mut count, mut newest) = (Some(Bytes::new()), 0, Timestamp::ZERO);
+        while let Some(start) = next {
+            let (source, scan) = (&self.source, ScanRequest { at: Some(at), ..keys_from(keyspace, start) });
+            let page = source.ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await;
+            let page = page.map_err(translated)?;
+
+            count += page.entries.len();
+            newest = page.entries.iter().map(|entry| entry.version).fold(newest, Ord::max);
+            next = page_of(page).next;
+            self.stay().await;
+        }
+        Ok((count, newest))
     }
 
     fn writes(&mut self, puts: Vec<Put>) -> TxnOp {
@@ -193,6 +248,13 @@ pub(super) fn scan_of(range: Range) -> (ScanRequest, Reading) {
     (scan, range.how)
 }
 
+/// A scan of the keys of a keyspace, without values.
+fn keys_from(keyspace: &Arc<str>, start: Bytes) -> ScanRequest {
+    let (keyspace, limit) = (keyspace.clone(), SCAN_PAGE_ENTRIES_MAX);
+    let (scan, _) = scan_of(Range { keyspace, start, end: None, limit, how: Reading::Snapshot });
+    ScanRequest { keys_only: true, ..scan }
+}
+
 pub(super) fn page_of(page: wire::Page) -> Page {
     let last = page.entries.last().map(|entry| entry.key.clone());
     let next = page.cursor.and(last).map(|last| [&last[..], &[0]].concat().into());
@@ -220,6 +282,7 @@ impl Store for Transaction {
         Box::pin(async move {
             let keys = keys.iter().map(|key| named(keyspace, key.clone())).collect();
             let op = TxnOp::Sql(lock_op(keys, lock, wait));
+            self.has_locked = true;
             match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
                 TxnResponse::Done => Ok(None),
                 other => values(other).map(Some),
@@ -237,11 +300,12 @@ impl Store for Transaction {
     }
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        Box::pin(self.page(match scan_of(range) {
-            (scan, Reading::Snapshot) => TxnOp::Scan(scan),
-            (scan, Reading::Current) => TxnOp::Sql(SqlOp::ScanCurrent(scan)),
-            (scan, Reading::Checked) => TxnOp::Checked(Box::new(TxnOp::Scan(scan))),
-        }))
+        let keyspace = range.keyspace.clone();
+        match scan_of(range) {
+            (scan, Reading::Snapshot) => Box::pin(self.snapshot_scan(keyspace, scan)),
+            (scan, Reading::Current) => Box::pin(self.page(TxnOp::Sql(SqlOp::ScanCurrent(scan)))),
+            (scan, Reading::Checked) => Box::pin(self.page(TxnOp::Checked(Box::new(TxnOp::Scan(scan))))),
+        }
     }
 
     fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
@@ -264,6 +328,9 @@ impl Store for Transaction {
                     None => return Ok(()),
                 },
                 Amendment::ForbidReferences(keyspace, key) => SqlOp::ForbidReferences(named(&keyspace, key)),
+                Amendment::ForbidWrites { rows, indexes, closes } => {
+                    return self.forbid_writes(rows, &indexes, closes).await;
+                }
             };
             self.ask(TxnOp::Sql(op), REQUEST_MAX).await.map(drop).map_err(translated)
         })
@@ -332,9 +399,10 @@ impl Store for Transaction {
     fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
             let Some(txn) = self.txn.take() else { return Ok(()) };
-            // What has written nothing needs nobody's consent.
-            let request =
-                if self.written > 0 { TxnRequest::Commit { txn } } else { TxnRequest::Abort { txn } };
+            // Without writes, only a serializable transaction that has seen more than its snapshot needs validation.
+            let is_validated =
+                self.written > 0 || self.has_locked && self.begin.isolation == Isolation::Serializable;
+            let request = if is_validated { TxnRequest::Commit { txn } } else { TxnRequest::Abort { txn } };
             let within = REQUEST_MAX + COMMIT_MAX_EACH * self.written;
             // A commit can be asked for again: the answer is what became of the first one. Without an answer it may have been done.
             let done = self.source.txn(request, within).await;

@@ -291,7 +291,10 @@ impl Binder<'_> {
                 // `text(5)` is a cast.
                 if args.len() == 1
                     && !functions::exists(name)
-                    && let Some(ty) = Type::named(name)
+                    && let Some(ty) = self.environment.catalog.type_named(
+                        &crate::catalog::Name { schema: None, name: name.to_string() },
+                        &self.environment.path,
+                    )
                 {
                     return self.coerce(args.remove(0), ty, Modifier::NONE, CastKind::Explicit);
                 }
@@ -395,7 +398,7 @@ impl Binder<'_> {
     /// As of [`Self::expr`].
     pub fn default(&self, expression: &str, ty: Type, modifier: Modifier) -> Result<Expr> {
         let parsed = crate::parse::expression(expression)?;
-        let bound = self.expr(&parsed, &Scope::default())?;
+        let bound = self.elsewhere(|| self.expr(&parsed, &Scope::default()))?;
         self.coerce(bound, ty, modifier, CastKind::Assignment)
     }
 }

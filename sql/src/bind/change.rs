@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// # Errors
 /// Where an expression of the catalog cannot be read any more.
 pub fn rules(table: &Table, environment: &Environment) -> Result<Rules> {
-    let binder = Binder::new(environment, Vec::new());
+    let binder = Binder::stored(environment);
     let scope = Scope { fields: table_fields(table, &table.name), ..Scope::default() };
     let mut rules = Rules::default();
     for (place, column) in table.columns.iter().enumerate() {
@@ -48,7 +48,7 @@ pub fn of_row(
     wanted: Option<(Type, Modifier)>,
     environment: &Environment,
 ) -> Result<Expr> {
-    let binder = Binder::new(environment, Vec::new());
+    let binder = Binder::stored(environment);
     let scope = Scope { fields: table_fields(table, &table.name), ..Scope::default() };
     let expr = binder.expr(&crate::parse::expression(expression)?, &scope)?;
     match wanted {

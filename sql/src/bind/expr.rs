@@ -4,7 +4,7 @@ use super::{Binder, Scope, ident, parts, unknown};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::record_field;
 use crate::expr::{Ahead, AheadKind, CastKind, Comparison, Expr, Kind, Test};
-use crate::types::{Modifier, Type, of_sql};
+use crate::types::{Modifier, Type};
 use crate::value::{Decimal, Value};
 use sqlparser::ast::{
     self, AccessExpr, CeilFloorKind, DataType, DateTimeField, Subscript, TrimWhereField, UnaryOperator,
@@ -42,7 +42,7 @@ impl Binder<'_> {
                 let (ty, modifier) = match typed.data_type {
                     // Only of columns and in casts it has one character.
                     DataType::Char(None) | DataType::Character(None) => (Type::Char, Modifier::NONE),
-                    ref ty => of_sql(ty)?,
+                    ref ty => self.data_type(ty)?,
                 };
                 self.mention_type(&typed.data_type);
                 let text = typed.value.value.clone().into_string().unwrap_or_default();
@@ -136,7 +136,7 @@ impl Binder<'_> {
                 Expr::new(Kind::Case { branches: tests.into_iter().zip(values).collect(), otherwise }, ty)
             }
             E::Cast { expr: inner, data_type, format: None, .. } => {
-                let (ty, modifier) = of_sql(data_type)?;
+                let (ty, modifier) = self.data_type(data_type)?;
                 self.mention_type(data_type);
                 let cast = self.coerce(bind(inner)?, ty, modifier, CastKind::Explicit)?;
                 self.mention_value(inner, &cast, true);

@@ -5,7 +5,7 @@
 
 use super::from::table_fields;
 use super::{Binder, Field, Scope, settle};
-use crate::catalog::{ObjectId, Table};
+use crate::catalog::{Catalog, ObjectId, Table};
 use crate::error::{Result, SqlError};
 use crate::expr::functions::names::{relation_name, type_name};
 use crate::expr::functions::text::{quote_name, quote_text};
@@ -101,12 +101,59 @@ pub fn shown_expression(text: &str, table: Option<&Table>, environment: &Environ
     }
 }
 
+/// The kinds of stored definitions.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Stored<'a> {
+    /// The query of a view.
+    Query,
+    /// A check, a generated column or an index expression of this table.
+    OfRow(&'a Table),
+    /// The default of a column of this type.
+    Default(Type),
+}
+
+impl Stored<'_> {
+    fn bind<'a>(self, text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
+        match self {
+            Self::Query => reading(text, environment),
+            Self::OfRow(table) => reading_expression(text, Some(table), environment),
+            Self::Default(ty) => {
+                let binder = reading_expression(text, None, environment)?;
+                binder.default(text, ty, Modifier::NONE)?;
+                Ok(binder)
+            }
+        }
+    }
+}
+
+/// Whether a stored definition binds.
+pub(crate) fn is_valid(text: &str, kind: Stored<'_>, environment: &Environment) -> bool {
+    kind.bind(text, environment).is_ok()
+}
+
+/// A stored definition with the schema-qualified names that its types have in `later`. One that does not bind is returned unchanged.
+pub(crate) fn with_type_names(
+    text: &str,
+    kind: Stored<'_>,
+    environment: &Environment,
+    later: &Catalog,
+) -> String {
+    let Ok(binder) = kind.bind(text, environment) else { return text.to_owned() };
+    if let Some(mentions) = &mut *binder.mentions.borrow_mut() {
+        mentions.retain(|mention| mention.what == Mentioned::Type && later.type_of(mention.id).is_some());
+    }
+
+    binder.replace_mentions(text, |mention| {
+        later.type_of(mention.id).map_or_else(String::new, |ty| type_name(ty, Modifier::NONE, later, &[]))
+    })
+}
+
 /// A binder that has read a query and knows what it mentions.
 fn reading<'a>(text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
     let Some(Statement::Query(query)) = crate::parse::statements(text)?.pop() else {
         return Err(SqlError::internal("a view has no query"));
     };
-    let binder = Binder::new(environment, Vec::new());
+    let binder = Binder::stored(environment);
     binder.mentions.replace(Some(Vec::new()));
     settle(binder.query(&query, None)?);
     Ok(binder)
@@ -117,7 +164,7 @@ fn reading_expression<'a>(
     table: Option<&Table>,
     environment: &'a Environment,
 ) -> Result<Binder<'a>> {
-    let binder = Binder::new(environment, Vec::new());
+    let binder = Binder::stored(environment);
     binder.mentions.replace(Some(Vec::new()));
     let fields = table.map(|table| table_fields(table, &table.name)).unwrap_or_default();
     binder.expr(&crate::parse::expression(text)?, &Scope { fields, ..Scope::default() })?;
@@ -133,7 +180,7 @@ impl Binder<'_> {
         match written {
             _ if self.mentions.borrow().is_none() => {}
             DataType::Custom(name, _) => {
-                if let Ok((ty @ Type::Enum(_), _)) = crate::types::of_sql(written) {
+                if let Ok((ty @ Type::Enum(_), _)) = self.data_type(written) {
                     self.mention(name.span(), ty.oid(), Mentioned::Type);
                 }
             }
@@ -206,14 +253,19 @@ impl Binder<'_> {
 
     /// Does something with another text, whose names stand elsewhere.
     pub(super) fn elsewhere<T>(&self, run: impl FnOnce() -> T) -> T {
-        let here = self.mentions.take();
+        let (here, was_stored) = (self.mentions.take(), self.is_stored.replace(true));
         let result = run();
         self.mentions.replace(here);
+        self.is_stored.set(was_stored);
         result
     }
 
     /// The text that was read, with its names written for somebody else.
     fn rewrite(&self, text: &str, reader: Reader) -> String {
+        self.replace_mentions(text, |mention| self.name(mention, reader))
+    }
+
+    fn replace_mentions(&self, text: &str, name: impl Fn(&Mention) -> String) -> String {
         let mut mentions = self.mentions.take().unwrap_or_default();
         mentions.retain(|mention| mention.what != Mentioned::Key);
         mentions.sort_by_key(|mention| mention.span.start);
@@ -224,7 +276,7 @@ impl Binder<'_> {
             let (start, end) = (place(text, mention.span.start), place(text, mention.span.end));
             if let Some(before) = text.get(done..start).filter(|_| end > start) {
                 written.push_str(before);
-                written.push_str(&self.name(&mention, reader));
+                written.push_str(&name(&mention));
                 done = end;
                 // The parser shouts the names of types.
                 if text[done..].starts_with("::REGCLASS") {
@@ -248,7 +300,8 @@ impl Binder<'_> {
         match &mention.what {
             Mentioned::Columns(columns) => columns.clone(),
             Mentioned::Relation => relation(),
-            Mentioned::Type => Type::of_oid(mention.id)
+            Mentioned::Type => catalog
+                .type_of(mention.id)
                 .map_or_else(String::new, |ty| type_name(ty, Modifier::NONE, catalog, path)),
             Mentioned::Value { has_type: true } | Mentioned::Key => value,
             Mentioned::Value { has_type: false } => format!("{value}::regclass"),

@@ -27,6 +27,7 @@ mod window;
 mod window_plan;
 
 pub use change::{computed, default_value, of_row, rules};
+pub(crate) use kept::{Stored, is_valid, with_type_names};
 pub use kept::{kept_default, kept_query, named_in, shown_expression, shown_query};
 pub use query::settle;
 pub use scope::{Field, NamedQuery, Scope};
@@ -36,9 +37,9 @@ use crate::catalog::Name;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, Environment, Expr, Kind, can_cast, cast};
 use crate::plan::Plan;
-use crate::types::{Modifier, Type};
+use crate::types::{Modifier, Type, of_sql};
 use crate::value::Value;
-use sqlparser::ast::{Ident, ObjectName};
+use sqlparser::ast::{DataType, Ident, ObjectName};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
@@ -61,6 +62,8 @@ pub struct Binder<'a> {
     named: RefCell<Rc<Vec<NamedQuery>>>,
     /// Where the text names objects, if somebody wants to know.
     mentions: RefCell<Option<Vec<kept::Mention>>>,
+    /// The text is a stored definition, whose types must resolve under any search path.
+    is_stored: Cell<bool>,
 }
 
 /// A query's plan and columns.
@@ -110,7 +113,27 @@ impl<'a> Binder<'a> {
             copies: Cell::new(0),
             named: RefCell::default(),
             mentions: RefCell::default(),
+            is_stored: Cell::new(false),
         }
+    }
+
+    /// For a definition that the catalog stores.
+    fn stored(environment: &'a Environment) -> Self {
+        Self { is_stored: Cell::new(true), ..Self::new(environment, Vec::new()) }
+    }
+
+    /// Resolves a type name.
+    ///
+    /// # Errors
+    /// `0A000` for an unsupported type, `42704` for an unknown one.
+    pub fn data_type(&self, written: &DataType) -> Result<(Type, Modifier)> {
+        let Environment { catalog, path, .. } = self.environment;
+        of_sql(written, &|name| {
+            let mut parts = parts(name);
+            let name = Name { name: parts.pop()?, schema: parts.pop() };
+            let anywhere = || catalog.type_in_any_schema(&name.name).filter(|_| self.is_stored.get());
+            catalog.type_named(&name, path).or_else(anywhere)
+        })
     }
 
     /// A number that nothing else of the statement has.

@@ -271,6 +271,16 @@ fn source_of(expr: &Expr, names: &Names<'_>) -> Option<(u32, u32)> {
     }
 }
 
+/// The column name that a cast gives to a value without one.
+fn name_of_type(written: &ast::DataType) -> Option<String> {
+    match (crate::types::of_sql(written, &|name| Type::named(&parts(name).pop()?)), written) {
+        (Ok((ty, _)), _) => Some(ty.catalog_name()),
+        (_, ast::DataType::Custom(name, _)) => parts(name).pop(),
+        (_, ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(element, _))) => name_of_type(element),
+        _ => None,
+    }
+}
+
 /// What a column is called that has no alias.
 fn name_of(expr: &ast::Expr) -> String {
     use ast::Expr as E;
@@ -283,13 +293,10 @@ fn name_of(expr: &ast::Expr) -> String {
         },
         E::Nested(inner) | E::Collate { expr: inner, .. } => name_of(inner),
         E::Cast { expr: inner, data_type, .. } => match name_of(inner) {
-            name if name == "?column?" => {
-                crate::types::of_sql(data_type).map_or(name, |(ty, _)| ty.catalog_name())
-            }
+            name if name == "?column?" => name_of_type(data_type).unwrap_or(name),
             name => name,
         },
-        E::TypedString(typed) => crate::types::of_sql(&typed.data_type)
-            .map_or_else(|_| "?column?".to_owned(), |(ty, _)| ty.catalog_name()),
+        E::TypedString(typed) => name_of_type(&typed.data_type).unwrap_or_else(|| "?column?".to_owned()),
         E::CompoundFieldAccess { root, access_chain } => match access_chain.last() {
             Some(ast::AccessExpr::Dot(inner)) => name_of(inner),
             _ => name_of(root),

@@ -6,6 +6,7 @@
 mod objects;
 mod records;
 mod statistics;
+mod types;
 
 pub use objects::{
     AtCommit, Check, Column, Deferral, ForeignKey, Held, Identity, Index, IndexColumn, OnChange, Schema,
@@ -14,9 +15,9 @@ pub use objects::{
 pub use records::{Object, VERSION, bump_version, load, lock_version, read_version, write_object};
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
 
-use crate::enums;
 use crate::error::{Result, SqlError, state};
 use crate::system::{self, SystemTable};
+use crate::types::Type;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -46,6 +47,9 @@ pub struct Catalog {
     pub database: Option<String>,
     objects: BTreeMap<ObjectId, Object>,
     names: BTreeMap<(ObjectId, String), ObjectId>,
+    /// User-defined types and their array types, by OID.
+    types: BTreeMap<u32, Type>,
+    definitions: types::Definitions,
 }
 
 /// Something that can stand in `FROM`.
@@ -135,17 +139,15 @@ impl Catalog {
     }
 
     /// Adds or replaces an object.
-    pub fn put(&mut self, object: Object) {
+    pub fn put(&mut self, mut object: Object) {
         self.remove(object.id());
         if let Some(name) = object.qualified_name() {
             self.names.insert(name, object.id());
         }
-        if let Object::Type(own) = &object {
-            let database = match self.objects.get(&own.schema) {
-                Some(Object::Schema(schema)) => schema.database.as_deref(),
-                _ => None,
-            };
-            enums::learn(own, database);
+        match &mut object {
+            Object::Type(definition) => self.define_type(definition),
+            Object::Table(table) => types::resolve_columns(table, &self.types),
+            _ => {}
         }
         self.objects.insert(object.id(), object);
     }
@@ -156,8 +158,9 @@ impl Catalog {
         if let Some(name) = object.qualified_name() {
             self.names.remove(&name);
         }
-        if let Object::Type(_) = object {
-            enums::forget(id);
+        if let Object::Type(definition) = object {
+            self.types.remove(&definition.id);
+            self.types.remove(&definition.array_id);
         }
     }
 

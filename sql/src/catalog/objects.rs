@@ -90,6 +90,9 @@ pub struct Column {
     pub name: String,
     /// PostgreSQL's number of its type.
     pub type_id: u32,
+    /// The definition of a user-defined type, as the catalog that holds the table has it.
+    #[serde(skip)]
+    pub user_type: Option<Type>,
     /// Its type's [`Modifier`].
     #[serde(default = "no_modifier")]
     pub modifier: i32,
@@ -123,7 +126,13 @@ fn no_modifier() -> i32 {
 impl Column {
     /// Its type.
     pub fn ty(&self) -> Type {
-        Type::of_oid(self.type_id).unwrap_or(Type::Unknown)
+        self.user_type.or_else(|| Type::of_oid(self.type_id)).unwrap_or(Type::Unknown)
+    }
+
+    /// Changes its type.
+    pub fn set_type(&mut self, ty: Type, modifier: Modifier) {
+        (self.type_id, self.modifier) = (ty.oid(), modifier.0);
+        self.user_type = ty.is_user_defined().then_some(ty);
     }
 
     /// Its type's modifier.

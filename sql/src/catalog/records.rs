@@ -158,12 +158,13 @@ pub async fn bump_version(store: &mut dyn Store) -> Result<i64> {
     Ok(version)
 }
 
-/// Reads all records.
+/// Reads all records. Type definitions are shared with `earlier`, another version of the catalog.
 ///
 /// # Errors
 /// Those of the store, and `XX001` for records that cannot be read.
-pub async fn load(store: &mut dyn Store) -> Result<Catalog> {
-    let mut catalog = Catalog { version: read_version(store).await?, ..Catalog::default() };
+pub async fn load(store: &mut dyn Store, earlier: &Catalog) -> Result<Catalog> {
+    let (version, definitions) = (read_version(store).await?, earlier.definitions.clone());
+    let mut catalog = Catalog { version, definitions, ..Catalog::default() };
     let mut start = Some(Bytes::from_static(OBJECTS));
     while let Some(next) = start {
         let range = Range {

@@ -25,9 +25,10 @@ fn is_bound(part: &Expr) -> bool {
             Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
             Kind::Column { level, .. } => *level > 0,
             Kind::Cast { expr, .. } => expr.ty != part.ty && (has_labels(expr.ty) || has_labels(part.ty)),
-            Kind::Call { function, .. } | Kind::Quantified { test: Test::Call(function), .. } => {
-                !function.is_portable()
+            Kind::Call { function, args } => {
+                !function.is_portable() || args.iter().any(|arg| has_labels(arg.ty))
             }
+            Kind::Quantified { test: Test::Call(function), .. } => !function.is_portable(),
             _ => false,
         }
 }

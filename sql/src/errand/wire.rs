@@ -11,7 +11,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 impl Serialize for Type {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.oid().serialize(serializer)
+        // The receiver has no catalog. It compares and groups enum values by their numbers.
+        let ty = match *self {
+            Self::Enum(_) => Self::Int8,
+            Self::Array(Self::Enum(_)) => Self::Array(&Self::Int8),
+            other => other,
+        };
+        ty.oid().serialize(serializer)
     }
 }
 

@@ -1,6 +1,7 @@
 //! `ALTER TABLE`.
 
 use super::Schema;
+use super::column_types::TypeChange;
 use super::constraint::Wanted;
 use crate::bind::{Binder, ident, object_name};
 use crate::catalog::{Identity, Object, ObjectId, Relation, Table};
@@ -12,6 +13,17 @@ use bytes::Bytes;
 use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation, RenameTableNameKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The order of the clauses around type changes, which run together: restrictions are lifted before them, and the rest follows.
+fn pass(operation: &AlterTableOperation) -> u8 {
+    use AlterColumnOperation::{DropDefault, DropNotNull, SetDataType};
+    match operation {
+        AlterTableOperation::DropConstraint { .. }
+        | AlterTableOperation::AlterColumn { op: DropDefault | DropNotNull, .. } => 0,
+        AlterTableOperation::AlterColumn { op: SetDataType { .. }, .. } => 1,
+        _ => 2,
+    }
+}
 
 impl Schema<'_> {
     /// Changes a table.
@@ -39,8 +51,18 @@ impl Schema<'_> {
             }
         };
         table.paused_until = None;
-        for operation in &alter.operations {
-            self.alter(&mut table, operation).await?;
+        let changes: Vec<TypeChange<'_>> = alter.operations.iter().filter_map(TypeChange::of).collect();
+        let mut operations: Vec<&AlterTableOperation> = alter.operations.iter().collect();
+        if changes.len() > 1 {
+            operations.sort_by_key(|operation| pass(operation));
+        }
+        let mut changes = Some(changes);
+        for operation in operations {
+            if TypeChange::of(operation).is_none() {
+                self.alter(&mut table, operation).await?;
+            } else if let Some(changes) = changes.take() {
+                self.change_types(&mut table, &changes).await?;
+            }
         }
         crate::bind::rules(&table, self.environment)?;
         self.put(Object::Table(Arc::new(table))).await
@@ -98,7 +120,7 @@ impl Schema<'_> {
                 table.columns.push(column);
                 if let Some(source) = source {
                     let source = self.source_of(table, table.columns.len() - 1, source)?;
-                    self.write_anew(&before, table, Some((table.columns.len() - 1, source))).await?;
+                    self.write_anew(&before, table, &[(table.columns.len() - 1, source)]).await?;
                 }
                 let indexes = table.indexes.len();
                 let checks = table.checks.len() + table.foreign_keys.len();
@@ -269,9 +291,7 @@ impl Schema<'_> {
                 column.not_null = true;
                 self.check_rows(table, Reading::Checked).await?;
             }
-            AlterColumnOperation::SetDataType { data_type, using, .. } => {
-                return self.change_type(table, place, data_type, using.as_ref()).await;
-            }
+            AlterColumnOperation::SetDataType { .. } => unreachable!("types are changed together"),
             AlterColumnOperation::AddGenerated { generated_as, sequence_options } => {
                 let mut column = column.clone();
                 let fault = if !column.not_null {

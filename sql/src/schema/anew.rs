@@ -8,12 +8,11 @@ use crate::bind::of_row;
 use crate::catalog::{IndexColumn, Sequence, Table};
 use crate::error::{Result, SqlError, state};
 use crate::exec::{read_row, row_key, row_value};
-use crate::expr::{CastKind, Context, Expr, can_cast, eval};
-use crate::store::{Placement, Range, Reading, Taken, check_type};
-use crate::types::{Modifier, Type, of_sql};
+use crate::expr::{Context, Expr, eval};
+use crate::store::{Range, Reading, Taken};
+use crate::types::Modifier;
 use crate::value::Value;
 use bytes::Bytes;
-use sqlparser::ast;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -40,18 +39,17 @@ impl Schema<'_> {
         Ok(Source::Expr(Box::new(of_row(table, &text, Some(wanted), self.environment)?)))
     }
 
-    /// Writes all rows of a table to places of their own. `before` says how they were, `table` how they are from now on, and `new` which column
-    /// gets other values.
+    /// Writes all rows of a table to places of their own. `before` says how they were, `table` how they are from now on, and `new` which columns
+    /// get other values. All of these are computed from the old row.
     pub(super) async fn write_anew(
         &mut self,
         before: &Table,
         table: &mut Table,
-        new: Option<(usize, Source)>,
+        new: &[(usize, Source)],
     ) -> Result<()> {
-        let id = self.next_id().await?;
-        table.rows.keyspace = self.keyspace(table, id, Placement::Column).await?;
-        self.keyspaces.dropped.push(before.rows.keyspace.to_string());
-        let row_id = (table.columns.len() > before.columns.len() && new.is_none())
+        table.rows.keyspace = self.replace_keyspace(table, &before.rows.keyspace).await?;
+        let generated = crate::bind::rules(table, self.environment)?.generated;
+        let row_id = (table.columns.len() > before.columns.len() && new.is_empty())
             .then(|| of_row(table, "row_id()", None, self.environment))
             .transpose()?;
         let mut start = Some(Bytes::new());
@@ -64,14 +62,20 @@ impl Schema<'_> {
                 row.values.resize(table.columns.len(), Value::Null);
                 let (slots, environment) = (BTreeMap::new(), self.environment);
                 let context = Context { params: &[], outer: &[], slots: &slots, environment };
-                match &new {
-                    Some((place, Source::Expr(expr))) => {
-                        row.values[*place] = eval(expr, &row.values, context)?
-                    }
-                    Some((place, Source::Sequence(sequence))) => {
-                        row.values[*place] = Value::Int(self.sequences.next(sequence, self.database).await?);
-                    }
-                    None => {}
+                let mut values = Vec::with_capacity(new.len());
+                for (_, source) in new {
+                    values.push(match source {
+                        Source::Expr(expr) => eval(expr, &row.values, context)?,
+                        Source::Sequence(sequence) => {
+                            Value::Int(self.sequences.next(sequence, self.database).await?)
+                        }
+                    });
+                }
+                for ((place, _), value) in new.iter().zip(values) {
+                    row.values[*place] = value;
+                }
+                for (place, expr) in &generated {
+                    row.values[*place] = eval(expr, &row.values, context)?;
                 }
                 if let (Some(row_id), Some(last)) = (&row_id, row.values.last_mut()) {
                     *last = eval(row_id, &[], context)?;
@@ -91,10 +95,8 @@ impl Schema<'_> {
         self.store.settle().await?;
         // What an index has says where the rows were.
         for place in 0..table.indexes.len() {
-            let id = self.next_id().await?;
-            let keyspace = self.keyspace(table, id, Placement::Column).await?;
-            let old = std::mem::replace(&mut table.indexes[place].keyspace, keyspace);
-            self.keyspaces.dropped.push(old.to_string());
+            let keyspace = self.replace_keyspace(table, &table.indexes[place].keyspace).await?;
+            table.indexes[place].keyspace = keyspace;
             // One that this transaction has begun is filled after it.
             if !self.unfilled.contains(&(table.id, table.indexes[place].id)) {
                 fill_here(self.store, table, &table.indexes[place..=place], self.environment).await?;
@@ -116,7 +118,7 @@ impl Schema<'_> {
             column.not_null = false;
             column.default = None;
         }
-        self.write_anew(&before, table, None).await
+        self.write_anew(&before, table, &[]).await
     }
 
     pub(super) async fn drop_primary_key(&mut self, table: &mut Table, cascade: bool) -> Result<()> {
@@ -148,74 +150,7 @@ impl Schema<'_> {
         table.columns.push(column);
         (table.rows.id, table.rows.is_constraint) = (table.id, false);
         table.rows.name.clear();
-        self.write_anew(&before, table, None).await
-    }
-
-    /// Gives a column another type, and its values with it.
-    pub(super) async fn change_type(
-        &mut self,
-        table: &mut Table,
-        place: usize,
-        ty: &ast::DataType,
-        using: Option<&ast::Expr>,
-    ) -> Result<()> {
-        let (ty, modifier) = of_sql(ty)?;
-        let column = table.columns[place].clone();
-        let (name, from) = (&column.name, column.ty());
-        // Numbers get other digits, and a `character` gets more blanks.
-        let is_shown_alike = !matches!(ty.element().unwrap_or(ty), Type::Numeric | Type::Char);
-        let is_wider = from == ty
-            && (modifier.0 < 0 || column.modifier >= 0 && modifier.0 >= column.modifier && is_shown_alike)
-            || from.is_integer() && ty.is_integer() && ty.size() >= from.size()
-            || matches!((from, ty), (Type::Varchar, Type::Text));
-        let is_written = using.is_some() || !is_wider;
-        if is_written {
-            self.refuse_read(table.id, "changing the type of a column of a table that a view reads")?;
-            self.refuse_referred(table, column.id)?;
-        }
-        if table
-            .rows
-            .columns
-            .iter()
-            .chain(table.indexes.iter().flat_map(|index| &index.columns))
-            .any(|part| part.column == column.id)
-        {
-            check_type(ty)?;
-        }
-        let before = table.clone();
-        let changed = &mut table.columns[place];
-        (changed.type_id, changed.modifier) = (ty.oid(), modifier.0);
-        if !is_written {
-            return Ok(());
-        }
-        // Also without any rows: somebody may be about to write one as it would have been.
-        let to_type = format!("cannot be cast automatically to type {ty}");
-        if using.is_none() && !matches!(can_cast(from, ty), Some(CastKind::Implicit | CastKind::Assignment)) {
-            let message = format!("column \"{name}\" {to_type}");
-            return Err(SqlError::new(state::DATATYPE_MISMATCH, message)
-                .hint(format!("You might need to specify \"USING {name}::{ty}\".")));
-        }
-        let text = using.map_or_else(|| ast::Ident::with_quote('"', name).to_string(), ToString::to_string);
-        let source = of_row(&before, &text, Some((ty, modifier)), self.environment).map_err(|error| {
-            if error.state() != state::DATATYPE_MISMATCH {
-                return error;
-            }
-            let message = format!("result of USING clause for column \"{name}\" {to_type}");
-            SqlError::new(state::DATATYPE_MISMATCH, message).hint("You might need to add an explicit cast.")
-        })?;
-        table.columns[place].missing = None;
-        self.write_anew(&before, table, Some((place, Source::Expr(Box::new(source))))).await?;
-        self.check_rows(table, Reading::Checked).await
-    }
-
-    /// A foreign key and what it refers to have values of one type.
-    fn refuse_referred(&self, table: &Table, column: u32) -> Result<()> {
-        let refers = table.foreign_keys.iter().any(|key| key.columns.contains(&column));
-        let referred = self.catalog.references_to(table.id);
-        if refers || referred.iter().any(|(_, key)| key.to_columns.contains(&column)) {
-            return Err(SqlError::unsupported("changing the type of a column of a foreign key"));
-        }
-        Ok(())
+        self.write_anew(&before, table, &[]).await
     }
 }
 

@@ -61,10 +61,6 @@ impl Schema<'_> {
         for (id, name) in renamed.schemas().into_iter().filter(|(id, _)| renamed.object(*id).is_some()) {
             self.put(Object::Schema(Arc::new(Named { id, name, database: Some(new.clone()) }))).await?;
         }
-        // Enums are registered under the name of their database.
-        for own in renamed.objects().filter(|object| matches!(object, Object::Type(_))) {
-            self.put(own.clone()).await?;
-        }
         Ok(())
     }
 
@@ -91,6 +87,14 @@ impl Schema<'_> {
         }
         let own = self.catalog.database.replace(name);
         let mut dropped = Ok(());
+        // Tables go first: they may use types of other schemas.
+        for table in self.catalog.tables().map(|table| table.id).collect::<Vec<_>>() {
+            if let Some(table) = self.catalog.object(table).filter(|table| !table.is_temporary()).cloned()
+                && dropped.is_ok()
+            {
+                dropped = self.drop_object(table, true).await;
+            }
+        }
         // That of other databases is theirs, too, so each is dropped by its number.
         for (id, schema) in self.catalog.schemas() {
             if dropped.is_ok() && self.catalog.object(id).is_some() {

@@ -4,7 +4,6 @@ use super::Schema;
 use crate::bind::{object_name, parts};
 use crate::catalog::{Held, Index, Name, Object, ObjectId, Table};
 use crate::error::{Result, SqlError, state};
-use crate::store::Placement;
 use sqlparser::ast::{self, CascadeOption, ObjectType, TruncateIdentityOption};
 use std::sync::Arc;
 
@@ -48,7 +47,7 @@ impl Schema<'_> {
                     self.drop_object(object, cascade).await?;
                 }
                 ObjectType::Index => self.drop_index(name, if_exists).await?,
-                ObjectType::Type => self.drop_type(name, if_exists).await?,
+                ObjectType::Type => self.drop_type(name, if_exists, cascade).await?,
                 ObjectType::Schema => self.drop_schema(name, if_exists, cascade).await?,
                 ObjectType::Database => self.drop_database(name, if_exists).await?,
                 other => return Err(SqlError::unsupported(format!("DROP {other}"))),
@@ -57,7 +56,19 @@ impl Schema<'_> {
         Ok(())
     }
 
-    async fn drop_object(&mut self, object: Object, cascade: bool) -> Result<()> {
+    async fn drop_type(&mut self, name: &ast::ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
+        let name = object_name(name)?;
+        match self.enum_named(&name) {
+            Some(found) => self.drop_object(Object::Type(found), cascade).await,
+            None if if_exists => {
+                self.notices.push(format!("type \"{name}\" does not exist, skipping"));
+                Ok(())
+            }
+            None => Err(super::types::missing(&name)),
+        }
+    }
+
+    pub(super) async fn drop_object(&mut self, object: Object, cascade: bool) -> Result<()> {
         let id = object.id();
         let name = object.qualified_name().map(|(_, name)| name).unwrap_or_default();
         let needs = |what: String| {
@@ -102,22 +113,15 @@ impl Schema<'_> {
             self.notices.push(format!("drop cascades to {} {called}", view.kind()));
             Box::pin(self.drop_object(view, true)).await?;
         }
+        if let Object::Type(ty) = &object {
+            self.drop_uses_of(ty, cascade).await?;
+        }
         if let Object::Table(table) = &object {
             let keyspaces =
                 std::iter::once(&table.rows).chain(&table.indexes).map(|index| index.keyspace.to_string());
             self.keyspaces.dropped.extend(keyspaces);
-            let owned: Vec<ObjectId> = self
-                .catalog
-                .objects()
-                .filter_map(|object| match object {
-                    Object::Sequence(sequence) if sequence.owner.is_some_and(|(owner, _)| owner == id) => {
-                        Some(sequence.id)
-                    }
-                    _ => None,
-                })
-                .collect();
-            for sequence in owned {
-                self.remove(sequence).await?;
+            for sequence in self.sequences_of(id) {
+                self.remove(sequence.id).await?;
             }
         }
         self.remove(id).await
@@ -187,10 +191,12 @@ impl Schema<'_> {
     /// Drops a schema by its number.
     pub(super) async fn drop_schema_of(&mut self, schema: ObjectId, name: &str, cascade: bool) -> Result<()> {
         loop {
+            // Types go last, when the tables of the schema no longer use them.
             let next = self
                 .catalog
                 .objects()
-                .find(|object| object.qualified_name().is_some_and(|(place, _)| place == schema))
+                .filter(|object| object.qualified_name().is_some_and(|(place, _)| place == schema))
+                .min_by_key(|object| matches!(object, Object::Type(_)))
                 .cloned();
             let Some(object) = next else { break };
             if !cascade {
@@ -213,9 +219,7 @@ impl Schema<'_> {
     pub(super) async fn empty(&mut self, table: &Table, holds: Option<Box<Held>>) -> Result<()> {
         let mut empty = Table { statistics: None, holds, ..table.clone() };
         for index in std::iter::once(&mut empty.rows).chain(&mut empty.indexes) {
-            self.keyspaces.dropped.push(index.keyspace.to_string());
-            let id = self.next_id().await?;
-            index.keyspace = self.keyspace(table, id, Placement::Column).await?;
+            index.keyspace = self.replace_keyspace(table, &index.keyspace).await?;
         }
         self.put(Object::Table(Arc::new(empty))).await
     }

@@ -7,12 +7,14 @@ mod alter;
 mod analyze;
 mod anew;
 mod column;
+mod column_types;
 mod comment;
 mod constraint;
 mod database;
 mod drop;
 mod index;
 mod names;
+mod renames;
 mod sequence;
 mod table;
 mod types;
@@ -20,7 +22,9 @@ mod view;
 
 pub use analyze::look_at;
 pub(crate) use index::{ROWS_AT_ONCE, duplicate, fill_next};
+pub(crate) use renames::follow_renames;
 
+use crate::bind::Binder;
 use crate::catalog::{
     Catalog, FIRST_ID, Name, Object, ObjectId, TEMPORARY, Table, bump_version, write_object,
 };
@@ -28,7 +32,9 @@ use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
 use crate::sequences::Sequences;
 use crate::store::{Database, Placement, Store, temporary_keyspace};
+use crate::types::{Modifier, Type};
 use bytes::Bytes;
+use sqlparser::ast::DataType;
 use std::sync::Arc;
 
 /// The key of the number that the next object gets.
@@ -106,8 +112,13 @@ impl Schema<'_> {
         }
     }
 
+    fn data_type(&self, written: &DataType) -> Result<(Type, Modifier)> {
+        Binder::new(self.environment, Vec::new()).data_type(written)
+    }
+
     /// Writes an object.
-    async fn put(&mut self, object: Object) -> Result<()> {
+    pub(crate) async fn put(&mut self, object: Object) -> Result<()> {
+        let object = renames::with_qualified_types(object, &self.catalog, self.environment);
         if !object.is_temporary() {
             write_object(self.store, object.id(), Some(&object)).await?;
             self.concerns_others = true;
@@ -134,6 +145,16 @@ impl Schema<'_> {
         self.database.create_keyspace(&name, placement).await?;
         self.keyspaces.made.push(name.clone());
         Ok(name.into())
+    }
+
+    /// Creates an empty keyspace with the placement of `old`, which is dropped after the commit.
+    async fn replace_keyspace(&mut self, table: &Table, old: &str) -> Result<Arc<str>> {
+        let placement =
+            if table.schema == TEMPORARY { Placement::default() } else { self.database.placement(old)? };
+        self.keyspaces.dropped.push(old.to_owned());
+
+        let id = self.next_id().await?;
+        self.keyspace(table, id, placement).await
     }
 
     /// Gives the catalog its next version: once, at the end of a statement.

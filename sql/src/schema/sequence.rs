@@ -12,7 +12,7 @@ use sqlparser::ast::{self, DataType, Expr, SequenceOptions, Statement};
 use std::sync::Arc;
 
 fn type_of(ty: &DataType) -> Result<Type> {
-    let (ty, _) = of_sql(ty)?;
+    let (ty, _) = of_sql(ty, &|name| Type::named(&parts(name).pop()?))?;
     let message = "sequence type must be smallint, integer, or bigint";
     if ty.is_integer() { Ok(ty) } else { Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message)) }
 }
@@ -93,6 +93,37 @@ impl Schema<'_> {
         }
         sequence.changed = self.next_id().await?;
         self.put(Object::Sequence(Arc::new(sequence))).await
+    }
+
+    /// Gives the sequence of an identity column the column's new type.
+    pub(super) async fn change_identity_type(
+        &mut self,
+        table: ObjectId,
+        column: u32,
+        ty: Type,
+    ) -> Result<()> {
+        if !ty.is_integer() {
+            let message = "identity column type must be smallint, integer, or bigint";
+            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
+        }
+        for before in self.sequences_of(table) {
+            if before.owner == Some((table, column)) {
+                let sequence = with_options((*before).clone(), &[], ty, false)?;
+                self.put(Object::Sequence(Arc::new(sequence))).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The sequences that a table's columns own.
+    pub(super) fn sequences_of(&self, table: ObjectId) -> Vec<Arc<Sequence>> {
+        let owned = |object: &Object| match object {
+            Object::Sequence(sequence) if sequence.owner.is_some_and(|(owner, _)| owner == table) => {
+                Some(sequence.clone())
+            }
+            _ => None,
+        };
+        self.catalog.objects().filter_map(owned).collect()
     }
 
     /// The column that `OWNED BY` names; none for `NONE`.
@@ -212,6 +243,12 @@ fn with_options(
     sequence.min = min.unwrap_or(if is_up { 1 } else { least });
     sequence.max = max.unwrap_or(if is_up { greatest } else { -1 });
     sequence.start = start.unwrap_or(if is_up { sequence.min } else { sequence.max });
+    for (option, value) in [("MAXVALUE", sequence.max), ("MINVALUE", sequence.min)] {
+        if !(least..=greatest).contains(&value) {
+            let message = format!("{option} ({value}) is out of range for sequence data type {ty}");
+            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
+        }
+    }
     if sequence.min >= sequence.max {
         let message = format!("MINVALUE ({}) must be less than MAXVALUE ({})", sequence.min, sequence.max);
         return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));

@@ -8,7 +8,7 @@ use crate::error::{Result, SqlError, state};
 use crate::expr::CastKind;
 use crate::parse::NO_DATA;
 use crate::store::Placement;
-use crate::types::{Modifier, Type, of_sql};
+use crate::types::{Modifier, Type};
 use sqlparser::ast::{
     self, ColumnDef, ColumnOption, CreateTableOptions, DataType, GeneratedAs, OnCommit, SqlOption,
 };
@@ -228,7 +228,7 @@ impl Schema<'_> {
         let serial = serial(&definition.data_type);
         let (ty, modifier) = match serial {
             Some(ty) => (ty, Modifier::NONE),
-            None => of_sql(&definition.data_type)?,
+            None => self.data_type(&definition.data_type)?,
         };
         if matches!(ty, Type::Unknown | Type::Record | Type::Void) {
             return Err(SqlError::new(
@@ -320,6 +320,7 @@ pub(super) fn plain_column(name: String, ty: Type, modifier: Modifier) -> Column
         id: 1,
         name,
         type_id: ty.oid(),
+        user_type: ty.is_user_defined().then_some(ty),
         modifier: modifier.0,
         not_null: false,
         default: None,

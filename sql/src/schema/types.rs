@@ -1,8 +1,8 @@
 //! `CREATE TYPE … AS ENUM`, and changing such types.
 
 use super::Schema;
-use crate::bind::object_name;
-use crate::catalog::{Name, Object};
+use crate::bind::{named_in, object_name};
+use crate::catalog::{Column, Name, Object, Table};
 use crate::enums::Enum;
 use crate::error::{Result, SqlError, state};
 use sqlparser::ast::{
@@ -10,7 +10,7 @@ use sqlparser::ast::{
 };
 use std::sync::Arc;
 
-fn missing(name: &Name) -> SqlError {
+pub(super) fn missing(name: &Name) -> SqlError {
     SqlError::new(state::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"))
 }
 
@@ -50,8 +50,7 @@ impl Schema<'_> {
             return Err(SqlError::new(state::UNIQUE_VIOLATION, message));
         }
         let (id, array_id) = (self.next_id().await?, self.next_id().await?);
-        let labels = Enum::numbered(labels);
-        self.put(Object::Type(Arc::new(Enum { id, array_id, schema, name, labels }))).await
+        self.put(Object::Type(Arc::new(Enum::new(id, array_id, schema, name, labels)))).await
     }
 
     /// Changes a type's labels or name.
@@ -107,28 +106,44 @@ impl Schema<'_> {
         self.put(Object::Type(Arc::new(changed))).await
     }
 
-    /// Removes a type that no column has.
-    pub(super) async fn drop_type(&mut self, name: &ast::ObjectName, if_exists: bool) -> Result<()> {
-        let name = object_name(name)?;
-        let Some(found) = self.enum_named(&name) else {
-            if if_exists {
-                self.notices.push(format!("type \"{name}\" does not exist, skipping"));
-                return Ok(());
-            }
-            return Err(missing(&name));
+    /// Drops the defaults, checks and columns that depend on a type, if `cascade` allows it. The caller deals with views.
+    pub(super) async fn drop_uses_of(&mut self, ty: &Enum, cascade: bool) -> Result<()> {
+        let environment = self.environment;
+        let names_it = |text: &Option<String>, table: Option<&Table>| {
+            text.as_ref().is_some_and(|text| named_in(text, table, environment).contains(&ty.id))
         };
-        let uses = |id: u32| id == found.id || id == found.array_id;
-        for table in self.catalog.tables() {
-            if let Some(column) =
-                table.columns.iter().find(|column| !column.is_dropped && uses(column.type_id))
-            {
-                let message = format!("cannot drop type {name} because other objects depend on it");
-                return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(format!(
-                    "column {} of table {} depends on type {name}",
-                    column.name, table.name
-                )));
+
+        for id in self.catalog.tables().map(|table| table.id).collect::<Vec<_>>() {
+            let Some(before) = self.catalog.table(id).cloned() else { continue };
+            let depends = |column: &&Column| {
+                !column.is_dropped
+                    && ([ty.id, ty.array_id].contains(&column.type_id)
+                        || names_it(&column.generated, Some(&before)))
+            };
+            let columns: Vec<u32> = before.columns.iter().filter(depends).map(|column| column.id).collect();
+
+            let mut table = (*before).clone();
+            table.checks.retain(|check| !names_it(&Some(check.expression.clone()), Some(&before)));
+            for column in table.columns.iter_mut().filter(|column| names_it(&column.default, None)) {
+                column.default = None;
             }
+            if columns.is_empty() && table == *before {
+                continue;
+            }
+            if !cascade {
+                let message = format!("cannot drop type {} because other objects depend on it", ty.name);
+                return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                    .detail(format!("table {} depends on type {}", table.name, ty.name))
+                    .hint("Use DROP ... CASCADE to drop the dependent objects too."));
+            }
+
+            self.notices
+                .push(format!("drop cascades to the uses of type {} in table {}", ty.name, table.name));
+            for column in columns {
+                self.drop_column(&mut table, column, true).await?;
+            }
+            self.put(Object::Table(Arc::new(table))).await?;
         }
-        self.remove(found.id).await
+        Ok(())
     }
 }

@@ -56,6 +56,9 @@ impl Session {
         if checked.is_ok() && self.open.as_ref().is_some_and(|open| !open.unfilled.is_empty()) {
             checked = Box::pin(self.check_new_indexes()).await;
         }
+        if checked.is_ok() && self.open.as_ref().is_some_and(super::Open::changes_schema) {
+            checked = Box::pin(self.guard_migrated_tables()).await;
+        }
         if checked.is_err() {
             self.roll_back().await;
         }

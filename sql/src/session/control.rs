@@ -6,7 +6,7 @@ use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, Context, eval};
 use crate::parse::Own;
 use crate::store::{Amendment, Isolation, Store};
-use crate::types::{Modifier, of_sql};
+use crate::types::Modifier;
 use crate::value::Value;
 use sqlparser::ast::{
     self, ContextModifier, Reset, Set, Statement, TransactionAccessMode, TransactionIsolationLevel,
@@ -390,7 +390,9 @@ impl Session {
             let message = format!("a session has at most {PREPARED_MAX} prepared statements");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        let types = types.iter().map(|ty| of_sql(ty).map(|(ty, _)| ty)).collect::<Result<_>>()?;
+        let environment = self.environment(self.catalog(false).await?);
+        let resolve = |ty| Binder::new(&environment, Vec::new()).data_type(ty).map(|(ty, _)| ty);
+        let types = types.iter().map(resolve).collect::<Result<_>>()?;
         let prepared = self.prepare_statement(Some(statement.clone()), types).await?;
         self.prepared.insert(name.to_owned(), prepared.into());
         done("PREPARE")

@@ -14,7 +14,6 @@ impl Session {
         for now in [false, true] {
             if self.shared.catalog(now).await?.databases().iter().any(|(_, name)| name == database) {
                 self.database = Some(database.to_owned());
-                self.zone.enter(database);
                 return Ok(());
             }
         }

@@ -2,11 +2,11 @@
 
 use super::{Answer, Session};
 use crate::bind::{Binder, ident, kept_query, object_name, settle};
-use crate::catalog::{Catalog, Held, ObjectId, Relation, Table, TableStatistics, load, lock_version};
+use crate::catalog::{Catalog, Held, Object, ObjectId, Relation, Table, TableStatistics, load, lock_version};
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
 use crate::parse::{NO_DATA, Own, own};
-use crate::schema::{Schema, look_at};
+use crate::schema::{Schema, follow_renames, look_at};
 use crate::store::Store;
 use crate::types::{Modifier, Type};
 use sqlparser::ast::{self, AlterIndexOperation, Statement};
@@ -22,7 +22,8 @@ impl Session {
                 return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
             }
             open.store.begin_statement().await?;
-            let catalog = Arc::new(load(&mut *open.store).await?.with_temporary_of(&open.catalog));
+            let catalog =
+                Arc::new(load(&mut *open.store, &open.catalog).await?.with_temporary_of(&open.catalog));
             open.catalog = catalog.clone();
             return self.follow(&catalog).await.map(|()| catalog);
         }
@@ -56,7 +57,10 @@ impl Session {
             own: before.2,
             concerns_others: false,
         };
+        let may_rename =
+            matches!(what, Definition::Statement(Statement::AlterType(_) | Statement::AlterSchema(_)));
         let result = match what {
+            Definition::Objects(objects) => put_all(objects, &mut schema).await,
             Definition::Statement(statement) => define(statement, &mut schema).await,
             Definition::Statistics(found) => schema.remember(found).await.map(|()| Defined::tag("")),
             Definition::Held(name, held) => schema.hold(name, held).await.map(|()| Defined::tag("")),
@@ -72,7 +76,12 @@ impl Session {
         finished?;
         open.catalog = Arc::new(catalog);
         open.has_new_catalog = true;
+        let after = open.catalog.clone();
         self.notices.extend(notices.into_iter().map(|notice| ("NOTICE", notice)));
+        if may_rename {
+            let objects = follow_renames(&environment, &after, |catalog| self.environment(Arc::new(catalog)));
+            Box::pin(self.define(Definition::Objects(objects))).await?;
+        }
         match fill {
             Some(fill) => self.fill(tag, fill).await,
             None => Ok(Answer::Done(tag)),
@@ -172,6 +181,8 @@ fn without_transaction() -> SqlError {
 /// A change of what there is.
 pub(super) enum Definition<'a> {
     Statement(&'a Statement),
+    /// New versions of existing objects.
+    Objects(Vec<Object>),
     /// What was found out about the rows of tables.
     Statistics(Vec<(ObjectId, TableStatistics)>),
     /// A table has the rows that it is to hold as a materialized view.
@@ -199,6 +210,13 @@ struct Fill {
     holds: Option<Held>,
     /// The client is told how many rows a new table has.
     is_new: bool,
+}
+
+async fn put_all(objects: Vec<Object>, schema: &mut Schema<'_>) -> Result<Defined> {
+    for object in objects {
+        schema.put(object).await?;
+    }
+    Ok(Defined::tag(""))
 }
 
 async fn define(statement: &Statement, schema: &mut Schema<'_>) -> Result<Defined> {

@@ -16,6 +16,7 @@ mod databases;
 mod define;
 mod ending;
 mod explain;
+mod migration;
 mod pause;
 mod prepared;
 mod recorded;
@@ -61,6 +62,9 @@ const RUNS_MAX: usize = 1000;
 
 /// Statements that a session has prepared under a name at the most.
 const PREPARED_MAX: usize = 10_000;
+
+/// The SQLSTATE for data that a snapshot needs and that is no longer stored.
+const SNAPSHOT_TOO_OLD: &str = "72000";
 
 /// Where a session is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -164,6 +168,13 @@ struct Open {
     settings: Settings,
     /// Settings that stay after a commit.
     kept_settings: Settings,
+}
+
+impl Open {
+    /// Whether it has changed objects that other sessions see.
+    fn changes_schema(&self) -> bool {
+        self.has_new_catalog && self.catalog.version > self.written_by.version
+    }
 }
 
 /// A place in a transaction to go back to.
@@ -341,6 +352,17 @@ impl Session {
         Ok(self.temporary.with(self.shared.of_database(catalog, self.database.as_ref())))
     }
 
+    /// The current definition of the type with this OID, if there is one.
+    ///
+    /// # Errors
+    /// The catalog cannot be read.
+    pub async fn type_of(&self, oid: u32) -> Result<Option<Type>> {
+        match Type::of_oid(oid) {
+            None => Ok(self.catalog(false).await?.type_of(oid)),
+            built_in => Ok(built_in),
+        }
+    }
+
     /// The value of a parameter that came as text.
     ///
     /// # Errors
@@ -350,7 +372,9 @@ impl Session {
             let environment = self.environment(self.catalog(false).await?);
             return number_of(text, ty, Some(&environment)).map(Value::Int);
         }
-        from_text(text, ty)
+        // Labels may have changed since the statement was prepared.
+        let current = if ty.is_user_defined() { self.type_of(ty.oid()).await? } else { None };
+        from_text(text, current.unwrap_or(ty))
     }
 
     /// Makes statements ready that stand in one text.
@@ -434,6 +458,7 @@ impl Session {
             let receiver =
                 receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
             let result = self.run(prepared, statement, params, receiver).await;
+            let result = result.map_err(|error| self.of_chosen_past(error));
             let result = match crate::effort::check_refused().and(result) {
                 Ok(answer) if is_alone && !matches!(answer, Answer::CopyIn(_)) => {
                     self.end_implicit().await.map(|()| answer)
@@ -464,6 +489,16 @@ impl Session {
             }
         }
         unreachable!("the loop ends with an answer")
+    }
+
+    /// A transaction that reads the past has no conflicts. If its data is gone, a retry fails in the same way.
+    fn of_chosen_past(&self, error: SqlError) -> SqlError {
+        if !error.is_retryable() || self.open.as_ref().is_none_or(|open| open.begin.at.is_none()) {
+            return error;
+        }
+        SqlError::new(SNAPSHOT_TOO_OLD, "snapshot too old: the data as of that time is no longer stored")
+            .detail(error.fields().message.clone())
+            .hint("A table has no history from before it was truncated, rewritten or dropped.")
     }
 
     /// What a query reads that stands alone, if that is all it does.
@@ -497,7 +532,7 @@ impl Session {
         let mut store = self.shared.database.begin(begin).await?;
         if at.is_some() {
             // An index that was made later has no entries of then.
-            catalog = Arc::new(Box::pin(load(&mut *store)).await?.with_temporary_of(&catalog));
+            catalog = Arc::new(Box::pin(load(&mut *store, &catalog)).await?.with_temporary_of(&catalog));
         }
         if begin.once.is_none() || !self.temporary.is_empty() {
             store = self.temporary.store(store, self.shared.statement_bytes_max);

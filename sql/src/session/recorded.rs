@@ -5,6 +5,8 @@
 //!
 //! A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
 
+use super::migration::replaced;
+use crate::catalog::Table;
 use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError};
 use crate::locks::Locks;
@@ -52,6 +54,8 @@ pub(super) struct Recorded {
     written: BTreeSet<Arc<str>>,
     /// Keyspaces that were read from their first key on, and must not have changed.
     read_whole: BTreeSet<Arc<str>>,
+    /// Keyspaces that are newer than the snapshot, with the name of their table.
+    refused: BTreeMap<Arc<str>, String>,
 }
 
 impl Recorded {
@@ -70,7 +74,19 @@ impl Recorded {
             has_one_statement: false,
             written,
             read_whole,
+            refused: BTreeMap::new(),
         }
+    }
+
+    /// Fails all further access to a table, because it was replaced after the snapshot.
+    pub(super) fn refuse(&mut self, table: &Table) {
+        for index in std::iter::once(&table.rows).chain(&table.indexes) {
+            self.refused.insert(index.keyspace.clone(), table.name.clone());
+        }
+    }
+
+    fn check_access(&self, keyspace: &str) -> Result<()> {
+        self.refused.get(keyspace).map_or(Ok(()), |table| Err(replaced(table)))
     }
 
     /// The transaction ends with its first statement.
@@ -154,6 +170,7 @@ impl Recorded {
 
     /// Writes all that waits, if one of these keys is among it.
     async fn settle_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
+        self.check_access(keyspace)?;
         let waits = |key: &Bytes| self.places.contains_key(&(keyspace.clone(), key.clone()));
         if self.places.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.settle().await }
     }
@@ -243,7 +260,7 @@ impl Store for Recorded {
                     let keys = self.waiting.iter().map(|(put, _)| (put.keyspace.clone(), put.key.clone()));
                     self.places = keys.zip(0..).collect();
                 }
-                Amendment::ForbidReferences(..) => {}
+                Amendment::ForbidReferences(..) | Amendment::ForbidWrites { .. } => {}
             }
             self.inner.amend(amendment).await
         })
@@ -263,6 +280,7 @@ impl Store for Recorded {
         how: Reading,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         Box::pin(async move {
+            self.check_access(keyspace)?;
             let key = (keyspace.clone(), key);
             if let Some(&place) = self.places.get(&key) {
                 if let (put, None) = &self.waiting[place] {
@@ -288,6 +306,7 @@ impl Store for Recorded {
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
         Box::pin(async move {
+            self.check_access(&range.keyspace)?;
             if self.has_unwritten(&range.keyspace) {
                 self.settle().await?;
             }
@@ -300,6 +319,7 @@ impl Store for Recorded {
 
     fn send(&mut self, range: Range, errand: Arc<Errand>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
         Box::pin(async move {
+            self.check_access(&range.keyspace)?;
             self.settle().await?;
             self.inner.send(range, errand).await
         })
@@ -329,6 +349,7 @@ impl Store for Recorded {
         taken: Option<Taken>,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            self.check_access(keyspace)?;
             if !self.written.contains(keyspace) {
                 self.written.insert(keyspace.clone());
             }

@@ -8,9 +8,10 @@
 //! So each row is either committed before the changer looks, or written by the new definition.
 
 use super::Session;
+use super::migration::{is_replaced, replaced, replaced_since};
 use crate::catalog::{Catalog, Index, Object, TEMPORARY, Table};
 use crate::change::catch_up;
-use crate::error::{Result, SqlError, state};
+use crate::error::{Result, SqlError};
 use crate::store::{Amendment, Store};
 use futures_util::future::{Either, select};
 use std::sync::Arc;
@@ -52,12 +53,8 @@ impl Session {
             .filter_map(|table| Some((table, now.table(table.id)?)))
             .collect();
         for (table, later) in &tables {
-            if table.rows.keyspace != later.rows.keyspace {
-                let message = format!(
-                    "could not serialize access: table \"{}\" was emptied or rewritten meanwhile",
-                    table.name
-                );
-                return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
+            if is_replaced(table, later, now) {
+                return Err(replaced(&table.name));
             }
             for index in dropped(table, later) {
                 open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
@@ -82,6 +79,10 @@ impl Session {
         if first.version == catalog.version {
             return None;
         }
+        // Its own changes come after those that it has followed.
+        let committed = if open.has_new_catalog { &open.written_by } else { catalog };
+        replaced_since(first, committed).for_each(|table| open.store.refuse(table));
+
         let mut usable: Option<Catalog> = None;
         for table in catalog.tables().filter(|table| table.schema != TEMPORARY) {
             let Some(known) = first.table(table.id).map(|then| &then.indexes) else { continue };

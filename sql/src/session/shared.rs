@@ -108,7 +108,7 @@ impl Shared {
             .await?;
         let found = match read_version(&mut *store).await {
             Ok(version) if version == known.version && checked.is_some() => Ok(known),
-            Ok(_) => Box::pin(load(&mut *store)).await.map(Arc::new),
+            Ok(_) => Box::pin(load(&mut *store, &known)).await.map(Arc::new),
             Err(error) => Err(error),
         };
         store.abort().await;

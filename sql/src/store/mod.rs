@@ -88,6 +88,15 @@ pub enum Amendment {
     /// Refuse to commit if another transaction commits a reference to this key that [`Reading::Current`] does not show now. A lock in the mode
     /// [`LockMode::KeyShare`] counts as a reference.
     ForbidReferences(Arc<str>, Bytes),
+    /// If the transaction has scanned a table, refuse to commit if another one has written to the table since.
+    ForbidWrites {
+        /// The keyspace of the table's rows.
+        rows: Arc<str>,
+        /// Those of its indexes.
+        indexes: Vec<Arc<str>>,
+        /// The keyspace of the rows is dropped after the commit: see [`Store::close`].
+        closes: bool,
+    },
 }
 
 /// An open transaction.
@@ -321,6 +330,13 @@ pub trait Database: Send + Sync {
     fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>>;
     /// Makes a keyspace for a table or an index, unless there is one of that name.
     fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>>;
+    /// The placement of an existing keyspace.
+    ///
+    /// # Errors
+    /// There is no such keyspace.
+    fn placement(&self, _keyspace: &str) -> Result<Placement> {
+        Ok(Placement::default())
+    }
     /// Waits until every node has read the catalog anew.
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
     /// A commit begins. It runs until the answer is dropped.

@@ -262,7 +262,7 @@ pub(super) fn attributes(environment: &Environment) -> Vec<Vec<Value>> {
                         view.id,
                         number,
                         name,
-                        Type::of_oid(*ty).unwrap_or(Text),
+                        environment.catalog.type_of(*ty).unwrap_or(Text),
                         *modifier,
                         None,
                     ));
@@ -451,7 +451,7 @@ pub(super) fn types(environment: &Environment) -> Vec<Vec<Value>> {
         ]
     };
     let all: Vec<Type> =
-        Type::all().chain(enums(environment).filter_map(|own| Type::of_oid(own.id))).collect();
+        Type::all().chain(enums(environment).filter_map(|own| environment.catalog.type_of(own.id))).collect();
     let arrays = all.iter().filter_map(|ty| ty.array()).filter(|array| array.oid() != 0);
     all.iter().copied().chain(arrays).map(row).collect()
 }

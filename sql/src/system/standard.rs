@@ -139,7 +139,7 @@ fn columns(environment: &Environment) -> Vec<Vec<Value>> {
                         place,
                         number,
                         name,
-                        Type::of_oid(*ty).unwrap_or(Text),
+                        environment.catalog.type_of(*ty).unwrap_or(Text),
                         *modifier,
                         None,
                     ));

@@ -126,8 +126,9 @@ fn array(mut bytes: Bytes, element: Type) -> Result<Array> {
     let number = |bytes: &mut Bytes| (bytes.len() >= 4).then(|| bytes.get_i32()).ok_or_else(malformed);
     let dimension_count = number(&mut bytes)?;
     let _has_null = number(&mut bytes)?;
-    let sent = Type::of_oid(number(&mut bytes)? as u32);
-    if !(0..=6).contains(&dimension_count) || sent.is_none_or(|sent| sent.size() != element.size()) {
+    let sent = number(&mut bytes)? as u32;
+    let fits = sent == element.oid() || Type::of_oid(sent).is_some_and(|sent| sent.size() == element.size());
+    if !(0..=6).contains(&dimension_count) || !fits {
         return Err(malformed());
     }
     let mut dimensions = Vec::new();

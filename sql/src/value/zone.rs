@@ -8,7 +8,7 @@ use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use std::cell::RefCell;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 /// Microseconds from 1970 to 2000.
@@ -132,15 +132,6 @@ thread_local! {
     static PRESENT: RefCell<Zone> = const { RefCell::new(Zone::Fixed(0)) };
 }
 
-thread_local! {
-    static DATABASE: RefCell<Option<Arc<str>>> = const { RefCell::new(None) };
-}
-
-/// The database of the running statement, whose types it means; none: the one that is always there.
-pub(crate) fn present_database() -> Option<Arc<str>> {
-    DATABASE.with_borrow(Clone::clone)
-}
-
 /// The zone of the running statement.
 pub fn present() -> Zone {
     PRESENT.with_borrow(Clone::clone)
@@ -154,21 +145,15 @@ pub(crate) fn within<T>(zone: &Zone, inner: impl FnOnce() -> T) -> T {
     result
 }
 
-/// A session's zone, which its statements can change, and its database.
+/// A session's zone, which its statements can change.
 #[derive(Debug, Clone, Default)]
-pub struct OwnZone(Arc<Mutex<Zone>>, Arc<OnceLock<Arc<str>>>);
+pub struct OwnZone(Arc<Mutex<Zone>>);
 
 impl OwnZone {
     /// It is this one from now on, also for the rest of the running statement.
     pub fn set(&self, zone: Zone) {
         PRESENT.set(zone.clone());
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = zone;
-    }
-
-    /// The session is in this database from now on. It cannot go to another one.
-    pub(crate) fn enter(&self, database: &str) {
-        // Nobody enters twice.
-        let _ = self.1.set(database.into());
     }
 
     fn get(&self) -> Zone {
@@ -191,10 +176,9 @@ impl<F: Future> Future for Within<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let before = (PRESENT.replace(self.zone.get()), DATABASE.replace(self.zone.1.get().cloned()));
+        let before = PRESENT.replace(self.zone.get());
         let result = self.inner.as_mut().poll(context);
-        PRESENT.set(before.0);
-        DATABASE.set(before.1);
+        PRESENT.set(before);
         result
     }
 }

@@ -133,7 +133,7 @@ impl Store for Txn {
             Amendment::Savepoints(count) => self.savepoints.resize(count, self.written.clone()),
             Amendment::RollBack => self.written = self.savepoints.last().expect("there is one").clone(),
             Amendment::Discard(keyspace) => self.written.retain(|key, _| key.0 != keyspace),
-            Amendment::ForbidReferences(..) => {}
+            Amendment::ForbidReferences(..) | Amendment::ForbidWrites { .. } => {}
         }
         ready(Ok(()))
     }

@@ -60,8 +60,8 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
             }
         }
         Type::Regtype => {
-            let name = parse_name(text)?.name;
-            Type::named(&name).map(|ty| ty.oid().into()).ok_or_else(|| missing("type"))
+            let found = catalog.type_named(&parse_name(text)?, &environment.path);
+            found.map(|ty| ty.oid().into()).ok_or_else(|| missing("type"))
         }
         Type::Regnamespace => {
             catalog.schema(&parse_name(text)?.name).map(i64::from).ok_or_else(|| missing("schema"))
@@ -81,7 +81,7 @@ pub(crate) fn name_of(number: i64, ty: Type, environment: Option<&Environment>) 
     match ty {
         Type::Regclass => relation_name(id, catalog, path).unwrap_or_else(plain),
         Type::Regtype => {
-            Type::of_oid(id).map_or_else(plain, |ty| type_name(ty, Modifier::NONE, catalog, path))
+            catalog.type_of(id).map_or_else(plain, |ty| type_name(ty, Modifier::NONE, catalog, path))
         }
         Type::Regnamespace => match catalog.schema_name(id) {
             name if name.is_empty() => plain(),
@@ -124,7 +124,10 @@ pub(crate) fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) ->
 /// The name of a type, as a statement can write it.
 pub(crate) fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
     match ty {
-        Type::Enum(own) => name_in(own.schema, &own.name, catalog, path),
+        Type::Enum(own) => match catalog.type_named(&Name { schema: None, name: own.name.clone() }, path) {
+            Some(found) if found == ty => quote_name(&own.name),
+            _ => name_in(own.schema, &own.name, catalog, &[]),
+        },
         Type::Array(element @ Type::Enum(_)) => type_name(*element, modifier, catalog, path) + "[]",
         ty => modifier.describe(ty),
     }

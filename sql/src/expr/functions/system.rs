@@ -51,7 +51,7 @@ fn comment(args: &[Value], environment: &Environment, column: u32) -> Option<Str
 fn type_called(args: &[Value], environment: &Environment) -> Option<String> {
     let modifier =
         args.get(1).and_then(Value::as_int).map_or(Modifier::NONE, |modifier| Modifier(modifier as i32));
-    let ty = u32::try_from(args[0].as_int()?).ok().and_then(Type::of_oid);
+    let ty = u32::try_from(args[0].as_int()?).ok().and_then(|oid| environment.catalog.type_of(oid));
     let name = |ty| match ty {
         // As the type of a column, `character` would have one character.
         Type::Char if args.get(1) == Some(&Value::Int(-1)) => "bpchar".to_owned(),

@@ -1,0 +1,132 @@
+//! `ALTER COLUMN … TYPE`. All type changes of a statement share one table rewrite.
+
+use super::Schema;
+use super::anew::Source;
+use crate::bind::{ident, of_row};
+use crate::catalog::{Column, Table};
+use crate::error::{Result, SqlError, state};
+use crate::expr::{CastKind, can_cast};
+use crate::store::{Reading, check_type};
+use crate::types::{Modifier, Type};
+use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation};
+
+/// One `ALTER COLUMN … TYPE` clause.
+pub(super) struct TypeChange<'a> {
+    column: String,
+    ty: &'a ast::DataType,
+    using: Option<&'a ast::Expr>,
+}
+
+impl<'a> TypeChange<'a> {
+    pub(super) fn of(operation: &'a AlterTableOperation) -> Option<Self> {
+        let AlterTableOperation::AlterColumn { column_name, op } = operation else { return None };
+        let AlterColumnOperation::SetDataType { data_type, using, .. } = op else { return None };
+        Some(Self { column: ident(column_name), ty: data_type, using: using.as_ref() })
+    }
+}
+
+/// Whether the stored values of a column are also the right values of the new type.
+fn is_wider(column: &Column, ty: Type, modifier: Modifier) -> bool {
+    let from = column.ty();
+    // Numbers get other digits, and a `character` gets more blanks.
+    let is_shown_alike = !matches!(ty.element().unwrap_or(ty), Type::Numeric | Type::Char);
+    from == ty && (modifier.0 < 0 || column.modifier >= 0 && modifier.0 >= column.modifier && is_shown_alike)
+        || from.is_integer() && ty.is_integer() && ty.size() >= from.size()
+        || matches!((from, ty), (Type::Varchar, Type::Text))
+}
+
+impl Schema<'_> {
+    /// Changes the types of columns, and converts their values. Every `USING` clause reads the old row.
+    pub(super) async fn change_types(&mut self, table: &mut Table, changes: &[TypeChange<'_>]) -> Result<()> {
+        let before = table.clone();
+        let (mut changed, mut sources) = (Vec::new(), Vec::new());
+        for change in changes {
+            let name = &change.column;
+            let place =
+                before.column_named(name).and_then(|column| before.place(column.id)).ok_or_else(|| {
+                    let message = format!("column \"{name}\" of relation \"{}\" does not exist", before.name);
+                    SqlError::new(state::UNDEFINED_COLUMN, message)
+                })?;
+            if changed.contains(&place) {
+                let message = format!("cannot alter type of column \"{name}\" twice");
+                return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+            }
+            changed.push(place);
+
+            let (column, (ty, modifier)) = (&before.columns[place], self.data_type(change.ty)?);
+            let mut keys =
+                std::iter::once(&before.rows).chain(&before.indexes).flat_map(|index| &index.columns);
+            if keys.any(|part| part.column == column.id) {
+                check_type(ty)?;
+            }
+            if column.identity.is_some() {
+                self.change_identity_type(before.id, column.id, ty).await?;
+            }
+            table.columns[place].set_type(ty, modifier);
+
+            // Also without any rows: another transaction may be about to write one in the old form.
+            if change.using.is_some() || !is_wider(column, ty, modifier) {
+                sources.push((place, self.conversion(&before, column, (ty, modifier), change.using)?));
+                table.columns[place].missing = None;
+            }
+        }
+
+        self.change_index_expression_types(table, !sources.is_empty())?;
+        if sources.is_empty() {
+            return Ok(());
+        }
+        self.write_anew(&before, table, &sources).await?;
+        self.check_rows(table, Reading::Checked).await
+    }
+
+    /// The expression that computes a column's new value from the old row.
+    fn conversion(
+        &self,
+        table: &Table,
+        column: &Column,
+        wanted @ (ty, _): (Type, Modifier),
+        using: Option<&ast::Expr>,
+    ) -> Result<Source> {
+        self.refuse_read(table.id, "changing the type of a column of a table that a view reads")?;
+        self.refuse_referred(table, column.id)?;
+
+        let (name, to_type) = (&column.name, format!("cannot be cast automatically to type {ty}"));
+        if using.is_none()
+            && !matches!(can_cast(column.ty(), ty), Some(CastKind::Implicit | CastKind::Assignment))
+        {
+            let message = format!("column \"{name}\" {to_type}");
+            return Err(SqlError::new(state::DATATYPE_MISMATCH, message)
+                .hint(format!("You might need to specify \"USING {name}::{ty}\".")));
+        }
+
+        let text = using.map_or_else(|| ast::Ident::with_quote('"', name).to_string(), ToString::to_string);
+        let expr = of_row(table, &text, Some(wanted), self.environment).map_err(|error| {
+            if error.state() != state::DATATYPE_MISMATCH {
+                return error;
+            }
+            let message = format!("result of USING clause for column \"{name}\" {to_type}");
+            SqlError::new(state::DATATYPE_MISMATCH, message).hint("You might need to add an explicit cast.")
+        })?;
+        Ok(Source::Expr(Box::new(expr)))
+    }
+
+    /// The type of an index expression follows the types of its columns.
+    fn change_index_expression_types(&self, table: &mut Table, is_rewritten: bool) -> Result<()> {
+        for (place, expr) in crate::bind::computed(table, self.environment)? {
+            if is_rewritten || is_wider(&table.columns[place], expr.ty, expr.modifier) {
+                table.columns[place].set_type(expr.ty, expr.modifier);
+            }
+        }
+        Ok(())
+    }
+
+    /// A foreign key and what it refers to have values of one type.
+    fn refuse_referred(&self, table: &Table, column: u32) -> Result<()> {
+        let refers = table.foreign_keys.iter().any(|key| key.columns.contains(&column));
+        let referred = self.catalog.references_to(table.id);
+        if refers || referred.iter().any(|(_, key)| key.to_columns.contains(&column)) {
+            return Err(SqlError::unsupported("changing the type of a column of a foreign key"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,58 @@
+//! Migrations beside other transactions. Schema changes take no table locks, so conflicts are detected instead:
+//!
+//! - A transaction that has scanned a table and then discards its data or its name fails if another one has written to the table since the scan.
+//! - A transaction that has written to a table fails if the table was replaced before its commit.
+//! - A transaction with one snapshot fails when it accesses a table that was replaced after the snapshot, where it would find no rows.
+
+use super::Session;
+use crate::catalog::{Catalog, Object, TEMPORARY, Table};
+use crate::error::{Result, SqlError, state};
+use crate::store::{Amendment, Store};
+
+/// The error for a transaction that has used a table that was replaced meanwhile.
+pub(super) fn replaced(table: &str) -> SqlError {
+    let message = format!("could not serialize access: table \"{table}\" was emptied or rewritten meanwhile");
+    SqlError::new(state::SERIALIZATION_FAILURE, message)
+}
+
+/// Whether `other` lacks a visible column of `table`.
+fn lacks_column(table: &Table, other: &Table) -> bool {
+    table.columns.iter().any(|column| column.is_visible() && other.column(column.id).is_none())
+}
+
+/// Whether rows written to `table` would miss a migration: its rows have moved, its name belongs to another table, or one column has replaced another.
+pub(super) fn is_replaced(table: &Table, later: &Table, catalog: &Catalog) -> bool {
+    table.rows.keyspace != later.rows.keyspace
+        || catalog.named(table.schema, &table.name).is_some_and(|named| named.id() != table.id)
+        || lacks_column(table, later) && lacks_column(later, table)
+}
+
+/// The tables of `now` that a snapshot taken under `first` must not access.
+pub(super) fn replaced_since<'a>(first: &'a Catalog, now: &'a Catalog) -> impl Iterator<Item = &'a Table> {
+    let had_other_rows = |table: &&Table| {
+        let earlier = [first.object(table.id), first.named(table.schema, &table.name)];
+        earlier.into_iter().flatten().any(|earlier| match earlier {
+            Object::Table(earlier) => earlier.rows.keyspace != table.rows.keyspace,
+            other => other.id() != table.id,
+        })
+    };
+    now.tables().map(|table| &**table).filter(|table| table.schema != TEMPORARY).filter(had_other_rows)
+}
+
+impl Session {
+    /// Before the commit of a schema change: makes it fail if it would discard a write that it has not seen.
+    pub(super) async fn guard_migrated_tables(&mut self) -> Result<()> {
+        let Some(open) = &mut self.open else { return Ok(()) };
+        let (before, after) = (open.written_by.clone(), open.catalog.clone());
+
+        for table in before.tables().filter(|table| table.schema != TEMPORARY) {
+            let kept = after.table(table.id).filter(|later| later.rows.keyspace == table.rows.keyspace);
+            if kept.is_none_or(|later| later.name != table.name || lacks_column(table, later)) {
+                let indexes = table.indexes.iter().map(|index| index.keyspace.clone()).collect();
+                let (rows, closes) = (table.rows.keyspace.clone(), kept.is_none());
+                open.store.amend(Amendment::ForbidWrites { rows, indexes, closes }).await?;
+            }
+        }
+        Ok(())
+    }
+}
