@@ -1,6 +1,7 @@
 //! What is asked of the database below: a transactional store of keys and values, in keyspaces.
 
 mod key;
+mod lease;
 mod lock;
 mod notification;
 mod roles;
@@ -8,6 +9,7 @@ mod row;
 
 pub(crate) use key::each_key_column;
 pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
+pub use lease::{Lease, Renew};
 pub(crate) use lock::Patience;
 pub use lock::{Lock, LockMode};
 pub use notification::Notification;
@@ -218,6 +220,12 @@ pub trait Store: Send + Sync {
     fn write_alone(&mut self, _: Put) -> BoxFuture<'_, Result<Option<bool>>> {
         Box::pin(std::future::ready(Ok(None)))
     }
+    /// The cluster's timestamp at which a single query has read. Zero before its first read, and where there are no timestamps.
+    fn read_at(&self) -> u64 {
+        0
+    }
+    /// Limits the time in which the commit may be decided.
+    fn set_lease(&mut self, _: Lease) {}
     /// Makes all writes durable and visible, together.
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>>;
     /// Ends it without effect.
@@ -337,13 +345,29 @@ pub trait Database: Send + Sync {
     fn placement(&self, _keyspace: &str) -> Result<Placement> {
         Ok(Placement::default())
     }
-    /// Waits until every node has read the catalog anew.
+    /// Changes when the node's copies of the catalog and of sequence values expire: twice a second, and with [`Self::wait_for_nodes`].
+    fn catalog_epoch(&self) -> u64 {
+        self.now().unsigned_abs() / 500_000
+    }
+    /// Makes the reachable nodes check the catalog's version on every use, until [`Self::wait_for_nodes`] or for a short time.
+    fn announce_change(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+    /// Whether all nodes understand the catalog fields of this release.
+    fn is_upgraded(&self) -> bool {
+        true
+    }
+    /// Reads a number that [`Self::add`] maintains.
+    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
+        self.add(key, 0)
+    }
+    /// Expires the catalog copies of all nodes.
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
     /// A commit begins. It runs until the answer is dropped.
     fn begin_commit(&self) -> Box<dyn Send> {
         Box::new(())
     }
-    /// Waits until the commits that run now have ended on all nodes.
+    /// Expires the catalog copies of all nodes, and waits until no transaction can commit by an expired copy.
     fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
     }
