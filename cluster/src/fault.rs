@@ -78,6 +78,10 @@ pub enum Planted {
     EndUnseen,
     /// A transaction over several partitions commits though a value that it has read has ended meanwhile.
     EndedRead,
+    /// The commit index is stored only when it changes together with other records, so a restarted replica can use an old membership.
+    CommitIndexUnsaved,
+    /// A lock replaces the checks of the reads and writes of its key, and a transaction without writes is not validated.
+    LockWeakensChecks,
 }
 
 /// All of them, by name.
@@ -115,6 +119,8 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("old-map-taken", Planted::OldMapTaken),
     ("end-unseen", Planted::EndUnseen),
     ("ended-read", Planted::EndedRead),
+    ("commit-index-unsaved", Planted::CommitIndexUnsaved),
+    ("lock-weakens-checks", Planted::LockWeakensChecks),
 ];
 
 #[cfg(debug_assertions)]

@@ -54,6 +54,14 @@ pub const BATCH_WRITES_MAX: usize = 1024;
 /// Bytes in one replicated batch after which it is closed, though it always holds one write.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
+/// Largest log entry in bytes. An entry is replicated in one message, and messages between nodes hold 16 MiB. At the limit: `too_large`,
+/// before anything is proposed.
+pub const ENTRY_BYTES_MAX: usize = (16 << 20) - (64 << 10);
+
+/// Largest key and value of one write in bytes, so that the write fits a log entry. Only SQL rows can exceed [`VALUE_BYTES_MAX`]. At the
+/// limit: `too_large`.
+pub const WRITE_BYTES_MAX: usize = ENTRY_BYTES_MAX - (128 << 10);
+
 /// Nodes of one cluster. Every node keeps a link to every other.
 pub const NODES_MAX: usize = 64;
 

@@ -3,9 +3,10 @@
 use super::message::GroupMessage;
 use super::types::{Body, Committed, LogId, Output, Payload, RaftError, Record, Vote};
 use super::{Group, Membership, MembershipAt, Unsynced, membership};
+use crate::fault::{Planted, is_planted};
 use crate::ids::NodeId;
-use ::raft::StateRole;
-use ::raft::eraftpb::{Message, MessageType};
+use ::raft::eraftpb::{Entry, EntryType, Message, MessageType};
+use ::raft::{Ready, StateRole};
 use std::time::Duration;
 
 /// Rounds of one [`Group::finish`]: what is left then comes with the next one, so that others have their turn.
@@ -61,12 +62,11 @@ impl Group {
             Record::Entry(id, Payload::of_entry(entry))
         }));
         let last = ready.entries().last().map(|entry| LogId { term: entry.term, index: entry.index });
+        let commit_record = self.commit_record(&ready, output.records.len() > records_before);
+        output.records.extend(commit_record);
         let has_records = output.records.len() > records_before;
         if has_records {
             output.number = Some(number);
-            if let Some(state) = ready.hs() {
-                output.records.push(Record::Committed(state.commit));
-            }
         }
         self.raw.mut_store().append(ready.entries());
         let messages = ready.take_messages();
@@ -98,12 +98,21 @@ impl Group {
         self.apply(committed, now, output)
     }
 
-    fn apply(
-        &mut self,
-        entries: Vec<::raft::eraftpb::Entry>,
-        now: Duration,
-        output: &mut Output,
-    ) -> Result<(), RaftError> {
+    /// The record that stores the commit index, if it has advanced and either a sync is due anyway or a membership is about to be applied.
+    fn commit_record(&mut self, ready: &Ready, has_records: bool) -> Option<Record> {
+        if is_planted(Planted::CommitIndexUnsaved) {
+            return ready.hs().filter(|_| has_records).map(|state| Record::Committed(state.commit));
+        }
+        let committed = self.raw.raft.raft_log.committed;
+        let is_change = |entry: &Entry| entry.get_entry_type() != EntryType::EntryNormal;
+        let is_due = has_records || ready.committed_entries().iter().any(is_change);
+        (is_due && committed > self.raw.store().committed).then(|| {
+            self.raw.mut_store().committed = committed;
+            Record::Committed(committed)
+        })
+    }
+
+    fn apply(&mut self, entries: Vec<Entry>, now: Duration, output: &mut Output) -> Result<(), RaftError> {
         let Some(last) = entries.last().map(|entry| LogId { term: entry.term, index: entry.index }) else {
             return Ok(());
         };
@@ -135,9 +144,15 @@ impl Group {
         let mut sent = Vec::with_capacity(messages.len());
         for message in messages {
             let (to, term) = (message.to, message.term);
+            let is_response = matches!(
+                message.get_msg_type(),
+                MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse
+            );
             let stamp = match self.heard {
-                Some(heard) if (heard.leader, heard.term) == (to, term) && !self.leads() => heard.stamp,
-                _ => now,
+                _ if !is_response => now,
+                Some(heard) if (heard.leader, heard.term) == (to, term) => heard.stamp,
+                // Raft responds to a message of an old term in the current one. That grants no lease.
+                _ => Duration::ZERO,
             };
             match message.get_msg_type() {
                 MessageType::MsgSnapshot => drop(self.offered.insert(to, now)),

@@ -50,6 +50,7 @@ pub struct EntryLog {
     archived: u64,
     archive: Box<dyn Archive>,
     pub(super) vote: Vote,
+    /// The commit index that a restart would begin with, once all records are durable.
     pub(super) committed: u64,
     /// The last entry that the state holds, and the members as of it: what a snapshot would say of itself.
     pub(super) applied: LogId,
@@ -106,6 +107,13 @@ impl EntryLog {
             self.recent.push_back(entry);
         }
         Ok(())
+    }
+
+    /// The index of the second to last membership change among the loaded entries. A leader proposes a change only after it has applied
+    /// the previous one, so that entry is committed.
+    pub(super) fn implied_commit(&self) -> Option<u64> {
+        let is_change = |entry: &&Entry| entry.get_entry_type() != EntryType::EntryNormal;
+        self.recent.iter().rev().filter(is_change).nth(1).map(|entry| entry.index)
     }
 
     /// Adds entries, in place of those that have the same index and of all behind them.

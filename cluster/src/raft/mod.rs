@@ -16,6 +16,12 @@
 //! votes for nobody else for one lease after it heard the leader. So once a majority has repeated a time, the leader is the only one
 //! until one lease after it; it gives away [`LEASE_MARGIN_PERCENT`] of that for clocks that do not run equally fast.
 //!
+//! # The commit index
+//!
+//! A membership takes effect when its entry is applied. Majorities of two consecutive memberships overlap, but those of memberships
+//! further apart need not. So a replica must never stand for election more than one change behind its log. The commit index is stored
+//! with every batch of records and whenever a change is applied, and Raft does not campaign while a committed change is unapplied.
+//!
 //! # Caveats
 //!
 //! - A leader that hears from no majority does not step down by itself. [`Group::is_cut_off`] says so, and its partition refuses work.
@@ -37,6 +43,7 @@ pub use types::{Body, Committed, LogId, Options, Output, Payload, RaftError, Rec
 
 use crate::fault::{Planted, is_planted};
 use crate::ids::NodeId;
+use crate::limits::ENTRY_BYTES_MAX;
 use crate::placement::Members;
 use ::raft::eraftpb::{ConfChangeTransition, ConfChangeV2, Message, MessageType};
 use ::raft::{Config, ProgressState, RawNode, SnapshotStatus, StateRole};
@@ -116,6 +123,10 @@ impl Group {
         log.membership = applied.membership;
         log.committed = committed.max(applied.id.index).min(log.last().index);
         log.load_after(applied.id.index).map_err(RaftError::Unreadable)?;
+        if !is_planted(Planted::CommitIndexUnsaved) {
+            // Earlier releases did not always store the commit index, and a torn write can lose it.
+            log.committed = log.committed.max(log.implied_commit().unwrap_or(0));
+        }
         let config = Config {
             id: options.me.0,
             // Time passes in `tick` here, and not by counting.
@@ -184,7 +195,9 @@ impl Group {
                 None => {}
             }
         }
-        if kind.answers_leader() && self.term() == term && self.leads() {
+        // Only a time that this leader has sent extends its lease. Zero means that the follower has seen none.
+        let is_own_stamp = !stamp.is_zero() && stamp <= now;
+        if kind.answers_leader() && self.term() == term && self.leads() && is_own_stamp {
             self.acked_now(from, stamp);
         }
     }
@@ -201,8 +214,11 @@ impl Group {
     /// Proposes a command; its place in the log if nothing comes between.
     ///
     /// # Errors
-    /// [`RaftError::NotLeader`].
+    /// [`RaftError::NotLeader`], and [`RaftError::TooLarge`] for a command that followers could not receive.
     pub fn propose(&mut self, command: Bytes) -> Result<LogId, RaftError> {
+        if command.len() > ENTRY_BYTES_MAX {
+            return Err(RaftError::TooLarge(command.len()));
+        }
         let entry = Payload::Command(command).into_entry(LogId::default());
         self.propose_entry(entry)
     }

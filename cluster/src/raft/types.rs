@@ -4,6 +4,7 @@ use super::log::EntryLog;
 use super::membership::{Membership, MembershipAt};
 use super::message::{GroupMessage, SnapshotOffer};
 use crate::ids::NodeId;
+use crate::limits::ENTRY_BYTES_MAX;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -51,7 +52,7 @@ pub enum Record {
     Entry(LogId, Payload),
     /// The replica's vote.
     Vote(Vote),
-    /// Entries up to this index are committed. Nothing rests on it but the time that a start takes.
+    /// Entries up to this index are committed. A membership takes effect when it is applied, so elections after a restart depend on this.
     Committed(u64),
     /// All entries are void; the log goes on behind this snapshot.
     Restart(MembershipAt),
@@ -105,6 +106,9 @@ pub enum RaftError {
     /// Another change of the members is not through.
     #[error("another change of the members is under way")]
     Changing,
+    /// The command is too large to be replicated.
+    #[error("the log entry has {0} bytes, the limit is {ENTRY_BYTES_MAX}")]
+    TooLarge(usize),
     /// Something in the log cannot be decoded.
     #[error("{0}")]
     Damaged(String),

@@ -354,6 +354,7 @@ impl<C: Caller> Replica<C> {
                 let command = Writes::command(&mut batch, timestamp, floor);
                 match self.group.propose(command) {
                     Ok(id) => return self.writes.proposed(id, sequence, batch, now.time),
+                    Err(why @ RaftError::TooLarge(_)) => Refusal::Failed(Error::too_large(why.to_string())),
                     Err(_) => Refusal::NotLeader(self.leads().err().flatten()),
                 }
             }

@@ -7,6 +7,7 @@
 
 mod node;
 mod replica;
+mod schedules;
 mod world;
 
 use node::Node;
