@@ -29,9 +29,13 @@ fn check(client: &Client, round: u8) {
     }
 }
 
-fn flip(file: &Path, at: usize) {
+/// Flips a bit in the file's first copy of a key's first value. Later writes follow it, so it cannot pass for a torn write.
+fn flip_in_value(file: &Path, key: usize) {
     let mut bytes = std::fs::read(file).expect("is there");
-    bytes[at] ^= 0x10;
+    let value = value(key, 0);
+    let at = bytes.windows(VALUE_BYTES).position(|found| found == value);
+    let at = at.unwrap_or_else(|| panic!("the value of k{key} is not in {}", file.display()));
+    bytes[at + VALUE_BYTES / 2] ^= 0x10;
     std::fs::write(file, bytes).expect("is ours");
 }
 
@@ -55,7 +59,7 @@ fn a_damaged_log_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for(
     assert_eq!(cluster.wait_identical(3), KEYS as u64);
     let old = cluster.nodes[2].view().answered_by;
     cluster.nodes[2].kill9();
-    flip(&segment(&cluster.nodes[2]), 40 * VALUE_BYTES);
+    flip_in_value(&segment(&cluster.nodes[2]), 40);
     fill(&cluster.client(), 1);
 
     let node = &mut cluster.nodes[2];
@@ -92,16 +96,19 @@ fn a_damaged_checkpoint_is_refused_and_rebuilt_from_the_others_where_that_is_ask
     let mut cluster = Cluster::start(3, &["--partitions", "4", "--config", config]);
     for round in 0..2 {
         fill(&cluster.client(), round);
-        assert_eq!(cluster.nodes[0].http("POST", "/admin/checkpoint", &[], b"").status, 200);
+        // A write needs two of three replicas, and a checkpoint holds only what its replica has applied.
+        assert_eq!(cluster.wait_identical(3), KEYS as u64);
+        eventually("a checkpoint of every replica", || match cluster.client().checkpoint() {
+            Ok(report) if report.complete => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
     }
-    assert_eq!(cluster.wait_identical(3), KEYS as u64);
     let node = &mut cluster.nodes[2];
     node.kill9();
     let files = std::fs::read_dir(node.data_dir().join("engine-fjall")).expect("an engine");
     let files = files.map(|entry| entry.expect("is read").path()).filter(|path| path.is_file());
     let largest = files.max_by_key(|file| std::fs::metadata(file).map_or(0, |it| it.len()));
-    // The middle of the first checkpoint's values.
-    flip(&largest.expect("a file"), 20 * VALUE_BYTES);
+    flip_in_value(&largest.expect("a file"), 20);
     is_refused(node, &[], "--repair puts damaged data aside");
     node.restart_with(&["--repair"]);
     node.wait_ready();
@@ -154,7 +161,7 @@ fn a_node_whose_data_was_put_aside_founds_no_cluster() {
     }
     // Two of three at once: what they had is with the third, which leads nothing without them.
     for at in [0, 1] {
-        flip(&segment(&cluster.nodes[at]), 40 * VALUE_BYTES);
+        flip_in_value(&segment(&cluster.nodes[at]), 40);
         cluster.nodes[at].restart_with(&["--repair"]);
     }
     for at in [0, 1] {
@@ -174,7 +181,7 @@ fn a_node_that_is_alone_is_not_rebuilt() {
     fill(&cluster.client(), 0);
     let node = &mut cluster.nodes[0];
     node.kill9();
-    flip(&segment(node), 40 * VALUE_BYTES);
+    flip_in_value(&segment(node), 40);
     let before = std::fs::read(segment(node)).expect("is there");
     is_refused(node, &["--repair"], "no seed names another node");
     assert!(std::fs::read(segment(node)).expect("is where it was") == before);
