@@ -1,6 +1,6 @@
 //! Who belongs to a group, and how that changes.
 
-use super::{LogId, RaftError};
+use super::{LogId, Payload, RaftError};
 use crate::ids::NodeId;
 use crate::placement::Members;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState};
@@ -98,6 +98,31 @@ impl Membership {
         joint.set_transition(transition);
         joint.set_changes(changes.into());
         joint
+    }
+
+    /// Converts an entry of an openraft log, which holds the whole membership `next`, to the change that leads there from this one.
+    /// None if no single change does.
+    ///
+    /// Voters come out exactly. Learners may be left out, since a step cannot always carry them; the controller adds them again.
+    pub fn step_to(&self, next: &Self) -> Option<Payload> {
+        let payload = |change: &ConfChangeV2| Some(Payload::Change(encode_change(change).into()));
+        let mut change =
+            self.change_to(&Members { voters: next.voters.clone(), learners: next.learners.clone() });
+        match (self.is_joint(), next.is_joint()) {
+            (true, _) if next.voters != self.voters => None,
+            (true, true) => (next.outgoing == self.outgoing).then_some(Payload::Blank),
+            // An empty change leaves the joint configuration.
+            (true, false) => payload(&ConfChangeV2::default()),
+            (false, true) if next.outgoing == self.voters && next.voters != self.voters => {
+                change.set_transition(ConfChangeTransition::Explicit);
+                payload(&change)
+            }
+            (false, true) => None,
+            (false, false) => match change.get_changes().len() {
+                1 => payload(&change),
+                _ => (next.voters == self.voters).then_some(Payload::Blank),
+            },
+        }
     }
 
     pub(super) fn to_conf_state(&self) -> ConfState {
