@@ -63,6 +63,10 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
         ControlCall::Transfer { group, to } => {
             hand_over(context, group, to).await.map(|()| ControlAnswer::Done)
         }
+        ControlCall::RaiseFence(version) => {
+            let raised = context.version_fence.raise(version).await;
+            raised.map(|()| ControlAnswer::Done).map_err(|error| error.to_string())
+        }
         ControlCall::Remove { node, within_ms } => {
             let within = Duration::from_millis(within_ms);
             Ok(ControlAnswer::Removal(crate::database::remove(context, node, within).await))

@@ -42,6 +42,8 @@ pub mod table;
 pub mod times;
 pub mod timestamp;
 pub mod txn;
+pub mod upgrade;
+pub mod version;
 pub mod whereabouts;
 pub mod wire;
 

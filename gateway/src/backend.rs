@@ -12,6 +12,8 @@ use trandb_cluster::health::Health;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
+use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{
     Announcement, CheckpointReport, ClusterView, KeyOp, KeyResult, Page, ScanRequest, Topology, TraceContext,
     VerifyReport,
@@ -146,6 +148,18 @@ pub trait Backend: Send + Sync + 'static {
     }
     /// Removes a dead member.
     fn remove_node(&self, node: NodeId, context: RequestContext) -> BoxFuture<'static, Result<(), Error>>;
+    /// Shows or finalizes a rolling upgrade.
+    fn upgrade(
+        &self,
+        _request: UpgradeRequest,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<UpgradeStatus, Error>> {
+        Box::pin(async { Err(Error::unavailable("the node has not joined its cluster yet")) })
+    }
+    /// The active cluster version: formats of later versions must not be written or sent.
+    fn cluster_version(&self) -> ClusterVersion {
+        ClusterVersion::CURRENT
+    }
     /// The partition map, for clients that go to leaders directly.
     fn topology(&self) -> Topology;
     /// The cluster as `GET /admin/cluster` shows it.

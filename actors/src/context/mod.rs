@@ -15,6 +15,7 @@ mod sign_ins;
 mod system_group;
 mod timestamps;
 mod transactions;
+mod version;
 
 pub use fatal::Fatal;
 pub(crate) use granted::Granted;
@@ -32,6 +33,7 @@ pub(crate) use transactions::{
     Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, RunningCommit, Transactions, find_deadlocks,
     gather_locks, wait_for_commits,
 };
+pub(crate) use version::VersionFence;
 
 use crate::alarms::Alarms;
 use crate::gauges::Gauges;
@@ -69,6 +71,8 @@ pub(crate) struct NodeContext {
     pub instance: InstanceId,
     /// Its settings.
     pub config: Arc<Config>,
+    /// Keeps earlier releases out once an upgrade is finalized.
+    pub(crate) version_fence: VersionFence,
     /// Its links to other nodes.
     pub hub: PeerHub,
     /// How fast its replicas' states are sent to them.

@@ -14,6 +14,8 @@ use trandb_cluster::health::Health;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
+use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{
     Announcement, CheckpointReport, ClusterView, KeyOp, Page, ScanRequest, Topology, VerifyReport,
 };
@@ -121,6 +123,29 @@ impl Backend for Database {
             let run = Database::remove_node(&database, node, &context);
             database.operate(&context, allowed, asked, run).await
         })
+    }
+
+    fn upgrade(
+        &self,
+        request: UpgradeRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<UpgradeStatus, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let is_write = request == UpgradeRequest::Finalize;
+            let allowed = match is_write {
+                true => database.allow(&context, &Need::Cluster),
+                false => database.allow(&context, &Need::SignedIn),
+            };
+            let asked = Asked { action: "upgrade", on: format!("{request:?}"), is_write };
+            let run = Database::upgrade(&database, request, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    /// Needs no right: it is not shown to clients.
+    fn cluster_version(&self) -> ClusterVersion {
+        self.context.cluster_version()
     }
 
     fn sign_in(

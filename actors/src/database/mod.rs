@@ -20,6 +20,7 @@ mod removal;
 mod scan;
 mod system_change;
 mod txn;
+mod upgrade;
 mod verify;
 mod view;
 

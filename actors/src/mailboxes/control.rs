@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::system::{SystemApplied, SystemCommand};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::Announcement;
 use trandb_cluster::{Epoch, Error, NodeId, PartitionId};
 use trandb_runtime::rpc::Reply;
@@ -56,6 +57,8 @@ pub(crate) enum ControlCall {
         /// Who should lead.
         to: NodeId,
     },
+    /// Of every member, before an upgrade is finalized: refuse releases that do not support this version.
+    RaiseFence(ClusterVersion),
     /// Of the system leader: remove this member.
     Remove {
         /// Which one.

@@ -4,11 +4,13 @@ use super::forming::{self, Formed, Newcomer, Receptionist};
 use super::parts::Parts;
 use super::root::{self, RootArguments};
 use super::storage::Storage;
-use super::{Addresses, Doors, StartError, catching_up, gateway_options, http_options, members, room};
+use super::{
+    Addresses, Doors, StartError, catching_up, gateway_options, http_options, members, room, upgrade,
+};
 use crate::alarms::Alarms;
 use crate::context::{
     ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, Routes, SignIns, SystemGroup,
-    Timestamps, Transactions, tell_loads, watch_memory,
+    Timestamps, Transactions, VersionFence, tell_loads, watch_memory,
 };
 use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
 use crate::gauges::Gauges;
@@ -79,6 +81,7 @@ impl Beginning {
     pub(super) async fn go_on(self, parts: &mut Parts) -> Result<Serving, StartError> {
         let Self { started, config, mut storage, addresses, .. } = self;
         let (hub, instance) = (parts.hub.clone(), storage.identity().instance);
+        let version_fence = VersionFence::restore(hub.clone(), storage.directory().map(Into::into))?;
         let join = Some(&config.node.join).filter(|join| !join.is_empty());
         let token = join.map(|join| Token::new(join.expose()));
         let own = addresses.as_member(&config.node.group);
@@ -97,6 +100,7 @@ impl Beginning {
         let context = Arc::new(NodeContext {
             node: place.me,
             instance,
+            version_fence,
             hub: hub.clone(),
             lending: Lending::new(),
             fetch_turn: Semaphore::new(1),
@@ -163,6 +167,7 @@ impl Beginning {
             tokio::spawn(crate::retention::keep_log_short(context.clone(), system, wal_actor)),
             tokio::spawn(room::watch_log(context.clone())),
             tokio::spawn(members::heed_reverted(context.clone())),
+            tokio::spawn(upgrade::follow_version(context.clone())),
             tokio::spawn(tell_loads(context.clone())),
             tokio::spawn(members::catch_up(context.clone())),
             tokio::spawn(watch_memory(context.clone(), self.meter)),

@@ -11,6 +11,7 @@ use trandb_cluster::forming::normalize;
 use trandb_cluster::system::{
     Admission, NodeAddresses, NodeInfo, Shown, SystemApplied, SystemCommand, SystemState,
 };
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, InstanceId, NodeId, PartitionId, wire};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::peer::{Answer, Ask, Token};
@@ -99,16 +100,22 @@ pub(super) async fn found(context: Arc<NodeContext>, nodes: BTreeMap<NodeId, Nod
     let settings = &context.config.node;
     let random = || u128::from(context.random.next_u64());
     let join = &settings.join;
-    let command = SystemCommand::Found {
-        cluster_id: ClusterId(random() << 64 | random()),
+    let cluster_id = ClusterId(random() << 64 | random());
+    let command = || SystemCommand::Found {
+        cluster_id,
         partitions: settings.partitions_among(nodes.len()),
-        nodes,
+        nodes: nodes.clone(),
+        // Founders of two releases begin like a cluster in the middle of an upgrade.
+        version: match context.hub.all_support(ClusterVersion::CURRENT) {
+            true => ClusterVersion::CURRENT,
+            false => ClusterVersion::V1,
+        },
         replication: settings.replication,
         token: (!join.is_empty()).then(|| Token::new(join.expose()).digest()),
     };
     while context.system().cluster_id.is_none() {
         if context.leader(PartitionId::SYSTEM) == Some(context.node) {
-            match tokio::time::timeout(DEADLINE, propose(&context, command.clone())).await {
+            match tokio::time::timeout(DEADLINE, propose(&context, command())).await {
                 Ok(Ok(SystemApplied::Founded(cluster))) => {
                     tracing::info!(%cluster, "the cluster is founded");
                     if context.config.tls.is_on() {

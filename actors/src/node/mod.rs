@@ -28,6 +28,7 @@ mod room;
 mod room_tests;
 mod root;
 mod storage;
+mod upgrade;
 mod waiting;
 
 use handover::hand_over;

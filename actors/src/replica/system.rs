@@ -275,6 +275,7 @@ mod tests {
             partitions: 1,
             replication: 1,
             token: None,
+            version: Default::default(),
         };
         let found = Bytes::from(wire::encode(&found));
         let log = [(log_id(1, 1), None), (log_id(2, 2), Some(found)), (log_id(2, 3), None)];

@@ -5,6 +5,7 @@ use super::confirm::Confirm;
 use super::failure::{FAILED, Failure, UNAVAILABLE};
 use super::invite::{self, Invitations, Invite};
 use super::output::{self, Rows};
+use super::upgrade;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::process::ExitCode;
@@ -25,6 +26,9 @@ pub(crate) enum Command {
     Invite(Invite),
     /// List the invitations, or take one back.
     Invitations(Invitations),
+    /// Show or finalize a rolling upgrade.
+    #[command(subcommand)]
+    Upgrade(upgrade::Command),
     /// Remove a member that is gone for good: it must be down, and is not let in again.
     Remove {
         /// Its id, as `cluster nodes` shows it: 3, or n3.
@@ -46,6 +50,7 @@ pub(crate) async fn run(
         Command::Invite(args) => invite::invite(args, global, client, out).await?,
         Command::Invitations(args) => invite::invitations(args, global, client, out).await?,
         Command::Partitions => partitions(&client.cluster_status().await?).print(global.output, out)?,
+        Command::Upgrade(command) => upgrade::run(command, global, client, out).await?,
         Command::Remove { node, confirm } => {
             confirm.ask(&format!("Remove {node} for good? Its data directory is not let in again."))?;
             client.remove_node(node).await?;

@@ -32,6 +32,7 @@ mod soak;
 mod sql;
 mod takeover;
 mod txn;
+mod upgrade;
 
 use args::{Cli, Command};
 use clap::{CommandFactory, Parser};

@@ -20,9 +20,13 @@ impl SystemState {
     pub fn apply(&mut self, index: u64, command: SystemCommand) -> SystemApplied {
         let epoch = Epoch(index);
         let applied = match command {
-            SystemCommand::Found { cluster_id, nodes, partitions, replication, token } => self
-                .found(epoch, cluster_id, nodes, partitions, replication, token)
-                .map(SystemApplied::Founded),
+            SystemCommand::Found { cluster_id, nodes, partitions, replication, token, version } => {
+                let founded = self.found(epoch, cluster_id, nodes, partitions, replication, token);
+                if self.epoch == epoch {
+                    self.active_version = version;
+                }
+                founded.map(SystemApplied::Founded)
+            }
             SystemCommand::Join { instance, node, addresses } => {
                 self.join(epoch, instance, node, addresses).map(SystemApplied::Joined)
             }
@@ -58,6 +62,12 @@ impl SystemState {
                 self.epoch = epoch;
                 SystemApplied::AccessChanged(epoch)
             }),
+            SystemCommand::Finalize { version } => {
+                if version > self.active_version {
+                    (self.active_version, self.epoch) = (version, epoch);
+                }
+                Ok(SystemApplied::Finalized(self.epoch))
+            }
         };
         applied.unwrap_or_else(SystemApplied::Refused)
     }

@@ -6,7 +6,7 @@
 //! ```
 
 use super::apply::Refusal;
-use super::{DEFAULT_KEYSPACE, PartitionInfo, SystemState};
+use super::{DEFAULT_KEYSPACE, PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::key::{Token, after_prefix};
 use crate::keyspace::{KeyspaceSettings, NUMBER_MAX, NewKeyspace, Placement, check_name};
@@ -91,6 +91,15 @@ impl SystemState {
                 self.partitions.len()
             ));
         }
+        // Not gated by the cluster version: a release that accepts such a number overwrites another partition's checkpoint.
+        let numbers_left = PARTITION_NUMBER_MAX.saturating_sub(self.highest_partition().0);
+        if territories.len() > numbers_left as usize {
+            return Err(format!(
+                "the keyspace needs {} partitions of its own, and {numbers_left} of the cluster's {PARTITION_NUMBER_MAX} partition \
+                numbers are left",
+                territories.len()
+            ));
+        }
         if settings != KeyspaceSettings::default() {
             self.keyspace_settings.insert(id, settings);
         }
@@ -131,12 +140,16 @@ impl SystemState {
             .collect())
     }
 
+    /// The highest number that a partition ever had.
+    fn highest_partition(&self) -> PartitionId {
+        self.partitions.keys().next_back().copied().unwrap_or_default().max(self.last_partition)
+    }
+
     fn add_partitions(&mut self, territories: Vec<Territory>) {
         if territories.is_empty() {
             return;
         }
-        let last = self.partitions.keys().next_back().copied().unwrap_or_default().max(self.last_partition);
-        let ids = (last.0 + 1..).map(PartitionId);
+        let ids = (self.highest_partition().0 + 1..).map(PartitionId);
         let seats: Vec<Seat> =
             ids.zip(&territories).map(|(id, territory)| self.seat(id, territory)).collect();
         let nodes: Vec<NodeId> = self.members().map(|(node, _)| node).collect();
@@ -261,6 +274,42 @@ mod tests {
     use crate::compression::Compression;
     use crate::ids::ClusterId;
     use crate::keyspace::KeyKind;
+
+    #[test]
+    fn partition_numbers_beyond_16_bits_are_refused() {
+        let node = crate::system::NodeInfo {
+            instance: Default::default(),
+            addresses: Default::default(),
+            removed: false,
+        };
+        let mut state = SystemState {
+            cluster_id: Some(ClusterId(1)),
+            replication: 1,
+            nodes: [(NodeId(1), node)].into(),
+            last_partition: PartitionId(65_534),
+            ..SystemState::default()
+        };
+        let mut make = |name: &str, placement, bounds: &[&'static str]| {
+            let new = NewKeyspace {
+                name: name.to_owned(),
+                placement,
+                keys: KeyKind::Text,
+                compression: Compression::None,
+                bounds: bounds.iter().copied().map(Bytes::from).collect(),
+                settings: KeyspaceSettings::default(),
+            };
+            state.make_keyspace(Epoch(1), new)
+        };
+        assert!(
+            make("two", Placement::Range, &["m"]).is_err_and(|why| why.contains("1 of the cluster's 65535"))
+        );
+        assert!(make("last", Placement::Range, &[]).is_ok());
+        assert!(
+            make("more", Placement::Range, &[]).is_err_and(|why| why.contains("0 of the cluster's 65535"))
+        );
+        assert!(make("shared", Placement::Hash, &[]).is_ok(), "it needs no partition");
+        assert_eq!(state.partitions.keys().collect::<Vec<_>>(), [&PartitionId(65_535)]);
+    }
 
     #[test]
     fn the_last_keyspace_fits_and_one_more_does_not() {

@@ -11,15 +11,18 @@ use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
 use crate::keyspace::{KeyspaceSettings, NewKeyspace};
 use crate::partition_map::Territory;
 use crate::timestamp::Timestamp;
+use crate::version::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the keyspace that exists from the start.
 pub const DEFAULT_KEYSPACE: &str = "default";
 
-/// What this release can read of log entries, checkpoints and messages. Each release that adds a form of them which earlier ones cannot read
-/// raises it, and uses the new form only once [`SystemState::level`] is there.
-pub const LEVEL: u32 = 1;
+/// The number of the newest [`ClusterVersion`] that this release supports, as its nodes report it.
+pub const LEVEL: u32 = ClusterVersion::CURRENT.number();
+
+/// The highest partition number. Numbers are never reused, and storage engines keep them in 16 bits.
+pub const PARTITION_NUMBER_MAX: u32 = u16::MAX as u32;
 
 /// What a node says of itself: where it can be reached, and what it is.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +101,9 @@ pub struct SystemState {
     /// Users, roles and tokens.
     #[serde(default)]
     pub access: Access,
+    /// See [`SystemState::version`].
+    #[serde(default, skip_serializing_if = "ClusterVersion::is_first")]
+    pub active_version: ClusterVersion,
 }
 
 impl SystemState {
@@ -107,9 +113,9 @@ impl SystemState {
         reported.map(|(&id, info)| (id, info.instance)).collect()
     }
 
-    /// What all members can read: the least of their levels.
-    pub fn level(&self) -> u32 {
-        self.members().map(|(_, info)| info.addresses.level).min().unwrap_or_default()
+    /// The active cluster version: all members can read its formats. It only rises.
+    pub fn version(&self) -> ClusterVersion {
+        self.active_version
     }
 
     /// Nodes that are not removed.
@@ -134,6 +140,9 @@ pub enum SystemCommand {
         /// Whoever shows a token with this digest is let in, for good.
         #[serde(default)]
         token: Option<TokenDigest>,
+        /// The version that it begins with.
+        #[serde(default, skip_serializing_if = "ClusterVersion::is_first")]
+        version: ClusterVersion,
     },
     /// A member is there, or its addresses changed. In logs of earlier versions also: somebody wants to be one, and is
     /// taken in whoever it is.
@@ -218,6 +227,12 @@ pub enum SystemCommand {
     },
     /// Users, roles or tokens change.
     Access(AccessCommand),
+    /// Raises the cluster version. Never refused: the previous release cannot decode it, so the proposer has to make sure that
+    /// no member can run that release any more.
+    Finalize {
+        /// The new version. A lower one than the active one changes nothing.
+        version: ClusterVersion,
+    },
 }
 
 /// What applying a [`SystemCommand`] answers to whoever proposed it.
@@ -252,4 +267,6 @@ pub enum SystemApplied {
     KeyspaceForgotten,
     /// It is so, from this map on.
     AccessChanged(Epoch),
+    /// The version is active in this map and all later ones.
+    Finalized(Epoch),
 }

@@ -81,7 +81,14 @@ impl Runner {
                     };
                     nodes.insert(NodeId(id.parse()?), info);
                 }
-                SystemCommand::Found { cluster_id, nodes, partitions, replication, token }
+                SystemCommand::Found {
+                    cluster_id,
+                    nodes,
+                    partitions,
+                    replication,
+                    token,
+                    version: Default::default(),
+                }
             }
             // join INSTANCE HOST [node=ID]
             "join" => SystemCommand::Join {

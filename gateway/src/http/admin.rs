@@ -8,6 +8,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use trandb_cluster::upgrade::UpgradeRequest;
 use trandb_cluster::wire::{VerifiedPartition, VerifyReport};
 use trandb_cluster::{Error, NodeId};
 
@@ -78,6 +79,28 @@ pub(super) async fn checkpoint(State(http): State<Arc<Http>>, request: Request) 
     });
     let body = json!({ "complete": report.complete, "replicas": replicas.collect::<Vec<_>>() });
     Ok(json(StatusCode::OK, &body))
+}
+
+pub(super) async fn upgrade_status(
+    State(http): State<Arc<Http>>,
+    request: Request,
+) -> Result<Response, Failure> {
+    upgrade(&http, request, UpgradeRequest::Status).await
+}
+
+pub(super) async fn finalize_upgrade(
+    State(http): State<Arc<Http>>,
+    request: Request,
+) -> Result<Response, Failure> {
+    upgrade(&http, request, UpgradeRequest::Finalize).await
+}
+
+async fn upgrade(http: &Arc<Http>, request: Request, step: UpgradeRequest) -> Result<Response, Failure> {
+    no_parameters(&request)?;
+    let info = RequestInfo::of(&request);
+    let is_write = step == UpgradeRequest::Finalize;
+    let status = info.run(http, is_write, |context| http.backend.upgrade(step, context)).await??;
+    Ok(json(StatusCode::OK, &status))
 }
 
 /// Removes the member that the path names, which is gone for good.

@@ -67,6 +67,8 @@ fn routes() -> Vec<Route> {
         route(&["/admin/cluster"], get(admin::cluster)),
         route(&["/admin/verify"], get(admin::verify)),
         route(&["/admin/checkpoint"], post(admin::checkpoint)),
+        route(&["/admin/upgrade"], get(admin::upgrade_status)),
+        route(&["/admin/upgrade/finalize"], post(admin::finalize_upgrade)),
         route(&["/admin/invitations"], get(invitations::list).post(invitations::make)),
         route(&["/admin/invitations/{id}"], delete(invitations::revoke)),
         route(&["/admin/keyspaces"], get(keyspaces::list)),

@@ -17,8 +17,8 @@ use tracing::{Instrument, Span};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::command::WriteOutcome;
 use trandb_cluster::txn::TxnResponse;
-use trandb_cluster::wire::{KeyResult, Response, ServerFrame};
-use trandb_cluster::{Error, ErrorCode};
+use trandb_cluster::wire::{KeyResult, Response, ServerFrame, Versioned, encode};
+use trandb_cluster::{Error, ErrorCode, Timestamp};
 
 /// How much longer than a request's deadline its answer is waited for. The database answers by the deadline
 /// itself and knows better what became of the request; this only holds if it does not.
@@ -177,6 +177,10 @@ impl Job {
                     user.and_then(|user| signed.enter(user, &*backend)).map(|()| Response::SignedIn)
                 }
                 Call::Access(request) => backend.access(request, context).await.map(Response::Access),
+                Call::Upgrade(request) => backend.upgrade(request, context).await.map(|status| {
+                    let value = encode(&status).into();
+                    Response::Value(Some(Versioned { value, version: Timestamp::ZERO, ends: None }))
+                }),
                 Call::Ping => Ok(Response::Pong),
                 Call::Txn(request) => backend.txn(request, context).await.map(Response::Txn),
                 Call::Invitations(request) => {

@@ -13,6 +13,7 @@ use trandb_cluster::access::{AccessRequest, Credentials};
 use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::KeyspaceRequest;
 use trandb_cluster::txn::TxnRequest;
+use trandb_cluster::upgrade::{UpgradeFrame, UpgradeRequest};
 use trandb_cluster::wire::{KeyOp, Request, RequestFrame, ScanRequest, TraceContext, decode};
 use trandb_cluster::{Error, NodeId};
 
@@ -73,6 +74,7 @@ pub(super) enum Call {
     Keyspaces(KeyspaceRequest),
     SignIn(Credentials),
     Access(AccessRequest),
+    Upgrade(UpgradeRequest),
 }
 
 impl Call {
@@ -80,7 +82,7 @@ impl Call {
         match self {
             Self::Scan(_) => Kind::Scan,
             Self::Topology => Kind::Topology,
-            Self::Cluster => Kind::Cluster,
+            Self::Cluster | Self::Upgrade(_) => Kind::Cluster,
             Self::Verify => Kind::Verify,
             Self::Checkpoint => Kind::Checkpoint,
             Self::Ping => Kind::Ping,
@@ -100,6 +102,7 @@ impl Call {
             Self::Invitations(request) => request.is_write(),
             Self::Keyspaces(request) => request.is_write(),
             Self::Access(request) => request.is_write(),
+            Self::Upgrade(request) => *request == UpgradeRequest::Finalize,
             _ => false,
         }
     }
@@ -123,6 +126,10 @@ impl Work {
         let frame = match decode::<RequestFrame>(payload) {
             Ok(frame) => frame,
             Err(error) => {
+                if let Ok(UpgradeFrame { id, deadline_ms, upgrade }) = decode(payload) {
+                    self.calls.push((id, Terms { deadline_ms, trace: None }, Call::Upgrade(upgrade)));
+                    return Ok(());
+                }
                 // A request of a newer protocol is undecodable as a whole but still names its id.
                 let Ok(OnlyId { id }) = decode::<OnlyId>(payload) else { return Err(error) };
                 self.refused.push((Waiting { id, kind: Kind::Other }, error));

@@ -26,10 +26,11 @@ use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, InstanceId};
 
-/// The format that this build reads and writes. Counts up when an older build could not read what is written.
-pub const FORMAT: u32 = 1;
+/// The newest format that this build reads. A directory's format is the number of the newest cluster version whose data it may hold.
+pub const FORMAT: u32 = ClusterVersion::CURRENT.number();
 
 const LOCK: &str = "LOCK";
 const VERSION: &str = "VERSION";
@@ -76,10 +77,7 @@ impl DataDir {
         restrict(path).map_err(failed)?;
         // Read again: another process may have made it meanwhile.
         let identity = match read_format(path)? {
-            Some(FORMAT) => Identity::read(path)?,
-            Some(found) => {
-                return Err(DataDirError::NewerFormat { path: path.into(), found, known: FORMAT });
-            }
+            Some(_) => Identity::read(path)?,
             None => create(path, random)?,
         };
         Ok(Self { path: path.into(), identity, _lock: lock })
@@ -184,8 +182,31 @@ fn create(path: &Path, mut random: impl FnMut() -> u64) -> Result<Identity, Data
     }
     let identity = Identity::fresh(InstanceId(random()));
     identity.write(path)?;
-    replace(path, VERSION, format!("{VERSION_PREFIX}{FORMAT}\n").as_bytes()).map_err(failed)?;
+    // It may join a cluster that is not finalized yet, and be rolled back with it.
+    write_format(path, ClusterVersion::V1)?;
     Ok(identity)
+}
+
+/// The newest cluster version whose data the directory at `path` may hold.
+///
+/// # Errors
+/// See [`DataDirError`].
+pub fn format_of(path: &Path) -> Result<ClusterVersion, DataDirError> {
+    Ok(read_format(path)?.and_then(|format| format.try_into().ok()).unwrap_or_default())
+}
+
+/// Durably records that the directory at `path` may hold data of `version`. Releases that do not support it refuse the directory
+/// from then on. The caller holds the directory's lock, and makes one call at a time.
+///
+/// # Errors
+/// See [`DataDirError`].
+pub fn raise_format(path: &Path, version: ClusterVersion) -> Result<(), DataDirError> {
+    if format_of(path)? < version { write_format(path, version) } else { Ok(()) }
+}
+
+fn write_format(path: &Path, version: ClusterVersion) -> Result<(), DataDirError> {
+    replace(path, VERSION, format!("{VERSION_PREFIX}{version}\n").as_bytes())
+        .map_err(|source| DataDirError::io(path, source))
 }
 
 /// The format of what lies in the directory; none if nothing was completed there.

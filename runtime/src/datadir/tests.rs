@@ -42,12 +42,26 @@ fn only_one_may_have_it_at_a_time() {
 fn a_newer_format_is_refused_and_left_alone() {
     let (_parent, path) = fresh();
     drop(open(&path).expect("makes one"));
-    fs::write(path.join(VERSION), "trandb 2\n").expect("writes");
+    fs::write(path.join(VERSION), "trandb 3\n").expect("writes");
     fs::write(path.join(LOCK), "").expect("writes");
     let error = open(&path).expect_err("newer");
     assert_eq!(error.exit_code(), 78);
-    assert!(error.to_string().ends_with("has format 2, this release reads up to 1"), "{error}");
+    assert!(error.to_string().ends_with("has format 3, this release reads up to 2"), "{error}");
     assert_eq!(fs::read(path.join(LOCK)).expect("reads"), b"");
+}
+
+#[test]
+fn the_format_begins_at_one_and_only_rises() {
+    let (_parent, path) = fresh();
+    drop(open(&path).expect("makes one"));
+    let stored = || fs::read_to_string(path.join(VERSION)).expect("reads");
+    assert_eq!(stored(), "trandb 1\n");
+    for version in [ClusterVersion::V2, ClusterVersion::V1] {
+        raise_format(&path, version).expect("writes");
+        assert_eq!(stored(), "trandb 2\n");
+    }
+    drop(open(&path).expect("opens"));
+    assert_eq!(format_of(&path).expect("reads"), ClusterVersion::V2);
 }
 
 #[test]

@@ -17,9 +17,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 
-/// The protocol version from which on nodes speak like this.
-pub(super) const SINCE_VERSION: u16 = 5;
-
 /// Largest part: a frame that is just not full, and one message of the largest size more.
 const PART_BYTES_MAX: usize = 1 << 20;
 

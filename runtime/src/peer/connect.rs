@@ -69,6 +69,7 @@ async fn answer_stranger(
     let done = timeout(HANDSHAKE_MAX, async {
         let greeting = handshake::greet(&mut stream).await?;
         claimed = greeting.hello.me.node;
+        greeting.hello.me.check_version(hub.oldest_version())?;
         let me = hub.me();
         let admit = |hello: &Hello| admit(&hub, hello).map(drop);
         greeting.accept(&mut stream, &hub.secret, me, hub.nonce(), admit).await
@@ -262,7 +263,8 @@ async fn dial(
     let dialed = timeout(DIAL_MAX, async {
         let mut stream = hub.net.dial(addr).await.map_err(|error| failed(error.kind()))?;
         let knows = to.and_then(|to| hub.knows_of(to));
-        let hello = Hello::new(purpose, hub.me(), to, hub.nonce()).knowing(knows);
+        let hello =
+            Hello::new(purpose, hub.me(), to, hub.nonce()).knowing(knows).requiring(hub.oldest_version());
         let them = handshake::dial(&mut stream, &hub.secret, &hello).await.and_then(|them| match to {
             Some(to) if !hub.may_be(to, them.instance) => {
                 Err(HandshakeError::Refused(Refusal::OtherInstance))

@@ -25,6 +25,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId};
 use trandb_cluster::known_logs::LogExtent;
+use trandb_cluster::version::ClusterVersion;
 
 /// Largest frame of a handshake: identities and nonces take some hundred bytes, so this is ample and still
 /// nothing that strangers could exhaust memory with. At the limit: refused.
@@ -37,10 +38,18 @@ pub const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 const MAGIC: [u8; 6] = *b"TRANDB";
 
 /// Counts incompatible changes of what follows a handshake. Two nodes speak the newest version that both know.
-pub const VERSION: u16 = 5;
+pub const VERSION: u16 = 6;
 
-/// The oldest version that this release speaks. A later one keeps it until nobody needs it for an upgrade node by node.
-const VERSION_MIN: u16 = 4;
+/// The oldest version that this release speaks. Nodes of version 4 use another Raft library.
+pub(super) const VERSION_MIN: u16 = protocol_of(ClusterVersion::V1);
+
+/// The protocol version of the first release that supports a cluster version.
+pub(super) const fn protocol_of(version: ClusterVersion) -> u16 {
+    match version {
+        ClusterVersion::V1 => 5,
+        ClusterVersion::V2 => 6,
+    }
+}
 
 /// What a node says of itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,8 +77,13 @@ fn first_version() -> u16 {
 }
 
 impl Identity {
-    fn check_version(&self) -> Result<(), HandshakeError> {
-        if self.version < VERSION_MIN { Err(HandshakeError::Version(self.version)) } else { Ok(()) }
+    /// Refuses a node that does not speak protocol version `oldest`.
+    pub(super) fn check_version(&self, oldest: u16) -> Result<(), HandshakeError> {
+        match self.version {
+            version if version < VERSION_MIN => Err(HandshakeError::Incompatible(version)),
+            version if version < oldest => Err(HandshakeError::Outdated(version)),
+            _ => Ok(()),
+        }
     }
 
     /// What its log was when it started.
@@ -107,11 +121,23 @@ pub(super) struct Hello {
     /// What the dialer knows of that one's log.
     pub(super) knows: Option<LogExtent>,
     nonce: [u8; 32],
+    /// The oldest protocol version that the dialer accepts. It is sent before the frame.
+    #[serde(skip, default = "version_min")]
+    oldest: u16,
+}
+
+fn version_min() -> u16 {
+    VERSION_MIN
 }
 
 impl Hello {
     pub(super) fn new(purpose: Purpose, me: Identity, to: Option<NodeId>, nonce: [u8; 32]) -> Self {
-        Self { purpose, me, to, knows: None, nonce }
+        Self { purpose, me, to, knows: None, nonce, oldest: VERSION_MIN }
+    }
+
+    /// Accepts no protocol version below `oldest`.
+    pub(super) fn requiring(self, oldest: u16) -> Self {
+        Self { oldest, ..self }
     }
 
     /// Says what is known of whom it means to reach.
@@ -189,6 +215,17 @@ pub enum HandshakeError {
     /// Another protocol version.
     #[error("the peer speaks version {0} of the protocol, this release {VERSION_MIN} to {VERSION}")]
     Version(u16),
+    /// A release that cannot run in one cluster with this one.
+    #[error(
+        "the peer runs a release that is too old for a rolling upgrade (protocol version {0}): stop all nodes, then start them with \
+        this release"
+    )]
+    Incompatible(u16),
+    /// A release that does not support the cluster version.
+    #[error(
+        "the peer runs an earlier release (protocol version {0}), and the cluster's upgrade is finalized: upgrade the peer"
+    )]
+    Outdated(u16),
     /// A frame above [`FRAME_BYTES_MAX`].
     #[error("handshake frame claims {bytes} bytes")]
     FrameTooLarge {
@@ -215,7 +252,7 @@ impl HandshakeError {
             Self::Timeout => "timeout",
             Self::Closed => "closed",
             Self::NotAPeer { .. } => "not_a_peer",
-            Self::Version(_) => "version",
+            Self::Version(_) | Self::Incompatible(_) | Self::Outdated(_) => "version",
             Self::FrameTooLarge { .. } => "frame_too_large",
             Self::Malformed => "malformed",
             Self::Refused(refusal) | Self::RefusedByPeer(refusal) => match refusal {
@@ -241,7 +278,7 @@ where
     let said = frame::encode(hello);
     let mut opening = Vec::with_capacity(12 + said.len());
     opening.extend_from_slice(&MAGIC);
-    opening.extend_from_slice(&VERSION_MIN.to_be_bytes());
+    opening.extend_from_slice(&hello.oldest.to_be_bytes());
     opening.extend_from_slice(&(said.len() as u32).to_be_bytes());
     opening.extend_from_slice(&said);
     stream.write_all(&opening).await.map_err(frame::closed)?;
@@ -249,7 +286,7 @@ where
 
     let heard = frame::read(stream, FRAME_BYTES_MAX).await?;
     let challenge: Challenge = frame::decode(&heard)?;
-    challenge.me.check_version()?;
+    challenge.me.check_version(hello.oldest)?;
     let proof = mac(secret, b"dialer", &said, &heard).finalize().into_bytes();
     frame::write(stream, &proof).await?;
 
@@ -284,7 +321,7 @@ where
     }
     let heard = frame::read(stream, FRAME_BYTES_MAX).await?;
     let hello: Hello = frame::decode(&heard)?;
-    hello.me.check_version()?;
+    hello.me.check_version(VERSION_MIN)?;
     Ok(Greeting { hello, heard })
 }
 

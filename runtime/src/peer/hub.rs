@@ -2,10 +2,9 @@
 
 use super::ask::AskHandler;
 use super::calls::Registered;
-use super::carrier::SINCE_VERSION;
 use super::complaints::Complaints;
 use super::envelope::{Envelope, Port, port_name};
-use super::handshake::{Identity, session_cookie};
+use super::handshake::{Identity, VERSION_MIN, session_cookie};
 use super::link::{Link, Peer, lock};
 use super::options::{PeerError, PeerOptions, PeerState, Reverted};
 use super::stream::LinkStream;
@@ -21,7 +20,7 @@ use ractor_cluster::node::{NodeConnectionMode, NodeServerSessionInformation};
 use ractor_cluster::{NodeEventSubscription, NodeServer, NodeServerMessage};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -71,6 +70,8 @@ pub(super) struct Hub {
     /// Set once another node knows of more than this one's log has.
     pub(super) reverted: watch::Sender<Option<Reverted>>,
     version: u16,
+    /// Peers that do not speak this protocol version are refused.
+    oldest_version: AtomicU16,
     instance: InstanceId,
     boot: u64,
     park: SocketAddr,
@@ -120,6 +121,7 @@ impl Hub {
             durable: options.durable,
             reverted: watch::Sender::default(),
             version: options.version,
+            oldest_version: AtomicU16::new(VERSION_MIN),
             instance: options.instance,
             park: options.park,
             calls_in_flight: options.calls_in_flight,
@@ -193,6 +195,21 @@ impl Hub {
 
     pub(super) fn set_cluster(&self, cluster: ClusterId) {
         *lock(&self.cluster) = Some(cluster);
+    }
+
+    pub(super) fn oldest_version(&self) -> u16 {
+        self.oldest_version.load(Ordering::SeqCst)
+    }
+
+    /// Refuses peers below this protocol version from now on, and cuts their links.
+    pub(super) fn require_version(&self, oldest: u16) {
+        self.oldest_version.fetch_max(oldest, Ordering::SeqCst);
+        self.links_below(oldest).iter().for_each(|link| link.cut());
+    }
+
+    /// The links to peers that do not speak this protocol version.
+    pub(super) fn links_below(&self, version: u16) -> Vec<Arc<Link>> {
+        lock(&self.links).values().filter(|link| link.them.version < version).cloned().collect()
     }
 
     /// What this node says of itself in handshakes.
@@ -360,13 +377,10 @@ impl Hub {
         self.hear_log(link.peer.id, link.them.log());
         let label = link.label();
         lock(&self.links).insert(label.clone(), link.clone());
-        if link.peer.gone.is_cancelled() {
+        if link.peer.gone.is_cancelled() || link.them.version < self.oldest_version() {
             return self.ended(&link);
         }
-        let stream = match link.them.version.min(self.version) < SINCE_VERSION {
-            true => stream,
-            false => link.carry_frames(self, stream),
-        };
+        let stream = link.carry_frames(self, stream);
         let stream = Box::new(LinkStream { stream, label, kill: link.kill.clone() });
         let opened = NodeServerMessage::ConnectionOpenedExternal { stream, is_server: !link.dialer };
         if member.server.cast(opened).is_err() {

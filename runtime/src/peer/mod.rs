@@ -85,6 +85,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
+use trandb_cluster::version::ClusterVersion;
 
 /// Largest message that is posted: it shares the session with heartbeats and small calls.
 pub const POST_BYTES_MAX: usize = 128 << 10;
@@ -118,6 +119,16 @@ impl PeerHub {
     /// Takes the cluster's name. From then on members of other clusters are refused; links that exist stay.
     pub fn set_cluster(&self, cluster: ClusterId) {
         self.hub.set_cluster(cluster);
+    }
+
+    /// Refuses peers whose release does not support this cluster version from now on, and cuts their links.
+    pub fn require(&self, version: ClusterVersion) {
+        self.hub.require_version(handshake::protocol_of(version));
+    }
+
+    /// Whether all peers that are linked now support this cluster version.
+    pub fn all_support(&self, version: ClusterVersion) -> bool {
+        self.hub.links_below(handshake::protocol_of(version)).is_empty()
     }
 
     /// Keeps links to exactly these nodes (this one excepted), by their peer addresses. A changed address counts

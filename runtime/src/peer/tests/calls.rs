@@ -30,7 +30,7 @@ async fn calls_go_both_ways_to_oneself_and_nowhere() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_of_this_and_an_earlier_release_understand_each_other() {
     // Either one may be the one that dials.
-    for versions in [[VERSION, 4], [4, VERSION]] {
+    for versions in [[VERSION, 5], [5, VERSION]] {
         let [a, b] = fresh_ids();
         let setup = |version| Setup { version, ..Setup::default() };
         let (a, b) = (start(a, setup(versions[0])).await, start(b, setup(versions[1])).await);
@@ -41,9 +41,31 @@ async fn nodes_of_this_and_an_earlier_release_understand_each_other() {
             let sent = pattern(100 << 10);
             assert_eq!(from.call(to, Request::Echo(sent.clone())).await, Ok(Response::Bytes(sent)));
         }
+
+        // Until the upgrade is finalized.
+        let (new, old) = if versions[0] == VERSION { (&a, &b) } else { (&b, &a) };
+        let version = trandb_cluster::version::ClusterVersion::V2;
+        assert!(!new.hub.all_support(version));
+        new.hub.require(version);
+        new.sees(old, |state| !state.is_up()).await;
+        let refused = new.hub.ask(&old.addr, crate::peer::Ask::Discover).await.expect_err("is refused");
+        assert!(refused.to_string().contains("the cluster's upgrade is finalized"), "{refused}");
+        assert!(old.hub.ask(&new.addr, crate::peer::Ask::Discover).await.is_err());
         a.stop().await;
         b.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_of_the_release_with_another_raft_library_are_refused() {
+    let [a, b] = fresh_ids();
+    let (new, old) =
+        (start(a, Setup::default()).await, start(b, Setup { version: 4, ..Setup::default() }).await);
+    let refused = new.hub.ask(&old.addr, crate::peer::Ask::Discover).await.expect_err("is refused");
+    assert!(refused.to_string().contains("too old for a rolling upgrade"), "{refused}");
+    assert!(old.hub.ask(&new.addr, crate::peer::Ask::Discover).await.is_err());
+    new.stop().await;
+    old.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

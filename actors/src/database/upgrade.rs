@@ -1,0 +1,81 @@
+//! Showing and finalizing a rolling upgrade, on any node.
+//!
+//! Every member first raises its fence, and only then does the cluster version rise. So no data directory that the previous release
+//! would open ever holds a new format, whichever node crashes in between.
+
+use super::{Database, RequestContext};
+use crate::mailboxes::{ControlCall, ControlMessage};
+use futures_util::future::try_join_all;
+use tokio::time::Instant;
+use trandb_cluster::system::{SystemApplied, SystemCommand};
+use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, NodeId};
+
+/// The size of a call, for the budget of calls to a peer.
+const CALL_BYTES: usize = 64;
+
+impl Database {
+    /// Runs the request and returns the status after it.
+    ///
+    /// # Errors
+    /// Finalizing returns `condition_failed` if a member is down or runs an earlier release, and `unavailable` or `unknown` if a
+    /// node does not answer. It can then be repeated.
+    pub async fn upgrade(
+        &self,
+        request: UpgradeRequest,
+        context: &RequestContext,
+    ) -> Result<UpgradeStatus, Error> {
+        let status = self.upgrade_status();
+        if request == UpgradeRequest::Status || status.finalized {
+            return Ok(status);
+        }
+        if !status.blockers.is_empty() {
+            let blockers = status.blockers.join("; ");
+            return Err(Error::condition_failed(format!("the upgrade cannot be finalized: {blockers}")));
+        }
+
+        let version = ClusterVersion::CURRENT;
+        try_join_all(status.nodes.iter().map(|node| self.raise_fence(node.id, version, context))).await?;
+        let epoch = match self.change(SystemCommand::Finalize { version }, context).await? {
+            SystemApplied::Finalized(epoch) => epoch,
+            other => return Err(Error::internal(format!("the system group answered {other:?}"))),
+        };
+        tracing::info!(%version, "the upgrade is finalized");
+
+        // The caller's next request may need the new version, on any node.
+        let has_seen = |node: NodeId| {
+            node == self.context.node
+                || !self.context.is_node_up(node)
+                || self.routes.borrow().epochs.get(&node).is_some_and(|&seen| seen >= epoch)
+        };
+        self.until(context, |state| state.epoch >= epoch && state.members().all(|(node, _)| has_seen(node)))
+            .await;
+        Ok(UpgradeStatus {
+            version: version.number(),
+            finalized: true,
+            blockers: Vec::new(),
+            ..self.upgrade_status()
+        })
+    }
+
+    fn upgrade_status(&self) -> UpgradeStatus {
+        UpgradeStatus::of(&self.context.system(), |node| self.context.is_node_up(node))
+    }
+
+    async fn raise_fence(
+        &self,
+        node: NodeId,
+        version: ClusterVersion,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        let within = context.deadline.saturating_duration_since(Instant::now());
+        let make = move |reply| ControlMessage::Control(ControlCall::RaiseFence(version), reply);
+        let why = match self.context.hub.call(node, "control", within, CALL_BYTES, make).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(why)) => why,
+            Err(error) => error.to_string(),
+        };
+        Err(Error::unavailable(format!("the upgrade is not finalized: {node} did not confirm: {why}")))
+    }
+}

@@ -1,0 +1,48 @@
+//! The steps of an upgrade that a node takes without an operator.
+
+use crate::context::{NodeContext, propose};
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_cluster::system::SystemCommand;
+use trandb_cluster::version::ClusterVersion;
+
+/// How long the system group is given to apply a command.
+const DEADLINE: Duration = Duration::from_secs(3);
+
+/// The pause after a failed proposal.
+const RETRY: Duration = Duration::from_millis(50);
+
+/// The pause after the data directory could not be written.
+const RETRY_DISK: Duration = Duration::from_secs(10);
+
+/// Finalizes the upgrade of a cluster of one node. Call it once the node has caught up with the system group. With a full disk it
+/// is left to the operator or the next start.
+pub(super) async fn finalize_if_alone(context: &NodeContext) {
+    let version = ClusterVersion::CURRENT;
+    let is_alone = || context.system().members().map(|(node, _)| node).eq([context.node]);
+    while context.cluster_version() < version && is_alone() && context.no_room().is_none() {
+        if let Err(error) = context.version_fence.raise(version).await {
+            return tracing::warn!(%error, "the upgrade is not finalized");
+        }
+        match tokio::time::timeout(DEADLINE, propose(context, SystemCommand::Finalize { version })).await {
+            Ok(Ok(_)) => tracing::info!(%version, "the upgrade is finalized, since this is the only node"),
+            Ok(Err(_)) | Err(_) => tokio::time::sleep(RETRY).await,
+        }
+    }
+}
+
+/// Keeps the fence at the cluster version, for founders and for nodes that join after an upgrade. Runs until the node stops.
+pub(super) async fn follow_version(context: Arc<NodeContext>) {
+    let mut system = context.system.subscribe();
+    let mut fenced = ClusterVersion::V1;
+    while system.wait_for(|state| state.version() > fenced).await.is_ok() {
+        let version = context.cluster_version();
+        match context.version_fence.raise(version).await {
+            Ok(()) => fenced = version,
+            Err(error) => {
+                tracing::warn!(%error, %version, "cannot record the cluster version in the data directory");
+                tokio::time::sleep(RETRY_DISK).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The cluster version: which log entries, peer messages and stored formats the nodes may write.
+//!
+//! A release keeps writing the formats of the active version, so it can run beside the previous release and be rolled back. The
+//! version is stored in the system group and only rises, when an upgrade is finalized ([`crate::upgrade`]).
+//!
+//! Nodes learn of a new version at different times. Check it where an entry is *proposed* or a message is *sent*, and put the new
+//! behaviour into the entry itself. Applying a partition's entry must never depend on it.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A set of formats. Stored and sent as its number.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(into = "u32", try_from = "u32")]
+pub enum ClusterVersion {
+    /// The formats of commit 7e9e899.
+    #[default]
+    V1 = 1,
+    /// The formats of the first release that stores a cluster version.
+    V2 = 2,
+}
+
+impl ClusterVersion {
+    /// The newest version that this release supports.
+    pub const CURRENT: Self = Self::V2;
+
+    /// Its number.
+    pub const fn number(self) -> u32 {
+        self as u32
+    }
+
+    /// Whether this is the version that states and commands imply when they name none.
+    pub fn is_first(&self) -> bool {
+        *self == Self::V1
+    }
+}
+
+impl From<ClusterVersion> for u32 {
+    fn from(version: ClusterVersion) -> Self {
+        version.number()
+    }
+}
+
+impl TryFrom<u32> for ClusterVersion {
+    type Error = String;
+
+    fn try_from(number: u32) -> Result<Self, String> {
+        match number {
+            1 => Ok(Self::V1),
+            2 => Ok(Self::V2),
+            _ => Err(format!(
+                "cluster version {number} is unknown, this release supports up to {}",
+                Self::CURRENT
+            )),
+        }
+    }
+}
+
+impl fmt::Display for ClusterVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.number().fmt(f)
+    }
+}
