@@ -29,7 +29,7 @@ macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { branches cascades changes characters columns comments cursors deferred dumped enums expressions extremes functions indexes lateral locking merge modes psql queries refused savepoints schema statistics temporary together tools transactions with zones }
+scripts! { arrays branches cascades changes characters columns comments cursors deferred dumped enums expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema statistics temporary times together tools transactions types with zones }
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {

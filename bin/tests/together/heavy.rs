@@ -55,7 +55,7 @@ fn the_deepest_statements_run_and_deeper_ones_are_refused() {
     bound(1000, "1", "54001", |count| format!("SELECT 1 FROM {}", list("(SELECT 1) a#", ",", count)));
     bound(1000, "1", "54001", |count| format!("WITH {} SELECT 1", list("a# AS (SELECT 1)", ",", count)));
     bound(1664, "0", "54011", |count| format!("SELECT {}", list("#", ",", count)));
-    bound(16, "{1}", "54001", |count| format!("SELECT (ARRAY[1]){}", "[1:1]".repeat(count)));
+    bound(16, "{}", "54001", |count| format!("SELECT (ARRAY[1]){}", "[1:1]".repeat(count)));
     bound(12, "1", "54001", |depth| {
         format!("SELECT {}", nested("position('1' IN ", "'1'", ")::text", depth))
     });

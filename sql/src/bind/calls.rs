@@ -110,6 +110,9 @@ impl Binder<'_> {
             .as_deref()
             .map(|filter| self.boolean(self.expr(filter, scope)?, "FILTER"))
             .transpose()?;
+        if function.over.is_none() {
+            super::select::refuse_aggregates(filter.as_slice(), "FILTER")?;
+        }
         let filter = filter.map(Box::new);
         if let Some(over) = &function.over {
             return self.window(&name, args, filter, over, scope);
@@ -120,10 +123,11 @@ impl Binder<'_> {
                 let message = "count(*) must be used to call a parameterless aggregate function";
                 return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
             }
-            let args = self.aggregate_args(kind, args)?;
+            let args = self.aggregate_args(kind, ty, args)?;
             // PostgreSQL computes such an aggregate for the query whose columns these are.
-            let mut is_own = !args.iter().any(|arg| arg.reaches(1));
-            args.iter().for_each(|arg| arg.columns(0, &mut |_| is_own = true));
+            let inputs = || args.iter().chain(filter.as_deref());
+            let mut is_own = !inputs().any(|arg| arg.reaches(1));
+            inputs().for_each(|arg| arg.columns(0, &mut |_| is_own = true));
             if !is_own {
                 return Err(SqlError::unsupported(format!("{name} of columns of the query around it")));
             }
@@ -333,7 +337,12 @@ impl Binder<'_> {
         Ok(Some(RowsCall { function, args }))
     }
 
-    pub(super) fn aggregate_args(&self, kind: AggregateKind, args: Vec<Expr>) -> Result<Vec<Expr>> {
+    pub(super) fn aggregate_args(
+        &self,
+        kind: AggregateKind,
+        ty: Type,
+        mut args: Vec<Expr>,
+    ) -> Result<Vec<Expr>> {
         let wanted = match kind {
             AggregateKind::Join | AggregateKind::JsonObject => 2,
             AggregateKind::CountRows => 0,
@@ -345,8 +354,12 @@ impl Binder<'_> {
                 format!("an aggregate takes {wanted} arguments here, not {}", args.len()),
             ));
         }
+        // `DISTINCT` compares the original values, so their JSON comes beside them.
+        if kind == AggregateKind::JsonArray {
+            args.push(self.copy(&args[0])?);
+        }
         let cast = |(place, arg): (usize, Expr)| match kind {
-            AggregateKind::JsonObject if place == 1 => self.for_json(self.settled(arg)?),
+            AggregateKind::JsonArray | AggregateKind::JsonObject if place == 1 => self.json_of(arg, ty),
             AggregateKind::Join if arg.ty != Type::Bytea => self.implicit(arg, Type::Text),
             AggregateKind::All | AggregateKind::Any => self.boolean(arg, "an aggregate"),
             AggregateKind::Spread { .. } if arg.ty.is_integer() => self.implicit(arg, Type::Numeric),
@@ -366,7 +379,7 @@ impl Binder<'_> {
             .ty
             .array()
             .ok_or_else(|| SqlError::unsupported(format!("an array of type {}", field.ty)))?;
-        Ok(self.ahead(AheadKind::Array(query.plan), ty, Modifier::NONE))
+        Ok(self.ahead(AheadKind::Array(query.plan), ty, field.modifier))
     }
 
     /// What rows are sorted by.

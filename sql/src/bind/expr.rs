@@ -17,7 +17,7 @@ impl Binder<'_> {
     /// # Errors
     /// Those of names, types and what is not supported.
     pub fn expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
-        self.operands(|| self.any_expr(expr, scope))
+        self.operands(|| self.any_expr(expr, scope)).map(|bound| self.with_row_type(bound))
     }
 
     fn any_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
@@ -208,7 +208,7 @@ impl Binder<'_> {
     fn identifier(&self, name: &str, scope: &Scope<'_>) -> Result<Expr> {
         match scope.column(None, name) {
             Err(error) if error.state() == state::UNDEFINED_COLUMN => {
-                self.copy(&scope.whole_row(name).ok_or(error)?)
+                self.copy(&self.whole_row(name, scope).ok_or(error)?)
             }
             other => other,
         }
@@ -242,13 +242,15 @@ impl Binder<'_> {
         };
         let text = value.value.clone().into_string().unwrap_or_default();
         let text = match &interval.leading_field {
-            Some(unit) if interval.last_field.is_none() && !text.contains(' ') => {
+            Some(unit) if interval.last_field.is_none() && text.trim().parse::<f64>().is_ok() => {
                 format!("{text} {}", unit.to_string().to_lowercase())
             }
             Some(_) => return Err(SqlError::unsupported(format!("the interval {interval}"))),
             None => text,
         };
-        self.implicit(unknown(&text), Type::Interval)
+        let digits = interval.fractional_seconds_precision.or(interval.leading_precision);
+        let modifier = digits.map_or(Modifier::NONE, |digits| Modifier(digits.min(6) as i32));
+        self.coerce(unknown(&text), Type::Interval, modifier, CastKind::Implicit)
     }
 
     fn unary(&self, op: UnaryOperator, inner: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
@@ -392,27 +394,25 @@ impl Binder<'_> {
         };
         super::bounds::check_subscripts(chain.len())?;
         let mut numbers = Vec::new();
-        for access in chain {
-            match access {
-                AccessExpr::Subscript(Subscript::Index { index }) => {
-                    let number = self.expr(index, scope)?;
-                    let is_json = value.ty == Type::Jsonb;
-                    let ty = if is_json && !number.ty.is_integer() { Type::Text } else { Type::Int4 };
-                    numbers.push(self.coerce(number, ty, Modifier::NONE, CastKind::Assignment)?);
+        let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
+        for run in chain.chunk_by(|left, right| is_subscript(left) && is_subscript(right)) {
+            if run.iter().any(|access| matches!(access, AccessExpr::Subscript(Subscript::Slice { .. }))) {
+                value = self.slice(value, run, scope)?;
+                continue;
+            }
+            for access in run {
+                match access {
+                    AccessExpr::Subscript(Subscript::Index { index }) => {
+                        let number = self.expr(index, scope)?;
+                        let is_json = value.ty == Type::Jsonb;
+                        let ty = if is_json && !number.ty.is_integer() { Type::Text } else { Type::Int4 };
+                        numbers.push(self.coerce(number, ty, Modifier::NONE, CastKind::Assignment)?);
+                    }
+                    AccessExpr::Dot(ast::Expr::Identifier(field)) => {
+                        value = self.field(value, &ident(field))?
+                    }
+                    other => return Err(SqlError::unsupported(format!("the access {other}"))),
                 }
-                AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None }) => {
-                    let bound = |bound: &Option<ast::Expr>| -> Result<Option<Box<Expr>>> {
-                        bound
-                            .as_ref()
-                            .map(|bound| Ok(Box::new(self.implicit(self.expr(bound, scope)?, Type::Int4)?)))
-                            .transpose()
-                    };
-                    let bounds = [bound(lower_bound)?, bound(upper_bound)?];
-                    let ty = value.ty;
-                    value = Expr::new(Kind::Slice { array: Box::new(value), bounds }, ty);
-                }
-                AccessExpr::Dot(ast::Expr::Identifier(field)) => value = self.field(value, &ident(field))?,
-                other => return Err(SqlError::unsupported(format!("the access {other}"))),
             }
         }
         if numbers.is_empty() {
@@ -437,8 +437,47 @@ impl Binder<'_> {
         Ok(Expr::new(Kind::Subscript { array: Box::new(value), numbers }, ty))
     }
 
-    /// A field of several values together, which only functions that answer rows have names for.
+    /// Subscripts of which one is a slice. Then all are: `[2]` means `[1:2]`.
+    fn slice(&self, array: Expr, subscripts: &[AccessExpr], scope: &Scope<'_>) -> Result<Expr> {
+        let ty = array.ty;
+        if ty.element().is_none() {
+            return Err(SqlError::new(
+                state::DATATYPE_MISMATCH,
+                format!("type {ty} does not support slices"),
+            ));
+        }
+        let number = |number: i32| Expr::value(Value::Int(number.into()), Type::Int4);
+        let bound = |bound: Option<&ast::Expr>, omitted: i32| match bound {
+            Some(bound) => {
+                self.coerce(self.expr(bound, scope)?, Type::Int4, Modifier::NONE, CastKind::Assignment)
+            }
+            None => Ok(number(omitted)),
+        };
+
+        let mut bounds = Vec::new();
+        for subscript in subscripts {
+            bounds.extend(match subscript {
+                AccessExpr::Subscript(Subscript::Index { index }) => [number(1), bound(Some(index), 0)?],
+                AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None }) => {
+                    [bound(lower_bound.as_ref(), i32::MIN)?, bound(upper_bound.as_ref(), i32::MAX)?]
+                }
+                other => return Err(SqlError::unsupported(format!("the access {other}"))),
+            });
+        }
+        match <[Expr; 2]>::try_from(bounds) {
+            Ok(bounds) => {
+                let bounds = bounds.map(|bound| Some(Box::new(bound)));
+                Ok(Expr::new(Kind::Slice { array: Box::new(array), bounds }, ty))
+            }
+            Err(bounds) => self.call_bound("[:]", std::iter::once(array).chain(bounds).collect()),
+        }
+    }
+
+    /// A field of a record.
     fn field(&self, value: Expr, name: &str) -> Result<Expr> {
+        if let Some(field) = self.named_field(&value, name) {
+            return Ok(field);
+        }
         let Kind::Rows(call) = &value.kind else {
             // What such a function answered in a subquery: JDBC looks at `(keys).x`, whose elements are numbers of columns.
             let (place, ty) = record_field(name)

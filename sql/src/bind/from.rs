@@ -144,6 +144,10 @@ impl Binder<'_> {
         };
         let mut plan = Plan::Join(Box::new(join));
         let mut fields = joined.fields;
+        for (at, field) in fields.iter_mut().enumerate() {
+            let outer = if at < left_width { JoinKind::Right } else { JoinKind::Left };
+            field.is_null_extended |= kind == outer || kind == JoinKind::Full;
+        }
         if merged.is_empty() {
             return Ok(Query { plan, fields });
         }
@@ -259,6 +263,8 @@ impl Binder<'_> {
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let (mut query, is_lateral) = self.joined(table_with_joins, scope, before)?;
                 if alias.is_some() {
+                    // The alias hides the tables, and with them their own columns of a `USING`.
+                    query.fields.iter_mut().for_each(|field| field.is_hidden |= field.is_merged);
                     rename(&mut query.fields, alias.as_ref(), None)?;
                 }
                 (query, is_lateral)

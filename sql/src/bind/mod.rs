@@ -5,6 +5,7 @@
 //! | `expr.rs`, `operators.rs`, `calls.rs`, `window.rs` | expressions |
 //! | `query.rs`, `select.rs`, `sets.rs`, `from.rs`, `group.rs` | queries |
 //! | `change.rs` | statements that change rows |
+//! | `records.rs` | row types, and JSON of them |
 //! | `scope.rs` | what names stand for |
 //! | `kept.rs` | texts that the catalog keeps |
 
@@ -20,6 +21,7 @@ mod lock;
 mod merge;
 mod operators;
 mod query;
+mod records;
 mod scope;
 mod select;
 mod sets;
@@ -60,6 +62,7 @@ pub struct Binder<'a> {
     copies: Cell<usize>,
     /// What the `WITH` in front of the statement names.
     named: RefCell<Rc<Vec<NamedQuery>>>,
+    row_types: RefCell<records::RowTypes>,
     /// Where the text names objects, if somebody wants to know.
     mentions: RefCell<Option<Vec<kept::Mention>>>,
     /// The text is a stored definition, whose types must resolve under any search path.
@@ -112,6 +115,7 @@ impl<'a> Binder<'a> {
             tables: Cell::new(0),
             copies: Cell::new(0),
             named: RefCell::default(),
+            row_types: RefCell::default(),
             mentions: RefCell::default(),
             is_stored: Cell::new(false),
         }

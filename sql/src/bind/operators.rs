@@ -62,9 +62,6 @@ fn row(fields: Vec<Expr>) -> Box<Expr> {
     Box::new(Expr::new(Kind::Row(fields), Type::Record))
 }
 
-/// A moment as JSON has it: a function of our own.
-const JSON_TIME: &str = "json_time";
-
 impl Binder<'_> {
     pub(super) fn binary(
         &self,
@@ -116,6 +113,20 @@ impl Binder<'_> {
                 ));
             }
             return self.call_bound(sign, vec![self.implicit(left, ty)?, self.implicit(right, ty)?]);
+        }
+        // Beside an array, a literal in braces is an array too, and so is NULL.
+        let is_array_literal = |expr: &Expr| match &expr.kind {
+            Kind::Const(value) => {
+                expr.ty == Type::Unknown && value.as_text().is_none_or(|text| text.starts_with('{'))
+            }
+            _ => false,
+        };
+        if sign == "||"
+            && [(&left, &right), (&right, &left)]
+                .iter()
+                .any(|(a, b)| a.ty.element().is_some() && is_array_literal(b))
+        {
+            return self.call_bound("array_cat", vec![left, right]);
         }
         // A literal has the type of the other side, if there is such an operator.
         let (guess_left, guess_right) = match (left.ty, right.ty) {
@@ -243,19 +254,25 @@ impl Binder<'_> {
         }
     }
 
-    /// What a value alone does not tell, JSON gets as text.
-    pub(super) fn for_json(&self, arg: Expr) -> Result<Expr> {
-        match arg.ty {
-            Type::Timestamptz => self.call_bound(JSON_TIME, vec![arg]),
-            ty if ty.is_plain() => Ok(arg),
-            _ => self.coerce(arg, Type::Text, Modifier::NONE, CastKind::Explicit),
-        }
-    }
-
     /// Calls a function with arguments that are resolved.
     pub(super) fn call_bound(&self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
-        if name.contains("json") && name != JSON_TIME {
-            args = args.into_iter().map(|arg| self.for_json(arg)).collect::<Result<_>>()?;
+        match (name, &args[..]) {
+            ("to_json", [_]) => return self.json_of(args.remove(0), Type::Json),
+            ("row_to_json", [row]) if row.ty == Type::Record => {
+                return self.json_of(args.remove(0), Type::Json);
+            }
+            ("array_to_json", [array]) if array.ty.element().is_some() => {
+                return self.json_of(args.remove(0), Type::Json);
+            }
+            (
+                "to_jsonb" | "jsonb_build_object" | "jsonb_build_array" | "json_build_object"
+                | "json_build_array",
+                _,
+            ) => {
+                let ty = if name.contains("jsonb") { Type::Jsonb } else { Type::Json };
+                args = args.into_iter().map(|arg| self.json_argument(arg, ty)).collect::<Result<_>>()?;
+            }
+            _ => {}
         }
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
         let function = resolve(name, &types)?;

@@ -26,6 +26,8 @@ pub struct Field {
     pub is_merged: bool,
     /// `*` leaves it out, and nobody can name it, except for the column `tableoid`.
     pub is_hidden: bool,
+    /// It is on the nullable side of an outer join.
+    pub is_null_extended: bool,
     /// The kind of item in `FROM` that it belongs to.
     pub origin: Origin,
 }
@@ -52,6 +54,7 @@ impl Field {
             source: None,
             is_merged: false,
             is_hidden: false,
+            is_null_extended: false,
             origin: Origin::Other,
         }
     }
@@ -134,16 +137,6 @@ impl<'a> Scope<'a> {
     fn has_table(&self, table: &str) -> bool {
         self.fields.iter().any(|field| field.table.as_deref() == Some(table))
             || self.parent.is_some_and(|parent| parent.has_table(table))
-    }
-
-    /// All columns of a table of this query, as one value.
-    pub fn whole_row(&self, table: &str) -> Option<Expr> {
-        let of_table = |(index, field): (usize, &Field)| {
-            let is_of = field.table.as_deref() == Some(table) && !field.is_hidden;
-            is_of.then(|| Expr::column(index, field.ty, field.modifier))
-        };
-        let columns: Vec<Expr> = self.fields.iter().enumerate().filter_map(of_table).collect();
-        (!columns.is_empty()).then(|| Expr::new(Kind::Row(columns), Type::Record))
     }
 
     /// The query of that name.

@@ -123,7 +123,7 @@ impl Binder<'_> {
             _ => match AggregateKind::named(name, first) {
                 Some(found) => {
                     let (kind, ty) = found?;
-                    (WindowFunction::Aggregate { kind, ty, filter }, self.aggregate_args(kind, args)?, ty)
+                    (WindowFunction::Aggregate { kind, ty, filter }, self.aggregate_args(kind, ty, args)?, ty)
                 }
                 None => {
                     let message = format!(

@@ -23,6 +23,7 @@ fn is_bound(part: &Expr) -> bool {
     names_objects
         || match &part.kind {
             Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
+            Kind::ToJson(..) => true,
             Kind::Column { level, .. } => *level > 0,
             Kind::Cast { expr, .. } => expr.ty != part.ty && (has_labels(expr.ty) || has_labels(part.ty)),
             Kind::Call { function, args } => {
@@ -86,7 +87,7 @@ fn steps<'p>(plan: &'p Plan, exec: &Exec<'_>) -> Option<(&'p Scan, Vec<Step>)> {
 fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<(Vec<Expr>, Vec<Aggregate>)> {
     let mut aggregates = grouping.aggregates.clone();
     for aggregate in &mut aggregates {
-        if !aggregate.kind.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
+        if !aggregate.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
             return None;
         }
         aggregate.args = all_portable(&aggregate.args, exec)?;

@@ -1,10 +1,11 @@
 //! Aggregates: one value out of many rows.
 
+use super::to_json::iso_timestamp;
 use super::{Expr, SortKey};
 use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
-use crate::value::{Array, Decimal, Interval, Json, Value, compare, to_text};
+use crate::value::{Array, Decimal, Interval, Json, Value, compare, to_text, write_json_string};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -117,6 +118,11 @@ impl AggregateKind {
             "jsonb_object_agg" => (Self::JsonObject, Type::Jsonb),
             "bit_and" if element.is_integer() => (Self::BitAnd, element),
             "bit_or" if element.is_integer() => (Self::BitOr, element),
+            "var_pop" | "var_samp" | "variance" | "stddev_pop" | "stddev_samp" | "stddev"
+                if !element.is_number() && element != Type::Unknown =>
+            {
+                return Some(Err(no_such(name, element)));
+            }
             "var_pop" => spread(false, false),
             "var_samp" | "variance" => spread(false, true),
             "stddev_pop" => spread(true, false),
@@ -125,24 +131,19 @@ impl AggregateKind {
         };
         Some(Ok(found))
     }
+}
 
+impl Aggregate {
     /// Whether it can be made of parts: of what it has gathered of some rows, and of others.
-    pub(crate) fn has_parts(self) -> bool {
-        matches!(
-            self,
-            Self::CountRows
-                | Self::Count
-                | Self::Sum
-                | Self::Average
-                | Self::Min
-                | Self::Max
-                | Self::All
-                | Self::Any
-                | Self::BitAnd
-                | Self::BitOr
-                | Self::Spread { .. }
-                | Self::First
-        )
+    pub(crate) fn has_parts(&self) -> bool {
+        use AggregateKind as Kind;
+        match self.kind {
+            // A part holds the plain sum of squares, which has too few digits as a floating-point number.
+            Kind::Spread { .. } => self.ty != Type::Float8,
+            Kind::CountRows | Kind::Count | Kind::Sum | Kind::Average | Kind::Min | Kind::Max => true,
+            Kind::All | Kind::Any | Kind::BitAnd | Kind::BitOr | Kind::First => true,
+            _ => false,
+        }
     }
 }
 
@@ -161,6 +162,7 @@ pub struct Accumulator {
     arg: Type,
     count: i64,
     value: Value,
+    /// The sum of squares. For floating-point numbers it is that of their distances from the mean, which loses no digits.
     squares: Value,
     list: Vec<Value>,
 }
@@ -177,9 +179,16 @@ impl Accumulator {
         Self::new(aggregate.kind, aggregate.ty, arg)
     }
 
-    /// What it has gathered, for one that [has parts](AggregateKind::has_parts).
+    /// What it has gathered, for one that [has parts](Aggregate::has_parts).
     pub(crate) fn into_part(self) -> Value {
-        Value::Record(Arc::new([Value::Int(self.count), self.value, self.squares]))
+        // The previous release pushes the variance of floating-point numbers down, and expects their plain squares.
+        let squares = match (&self.value, self.squares) {
+            (Value::Float(sum), Value::Float(squares)) => {
+                Value::Float(squares + sum * sum / self.count as f64)
+            }
+            (_, squares) => squares,
+        };
+        Value::Record(Arc::new([Value::Int(self.count), self.value, squares]))
     }
 
     /// Takes what another one has gathered of other rows.
@@ -245,11 +254,11 @@ impl Accumulator {
         match self.kind {
             AggregateKind::CountRows | AggregateKind::Count => {}
             AggregateKind::Sum | AggregateKind::Average => self.value = sum(&self.value, &first)?,
+            AggregateKind::Spread { .. } if let Value::Float(number) = first => self.add_float(number)?,
             AggregateKind::Spread { .. } => {
-                let number =
-                    if let Value::Int(number) = first { Value::numeric(number.into()) } else { first };
-                self.squares = sum(&self.squares, &product(&number, &number))?;
-                self.value = sum(&self.value, &number)?;
+                let number = as_decimal(&first);
+                self.squares = sum(&self.squares, &Value::numeric(number.multiply(&number)))?;
+                self.value = sum(&self.value, &Value::numeric(number))?;
             }
             AggregateKind::Min | AggregateKind::Max => {
                 let is_better = self.value.is_null()
@@ -279,7 +288,8 @@ impl Accumulator {
                 }
                 self.list.push(first);
             }
-            AggregateKind::Collect | AggregateKind::JsonArray => self.list.push(first),
+            AggregateKind::Collect => self.list.push(first),
+            AggregateKind::JsonArray => self.list.extend(args.last().cloned()),
             AggregateKind::JsonObject => {
                 if first.is_null() {
                     return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "field name must not be null"));
@@ -296,6 +306,23 @@ impl Accumulator {
                 };
             }
         }
+        Ok(())
+    }
+
+    /// One step of the Youngs-Cramer algorithm. The count includes the new number.
+    fn add_float(&mut self, number: f64) -> Result<()> {
+        let (Value::Float(before), Value::Float(squares)) = (&self.value, &self.squares) else {
+            let squares = if number.is_finite() { 0.0 } else { f64::NAN };
+            (self.value, self.squares) = (Value::Float(number), Value::Float(squares));
+            return Ok(());
+        };
+        let (count, total) = (self.count as f64, before + number);
+        let distance = number * count - total;
+        let squares = squares + distance * distance / (count * (count - 1.0));
+        if before.is_finite() && number.is_finite() && (total.is_infinite() || squares.is_infinite()) {
+            return Err(SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
+        }
+        (self.value, self.squares) = (Value::Float(total), Value::Float(squares));
         Ok(())
     }
 
@@ -322,7 +349,7 @@ impl Accumulator {
             AggregateKind::Average => match &self.value {
                 Value::Float(total) => Value::Float(total / self.count as f64),
                 Value::Interval(total) => {
-                    total.multiply(1.0 / self.count as f64).map_or(Value::Null, Value::Interval)
+                    total.divide(self.count as f64).map_or(Value::Null, Value::Interval)
                 }
                 total => Value::numeric(as_decimal(total).divide(&self.count.into())?),
             },
@@ -340,27 +367,43 @@ impl Accumulator {
             AggregateKind::Collect => collect(&self.list, self.arg)?,
             AggregateKind::Percentile { between } => percentile(&self.list, &self.value, between)?,
             AggregateKind::Mode => mode(&self.list),
+            AggregateKind::JsonArray | AggregateKind::JsonObject if self.ty == Type::Json => self.json_text(),
             AggregateKind::JsonArray => {
-                let elements = self.list.iter().map(|value| to_json(value, self.arg)).collect();
-                self.json(Json::Array(elements))?
+                jsonb(Json::Array(self.list.iter().map(|value| to_json(value, Type::Jsonb)).collect()))?
             }
             AggregateKind::JsonObject => {
-                let members = self.list.chunks(2).map(|pair| {
-                    let value = pair.get(1).unwrap_or(&Value::Null);
-                    (to_text(&pair[0], self.arg), to_json(value, crate::value::natural_type(value)))
-                });
-                let members = members.collect();
-                self.json(if self.ty == Type::Jsonb { Json::object(members) } else { Json::Object(members) })?
+                let member = |pair: &[Value]| (self.key(&pair[0]), to_json(&pair[1], Type::Jsonb));
+                jsonb(Json::object(self.list.chunks(2).map(member).collect()))?
             }
             _ => self.value.clone(),
         })
     }
 
-    fn json(&self, json: Json) -> Result<Value> {
-        json.check_depth()?;
-        // This also reports a refusal that came while an element was parsed.
-        reserve(json.weight())?;
-        Ok(if self.ty == Type::Json { Value::text(json.to_string()) } else { Value::Json(Arc::new(json)) })
+    fn key(&self, key: &Value) -> String {
+        match key {
+            Value::Bool(key) => key.to_string(),
+            Value::Timestamp(_) => iso_timestamp(key, self.arg),
+            _ => to_text(key, self.arg),
+        }
+    }
+
+    /// The result of `json_agg` or `json_object_agg`, with PostgreSQL's white space.
+    fn json_text(&self) -> Value {
+        let is_array = self.kind == AggregateKind::JsonArray;
+        let breaks_lines = is_array && (self.arg == Type::Record || self.arg.element().is_some());
+        let mut out = String::from(if is_array { "[" } else { "{ " });
+        for (at, item) in self.list.chunks(if is_array { 1 } else { 2 }).enumerate() {
+            let value = item.last().and_then(Value::as_text);
+            if at > 0 {
+                out += if breaks_lines && value.is_some() { ", \n " } else { ", " };
+            }
+            if !is_array {
+                write_json_string(&self.key(&item[0]), &mut out);
+                out += " : ";
+            }
+            out += value.unwrap_or("null");
+        }
+        Value::text(out + if is_array { "]" } else { " }" })
     }
 
     fn spread(&self, deviation: bool, sample: bool) -> Result<Value> {
@@ -368,18 +411,27 @@ impl Accumulator {
         if divisor == 0 {
             return Ok(Value::Null);
         }
-        if let (Value::Float(sum), Value::Float(squares)) = (&self.value, &self.squares) {
-            let spread = ((squares - sum * sum / self.count as f64) / divisor as f64).max(0.0);
+        if let Value::Float(squares) = self.squares {
+            let spread = squares / divisor as f64;
             return Ok(Value::Float(if deviation { spread.sqrt() } else { spread }));
         }
         let (sum, squares) = (as_decimal(&self.value), as_decimal(&self.squares));
         let count = Decimal::from(self.count);
         let above = count.multiply(&squares).subtract(&sum.multiply(&sum));
         let spread = above.divide(&count.multiply(&divisor.into()))?;
-        let result =
-            if deviation && !spread.is_zero() { spread.square_root().unwrap_or(spread) } else { spread };
+        let result = if deviation && !spread.is_zero() {
+            spread.square_root_to(spread.scale()).unwrap_or(spread)
+        } else {
+            spread
+        };
         Ok(Value::numeric(if result.is_zero() { 0.into() } else { result }))
     }
+}
+
+fn jsonb(json: Json) -> Result<Value> {
+    json.check_depth()?;
+    reserve(json.weight())?;
+    Ok(Value::Json(Arc::new(json)))
 }
 
 /// The value so far into a list in order.
@@ -440,13 +492,6 @@ fn sum(total: &Value, next: &Value) -> Result<Value> {
     })
 }
 
-fn product(left: &Value, right: &Value) -> Value {
-    match (left, right) {
-        (Value::Float(left), Value::Float(right)) => Value::Float(left * right),
-        (left, right) => Value::numeric(as_decimal(left).multiply(&as_decimal(right))),
-    }
-}
-
 fn collect(list: &[Value], arg: Type) -> Result<Value> {
     if !matches!(arg, Type::Array(_)) {
         return Ok(Value::Array(Arc::new(Array::of(list.to_vec()))));
@@ -466,7 +511,7 @@ fn collect(list: &[Value], arg: Type) -> Result<Value> {
     Ok(Value::Array(Arc::new(whole)))
 }
 
-/// A value as JSON shows it.
+/// A value as `jsonb`. The binder converts those whose type or field names matter beforehand.
 pub(crate) fn to_json(value: &Value, ty: Type) -> Json {
     match value {
         Value::Null => Json::Null,
@@ -483,11 +528,7 @@ pub(crate) fn to_json(value: &Value, ty: Type) -> Json {
             let element = ty.element().unwrap_or(Type::Text);
             Json::Array(array.elements.iter().map(|value| to_json(value, element)).collect())
         }
-        Value::Timestamp(_) => {
-            let text = to_text(value, ty).replacen(' ', "T", 1);
-            let has_minutes = text.rfind(['+', '-']).is_some_and(|at| text[at..].contains(':'));
-            Json::Text(if ty == Type::Timestamptz && !has_minutes { text + ":00" } else { text })
-        }
+        Value::Timestamp(_) => Json::Text(iso_timestamp(value, ty)),
         Value::Record(fields) => {
             let fields = fields.iter().enumerate();
             let member = |(at, value): (usize, &Value)| {

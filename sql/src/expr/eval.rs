@@ -1,5 +1,6 @@
 //! Computing expressions.
 
+use super::to_json::to_json_text;
 use super::{Expr, Function, Kind, Test, cast};
 use crate::catalog::Catalog;
 use crate::change::Deferred;
@@ -336,16 +337,22 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
                     }
                 }
             }
-            let first = array.dimensions.first().map_or(1, |(_, first)| i64::from(*first));
-            let numbered = array.elements.iter().zip(first..);
-            let chosen = numbered.filter(|(_, number)| (limits[0]..=limits[1]).contains(number));
-            Value::Array(Arc::new(Array::of(size::collect(chosen.map(|(element, _)| Ok(element.clone())))?)))
+            let slice = Value::Array(Arc::new(array.slice(&[limits])));
+            size::made(&slice)?;
+            slice
         }
         Kind::Row(exprs) => {
             let record = Value::Record(size::collect(exprs.iter().map(value))?.into());
             size::made(&record)?;
             record
         }
+        Kind::ToJson(inner, shape) => match &*look(inner)? {
+            Value::Null => Value::Null,
+            value => {
+                let text = to_json_text(value, shape, context.environment)?.into();
+                cast(text, Type::Json, expr.ty, expr.modifier, false, None)?
+            }
+        },
         Kind::Ahead(ahead) => match context.slots.get(&ahead.slot) {
             Some(slot) => slot.0.clone(),
             None => return Err(SqlError::internal("a subquery was not run")),
@@ -370,6 +377,12 @@ fn compare_rows(op: super::Comparison, left: &[Value], right: &[Value]) -> Resul
                 return Ok(Value::Null);
             }
             continue;
+        }
+        if !left.is_comparable_with(right) {
+            return Err(SqlError::new(
+                state::DATATYPE_MISMATCH,
+                "cannot compare dissimilar column types of records",
+            ));
         }
         let order = compare(left, right);
         if order.is_ne() {

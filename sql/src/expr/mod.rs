@@ -4,6 +4,7 @@ mod aggregate;
 mod cast;
 mod eval;
 pub(crate) mod functions;
+mod to_json;
 mod walk;
 
 pub use aggregate::{Accumulator, Aggregate, AggregateKind};
@@ -11,6 +12,7 @@ pub use cast::{CastKind, can_cast, cast, fit};
 pub(crate) use eval::quantified;
 pub use eval::{Context, Environment, Slot, eval};
 pub use functions::Function;
+pub use to_json::{Fields, Shape};
 
 use crate::locks::LockFunction;
 use crate::plan::Plan;
@@ -209,6 +211,9 @@ pub enum Kind {
     /// A function that answers several rows. Planning takes these out.
     #[serde(skip)]
     Rows(Box<RowsCall>),
+    /// A value as `json` or `jsonb`.
+    #[serde(skip)]
+    ToJson(Box<Expr>, Box<Shape>),
 }
 
 /// What is computed before the rest of an expression, since it has to ask the database.

@@ -17,9 +17,11 @@ impl Expr {
             | Kind::Extreme { exprs, .. }
             | Kind::Array(exprs)
             | Kind::Row(exprs) => all.extend(exprs),
-            Kind::Cast { expr, .. } | Kind::Not(expr) | Kind::IsNull(expr) | Kind::Is(expr, _) => {
-                all.push(expr)
-            }
+            Kind::Cast { expr, .. }
+            | Kind::Not(expr)
+            | Kind::IsNull(expr)
+            | Kind::Is(expr, _)
+            | Kind::ToJson(expr, _) => all.push(expr),
             Kind::Compare { left, right, .. }
             | Kind::Same(left, right)
             | Kind::NullIf(left, right)
@@ -126,7 +128,11 @@ impl Expr {
             | Kind::Extreme { exprs, .. }
             | Kind::Array(exprs)
             | Kind::Row(exprs) => exprs.iter_mut().for_each(each),
-            Kind::Cast { expr, .. } | Kind::Not(expr) | Kind::IsNull(expr) | Kind::Is(expr, _) => each(expr),
+            Kind::Cast { expr, .. }
+            | Kind::Not(expr)
+            | Kind::IsNull(expr)
+            | Kind::Is(expr, _)
+            | Kind::ToJson(expr, _) => each(expr),
             Kind::Compare { left, right, .. }
             | Kind::Same(left, right)
             | Kind::NullIf(left, right)

@@ -41,6 +41,28 @@ impl Array {
         self.elements.get(place).cloned().unwrap_or(Value::Null)
     }
 
+    /// The part between a lower and an upper bound in each of the first dimensions. It is numbered from one.
+    pub(crate) fn slice(&self, bounds: &[[i64; 2]]) -> Self {
+        if bounds.len() > self.dimensions.len() {
+            return Self::default();
+        }
+        let (mut dimensions, mut places) = (Vec::new(), vec![0]);
+        for (at, &(length, first)) in self.dimensions.iter().enumerate() {
+            let [lower, upper] = bounds.get(at).copied().unwrap_or([i64::MIN, i64::MAX]);
+            let offset = |number: i64| number.saturating_sub(first.into()).clamp(0, length as i64) as usize;
+            let chosen = offset(lower)..offset(upper.saturating_add(1));
+            if chosen.is_empty() {
+                return Self::default();
+            }
+            dimensions.push((chosen.len(), 1));
+            places = places
+                .iter()
+                .flat_map(|outer| chosen.clone().map(move |inner| outer * length + inner))
+                .collect();
+        }
+        Self { dimensions, elements: places.into_iter().map(|place| self.elements[place].clone()).collect() }
+    }
+
     /// Writes it as PostgreSQL does.
     pub fn to_text(&self, element: Type) -> String {
         if self.elements.is_empty() {

@@ -1,4 +1,4 @@
-//! The order of values. Both must be of one type.
+//! The order of values.
 
 use super::Value;
 use crate::types::Type;
@@ -32,7 +32,35 @@ pub fn compare(left: &Value, right: &Value) -> Ordering {
             compare_all(&left.elements, &right.elements).then_with(|| left.dimensions.cmp(&right.dimensions))
         }
         (Value::Record(left), Value::Record(right)) => compare_all(left, right),
-        (left, right) => unreachable!("{left:?} and {right:?} are of different types"),
+        // Only the fields of records can differ in type. Operators refuse that, and sorting needs a total order.
+        (left, right) => left.rank().cmp(&right.rank()),
+    }
+}
+
+impl Value {
+    /// Whether two values that are not NULL have the same kind of type.
+    pub(crate) fn is_comparable_with(&self, other: &Self) -> bool {
+        self.rank() == other.rank()
+    }
+
+    fn rank(&self) -> u8 {
+        match self {
+            Self::Bool(_) => 0,
+            Self::Int(_) => 1,
+            Self::Float(_) => 2,
+            Self::Numeric(_) => 3,
+            Self::Text(_) | Self::Character(_) => 4,
+            Self::Bytes(_) => 5,
+            Self::Date(_) => 6,
+            Self::Time(_) => 7,
+            Self::Timestamp(_) => 8,
+            Self::Interval(_) => 9,
+            Self::Uuid(_) => 10,
+            Self::Json(_) => 11,
+            Self::Array(_) => 12,
+            Self::Record(_) => 13,
+            Self::Null => 14,
+        }
     }
 }
 

@@ -14,7 +14,8 @@ const DAYS_MIN: i64 = -2_451_507;
 /// The last moment of the year 294276, after which timestamps end.
 const TIMESTAMP_MAX: i64 = 9_223_371_331_200_000_000;
 
-fn write_offset(ahead: i32, out: &mut String) {
+/// Writes an offset from UTC as hours, with minutes and seconds where it has some.
+pub(crate) fn write_offset(ahead: i32, out: &mut String) {
     out.push(if ahead < 0 { '-' } else { '+' });
     let ahead = ahead.unsigned_abs();
     *out += &format!("{:02}", ahead / 3600);
@@ -145,6 +146,39 @@ fn month_named(word: &str) -> Option<u32> {
     Some(at as u32 + 1)
 }
 
+/// Common abbreviations of zones, in minutes ahead of UTC. Some are also names of zones with daylight saving time, but these win.
+const ABBREVIATIONS: &[(&[&str], i32)] = &[
+    (&["hst"], -600),
+    (&["akst"], -540),
+    (&["pst", "akdt"], -480),
+    (&["mst", "pdt"], -420),
+    (&["cst", "mdt"], -360),
+    (&["est", "cdt"], -300),
+    (&["edt"], -240),
+    (&["wet"], 0),
+    (&["cet", "met", "bst"], 60),
+    (&["cest", "mest", "eet"], 120),
+    (&["eest"], 180),
+    (&["jst", "kst"], 540),
+    (&["aest"], 600),
+    (&["aedt"], 660),
+    (&["nzst"], 720),
+    (&["nzdt"], 780),
+];
+
+/// The fixed offset that an abbreviation stands for.
+pub(crate) fn abbreviated_zone(name: &str) -> Option<Zone> {
+    let name = name.to_lowercase();
+    let (_, minutes) = ABBREVIATIONS.iter().find(|(names, _)| names.contains(&name.as_str()))?;
+    Some(Zone::Fixed(minutes * 60))
+}
+
+/// The zone after a time. `+2` is east of Greenwich, but `GMT+2` is a POSIX zone, and west of it.
+fn zone_in_literal(word: &str) -> Option<Zone> {
+    let parse = if word.starts_with(char::is_alphabetic) { Zone::named } else { Zone::parse };
+    abbreviated_zone(word).or_else(|| parse(word))
+}
+
 /// What a text says of a moment.
 struct Moment {
     parts: DateParts,
@@ -169,10 +203,10 @@ fn moment(text: &str, what: &str) -> Option<Result<Moment>> {
             let end = word[1..].find(['+', '-', 'Z', 'z']).map_or(word.len(), |at| at + 1);
             clock = Some(clock_micros(&word[..end])?);
             if end < word.len() {
-                zone = Some(Zone::parse(&word[end..])?);
+                zone = Some(zone_in_literal(&word[end..])?);
             }
         } else if clock.is_some() {
-            zone = Some(Zone::parse(word)?);
+            zone = Some(zone_in_literal(word)?);
         } else {
             date.push(word);
         }

@@ -41,13 +41,27 @@ impl Interval {
 
     /// So many times as long. What is left of a month goes into days, and what is left of a day into its time.
     pub fn multiply(self, factor: f64) -> Option<Self> {
-        let months = f64::from(self.months) * factor;
-        let days = f64::from(self.days) * factor + months.fract() * 30.0;
-        let micros = self.micros as f64 * factor + (days.fract() * DAY as f64).round();
+        self.scaled(|number| number * factor)
+    }
+
+    /// The same for a division.
+    pub(crate) fn divide(self, divisor: f64) -> Option<Self> {
+        self.scaled(|number| number / divisor)
+    }
+
+    fn scaled(self, scale: impl Fn(f64) -> f64) -> Option<Self> {
+        // Fractions are rounded before they spill into the next field, so that 5.9999999 days count as six.
+        let rounded = |number: f64| (number * 1e6).round_ties_even() / 1e6;
+        let (months, days) = (scale(self.months.into()), scale(self.days.into()));
+        let month_days = rounded(months.fract() * 30.0);
+        let seconds = rounded((days.fract() + month_days.fract()) * 86_400.0);
+        let days = days.trunc() + month_days.trunc() + (seconds / 86_400.0).trunc();
+        let micros = (scale(self.micros as f64) + seconds % 86_400.0 * 1e6).round_ties_even();
+
         let fits = |number: f64, max: f64| number.is_finite() && number.abs() <= max;
         let all_fit =
             fits(months, f64::from(i32::MAX)) && fits(days, f64::from(i32::MAX)) && fits(micros, 9.2e18);
-        all_fit.then_some(Self { months: months as i32, days: days as i32, micros: micros.round() as i64 })
+        all_fit.then_some(Self { months: months as i32, days: days as i32, micros: micros as i64 })
     }
 
     /// Whole days out of its time.

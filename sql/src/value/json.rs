@@ -54,6 +54,52 @@ impl<'de> Deserialize<'de> for Members<'de> {
     }
 }
 
+/// The outermost level of a `json` value. Its parts keep their text, their order and their duplicates.
+pub(crate) enum JsonParts<'a> {
+    Object(Vec<(String, &'a str)>),
+    Array(Vec<&'a str>),
+    Scalar,
+}
+
+impl<'a> JsonParts<'a> {
+    pub(crate) fn of(text: &'a str) -> Result<Self> {
+        reserve(text.len() * size_of::<&str>())?;
+        Ok(match text.trim_start().as_bytes().first() {
+            Some(b'[') => {
+                let elements: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid)?;
+                Self::Array(elements.into_iter().map(RawValue::get).collect())
+            }
+            Some(b'{') => {
+                let members: Members<'_> = serde_json::from_str(text).map_err(invalid)?;
+                Self::Object(members.0.into_iter().map(|(name, raw)| (name, raw.get())).collect())
+            }
+            _ => Self::Scalar,
+        })
+    }
+
+    /// The last member of that name.
+    pub(crate) fn member(&self, name: &str) -> Option<&'a str> {
+        let Self::Object(members) = self else { return None };
+        members.iter().rfind(|(other, _)| other == name).map(|(_, text)| *text)
+    }
+
+    /// The element of that number, from the end where it is negative.
+    pub(crate) fn element(&self, number: i64) -> Option<&'a str> {
+        let Self::Array(elements) = self else { return None };
+        let at = if number < 0 { number + elements.len() as i64 } else { number };
+        elements.get(usize::try_from(at).ok()?).copied()
+    }
+
+    /// A part as SQL text: a string without its quotes, and none for `null`.
+    pub(crate) fn unquoted(text: &str) -> Result<Option<String>> {
+        match text.trim() {
+            "null" => Ok(None),
+            string if string.starts_with('"') => serde_json::from_str(string).map(Some).map_err(invalid),
+            other => Ok(Some(other.to_owned())),
+        }
+    }
+}
+
 impl Json {
     /// Reads a text.
     ///

@@ -32,7 +32,8 @@ impl Default for Zone {
     }
 }
 
-fn at(micros: i64) -> Timestamp {
+/// A moment in microseconds since 2000, as the time zone database counts it.
+pub(crate) fn at(micros: i64) -> Timestamp {
     let micros = micros.saturating_add(TO_2000).clamp(-KNOWN_MAX, KNOWN_MAX);
     Timestamp::from_microsecond(micros).unwrap_or(Timestamp::UNIX_EPOCH)
 }

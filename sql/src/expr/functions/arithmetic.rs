@@ -1,6 +1,6 @@
 //! The operators of numbers, and functions of them.
 
-use super::{Environment, Function, f, float_at, int_at, invalid, lax};
+use super::{Environment, Function, f, float_at, int_at, invalid, lax, local};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{Float4, Float8, Int2, Int4, Int8, Numeric};
 use crate::value::{Decimal, Value, bounds};
@@ -101,28 +101,12 @@ fn logarithm(number: f64) -> Result<f64> {
     Ok(number.ln())
 }
 
-/// Computes with a floating-point number, and answers with the digits that it has.
-fn through_float(number: Result<f64>) -> Result<Value> {
-    let exact = Decimal::from_f64(number?, 16).ok_or_else(|| out_of_range(Numeric))?;
-    Ok(Value::numeric(exact.with_scale(exact.scale().max(16))))
+fn power(args: &[Value], _: &Environment) -> Result<Value> {
+    numeric(decimal(args, 0).power(&decimal(args, 1))?)
 }
 
-fn power(args: &[Value], _: &Environment) -> Result<Value> {
-    let (base, exponent) = (decimal(args, 0), decimal(args, 1));
-    let whole = exponent.to_i64().filter(|whole| Decimal::from(*whole).cmp(&exponent).is_eq());
-    if let Some(whole) = whole {
-        if base.is_zero() && whole < 0 {
-            return Err(SqlError::new("2201F", "zero raised to a negative power is undefined"));
-        }
-        return numeric(base.power(whole).ok_or_else(|| out_of_range(Numeric))?);
-    }
-    if base.signum() < 0 {
-        return Err(SqlError::new(
-            "2201F",
-            "a negative number raised to a non-integer power yields a complex result",
-        ));
-    }
-    through_float(Ok(base.to_f64().powf(exponent.to_f64())))
+fn log10(args: &[Value], _: &Environment) -> Result<Value> {
+    numeric(decimal(args, 0).log(&10.into())?)
 }
 
 fn common_divisor(left: i64, right: i64) -> i64 {
@@ -233,17 +217,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
         root.map(Value::numeric)
             .ok_or_else(|| SqlError::new("2201F", "cannot take square root of a negative number"))
     }),
-    f("exp", &[Numeric], Numeric, |args, _| through_float(Ok(decimal(args, 0).to_f64().exp()))),
-    f("ln", &[Numeric], Numeric, |args, _| through_float(logarithm(decimal(args, 0).to_f64()))),
-    f("log", &[Numeric], Numeric, |args, _| {
-        through_float(logarithm(decimal(args, 0).to_f64()).map(|_| decimal(args, 0).to_f64().log10()))
-    }),
-    f("log", &[Numeric, Numeric], Numeric, |args, _| {
-        through_float(
-            logarithm(decimal(args, 1).to_f64())
-                .and_then(|top| Ok(top / logarithm(decimal(args, 0).to_f64())?)),
-        )
-    }),
+    f("exp", &[Numeric], Numeric, |args, _| numeric(decimal(args, 0).exp()?)),
+    f("ln", &[Numeric], Numeric, |args, _| numeric(decimal(args, 0).ln()?)),
+    f("log", &[Numeric], Numeric, log10),
+    local(f("log10", &[Numeric], Numeric, log10)),
+    exact!("log", |base, number| number.log(base)),
     f("sqrt", &[Float8], Float8, |args, _| root(float_at(args, 0)).map(Value::Float)),
     f("ln", &[Float8], Float8, |args, _| logarithm(float_at(args, 0)).map(Value::Float)),
     f("log", &[Float8], Float8, |args, _| {

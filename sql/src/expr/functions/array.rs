@@ -1,6 +1,6 @@
 //! Functions and operators of arrays.
 
-use super::{ANY, ANY_ARRAY, Function, Returns, f, int_at, lax, same};
+use super::{ANY, ANY_ARRAY, Function, Returns, f, int_at, lax, local, same};
 use crate::effort::{STEP, spend};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{Bool, Int4, Text};
@@ -12,10 +12,6 @@ fn array(args: &[Value], at: usize) -> Arc<Array> {
         Some(Value::Array(array)) => array.clone(),
         _ => Arc::new(Array::default()),
     }
-}
-
-fn of(elements: Vec<Value>) -> Result<Value> {
-    Ok(Value::Array(Arc::new(Array::of(elements))))
 }
 
 fn bound(args: &[Value], upper: bool) -> Result<Value> {
@@ -46,17 +42,61 @@ fn contains(whole: &Array, part: &Array) -> Result<Value> {
     Ok(Value::Bool(!finds(whole, part, false)?))
 }
 
+/// Appends the elements of an array, or a lower-dimensional array as one element. The first one keeps its lower bounds.
 fn cat(args: &[Value]) -> Result<Value> {
-    match (&args[0], &args[1]) {
-        (Value::Null, other) | (other, Value::Null) => Ok(other.clone()),
-        _ => {
-            let (left, right) = (array(args, 0), array(args, 1));
-            if left.dimensions.len() > 1 || right.dimensions.len() > 1 {
-                return Err(SqlError::unsupported("joining arrays of several dimensions"));
-            }
-            of(left.elements.iter().chain(&right.elements).cloned().collect())
-        }
+    let (left, right) = (array(args, 0), array(args, 1));
+    if args[0].is_null() || left.elements.is_empty() && !args[1].is_null() {
+        return Ok(args[1].clone());
     }
+    if right.elements.is_empty() {
+        return Ok(args[0].clone());
+    }
+    let (outer, inner) =
+        if left.dimensions.len() < right.dimensions.len() { (&right, &left) } else { (&left, &right) };
+    let mut dimensions = outer.dimensions.clone();
+    dimensions[0].0 += match &inner.dimensions[..] {
+        [(length, _), rest @ ..] if *rest == dimensions[1..] => *length,
+        all if *all == dimensions[1..] => 1,
+        _ => {
+            return Err(SqlError::new(state::ARRAY_SUBSCRIPT_ERROR, "cannot concatenate incompatible arrays"));
+        }
+    };
+    let elements = left.elements.iter().chain(&right.elements).cloned().collect();
+    Ok(Value::Array(Arc::new(Array { dimensions, elements })))
+}
+
+/// Other elements with the lower bound of a one-dimensional array.
+fn numbered_as(array: &Array, elements: Vec<Value>) -> Result<Value> {
+    let mut numbered = Array::of(elements);
+    numbered.dimensions.iter_mut().zip(&array.dimensions).for_each(|(new, old)| new.1 = old.1);
+    Ok(Value::Array(Arc::new(numbered)))
+}
+
+/// Adds an element at the start or at the end of the array that is argument `at`.
+fn extend(args: &[Value], at: usize) -> Result<Value> {
+    let array = array(args, at);
+    if array.dimensions.len() > 1 {
+        return Err(SqlError::new("22000", "argument must be empty or one-dimensional array"));
+    }
+    numbered_as(&array, [&args[..at], &array.elements, &args[at + 1..]].concat())
+}
+
+fn remove(args: &[Value]) -> Result<Value> {
+    let Value::Array(array) = &args[0] else { return Ok(Value::Null) };
+    if array.dimensions.len() > 1 {
+        return Err(SqlError::unsupported("removing elements from multidimensional arrays"));
+    }
+    numbered_as(
+        array,
+        array.elements.iter().filter(|element| compare(element, &args[1]).is_ne()).cloned().collect(),
+    )
+}
+
+/// `array[1:2][3:4]`: the array, then two bounds for each dimension.
+fn slice(args: &[Value]) -> Result<Value> {
+    let bounds: Vec<[i64; 2]> =
+        (1..args.len()).step_by(2).map(|at| [int_at(args, at), int_at(args, at + 1)]).collect();
+    Ok(Value::Array(Arc::new(array(args, 0).slice(&bounds))))
 }
 
 fn position(args: &[Value]) -> Result<Value> {
@@ -67,16 +107,17 @@ fn position(args: &[Value]) -> Result<Value> {
     }
     spend(array.elements.len() * STEP)?;
     let found = array.elements.iter().position(|element| compare(element, wanted).is_eq());
-    Ok(found.map_or(Value::Null, |at| Value::Int(at as i64 + 1)))
+    Ok(found.map_or(Value::Null, |at| Value::Int(at as i64 + i64::from(array.dimensions[0].1))))
 }
 
 pub(super) const FUNCTIONS: &[Function] = &[
     same("||", &[ANY_ARRAY, ANY_ARRAY], Returns::Same(0), |args, _| cat(args)),
-    same("||", &[ANY_ARRAY, ANY], Returns::Same(0), |args, _| {
-        of(array(args, 0).elements.iter().chain([&args[1]]).cloned().collect())
-    }),
-    same("||", &[ANY, ANY_ARRAY], Returns::Same(1), |args, _| {
-        of([&args[0]].into_iter().chain(&array(args, 1).elements).cloned().collect())
+    same("||", &[ANY_ARRAY, ANY], Returns::Same(0), |args, _| extend(args, 0)),
+    same("||", &[ANY, ANY_ARRAY], Returns::Same(1), |args, _| extend(args, 1)),
+    local(Function {
+        variadic: true,
+        strict: true,
+        ..same("[:]", &[ANY_ARRAY, Int4], Returns::Same(0), |args, _| slice(args))
     }),
     f("@>", &[ANY_ARRAY, ANY_ARRAY], Bool, |args, _| contains(&array(args, 0), &array(args, 1))),
     f("<@", &[ANY_ARRAY, ANY_ARRAY], Bool, |args, _| contains(&array(args, 1), &array(args, 0))),
@@ -95,33 +136,17 @@ pub(super) const FUNCTIONS: &[Function] = &[
         count => Ok(Value::Int(count as i64)),
     }),
     f("cardinality", &[ANY_ARRAY], Int4, |args, _| Ok(Value::Int(array(args, 0).elements.len() as i64))),
-    same("array_append", &[ANY_ARRAY, ANY], Returns::Same(0), |args, _| {
-        of(array(args, 0).elements.iter().chain([&args[1]]).cloned().collect())
-    }),
-    same("array_prepend", &[ANY, ANY_ARRAY], Returns::Same(1), |args, _| {
-        of([&args[0]].into_iter().chain(&array(args, 1).elements).cloned().collect())
-    }),
+    same("array_append", &[ANY_ARRAY, ANY], Returns::Same(0), |args, _| extend(args, 0)),
+    same("array_prepend", &[ANY, ANY_ARRAY], Returns::Same(1), |args, _| extend(args, 1)),
     same("array_cat", &[ANY_ARRAY, ANY_ARRAY], Returns::Same(0), |args, _| cat(args)),
-    same("array_remove", &[ANY_ARRAY, ANY], Returns::Same(0), |args, _| {
-        if args[0].is_null() {
-            Ok(Value::Null)
-        } else {
-            of(array(args, 0)
-                .elements
-                .iter()
-                .filter(|element| compare(element, &args[1]).is_ne())
-                .cloned()
-                .collect())
-        }
-    }),
+    same("array_remove", &[ANY_ARRAY, ANY], Returns::Same(0), |args, _| remove(args)),
     same("array_replace", &[ANY_ARRAY, ANY, ANY], Returns::Same(0), |args, _| {
-        if args[0].is_null() {
-            return Ok(Value::Null);
-        }
+        let Value::Array(array) = &args[0] else { return Ok(Value::Null) };
         let other = |element: &Value| {
             if compare(element, &args[1]).is_eq() { args[2].clone() } else { element.clone() }
         };
-        of(array(args, 0).elements.iter().map(other).collect())
+        let elements = array.elements.iter().map(other).collect();
+        Ok(Value::Array(Arc::new(Array { dimensions: array.dimensions.clone(), elements })))
     }),
     lax("array_position", &[ANY_ARRAY, ANY], Int4, |args, _| {
         if args[0].is_null() { Ok(Value::Null) } else { position(args) }

@@ -1,10 +1,10 @@
 //! `json` and `jsonb`. A value of `json` is a text, and is read again each time.
 
-use super::{ANY, Environment, Function, f, int_at, invalid, lax, text_at, variadic};
+use super::{ANY, Environment, Function, f, int_at, invalid, lax, local, text_at, variadic};
 use crate::error::{Result, SqlError, state};
 use crate::expr::aggregate::to_json;
 use crate::types::Type::{self, Bool, Int4, Json as Plain, Jsonb, Text};
-use crate::value::{Json, Value, natural_type, to_text};
+use crate::value::{Json, JsonParts, Value, natural_type};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -20,8 +20,30 @@ fn shown(found: Option<&Json>) -> Value {
     found.map_or(Value::Null, |json| Value::Json(Arc::new(json.clone())))
 }
 
-fn shown_plain(found: Option<&Json>) -> Value {
-    found.map_or(Value::Null, |json| Value::text(json.to_string()))
+/// A part of a `json` value, as it was written.
+fn shown_plain(found: Option<&str>) -> Result<Value> {
+    Ok(found.map_or(Value::Null, Value::text))
+}
+
+/// The same as text.
+pub(super) fn plain_as_text(found: Option<&str>) -> Result<Value> {
+    Ok(found.map(JsonParts::unquoted).transpose()?.flatten().map_or(Value::Null, Value::text))
+}
+
+fn parts(args: &[Value]) -> Result<JsonParts<'_>> {
+    JsonParts::of(text_at(args, 0))
+}
+
+fn plain_at_path(args: &[Value]) -> Result<Option<&str>> {
+    let mut text = text_at(args, 0).trim();
+    for step in path(args) {
+        let parts = JsonParts::of(text)?;
+        let Some(part) = parts.member(&step).or_else(|| parts.element(step.parse().ok()?)) else {
+            return Ok(None);
+        };
+        text = part;
+    }
+    Ok(Some(text))
 }
 
 fn as_text(found: Option<&Json>) -> Value {
@@ -166,15 +188,45 @@ fn of_value(value: &Value) -> Json {
     to_json(value, natural_type(value))
 }
 
-fn build_object(args: &[Value]) -> Result<Vec<(String, Json)>> {
+/// The members of an object, from alternating keys and values.
+fn members<T>(args: &[Value], member: impl Fn(&Value, &Value) -> Result<T>) -> Result<Vec<T>> {
     if !args.len().is_multiple_of(2) {
         return Err(invalid("argument list must have even number of elements"));
     }
-    let member = |pair: &[Value]| match &pair[0] {
-        Value::Null => Err(invalid("argument 1: key must not be null")),
-        name => Ok((to_text(name, natural_type(name)), of_value(&pair[1]))),
-    };
-    args.chunks(2).map(member).collect()
+    if args.iter().step_by(2).any(Value::is_null) {
+        return Err(invalid("key must not be null"));
+    }
+    args.chunks(2).map(|pair| member(&pair[0], &pair[1])).collect()
+}
+
+fn key_is_not_scalar() -> SqlError {
+    invalid("key value must be scalar, not array, composite, or json")
+}
+
+fn build_object(args: &[Value]) -> Result<Vec<(String, Json)>> {
+    members(args, |key, value| match of_value(key) {
+        Json::Array(_) | Json::Object(_) => Err(key_is_not_scalar()),
+        key => Ok((key.to_plain_text().ok_or_else(key_is_not_scalar)?, of_value(value))),
+    })
+}
+
+/// `json_build_object` of arguments that are `json` already.
+fn join_members(args: &[Value], _: &Environment) -> Result<Value> {
+    let members = members(args, |key, value| {
+        let (key, value) = (key.as_text().unwrap_or_default().trim(), value.as_text().unwrap_or("null"));
+        match key.as_bytes().first() {
+            Some(b'[' | b'{') => Err(key_is_not_scalar()),
+            Some(b'"') => Ok(format!("{key} : {value}")),
+            _ => Ok(format!("\"{key}\" : {value}")),
+        }
+    })?;
+    Ok(Value::text(format!("{{{}}}", members.join(", "))))
+}
+
+/// The same for `json_build_array`.
+fn join_elements(args: &[Value], _: &Environment) -> Result<Value> {
+    let elements: Vec<&str> = args.iter().map(|element| element.as_text().unwrap_or("null")).collect();
+    Ok(Value::text(format!("[{}]", elements.join(", "))))
 }
 
 fn jsonb(json: Json) -> Result<Value> {
@@ -198,16 +250,16 @@ const TEXTS: Type = Type::Array(&Text);
 pub(super) const FUNCTIONS: &[Function] = &[
     f("->", &[Jsonb, Text], Jsonb, |args, _| Ok(shown(json(args, 0)?.member(text_at(args, 1))))),
     f("->", &[Jsonb, Int4], Jsonb, |args, _| element(args, shown)),
-    f("->", &[Plain, Text], Plain, |args, _| Ok(shown_plain(json(args, 0)?.member(text_at(args, 1))))),
-    f("->", &[Plain, Int4], Plain, |args, _| Ok(shown_plain(json(args, 0)?.element(int_at(args, 1))))),
+    f("->", &[Plain, Text], Plain, |args, _| shown_plain(parts(args)?.member(text_at(args, 1)))),
+    f("->", &[Plain, Int4], Plain, |args, _| shown_plain(parts(args)?.element(int_at(args, 1)))),
     f("->>", &[Jsonb, Text], Text, |args, _| Ok(as_text(json(args, 0)?.member(text_at(args, 1))))),
     f("->>", &[Jsonb, Int4], Text, |args, _| element(args, as_text)),
-    f("->>", &[Plain, Text], Text, |args, _| Ok(as_text(json(args, 0)?.member(text_at(args, 1))))),
-    f("->>", &[Plain, Int4], Text, |args, _| Ok(as_text(json(args, 0)?.element(int_at(args, 1))))),
+    f("->>", &[Plain, Text], Text, |args, _| plain_as_text(parts(args)?.member(text_at(args, 1)))),
+    f("->>", &[Plain, Int4], Text, |args, _| plain_as_text(parts(args)?.element(int_at(args, 1)))),
     f("#>", &[Jsonb, TEXTS], Jsonb, |args, _| at_path(args, shown)),
-    f("#>", &[Plain, TEXTS], Plain, |args, _| at_path(args, shown_plain)),
+    f("#>", &[Plain, TEXTS], Plain, |args, _| shown_plain(plain_at_path(args)?)),
     f("#>>", &[Jsonb, TEXTS], Text, |args, _| at_path(args, as_text)),
-    f("#>>", &[Plain, TEXTS], Text, |args, _| at_path(args, as_text)),
+    f("#>>", &[Plain, TEXTS], Text, |args, _| plain_as_text(plain_at_path(args)?)),
     f("@>", &[Jsonb, Jsonb], Bool, |args, _| Ok(Value::Bool(json(args, 0)?.contains(&*json(args, 1)?)))),
     f("<@", &[Jsonb, Jsonb], Bool, |args, _| Ok(Value::Bool(json(args, 1)?.contains(&*json(args, 0)?)))),
     f("?", &[Jsonb, Text], Bool, |args, _| Ok(Value::Bool(has_key(&*json(args, 0)?, text_at(args, 1))))),
@@ -241,20 +293,22 @@ pub(super) const FUNCTIONS: &[Function] = &[
             serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         Ok(Value::text(serde_json::to_string_pretty(&value).map_err(|error| invalid(error.to_string()))?))
     }),
-    f("json_time", &[Type::Timestamptz], Text, |args, _| match to_json(&args[0], Type::Timestamptz) {
-        Json::Text(text) => Ok(Value::text(text)),
-        _ => Ok(Value::Null),
-    }),
-    f("to_json", &[ANY], Plain, |args, _| plain(of_value(&args[0]))),
     f("to_jsonb", &[ANY], Jsonb, |args, _| jsonb(of_value(&args[0]))),
-    f("row_to_json", &[Type::Record], Plain, |args, _| plain(of_value(&args[0]))),
-    variadic("json_build_object", &[ANY], Plain, |args, _| plain(Json::Object(build_object(args)?))),
     variadic("jsonb_build_object", &[ANY], Jsonb, |args, _| jsonb(Json::object(build_object(args)?))),
-    variadic("json_build_array", &[ANY], Plain, |args, _| {
-        plain(Json::Array(args.iter().map(of_value).collect()))
-    }),
     variadic("jsonb_build_array", &[ANY], Jsonb, |args, _| {
         jsonb(Json::Array(args.iter().map(of_value).collect()))
+    }),
+    local(variadic("json_build_object", &[Plain], Plain, join_members)),
+    local(variadic("json_build_array", &[Plain], Plain, join_elements)),
+    // The binder does not choose the next five. Nodes of the previous release push them down.
+    f("json_time", &[Type::Timestamptz], Text, |args, _| {
+        Ok(as_text(Some(&to_json(&args[0], Type::Timestamptz))))
+    }),
+    f("to_json", &[ANY], Plain, |args, _| plain(of_value(&args[0]))),
+    f("row_to_json", &[Type::Record], Plain, |args, _| plain(of_value(&args[0]))),
+    variadic("json_build_object", &[ANY], Plain, |args, _| plain(Json::Object(build_object(args)?))),
+    variadic("json_build_array", &[ANY], Plain, |args, _| {
+        plain(Json::Array(args.iter().map(of_value).collect()))
     }),
     variadic("jsonb_extract_path_text", &[Jsonb, Text], Text, |args, _| {
         Ok(as_text(json(args, 0)?.at_path(args[1..].iter().map(|step| step.as_text().unwrap_or_default()))))

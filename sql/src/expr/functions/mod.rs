@@ -65,6 +65,8 @@ pub struct Function {
     pub returns: Returns,
     /// It answers NULL where an argument is NULL, without being asked.
     pub strict: bool,
+    /// Nodes of the previous release do not know it, so it is never pushed down.
+    is_local: bool,
     /// What computes it.
     pub run: Run,
 }
@@ -83,7 +85,20 @@ impl PartialEq for Function {
 
 /// A function that answers NULL where an argument is NULL.
 const fn f(name: &'static str, args: &'static [Type], returns: Type, run: Run) -> Function {
-    Function { name, args, variadic: false, returns: Returns::Is(returns), strict: true, run }
+    Function {
+        name,
+        args,
+        variadic: false,
+        returns: Returns::Is(returns),
+        strict: true,
+        is_local: false,
+        run,
+    }
+}
+
+/// See [`Function::is_local`].
+const fn local(function: Function) -> Function {
+    Function { is_local: true, ..function }
 }
 
 /// A function that is told of NULL.
@@ -135,7 +150,7 @@ impl Function {
     pub(crate) fn is_portable(&'static self) -> bool {
         let asks_session = [system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS];
         let is_among = |functions: &&[Function]| functions.iter().any(|function| function == self);
-        self.name != "random" && !asks_session.iter().any(is_among)
+        !self.is_local && self.name != "random" && !asks_session.iter().any(is_among)
     }
 
     /// Whether a call has an effect, or may answer differently each time within one statement.
@@ -156,6 +171,7 @@ impl Function {
         if !self.takes(args.len()) {
             return None;
         }
+        self.common_element(args)?;
         let (mut exact, mut preferred) = (0, 0);
         for (at, &given) in args.iter().enumerate() {
             let wanted = self.arg(at)?;
@@ -179,15 +195,30 @@ impl Function {
         Some((exact, preferred))
     }
 
+    /// The type that the elements of its arrays share with the elements beside them. None if they cannot be cast to one type.
+    fn common_element(&self, args: &[Type]) -> Option<Type> {
+        if !self.args.contains(&ANY_ARRAY) {
+            return Some(Type::Text);
+        }
+        let given = |wanted: Type| {
+            self.args.iter().zip(args).filter(move |(ty, _)| **ty == wanted).map(|(_, ty)| *ty)
+        };
+        let is_implicit = |from, to| can_cast(from, to) == Some(CastKind::Implicit);
+        let mut common = Type::Unknown;
+        for ty in given(ANY_ARRAY).filter_map(Type::element).chain(given(ANY)) {
+            if !is_implicit(ty, common) {
+                common = is_implicit(common, ty).then_some(ty)?;
+            }
+        }
+        if common == Type::Unknown { Some(Type::Text) } else { common.array().map(|_| common) }
+    }
+
     /// The types that its arguments are cast to, and the type of its result.
     pub fn types(&self, args: &[Type]) -> (Vec<Type>, Type) {
-        let array = args.iter().find(|ty| ty.element().is_some()).copied();
+        let element = self.common_element(args).unwrap_or(Type::Text);
         let cast_to = |(at, &given): (usize, &Type)| match self.arg(at) {
-            Some(ANY_ARRAY) if given == Type::Unknown => array.unwrap_or(Type::Array(&Type::Text)),
-            // An element beside its array has its type.
-            Some(ANY) if self.args.contains(&ANY_ARRAY) && !matches!(given, Type::Array(_)) => {
-                array.and_then(Type::element).unwrap_or(given)
-            }
+            Some(ANY_ARRAY) if given.element() != Some(element) => element.array().unwrap_or(given),
+            Some(ANY) if self.args.contains(&ANY_ARRAY) => element,
             Some(ANY) if given == Type::Unknown => Type::Text,
             Some(ANY) if !given.is_plain() && matches!(self.returns, Returns::Is(Type::Text)) => Type::Text,
             Some(ANY | ANY_ARRAY) | None => given,

@@ -1,6 +1,6 @@
 //! Patterns: `LIKE`, and regular expressions.
 
-use super::{Environment, Function, f, text_at};
+use super::{Environment, Function, f, local, text_at};
 use crate::effort::{STEP, TURN, reserve, spend};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{self, Bool, Int4, Name, Text};
@@ -209,7 +209,15 @@ pub(super) fn all_groups(args: &[Value]) -> Result<Vec<Value>> {
 /// The parts of a text between matches.
 pub(super) fn split(args: &[Value]) -> Result<Vec<Value>> {
     let regex = compile(text_at(args, 0), text_at(args, 1), text_at(args, 2))?;
-    size::collect(regex.split(text_at(args, 0)).map(Value::text).map(Ok))
+    let (text, mut start) = (text_at(args, 0), 0);
+    // An empty match does not split at either end of the text, or right after another match.
+    let parts = regex.find_iter(text).filter_map(|found| {
+        let splits = found.start() < text.len() && found.end() > start;
+        splits.then(|| &text[std::mem::replace(&mut start, found.end())..found.start()])
+    });
+    let mut parts = size::collect(parts.map(Value::text).map(Ok))?;
+    parts.push(Value::text(&text[start..]));
+    Ok(parts)
 }
 
 fn first_match(args: &[Value]) -> Result<Value> {
@@ -246,6 +254,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("regexp_split_to_array", &[Text, Text], TEXTS, |args, _| {
         Ok(Value::Array(Arc::new(Array::of(split(args)?))))
     }),
+    local(f("regexp_split_to_array", &[Text, Text, Text], TEXTS, |args, _| {
+        Ok(Value::Array(Arc::new(Array::of(split(args)?))))
+    })),
     f("substring", &[Text, Text], Text, |args, _| {
         let regex = compile(text_at(args, 0), text_at(args, 1), "")?;
         let found = regex.captures(text_at(args, 0)).and_then(|captures| {

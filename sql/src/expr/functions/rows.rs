@@ -1,12 +1,13 @@
 //! Functions that answer several rows: in `FROM`, and in what is selected.
 
 use super::super::Environment;
-use super::pattern;
+use super::json::plain_as_text;
+use super::{pattern, text_at};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{
     self, Int4, Int8, Interval as Span, Json as Plain, Jsonb, Numeric, Text, Timestamp, Timestamptz,
 };
-use crate::value::{Decimal, Json, Value};
+use crate::value::{Decimal, Json, JsonParts, Value};
 use std::iter::successors;
 use std::sync::Arc;
 
@@ -132,7 +133,6 @@ fn unnest(args: &[Value], _: &Environment) -> Result<Rows> {
 fn json(args: &[Value]) -> Result<Arc<Json>> {
     match args.first() {
         Some(Value::Json(json)) => crate::effort::reserve(json.weight()).map(|()| json.clone()),
-        Some(Value::Text(text)) => Json::parse(text).map(Arc::new),
         _ => Ok(Arc::new(Json::Null)),
     }
 }
@@ -158,8 +158,22 @@ fn shown(json: Json) -> Value {
     Value::Json(Arc::new(json))
 }
 
-fn plain(json: Json) -> Value {
-    Value::text(json.to_string())
+/// The elements of a `json` array, as they were written.
+fn plain_elements(args: &[Value]) -> Result<Vec<&str>> {
+    match JsonParts::of(text_at(args, 0))? {
+        JsonParts::Array(elements) => Ok(elements),
+        _ if args[0].is_null() => Ok(Vec::new()),
+        _ => Err(super::invalid("cannot extract elements from a non-array")),
+    }
+}
+
+/// The same for the members of an object.
+fn plain_members(args: &[Value]) -> Result<Vec<(String, &str)>> {
+    match JsonParts::of(text_at(args, 0))? {
+        JsonParts::Object(members) => Ok(members),
+        _ if args[0].is_null() => Ok(Vec::new()),
+        _ => Err(super::invalid("cannot call a function of objects on a non-object")),
+    }
 }
 
 fn as_text(json: Json) -> Value {
@@ -205,13 +219,13 @@ const FUNCTIONS: &[RowsFunction] = &[
         one(elements(args)?.into_iter().map(shown))
     }),
     f("json_array_elements", &[Plain], 0, &[("value", Plain)], |args, _| {
-        one(elements(args)?.into_iter().map(plain))
+        one(plain_elements(args)?.into_iter().map(Value::text).collect::<Vec<_>>())
     }),
     f("jsonb_array_elements_text", &[Jsonb], 0, &[("value", Text)], |args, _| {
         one(elements(args)?.into_iter().map(as_text))
     }),
     f("json_array_elements_text", &[Plain], 0, &[("value", Text)], |args, _| {
-        one(elements(args)?.into_iter().map(as_text))
+        one(plain_elements(args)?.into_iter().map(Some).map(plain_as_text).collect::<Result<Vec<_>>>()?)
     }),
     f("jsonb_each", &[Jsonb], 0, &[("key", Text), ("value", Jsonb)], |args, _| {
         rows(members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), shown(value)]))
@@ -219,11 +233,20 @@ const FUNCTIONS: &[RowsFunction] = &[
     f("jsonb_each_text", &[Jsonb], 0, &[("key", Text), ("value", Text)], |args, _| {
         rows(members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), as_text(value)]))
     }),
+    f("json_each", &[Plain], 0, &[("key", Text), ("value", Plain)], |args, _| {
+        let all =
+            plain_members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), Value::text(value)]);
+        rows(all.collect::<Vec<_>>().into_iter())
+    }),
+    f("json_each_text", &[Plain], 0, &[("key", Text), ("value", Text)], |args, _| {
+        let row = |(name, value): (String, &str)| Ok(vec![Value::text(name), plain_as_text(Some(value))?]);
+        rows(plain_members(args)?.into_iter().map(row).collect::<Result<Vec<_>>>()?.into_iter())
+    }),
     f("jsonb_object_keys", &[Jsonb], 0, &[("jsonb_object_keys", Text)], |args, _| {
         one(members(args)?.into_iter().map(|(name, _)| Value::text(name)))
     }),
     f("json_object_keys", &[Plain], 0, &[("json_object_keys", Text)], |args, _| {
-        one(members(args)?.into_iter().map(|(name, _)| Value::text(name)))
+        one(plain_members(args)?.into_iter().map(|(name, _)| Value::text(name)).collect::<Vec<_>>())
     }),
     f("regexp_split_to_table", &[Text, Text, Text], 1, &[("regexp_split_to_table", Text)], |args, _| {
         if args.iter().take(2).any(Value::is_null) { one([]) } else { one(pattern::split(args)?) }

@@ -114,7 +114,7 @@ pub(crate) fn quote_name(name: &str) -> String {
 /// A text as a statement has to write it.
 pub(crate) fn quote_text(text: &str) -> String {
     let quoted = text.replace('\'', "''");
-    if text.contains('\\') { format!(" E'{}'", quoted.replace('\\', "\\\\")) } else { format!("'{quoted}'") }
+    if text.contains('\\') { format!("E'{}'", quoted.replace('\\', "\\\\")) } else { format!("'{quoted}'") }
 }
 
 /// The number that comes next, or 0.

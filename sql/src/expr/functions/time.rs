@@ -1,13 +1,13 @@
 //! Dates, times and intervals.
 
 use super::to_char::{span_to_char, to_char};
-use super::{Function, f, float_at, int_at, invalid, text_at};
+use super::{Function, f, float_at, int_at, invalid, local, text_at};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{
     self, Date, Float8, Int4, Interval as Span, Numeric, Text, Time, Timestamp, Timestamptz,
 };
 use crate::value::zone::{Zone, present};
-use crate::value::{DAY, DateParts, Decimal, Interval, Value, date_of, days_from_civil};
+use crate::value::{DAY, DateParts, Decimal, Interval, Value, abbreviated_zone, date_of, days_from_civil};
 
 /// Microseconds from 1970 to 2000.
 const TO_2000: i64 = 10_957 * DAY;
@@ -35,25 +35,23 @@ fn timestamp(at: Option<i64>) -> Result<Value> {
 }
 
 /// A moment as local time.
-fn local(args: &[Value], at: usize) -> i64 {
+fn local_time(args: &[Value], at: usize) -> i64 {
     present().to_local(moment(args, at))
-}
-
-/// A local time as a moment.
-fn global(value: Value) -> Value {
-    match value {
-        Value::Timestamp(local) => Value::Timestamp(present().to_utc(local)),
-        other => other,
-    }
 }
 
 /// Adds months and days as the calendar has them there, and hours as they pass.
 fn add_in_zone(moment: i64, interval: Interval) -> Result<Value> {
-    let days = Interval { micros: 0, ..interval };
-    match global(add(present().to_local(moment), days)?) {
-        Value::Timestamp(at) => add(at, Interval { micros: interval.micros, ..Interval::default() }),
-        other => Ok(other),
+    let mut at = moment;
+    let none = Interval::default();
+    // A round trip through local time would lose the offset in an hour that comes twice.
+    for step in [Interval { months: interval.months, ..none }, Interval { days: interval.days, ..none }] {
+        if (step.months != 0 || step.days != 0)
+            && let Value::Timestamp(local) = add(present().to_local(at), step)?
+        {
+            at = present().to_utc(local);
+        }
     }
+    add(at, Interval { micros: interval.micros, ..none })
 }
 
 fn days(args: &[Value], at: usize) -> i64 {
@@ -246,8 +244,39 @@ fn truncate(unit: &str, at: i64) -> Result<Value> {
     start.timestamp().map(Value::Timestamp).ok_or_else(|| out_of_range("timestamp"))
 }
 
+/// The same in a time zone. A unit shorter than a day keeps the offset, which matters in an hour that comes twice.
+fn truncate_in_zone(unit: &str, at: i64, zone: &Zone) -> Result<Value> {
+    let local = zone.to_local(at);
+    let Value::Timestamp(start) = truncate(unit, local)? else { return Ok(Value::Null) };
+    let keeps_offset = ["second", "minute", "hour"].iter().any(|short| unit.to_lowercase().contains(short));
+    Ok(Value::Timestamp(if keeps_offset { at - (local - start) } else { zone.to_utc(start) }))
+}
+
+/// `date_bin`: the start of the interval that a timestamp is in, where such intervals follow each other from an origin.
+fn bin(args: &[Value]) -> Result<Value> {
+    let (stride, at, origin) = (span(args, 0), moment(args, 1), moment(args, 2));
+    if matches!(at, i64::MAX | i64::MIN) {
+        return Ok(Value::Timestamp(at));
+    }
+    if matches!(origin, i64::MAX | i64::MIN) {
+        return Err(out_of_range("origin"));
+    }
+    if stride.months != 0 {
+        let message = "timestamps cannot be binned into intervals containing months or years";
+        return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+    }
+    let micros = i64::try_from(stride.length()).map_err(|_| out_of_range("interval"))?;
+    if micros <= 0 {
+        return Err(SqlError::new(state::DATETIME_FIELD_OVERFLOW, "stride must be greater than zero"));
+    }
+    let distance = at.checked_sub(origin).ok_or_else(|| out_of_range("interval"))?;
+    timestamp(at.checked_sub(distance.rem_euclid(micros)))
+}
+
 fn zone(name: &str) -> Result<Zone> {
-    Zone::named(name).ok_or_else(|| invalid(format!("time zone \"{name}\" not recognized")))
+    abbreviated_zone(name)
+        .or_else(|| Zone::named(name))
+        .ok_or_else(|| invalid(format!("time zone \"{name}\" not recognized")))
 }
 
 fn real(number: Decimal) -> Result<Value> {
@@ -264,8 +293,11 @@ fn day(days: i64) -> Result<Value> {
 
 fn make(args: &[Value]) -> Result<DateParts> {
     let [year, month, day] = [0, 1, 2].map(|at| int_at(args, at));
-    let parts = DateParts { year, month: month as u32, day: day as u32, micros: 0 };
-    let exists = (1..=12).contains(&month) && parts.timestamp().is_some_and(|at| date_of(at) == parts);
+    // There is no year 0: -1 is 1 BC.
+    let parts =
+        DateParts { year: year + i64::from(year < 0), month: month as u32, day: day as u32, micros: 0 };
+    let exists =
+        year != 0 && (1..=12).contains(&month) && parts.timestamp().is_some_and(|at| date_of(at) == parts);
     exists.then_some(parts).ok_or_else(|| {
         SqlError::new(
             state::DATETIME_FIELD_OVERFLOW,
@@ -320,7 +352,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("*", &[Float8, Span], Span, |args, _| times(span(args, 1), float_at(args, 0))),
     f("/", &[Span, Float8], Span, |args, _| match float_at(args, 1) {
         0.0 => Err(SqlError::new(state::DIVISION_BY_ZERO, "division by zero")),
-        divisor => times(span(args, 0), 1.0 / divisor),
+        divisor => fitting(span(args, 0).divide(divisor)),
     }),
     f("now", &[], Timestamptz, |_, environment| Ok(Value::Timestamp(environment.now))),
     f("transaction_timestamp", &[], Timestamptz, |_, environment| Ok(Value::Timestamp(environment.now))),
@@ -359,20 +391,16 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("date_part", &[Text, Date], Float8, |args, _| real(field(text_at(args, 0), midnight(args, 1)?, Date)?)),
     f("date_part", &[Text, Span], Float8, |args, _| real(span_field(text_at(args, 0), span(args, 1))?)),
     f("date_trunc", &[Text, Timestamptz], Timestamptz, |args, _| {
-        truncate(text_at(args, 0), local(args, 1)).map(global)
+        truncate_in_zone(text_at(args, 0), moment(args, 1), &present())
     }),
     f("date_trunc", &[Text, Timestamptz, Text], Timestamptz, |args, _| {
-        let zone = zone(text_at(args, 2))?;
-        match truncate(text_at(args, 0), zone.to_local(moment(args, 1)))? {
-            Value::Timestamp(local) => Ok(Value::Timestamp(zone.to_utc(local))),
-            other => Ok(other),
-        }
+        truncate_in_zone(text_at(args, 0), moment(args, 1), &zone(text_at(args, 2))?)
     }),
     f("date_trunc", &[Text, Timestamp], Timestamp, |args, _| truncate(text_at(args, 0), moment(args, 1))),
-    f("age", &[Timestamptz, Timestamptz], Span, |args, _| Ok(age(local(args, 0), local(args, 1)))),
+    f("age", &[Timestamptz, Timestamptz], Span, |args, _| Ok(age(local_time(args, 0), local_time(args, 1)))),
     f("age", &[Timestamp, Timestamp], Span, |args, _| Ok(age(moment(args, 0), moment(args, 1)))),
     f("age", &[Timestamptz], Span, |args, environment| {
-        Ok(age(present().to_local(environment.now).div_euclid(DAY) * DAY, local(args, 0)))
+        Ok(age(present().to_local(environment.now).div_euclid(DAY) * DAY, local_time(args, 0)))
     }),
     f("timezone", &[Text, Timestamptz], Timestamp, |args, _| {
         Ok(Value::Timestamp(zone(text_at(args, 0))?.to_local(moment(args, 1))))
@@ -402,8 +430,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
             timestamp(((seconds * 1e6).round() as i128).saturating_sub(TO_2000.into()).try_into().ok())
         }
     }),
-    f("to_char", &[Timestamptz, Text], Text, |args, _| to_char(local(args, 0), text_at(args, 1))),
-    f("to_char", &[Timestamp, Text], Text, |args, _| to_char(moment(args, 0), text_at(args, 1))),
+    f("to_char", &[Timestamptz, Text], Text, |args, _| {
+        to_char(moment(args, 0), Some(&present()), text_at(args, 1))
+    }),
+    f("to_char", &[Timestamp, Text], Text, |args, _| to_char(moment(args, 0), None, text_at(args, 1))),
     f("to_char", &[Span, Text], Text, |args, _| span_to_char(span(args, 0), text_at(args, 1))),
     f("justify_interval", &[Span], Span, |args, _| fitting(span(args, 0).justify())),
     f("justify_hours", &[Span], Span, |args, _| fitting(span(args, 0).justify_hours())),
@@ -411,13 +441,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("make_interval", &[Int4, Int4, Int4, Int4, Int4, Int4, Float8], Span, |args, _| {
         fitting(make_interval(args))
     }),
-    f("date_bin", &[Span, Timestamptz, Timestamptz], Timestamptz, |args, _| {
-        let width = span(args, 0);
-        let micros = i64::from(width.days) * DAY + width.micros;
-        if width.months != 0 || micros <= 0 {
-            return Err(invalid("stride must be greater than zero and have no months"));
-        }
-        let origin = moment(args, 2);
-        Ok(Value::Timestamp(origin + (moment(args, 1) - origin).div_euclid(micros) * micros))
-    }),
+    f("date_bin", &[Span, Timestamptz, Timestamptz], Timestamptz, |args, _| bin(args)),
+    local(f("date_bin", &[Span, Timestamp, Timestamp], Timestamp, |args, _| bin(args))),
 ];

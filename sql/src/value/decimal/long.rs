@@ -2,7 +2,7 @@
 
 use crate::error::{Result, SqlError, state};
 use num_bigint::{BigInt, Sign};
-use num_traits::{Pow, Signed, Zero};
+use num_traits::{Signed, Zero};
 use std::cmp::Ordering;
 use std::fmt;
 
@@ -27,12 +27,12 @@ pub(super) struct Long {
     pub(super) scale: u32,
 }
 
-fn power_of_ten(exponent: u32) -> BigInt {
+pub(super) fn power_of_ten(exponent: u32) -> BigInt {
     BigInt::from(10).pow(exponent)
 }
 
 /// Divides and rounds, halves away from zero.
-fn divide_rounding(dividend: &BigInt, divisor: &BigInt) -> BigInt {
+pub(super) fn divide_rounding(dividend: &BigInt, divisor: &BigInt) -> BigInt {
     let quotient = dividend / divisor;
     let rest: BigInt = dividend - &quotient * divisor;
     if rest.abs() * 2 < divisor.abs() {
@@ -41,7 +41,7 @@ fn divide_rounding(dividend: &BigInt, divisor: &BigInt) -> BigInt {
     if dividend.is_negative() == divisor.is_negative() { quotient + 1 } else { quotient - 1 }
 }
 
-fn overflow() -> SqlError {
+pub(super) fn overflow() -> SqlError {
     SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
 }
 
@@ -195,23 +195,6 @@ impl Long {
         (weight, group.parse().unwrap_or_default())
     }
 
-    /// The quotient, with as many digits as PostgreSQL gives it.
-    ///
-    /// # Errors
-    /// `22012`.
-    pub(super) fn divide(&self, other: &Self) -> Result<Self> {
-        if other.is_zero() {
-            return Err(SqlError::new(state::DIVISION_BY_ZERO, "division by zero"));
-        }
-        let ((weight, first), (other_weight, other_first)) = (self.first_group(), other.first_group());
-        let quotient_weight = weight - other_weight - i64::from(first <= other_first);
-        let scale = (QUOTIENT_DIGITS_MIN - quotient_weight * 4)
-            .max(i64::from(self.scale))
-            .max(i64::from(other.scale))
-            .clamp(0, QUOTIENT_SCALE_MAX) as u32;
-        Ok(self.divide_to(other, scale))
-    }
-
     /// The quotient, rounded to that many digits behind the point. `other` is not zero.
     pub(super) fn divide_to(&self, other: &Self, scale: u32) -> Self {
         let dividend = &self.digits * power_of_ten(scale + other.scale);
@@ -231,30 +214,13 @@ impl Long {
         Ok(Self { digits: left % right, scale })
     }
 
-    /// To the power of a whole number; none if it gets too large.
-    pub(super) fn power(&self, exponent: i64) -> Option<Self> {
-        let times = u32::try_from(exponent.unsigned_abs()).ok()?;
-        if u64::from(times) * self.digits.bits().max(1) > 400_000 {
-            return None;
-        }
-        let scale = self.scale.checked_mul(times)?;
-        let power = Self { digits: Pow::pow(&self.digits, times), scale };
-        let power = if scale > SCALE_MAX { power.with_scale(SCALE_MAX) } else { power };
-        if exponent >= 0 {
-            // PostgreSQL shows at least 16 digits of what has any behind its point.
-            return Some(if self.scale == 0 { power } else { power.with_scale(self.scale.max(16)) });
-        }
-        Self::from(1).divide(&power).ok()
-    }
-
-    /// Its square root, with at least 15 digits behind the point.
-    pub(super) fn square_root(&self) -> Option<Self> {
+    /// Its square root, with that many digits behind the point.
+    pub(super) fn square_root(&self, scale: u32) -> Option<Self> {
         if self.digits.is_negative() {
             return None;
         }
-        let scale = self.scale.max(15);
         // One digit more than is shown, to round by.
-        let digits = &self.digits * power_of_ten(2 * (scale + 1) - self.scale);
+        let digits = self.truncate(2 * (scale + 1)).with_scale(2 * (scale + 1)).digits;
         Some(Self { digits: digits.sqrt(), scale: scale + 1 }.with_scale(scale))
     }
 

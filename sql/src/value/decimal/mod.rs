@@ -5,6 +5,7 @@
 mod long;
 #[cfg(test)]
 mod tests;
+mod transcendental;
 
 use crate::error::{Result, SqlError, state};
 use long::{Long, QUOTIENT_DIGITS_MIN, QUOTIENT_SCALE_MAX, SCALE_MAX};
@@ -309,14 +310,14 @@ impl Decimal {
         }
     }
 
-    /// To the power of a whole number; none if it gets too large.
-    pub fn power(&self, exponent: i64) -> Option<Self> {
-        self.long().power(exponent).map(Self::from)
+    /// Its square root, with as many digits as PostgreSQL gives it. None if it is negative.
+    pub fn square_root(&self) -> Option<Self> {
+        self.square_root_to(transcendental::result_scale(2 * self.first_group().0 + 1, self.scale()))
     }
 
-    /// Its square root, with at least 15 digits behind the point.
-    pub fn square_root(&self) -> Option<Self> {
-        self.long().square_root().map(Self::from)
+    /// The same with that many digits behind the point.
+    pub(crate) fn square_root_to(&self, scale: u32) -> Option<Self> {
+        self.long().square_root(scale).map(Self::from)
     }
 
     /// The nearest floating-point number.

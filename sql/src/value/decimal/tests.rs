@@ -59,8 +59,8 @@ fn a_number_that_does_not_fit_says_what_would() {
 #[test]
 fn roots_and_powers() {
     assert_eq!(number("2").square_root().expect("positive").to_string(), "1.414213562373095");
-    assert_eq!(number("2").power(10).expect("small").to_string(), "1024");
-    assert_eq!(number("2").power(-1).expect("small").to_string(), "0.50000000000000000000");
+    assert_eq!(number("2").power(&10.into()).expect("small").to_string(), "1024.0000000000000000");
+    assert_eq!(number("2").power(&(-1).into()).expect("small").to_string(), "0.5000000000000000");
 }
 
 /// Whatever fits into a register must come to the same as with long numbers.
@@ -112,11 +112,9 @@ fn short_numbers_are_computed_like_long_ones() {
             same(short.multiply(&other), long.multiply(&other_long), what.clone());
             assert_eq!(short.cmp(&other), long.cmp(&other_long), "{what}");
             if !other.is_zero() {
-                same(
-                    short.divide(&other).expect("a quotient"),
-                    long.divide(&other_long).expect("a quotient"),
-                    what.clone(),
-                );
+                let quotient = short.divide(&other).expect("a quotient");
+                assert_eq!(short.first_group(), long.first_group(), "{what}");
+                same(quotient.clone(), long.divide_to(&other_long, quotient.scale()), what.clone());
                 same(
                     short.remainder(&other).expect("a rest"),
                     long.remainder(&other_long).expect("a rest"),
