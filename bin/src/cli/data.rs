@@ -314,6 +314,9 @@ impl Printer {
     fn object(&self, entry: &Entry) -> Value {
         let mut object =
             json!({ "key": output::bytes(&entry.key), "version": output::version(entry.version) });
+        if std::str::from_utf8(&entry.key).is_err() {
+            object["key_hex"] = json!(output::hex(&entry.key));
+        }
         if !self.keys_only {
             let (name, value) = json_value(&entry.value);
             object[name] = value;

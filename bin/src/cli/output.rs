@@ -35,9 +35,9 @@ impl Rows {
 
     /// As objects named by the headings.
     pub(crate) fn into_objects(self) -> Vec<Value> {
-        let headings = self.headings;
+        let headings = distinct(&self.headings);
         let object = |row: Vec<Value>| {
-            let fields = headings.iter().map(|heading| heading.to_string()).zip(row);
+            let fields = headings.iter().cloned().zip(row);
             Value::Object(fields.collect::<Map<_, _>>())
         };
         self.rows.into_iter().map(object).collect()
@@ -56,11 +56,11 @@ impl Rows {
         let mut table = comfy_table::Table::new();
         table.load_preset(comfy_table::presets::NOTHING);
         let shown = |heading: &Cow<'_, str>| {
-            if self.are_names { heading.to_string() } else { heading.to_uppercase() }
+            if self.are_names { escaped(heading, usize::MAX) } else { heading.to_uppercase() }
         };
         table.set_header(self.headings.iter().map(shown));
         for row in self.rows {
-            table.add_row(row.iter().map(|value| cut(&text(value))));
+            table.add_row(row.iter().map(|value| escaped(&text(value), CELL_CHARS_MAX)));
         }
         for line in table.lines() {
             writeln!(out, "{}", line.trim_end().strip_prefix(' ').unwrap_or(line.trim_end()))?;
@@ -70,14 +70,35 @@ impl Rows {
 
     pub(crate) fn print_csv(self, with_headings: bool, out: &mut dyn Write) -> io::Result<()> {
         if with_headings {
-            writeln!(out, "{}", self.headings.join(","))?;
+            let cells: Vec<_> = self.headings.iter().map(|heading| csv_cell(heading)).collect();
+            writeln!(out, "{}", cells.join(","))?;
         }
-        for row in self.rows {
-            let cells: Vec<_> = row.iter().map(|value| quoted(&text(value))).collect();
+        // The results of queries tell NULL from the empty string, as PostgreSQL's CSV does.
+        let cell = |value: &Value| match value {
+            Value::Null if self.are_names => String::new(),
+            Value::String(text) if self.are_names && text.is_empty() => "\"\"".to_owned(),
+            value => csv_cell(&text(value)),
+        };
+        for row in &self.rows {
+            let cells: Vec<_> = row.iter().map(cell).collect();
             writeln!(out, "{}", cells.join(","))?;
         }
         Ok(())
     }
+}
+
+/// Names for the members of an object: a repeated heading gets a number, as in `id`, `id_2`.
+fn distinct(headings: &[Cow<'_, str>]) -> Vec<String> {
+    let mut names: Vec<String> = Vec::with_capacity(headings.len());
+    for heading in headings {
+        let (mut name, mut number) = (heading.to_string(), 1);
+        while names.contains(&name) || (number > 1 && headings.iter().any(|other| *other == name)) {
+            number += 1;
+            name = format!("{heading}_{number}");
+        }
+        names.push(name);
+    }
+    names
 }
 
 /// Prints one JSON value, indented.
@@ -154,11 +175,11 @@ pub(crate) fn text(value: &Value) -> String {
     }
 }
 
-/// On one line, and not longer than a cell. Control characters would let a value write to the terminal.
-fn cut(text: &str) -> String {
+/// On one line, and not longer than `chars_max`. Control characters would let a value write to the terminal.
+fn escaped(text: &str, chars_max: usize) -> String {
     let mut cell = String::new();
     for (count, c) in text.chars().enumerate() {
-        if count == CELL_CHARS_MAX {
+        if count == chars_max {
             cell.push('…');
             break;
         }
@@ -171,11 +192,21 @@ fn cut(text: &str) -> String {
     cell
 }
 
-fn quoted(text: &str) -> String {
-    match text.contains([',', '"', '\n', '\r']) {
-        true => format!("\"{}\"", text.replace('"', "\"\"")),
-        false => text.to_owned(),
+/// A field that a spreadsheet shows as it is: an apostrophe precedes text that it would evaluate.
+fn csv_cell(text: &str) -> String {
+    let guard = if is_formula(text) { "'" } else { "" };
+    // In some locales, spreadsheets split lines at semicolons or tabs.
+    match text.contains([',', ';', '\t', '"', '\n', '\r']) {
+        true => format!("\"{guard}{}\"", text.replace('"', "\"\"")),
+        false => format!("{guard}{text}"),
     }
+}
+
+fn is_formula(text: &str) -> bool {
+    let is_number = !text.ends_with(char::is_alphabetic) && text.parse::<f64>().is_ok();
+    let start = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control());
+    let has_sign = start.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+    (has_sign && !is_number && text != "-") || text.starts_with(['\t', '\r'])
 }
 
 #[cfg(test)]
@@ -202,6 +233,32 @@ mod tests {
     fn csv_is_quoted_where_it_must_be() {
         let expected = format!("key,value\na,\"x, \"\"y\"\"\nz\u{1b}[31m\"\nlong,{}\n", "l".repeat(70));
         assert_eq!(print(Format::Csv), expected);
+    }
+
+    #[test]
+    fn csv_has_no_formulas() {
+        for text in ["=1+1", "+A1", "-2+3", "@SUM(A1)", " =1", "＝1", "-Infinity"] {
+            assert_eq!(csv_cell(text), format!("'{text}"));
+        }
+        assert_eq!(csv_cell("\t=1"), "\"'\t=1\"");
+        assert_eq!(csv_cell("=IF(1,\"a\")"), "\"'=IF(1,\"\"a\"\")\"");
+        for text in ["-", "-5", "+1.5", "-1e-3", "a=b", ""] {
+            assert_eq!(csv_cell(text), text);
+        }
+    }
+
+    #[test]
+    fn query_results_keep_nulls_and_repeated_names() {
+        let print = |format| {
+            let mut rows = Rows::named(["id", "id", "id_2", "=a,b"].map(str::to_owned).into());
+            rows.push(vec![json!("1"), json!(""), Value::Null, json!("-")]);
+            let mut out = Vec::new();
+            rows.print(format, &mut out).expect("memory");
+            String::from_utf8(out).expect("text")
+        };
+        assert_eq!(print(Format::Csv), "id,id,id_2,\"'=a,b\"\n1,\"\",,-\n");
+        let objects: Value = serde_json::from_str(&print(Format::Json)).expect("is JSON");
+        assert_eq!(objects, json!([{ "id": "1", "id_3": "", "id_2": null, "=a,b": "-" }]));
     }
 
     #[test]

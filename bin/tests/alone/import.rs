@@ -5,8 +5,9 @@ use bytes::Bytes;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Child, Stdio};
+use std::time::Duration;
 use trandb_client::blocking::Client;
-use trandb_client::{Batch, ScanRequest};
+use trandb_client::{Batch, ScanRequest, Timestamp};
 
 /// Enough for several batches of each partition.
 const ROWS: usize = 20_000;
@@ -157,4 +158,60 @@ fn a_bad_row_is_named_and_nothing_is_dropped_silently() {
     assert!(said.contains("users.csv:3: the key is empty\n") && said.contains("1 bad row"), "{said}");
     let eve = client.get("3").expect("is read").expect("is there");
     assert_eq!(eve.value, r#"{"name":"Eve","age":"50"}"#);
+}
+
+#[test]
+fn an_export_keeps_expiry_times_and_binary_keys_and_says_what_it_omits() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::start(1, &["--partitions", "2"]);
+    let node = &cluster.nodes[0];
+    let run = |arguments: &[&str]| {
+        let (code, out, said) = trandb(&node.ports.native, arguments);
+        assert_eq!(code, 0, "{arguments:?}: {said}");
+        (out, said)
+    };
+    let keyspace = |name: &str, options: &[&str]| {
+        run(&[&["keyspace", "create", name, "--keys", "bytes"], options].concat());
+        let mut client = node.client();
+        client.set_keyspace(name);
+        client
+    };
+    let source = keyspace("source", &[]);
+    // The only key with an expiry time is not on the first page.
+    let keys: [&[u8]; 3] = [b"a", b"b", b"\xff\x01"];
+    for key in &keys[..2] {
+        source.put(key, vec![b'v'; 1 << 20]).expect("is written");
+    }
+    source.put_for(keys[2], "expires", Duration::from_secs(3600)).expect("is written");
+    let contents = |client: &Client| {
+        let found = keys.map(|key| client.get(key).expect("is read").expect("is there"));
+        found.map(|found| (found.value, found.ends.map(Timestamp::millis)))
+    };
+
+    for format in ["csv", "jsonl"] {
+        let file = folder.path().join(format!("source.{format}"));
+        let file = file.to_str().expect("is text");
+        let (_, said) = run(&["export", file, "--keyspace", "source"]);
+        assert!(said.contains("Not included: the keyspaces ") && said.contains("SQL tables"), "{said}");
+        let target = keyspace(format, &[]);
+        run(&["import", file, "--keyspace", format]);
+        assert!(contents(&target) == contents(&source), "{format}");
+    }
+    let scanned = node.http("GET", "/keys?keyspace=source&start=c", &[], b"").json();
+    assert_eq!(
+        (&scanned["entries"][0]["key_base64"], scanned["entries"][0].get("key")),
+        (&"/wE=".into(), None)
+    );
+
+    // A key that never expires does not get the keyspace's default, and an expired row replaces nothing.
+    let cache = keyspace("cache", &["--ttl", "1h"]);
+    run(&["put", "kept", "1", "--ttl", "0", "--keyspace", "cache"]);
+    let (mut lines, _) = run(&["export", "--keyspace", "cache"]);
+    lines.extend(b"{\"key\":\"kept\",\"value\":\"2\",\"expires_ms\":1}\n{\"key\":\"gone\",\"value\":\"\",\"expires_ms\":1}\n");
+    let file = folder.path().join("cache.jsonl");
+    std::fs::write(&file, lines).expect("is written");
+    let (_, said) = run(&["import", file.to_str().expect("is text"), "--keyspace", "cache"]);
+    assert!(said.contains("2 rows had expired"), "{said}");
+    let kept = cache.get("kept").expect("is read").expect("is there");
+    assert_eq!((&kept.value[..], kept.ends, cache.get("gone").expect("is read")), (&b"1"[..], None, None));
 }

@@ -3,23 +3,26 @@
 //! A scan's cursor holds the moment, so all pages show the same one however long it takes, as long as the database keeps
 //! that much of its past (`storage.history_ms`). An export that outlasts it fails, and leaves no file that looks whole.
 
+mod source;
 mod target;
 
 use super::args::Global;
 use super::confirm::Confirm;
 use super::failure::{Failure, INTERRUPTED};
-use super::patience::patiently;
 use super::rows::{Meter, RowFormat};
+use source::Source;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use target::{Place, Target};
-use trandb_client::{Client, Error, ErrorCode, Page, ScanRequest};
+use trandb_client::{Error, ErrorCode, KeyspaceRequest, KeyspaceResponse, KeyspaceView, Page, ScanRequest};
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 
-/// What may go better soon.
-const PASSING: [ErrorCode; 3] = [ErrorCode::Unavailable, ErrorCode::Overloaded, ErrorCode::Unknown];
+/// Other keyspaces that the closing message names; the rest are counted.
+const KEYSPACES_NAMED_MAX: usize = 10;
 
-/// Write keys and values to a file, all as of one moment.
+/// Write the keys, values and expiry times of one keyspace to a file, all as of one moment.
+///
+/// Other keyspaces, SQL tables, users and settings are not included.
 ///
 /// `trandb import` reads the file back bit for bit. The file gets its name when it is whole; until then it is FILE.part.
 /// If the export is interrupted, the same command goes on where it was, as long as the database still keeps the moment.
@@ -35,6 +38,9 @@ pub(crate) struct Args {
     /// Only keys that start with this.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
     prefix: String,
+    /// Leave out expiry times, which makes the export several times as fast.
+    #[arg(long)]
+    no_ttl: bool,
     #[command(flatten)]
     confirm: Confirm,
 }
@@ -51,15 +57,20 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
     }
     super::runtime()?.block_on(async {
         let client = super::connect(global).await?;
+        let keyspace = global.keyspace.as_deref().unwrap_or("default");
+        let KeyspaceResponse::List(keyspaces) = client.keyspaces(KeyspaceRequest::List).await? else {
+            return Err(Error::internal("the node did not return a list of keyspaces").into());
+        };
         let target = match to_stdout {
-            true => Target::stdout(format)?,
+            true => Target::stdout(format),
             false => {
                 let cluster = client.cluster_status().await?.cluster_id;
                 let place = Place {
                     cluster: cluster.map_or_else(String::new, |id| id.to_string()),
-                    keyspace: global.keyspace.clone().unwrap_or_else(|| "default".to_owned()),
+                    keyspace: keyspace.to_owned(),
                     prefix: args.prefix.clone(),
                     format,
+                    no_ttl: args.no_ttl,
                 };
                 Target::file(&args.file, place)?
             }
@@ -70,69 +81,105 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
             cursor: target.cursor(),
             ..ScanRequest::default()
         };
-        let export = Export { client, target, meter: Meter::new(None) };
+        let has_default_ttl = keyspaces
+            .iter()
+            .any(|view| view.name == keyspace && view.settings.ttl_ms.is_some_and(|ms| ms > 0));
+        let source = Source { client, has_default_ttl };
+        let export = Export { source, target, format, no_ttl: args.no_ttl, meter: Meter::new(None) };
         tokio::select! {
-            done = export.run(scan) => done,
-            _ = tokio::signal::ctrl_c() => Err(Failure::new(INTERRUPTED, "interrupted")),
+            done = export.run(scan) => done?,
+            _ = tokio::signal::ctrl_c() => return Err(Failure::new(INTERRUPTED, "interrupted")),
         }
+        eprintln!("trandb: {}", omissions(keyspace, &keyspaces));
+        Ok(ExitCode::SUCCESS)
     })
+}
+
+/// Says what else the database holds, so that nobody takes the file for a backup.
+fn omissions(exported: &str, keyspaces: &[KeyspaceView]) -> String {
+    let names = keyspaces.iter().map(|view| view.name.as_str());
+    let others: Vec<&str> = names.filter(|name| *name != exported && !name.starts_with("sql-")).collect();
+    let mut named = others[..others.len().min(KEYSPACES_NAMED_MAX)].join(", ");
+    if others.len() > KEYSPACES_NAMED_MAX {
+        named += &format!(" and {} more", others.len() - KEYSPACES_NAMED_MAX);
+    }
+    let others = if others.is_empty() { named } else { format!("the keyspaces {named} (use --keyspace); ") };
+    format!(
+        "this is only the keyspace {exported}. Not included: {others}SQL tables (use pg_dump); users, roles and keyspace settings"
+    )
 }
 
 /// An export under way.
 struct Export {
-    client: Client,
+    source: Source,
     target: Target,
+    format: RowFormat,
+    no_ttl: bool,
     meter: Meter,
 }
 
 impl Export {
-    async fn run(mut self, mut scan: ScanRequest) -> Result<ExitCode, Failure> {
+    async fn run(mut self, mut scan: ScanRequest) -> Result<(), Failure> {
+        let mut page = self.first_page(&mut scan).await?;
+        let at = page.at;
+        loop {
+            let Page { entries, cursor, .. } = page;
+            scan.cursor.clone_from(&cursor);
+            let next = async {
+                match cursor {
+                    Some(_) => self.source.page(&scan).await.map(Some),
+                    None => Ok(None),
+                }
+            };
+            let rows = self.source.rows(entries, at, self.target.with_expiry());
+            let (next, rows) = tokio::try_join!(next, rows).map_err(|error| {
+                if !is_lost(&error) {
+                    return Failure::from(error);
+                }
+                self.target.discard();
+                let message = format!(
+                    "the database no longer keeps what it was at {at}, when the export began: {error}"
+                );
+                Failure::new(error.code.row().exit, message)
+            })?;
+            self.target.write(&rows, cursor.as_ref())?;
+            self.meter.show(self.target.bytes(), format!("{} rows", self.target.rows()));
+            match next {
+                Some(next) => page = next,
+                None => break,
+            }
+        }
+        self.target.finish()?;
+        let without = if self.no_ttl { ", without expiry times" } else { "" };
+        self.meter
+            .say(&format!("exported {}, as of version {at}{without}", self.meter.rate(self.target.rows())));
+        Ok(())
+    }
+
+    /// Resumes an interrupted export if its snapshot can still be read, and otherwise starts the file.
+    async fn first_page(&mut self, scan: &mut ScanRequest) -> Result<Page, Failure> {
         if scan.cursor.is_some() {
             self.meter
                 .say(&format!("going on after row {}, where an export was interrupted", self.target.rows()));
-        }
-        let mut page = match fetch(&self.client, &scan).await {
-            Err(error) if scan.cursor.is_some() && is_lost(&error) => {
-                self.meter.say("the database no longer keeps what it was then, so all is exported anew");
-                self.target.restart()?;
-                scan.cursor = None;
-                fetch(&self.client, &scan).await
-            }
-            page => page,
-        }?;
-        let at = page.at;
-        while let Some(cursor) = page.cursor.take() {
-            scan.cursor = Some(cursor.clone());
-            let next = fetch(&self.client, &scan);
-            let write = async {
-                // The next page is asked for before this one is written.
-                tokio::task::yield_now().await;
-                self.target.write(&page.entries, Some(&cursor))
-            };
-            let (next, written) = tokio::join!(next, write);
-            written?;
-            self.meter.show(self.target.bytes(), format!("{} rows", self.target.rows()));
-            page = match next {
+            match self.source.page(scan).await {
                 Err(error) if is_lost(&error) => {
-                    self.target.discard();
-                    let message = format!(
-                        "the database no longer keeps what it was at {at}, when the export began: {error}"
-                    );
-                    return Err(Failure::new(error.code.row().exit, message));
+                    self.meter.say("the database no longer keeps what it was then, so all is exported anew");
+                    scan.cursor = None;
                 }
-                next => next?,
-            };
+                page => return Ok(page?),
+            }
         }
-        self.target.write(&page.entries, None)?;
-        let rows = self.target.rows();
-        self.target.finish()?;
-        self.meter.say(&format!("exported {}, as of version {at}", self.meter.rate(rows)));
-        Ok(ExitCode::SUCCESS)
+        let page = self.source.page(scan).await?;
+        if !self.no_ttl && !self.source.may_read(&page).await {
+            self.meter.say("expiry times are left out: the user has the right `scan`, but not `read`");
+            self.no_ttl = true;
+        }
+        // CSV gets a third column only if it needs one, and the header has to say so.
+        let with_expiry =
+            !self.no_ttl && (self.format == RowFormat::Json || self.source.any_expiry(scan, &page).await?);
+        self.target.start(with_expiry)?;
+        Ok(page)
     }
-}
-
-async fn fetch(client: &Client, scan: &ScanRequest) -> Result<Page, Error> {
-    patiently(&PASSING, async || client.scan(scan.clone()).await).await
 }
 
 /// Whether the moment that a cursor is of is too long ago: nothing else can be wrong with a scan that has begun.

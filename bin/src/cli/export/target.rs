@@ -2,7 +2,7 @@
 
 use crate::cli::failure::{Failure, IO};
 use crate::cli::output::{hex, unhex};
-use crate::cli::rows::RowFormat;
+use crate::cli::rows::{Row, RowFormat};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
@@ -10,7 +10,6 @@ use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_client::Entry;
 
 /// Between two updates of the progress file.
 const SAVE: Duration = Duration::from_secs(2);
@@ -22,6 +21,7 @@ pub(super) struct Place {
     pub(super) keyspace: String,
     pub(super) prefix: String,
     pub(super) format: RowFormat,
+    pub(super) no_ttl: bool,
 }
 
 /// How far an export has come.
@@ -30,6 +30,7 @@ struct Saved {
     place: Place,
     /// Where the scan goes on, in hexadecimal.
     cursor: String,
+    with_expiry: bool,
     rows: u64,
     bytes: u64,
 }
@@ -37,6 +38,7 @@ struct Saved {
 /// See the module.
 pub(super) struct Target {
     format: RowFormat,
+    with_expiry: bool,
     output: Output,
     buffer: Vec<u8>,
     rows: u64,
@@ -59,10 +61,12 @@ struct Partial {
 }
 
 impl Target {
-    pub(super) fn stdout(format: RowFormat) -> Result<Self, Failure> {
-        let mut target = Self { format, output: Output::Stdout, buffer: Vec::new(), rows: 0, bytes: 0 };
-        target.put(format.header().to_vec())?;
-        Ok(target)
+    pub(super) fn stdout(format: RowFormat) -> Self {
+        Self::new(format, Output::Stdout)
+    }
+
+    fn new(format: RowFormat, output: Output) -> Self {
+        Self { format, with_expiry: false, output, buffer: Vec::new(), rows: 0, bytes: 0 }
     }
 
     /// The file at `path`, or what an interrupted export has left of it.
@@ -77,19 +81,15 @@ impl Target {
         let cursor = saved.as_ref().and_then(|saved| unhex(&saved.cursor).ok());
         let (format, path) = (place.format, path.to_owned());
         let partial = Partial { path, place, file, cursor: cursor.clone(), saved: Instant::now() };
-        let output = Output::File(partial);
-        let mut target = Self { format, output, buffer: Vec::new(), rows: 0, bytes: 0 };
-        match (saved, cursor) {
-            (Some(saved), Some(_)) => {
-                target.cut(saved.bytes)?;
-                target.rows = saved.rows;
-            }
-            _ => target.restart()?,
+        let mut target = Self::new(format, Output::File(partial));
+        if let (Some(saved), Some(_)) = (saved, cursor) {
+            target.cut(saved.bytes)?;
+            (target.rows, target.with_expiry) = (saved.rows, saved.with_expiry);
         }
         Ok(target)
     }
 
-    /// Where the scan goes on.
+    /// Where the scan goes on; none if the export has to [`start`](Self::start).
     pub(super) fn cursor(&self) -> Option<Bytes> {
         match &self.output {
             Output::Stdout => None,
@@ -105,11 +105,16 @@ impl Target {
         self.bytes
     }
 
-    /// Begins anew.
-    pub(super) fn restart(&mut self) -> Result<(), Failure> {
-        self.rows = 0;
+    /// Whether rows are written with their expiry times.
+    pub(super) fn with_expiry(&self) -> bool {
+        self.with_expiry
+    }
+
+    /// Discards all rows, and writes the header.
+    pub(super) fn start(&mut self, with_expiry: bool) -> Result<(), Failure> {
+        (self.rows, self.with_expiry) = (0, with_expiry);
         self.cut(0)?;
-        self.put(self.format.header().to_vec())
+        self.put(self.format.header(with_expiry))
     }
 
     /// Drops what is behind the first `bytes`.
@@ -121,16 +126,16 @@ impl Target {
     }
 
     /// Appends rows. `cursor` is where the scan goes on after them.
-    pub(super) fn write(&mut self, entries: &[Entry], cursor: Option<&Bytes>) -> Result<(), Failure> {
+    pub(super) fn write(&mut self, rows: &[Row], cursor: Option<&Bytes>) -> Result<(), Failure> {
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
-        self.format.write(entries, &mut buffer)?;
+        self.format.write(rows, self.with_expiry, &mut buffer)?;
         self.put(buffer)?;
-        self.rows += entries.len() as u64;
+        self.rows += rows.len() as u64;
         let (rows, bytes) = (self.rows, self.bytes);
         match (&mut self.output, cursor) {
             (Output::File(partial), Some(cursor)) if partial.saved.elapsed() >= SAVE => {
-                partial.save(cursor, rows, bytes).map_err(|error| self.failed(&error))
+                partial.save(cursor, self.with_expiry, rows, bytes).map_err(|error| self.failed(&error))
             }
             _ => Ok(()),
         }
@@ -195,9 +200,9 @@ fn with_ending(path: &Path, ending: &str) -> PathBuf {
 
 impl Partial {
     /// Remembers how far it has come, once that is on the disk.
-    fn save(&mut self, cursor: &Bytes, rows: u64, bytes: u64) -> io::Result<()> {
+    fn save(&mut self, cursor: &Bytes, with_expiry: bool, rows: u64, bytes: u64) -> io::Result<()> {
         self.file.sync_data()?;
-        let saved = Saved { place: self.place.clone(), cursor: hex(cursor), rows, bytes };
+        let saved = Saved { place: self.place.clone(), cursor: hex(cursor), with_expiry, rows, bytes };
         let (state, new) = (with_ending(&self.path, STATE), with_ending(&self.path, ".trandb-export.new"));
         std::fs::write(&new, serde_json::to_vec(&saved)?)?;
         std::fs::rename(new, state)?;
@@ -220,7 +225,6 @@ impl Partial {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use trandb_client::Timestamp;
 
     fn place(prefix: &str) -> Place {
         Place {
@@ -228,12 +232,13 @@ mod tests {
             keyspace: "default".to_owned(),
             prefix: prefix.to_owned(),
             format: RowFormat::Csv,
+            no_ttl: false,
         }
     }
 
     fn write(target: &mut Target, key: &'static str, cursor: Option<&'static str>) {
-        let entry = Entry { key: key.into(), value: "1".into(), version: Timestamp(1) };
-        target.write(&[entry], cursor.map(Bytes::from).as_ref()).expect("is written");
+        let row = Row { key: key.into(), value: "1".into(), lifetime: None };
+        target.write(&[row], cursor.map(Bytes::from).as_ref()).expect("is written");
     }
 
     #[test]
@@ -242,6 +247,7 @@ mod tests {
         let path = folder.path().join("all.csv");
         let interrupt = || {
             let mut target = Target::file(&path, place("")).expect("a new file");
+            target.start(true).expect("is written");
             write(&mut target, "a", Some("not saved yet"));
             let Output::File(partial) = &mut target.output else { panic!("a file was asked for") };
             partial.saved = Instant::now() - SAVE;
@@ -254,12 +260,16 @@ mod tests {
         assert_eq!((target.cursor(), target.rows()), (Some("after b".into()), 2));
         write(&mut target, "c", None);
         target.finish().expect("gets its name");
-        assert_eq!(std::fs::read_to_string(&path).expect("is whole"), "key,value\na,1\nb,1\nc,1\n");
+        assert_eq!(
+            std::fs::read_to_string(&path).expect("is whole"),
+            "key,value,trandb_expires_ms\na,1,\nb,1,\nc,1,\n"
+        );
         assert_eq!(std::fs::read_dir(folder.path()).expect("a folder").count(), 1);
 
         interrupt();
         let mut other = Target::file(&path, place("b")).expect("begins anew");
         assert_eq!((other.cursor(), other.rows()), (None, 0));
+        other.start(false).expect("is written");
         write(&mut other, "b", None);
         other.finish().expect("gets its name");
         assert_eq!(std::fs::read_to_string(&path).expect("is whole"), "key,value\nb,1\n");

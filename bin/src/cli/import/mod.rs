@@ -19,7 +19,7 @@ mod tests;
 use super::args::{Format, Global};
 use super::failure::{CORRUPT, FAILED, Failure, INTERRUPTED, IO, USAGE};
 use super::output;
-use super::rows::{ColumnArgs, CsvRows, Fault, JsonRows, Meter, ReadRows, RowFormat};
+use super::rows::{ColumnArgs, CsvRows, Fault, JsonRows, Meter, ReadRows, RowFormat, decode};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use lanes::{Batch, Lanes};
@@ -27,10 +27,11 @@ use progress::Progress;
 use reading::{Mark, News, Rules};
 use serde_json::json;
 use std::fs::File;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
+use storing::Skipped;
 use tokio::sync::mpsc;
 use trandb_client::{Client, Error, KeyspaceId};
 
@@ -43,7 +44,8 @@ const SAVE: Duration = Duration::from_secs(2);
 /// Store the rows of a file as keys and values.
 ///
 /// CSV needs a line with the names of the columns first (or --no-header). JSON lines look like {"key":"k","value":"v"},
-/// with "value_base64" for a value that is not text. What `trandb export` writes is read back bit for bit.
+/// with "value_base64" for a value that is not text; an array of such objects works, too. Text is UTF-8 or UTF-16.
+/// What `trandb export` writes is read back bit for bit, with its expiry times.
 ///
 /// If it is interrupted, the same command goes on where it was: it keeps its progress in FILE.trandb-import until it is
 /// done. A key in several rows ends with the value of the last.
@@ -51,7 +53,7 @@ const SAVE: Duration = Duration::from_secs(2);
 pub(crate) struct Args {
     /// The file; `-` for standard input, as in: zcat users.csv.gz | trandb import - --format csv
     file: PathBuf,
-    /// How rows stand in the file; told by the ending .csv, .json, .jsonl or .ndjson if not given.
+    /// How rows stand in the file; told by the ending .csv, .tsv, .json, .jsonl or .ndjson if not given.
     #[arg(long, value_enum)]
     format: Option<RowFormat>,
     #[command(flatten)]
@@ -89,10 +91,14 @@ impl Args {
     /// Opens the file; its size, where it has one.
     fn open(&self) -> Result<(Box<dyn ReadRows>, Option<u64>), Failure> {
         let format = RowFormat::of(&self.file, self.format)?;
-        if format != RowFormat::Csv && self.columns.is_set() {
-            return Err(Failure::new(USAGE, "--key-column, --value-column and --no-header are for CSV"));
+        if format != RowFormat::Csv && self.columns != ColumnArgs::default() {
+            let options = "--key-column, --value-column, --no-header, --delimiter, --skip-lines and --binary";
+            return Err(Failure::new(USAGE, format!("{options} are for CSV")));
         }
-        let named = |error: std::io::Error| Failure::new(IO, format!("{}: {error}", self.file.display()));
+        let named = |error: std::io::Error| {
+            let exit = if error.kind() == ErrorKind::InvalidData { CORRUPT } else { IO };
+            Failure::new(exit, format!("{}: {error}", self.file_name()))
+        };
         let (input, bytes): (Box<dyn Read + Send>, _) = if self.is_stdin() {
             (Box::new(std::io::stdin()), None)
         } else {
@@ -100,11 +106,24 @@ impl Args {
             let metadata = file.metadata().map_err(named)?;
             (Box::new(file), metadata.is_file().then_some(metadata.len()))
         };
+        let input = decode(input).map_err(named)?;
+        let refused = |fault: Fault| Failure::new(fault.fatal.unwrap_or(CORRUPT), self.name(&fault));
         let rows: Box<dyn ReadRows> = match format {
-            RowFormat::Csv => Box::new(CsvRows::new(input, self.columns.clone()).map_err(named)?),
-            RowFormat::Json => Box::new(JsonRows::new(input).map_err(named)?),
+            RowFormat::Csv => Box::new(CsvRows::new(input, self.columns.clone()).map_err(refused)?),
+            RowFormat::Json => Box::new(JsonRows::new(input)),
         };
         Ok((rows, bytes))
+    }
+
+    fn file_name(&self) -> String {
+        if self.is_stdin() { "standard input".into() } else { self.file.display().to_string() }
+    }
+
+    fn name(&self, fault: &Fault) -> String {
+        match fault.line {
+            0 => format!("{}: {}", self.file_name(), fault.why),
+            line => format!("{}:{line}: {}", self.file_name(), fault.why),
+        }
     }
 }
 
@@ -134,7 +153,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
             meter,
             end,
             stored: 0,
-            existed: 0,
+            skipped: Skipped::default(),
             fault: None,
             complete: false,
         };
@@ -169,8 +188,7 @@ struct Import<'a> {
     end: Mark,
     /// Rows stored by this run.
     stored: u64,
-    /// Rows left out because their keys had values.
-    existed: u64,
+    skipped: Skipped,
     /// Why the file is not read on.
     fault: Option<Fault>,
     /// The file was read to its end.
@@ -192,7 +210,7 @@ impl Import<'_> {
                     Some(some) => self.hear(some),
                     None => reads = false,
                 },
-                Some((existed, batch)) = running.next(), if !running.is_empty() => self.done(&batch, existed)?,
+                Some((skipped, batch)) = running.next(), if !running.is_empty() => self.done(&batch, skipped)?,
                 _ = save.tick() => self.save(),
                 _ = &mut interrupted => return Err(self.interrupted(INTERRUPTED, "interrupted")),
             }
@@ -206,7 +224,7 @@ impl Import<'_> {
         }
         match self.fault.take() {
             Some(fault) => {
-                let why = self.name(&fault);
+                let why = self.args.name(&fault);
                 Err(self.interrupted(fault.fatal.unwrap_or(CORRUPT), &why))
             }
             None if self.complete => Ok(self),
@@ -221,27 +239,21 @@ impl Import<'_> {
                 self.complete = true;
                 self.lanes.add(chunk);
             }
-            News::Bad(fault) => self.meter.say(&format!("left out: {}", self.name(&fault))),
+            News::Note(note) => self.meter.say(&format!("{}: {note}", self.args.file_name())),
+            News::Bad(fault) => self.meter.say(&format!("left out: {}", self.args.name(&fault))),
             News::Failed(fault) => self.fault = Some(fault),
         }
     }
 
-    /// A batch has ended; of its rows `existed` were left out because their keys had values.
-    fn done(&mut self, batch: &Batch, existed: Result<u64, Error>) -> Result<(), Failure> {
-        let existed = existed.map_err(|error| self.interrupted(error.code.row().exit, &error.to_string()))?;
+    /// A batch has ended.
+    fn done(&mut self, batch: &Batch, skipped: Result<Skipped, Error>) -> Result<(), Failure> {
+        let Skipped { existed, expired } =
+            skipped.map_err(|error| self.interrupted(error.code.row().exit, &error.to_string()))?;
         self.lanes.done(batch);
-        self.existed += existed;
-        self.stored += batch.rows.len() as u64 - existed;
+        self.skipped.existed += existed;
+        self.skipped.expired += expired;
+        self.stored += batch.rows.len() as u64 - existed - expired;
         Ok(())
-    }
-
-    fn name(&self, fault: &Fault) -> String {
-        let file =
-            if self.args.is_stdin() { "standard input".into() } else { self.args.file.display().to_string() };
-        match fault.line {
-            0 => format!("{file}: {}", fault.why),
-            line => format!("{file}:{line}: {}", fault.why),
-        }
     }
 
     fn save(&mut self) {
@@ -270,10 +282,13 @@ impl Import<'_> {
         if let Some(Err(error)) = self.progress.take().map(Progress::finish) {
             self.meter.say(&format!("the progress file could not be removed: {error}"));
         }
-        let (stored, existed, bad) = (self.stored, self.existed, self.end.bad);
+        let (stored, Skipped { existed, expired }, bad) = (self.stored, self.skipped, self.end.bad);
         let mut line = format!("stored {}", self.meter.rate(stored));
         if existed > 0 {
             line += &format!(", {existed} rows left out whose keys had values");
+        }
+        if expired > 0 {
+            line += &format!(", {expired} rows had expired");
         }
         if bad > 0 {
             line += &format!(", {bad} bad rows left out");
@@ -281,8 +296,8 @@ impl Import<'_> {
         self.meter.say(&line);
         if format != Format::Table {
             let seconds = self.meter.elapsed().as_secs_f64();
-            let fields = vec![json!(stored), json!(existed), json!(bad), json!(seconds)];
-            let headings = &["stored", "existed", "bad", "seconds"];
+            let fields = vec![json!(stored), json!(existed), json!(bad), json!(seconds), json!(expired)];
+            let headings = &["stored", "existed", "bad", "seconds", "expired"];
             output::print_fields(headings, fields, format, &mut std::io::stdout().lock())?;
         }
         Ok(ExitCode::SUCCESS)

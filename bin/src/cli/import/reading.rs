@@ -1,7 +1,7 @@
 //! The thread that reads the file: rows are checked and put into chunks, which wait until there is room for them.
 
 use crate::cli::failure::FAILED;
-use crate::cli::rows::{Fault, ReadRows, Row};
+use crate::cli::rows::{Fault, ReadRows, Row, expiry_ms};
 use tokio::sync::mpsc;
 use trandb_cluster::keyspace::KeyKind;
 use trandb_cluster::limits::VALUE_BYTES_MAX;
@@ -39,6 +39,8 @@ pub(super) enum News {
     Chunk(Chunk),
     /// The end of the file.
     Last(Chunk),
+    /// A remark on how the file is being read.
+    Note(String),
     /// A row was left out.
     Bad(Fault),
     /// Nothing more is read.
@@ -77,6 +79,9 @@ pub(super) fn read(mut rows: Box<dyn ReadRows>, rules: &Rules, sender: &mpsc::Se
     let mut reading =
         Reading { rules, sender, hasher: Xxh3::new(), end: Mark::default(), rows: Vec::new(), bytes: 0 };
     while let Some(row) = rows.next() {
+        if rows.take_note().is_some_and(|note| sender.blocking_send(News::Note(note)).is_err()) {
+            return;
+        }
         let line = rows.line();
         let row = row.and_then(|row| rules.apply(row).map_err(|why| Fault { line, why, fatal: None }));
         reading.end.bytes = rows.bytes();
@@ -109,6 +114,9 @@ impl Reading<'_> {
                 for part in [&row.key, &row.value] {
                     self.hasher.update(&(part.len() as u64).to_le_bytes());
                     self.hasher.update(part);
+                }
+                if let Some(ms) = expiry_ms(row) {
+                    self.hasher.update(&ms.to_le_bytes());
                 }
             }
             Err(fault) if fault.fatal.is_some() || !(self.rules.skip_bad || self.is_before_start()) => {

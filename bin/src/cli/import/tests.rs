@@ -1,7 +1,7 @@
 use super::lanes::Lanes;
 use super::progress::Progress;
 use super::reading::{Chunk, Mark, News, Rules, read};
-use crate::cli::rows::{ColumnArgs, CsvRows, Row};
+use crate::cli::rows::{ColumnArgs, CsvRows, Row, decode};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -15,7 +15,8 @@ fn rules(from: Option<(u64, u64)>) -> Rules {
 
 /// What the reading thread says of a CSV file.
 fn news(text: &str, rules: &Rules) -> Vec<News> {
-    let rows = CsvRows::new(Box::new(Cursor::new(text.to_owned())), ColumnArgs::default()).expect("memory");
+    let input = decode(Box::new(Cursor::new(text.to_owned()))).expect("memory");
+    let rows = CsvRows::new(input, ColumnArgs::default()).expect("memory");
     let (sender, mut receiver) = mpsc::channel(1000);
     read(Box::new(rows), rules, &sender);
     drop(sender);
@@ -96,6 +97,7 @@ proptest! {
         let row = |(number, key): (usize, &u8)| Row {
             key: vec![b'a' + key].into(),
             value: number.to_string().into_bytes().into(),
+            lifetime: None,
         };
         let rows: Vec<Row> = keys.iter().enumerate().map(row).collect();
         let mut chunks = rows.chunks(per_chunk).scan(0, |read, rows| {

@@ -1,9 +1,17 @@
 //! Which columns of a CSV file hold the key and the value.
+//!
+//! A file with exactly the header that `export` writes is read byte for byte. In any other file, names match in any case, columns without a
+//! name must be empty, and fields must be UTF-8.
 
+use super::{Row, lifetime_of};
+use bytes::Bytes;
 use csv::ByteRecord;
 
-/// The columns as they were asked for.
-#[derive(clap::Args, Clone, Debug, Default)]
+/// The column in which `export` writes expiry times. No ordinary file has a column of this name.
+pub(super) const EXPIRY: &str = "trandb_expires_ms";
+
+/// The options for CSV.
+#[derive(clap::Args, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ColumnArgs {
     /// CSV: the column that holds the keys, by its name, or by its number (from 1) with --no-header. Without it the
     /// column `key`, or else the first.
@@ -16,24 +24,44 @@ pub(crate) struct ColumnArgs {
     /// CSV: the first line is a row, too, not the names of the columns.
     #[arg(long)]
     pub(crate) no_header: bool,
+    /// CSV: the character between fields, or `tab`. By default a comma, semicolon, tab or |, as found in the first line.
+    #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
+    pub(crate) delimiter: Option<u8>,
+    /// CSV: skip this many lines at the start, such as a title.
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    pub(crate) skip_lines: u64,
+    /// CSV: store fields that are not UTF-8 as they are, instead of refusing them.
+    #[arg(long)]
+    pub(crate) binary: bool,
 }
 
-impl ColumnArgs {
-    /// Whether anything was asked for.
-    pub(crate) fn is_set(&self) -> bool {
-        self.key_column.is_some() || self.value_column.is_some() || self.no_header
+fn delimiter(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("expected `tab`, or one ASCII character other than a quote or a line end".to_owned()),
     }
 }
 
-/// Where key and value stand in a record.
-#[derive(Debug, PartialEq, Eq)]
+/// The positions of key and value in a record.
+#[derive(Debug)]
 pub(super) struct Columns {
-    pub(super) count: usize,
+    /// Trimmed; numbers if the file has no header.
+    names: Vec<String>,
     key: usize,
     value: Value,
+    expiry: Option<usize>,
+    /// Columns without a name, whose data would be lost.
+    unnamed: Vec<usize>,
+    /// The header is that of `export`.
+    is_exact: bool,
+    /// The header has spaces around its delimiters, so those around fields are not data either.
+    is_padded: bool,
+    accepts_binary: bool,
+    has_header: bool,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 enum Value {
     /// The field as it is.
     Field(usize),
@@ -42,60 +70,179 @@ enum Value {
 }
 
 impl Columns {
-    /// From the file's first record.
-    pub(super) fn find(first: &ByteRecord, args: &ColumnArgs) -> Result<Self, String> {
-        let names: Vec<String> = match args.no_header {
-            true => (1..=first.len()).map(|number| number.to_string()).collect(),
-            false => first.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
+    /// From the file's first record. `first_line` is its text.
+    pub(super) fn find(first: &ByteRecord, first_line: &[u8], args: &ColumnArgs) -> Result<Self, String> {
+        let has_header = !args.no_header;
+        let names: Vec<String> = match has_header {
+            true => first.iter().map(|name| String::from_utf8_lossy(name).trim().to_owned()).collect(),
+            false => (1..=first.len()).map(|number| number.to_string()).collect(),
         };
-        let find = |wanted: &String| {
-            let mut found = names.iter().enumerate().filter(|(_, name)| *name == wanted);
-            match (found.next(), found.next()) {
-                (Some((index, _)), None) => Ok(index),
-                (None, _) => Err(format!("there is no column `{wanted}`, only {}", names.join(", "))),
-                _ => Err(format!("there are several columns `{wanted}`")),
-            }
-        };
+        let is_exact = has_header && [false, true].map(super::csv::header).iter().any(|h| h == first_line);
+        let is_padded = has_header
+            && (first.iter().skip(1).any(|name| name.starts_with(b" ") && name.trim_ascii() != b"")
+                || first.iter().rev().skip(1).any(|name| name.ends_with(b" ")));
+        if is_padded && first.iter().any(is_quoted_after_space) {
+            return Err(QUOTE_AFTER_SPACE.to_owned());
+        }
+        if has_header && !args.binary && first.iter().any(|name| std::str::from_utf8(name).is_err()) {
+            return Err(format!("the header {NOT_UTF8}"));
+        }
+
         let key = match &args.key_column {
-            Some(wanted) => find(wanted)?,
-            None => names.iter().position(|name| name == "key").unwrap_or_default(),
+            Some(wanted) => position(&names, wanted)?,
+            None if has_header => default_key(&names)?,
+            None => 0,
         };
-        let others: Vec<usize> = (0..names.len()).filter(|&index| index != key).collect();
-        let value = match (&args.value_column, others.as_slice()) {
-            (Some(wanted), _) => Value::Field(find(wanted)?),
-            (None, []) => return Err("there is only one column, so keys have no values".to_owned()),
-            (None, [other]) => Value::Field(*other),
-            (None, others) => {
-                for &index in others {
-                    find(&names[index])?;
+        let expiry = names.iter().position(|name| name == EXPIRY);
+        let others = (0..names.len()).filter(|&index| index != key && Some(index) != expiry);
+        let (named, unnamed): (Vec<usize>, Vec<usize>) = others.partition(|&index| !names[index].is_empty());
+        let (value, unnamed) = match (&args.value_column, named.as_slice()) {
+            (Some(wanted), _) => (Value::Field(position(&names, wanted)?), Vec::new()),
+            (None, []) => {
+                let why = "there is only one column, so keys have no values: give --skip-lines if this line is a title, \
+                           or --delimiter if another character separates the fields";
+                return Err(why.to_owned());
+            }
+            (None, [other]) => (Value::Field(*other), unnamed),
+            (None, named) => {
+                for &index in named {
+                    position(&names, &names[index])?;
                 }
-                Value::Object(others.iter().map(|&index| (index, json(&names[index]))).collect())
+                (Value::Object(named.iter().map(|&index| (index, json(&names[index]))).collect()), unnamed)
             }
         };
-        Ok(Self { count: names.len(), key, value })
+        let accepts_binary = is_exact || args.binary;
+        Ok(Self { names, key, value, expiry, unnamed, is_exact, is_padded, accepts_binary, has_header })
     }
 
-    pub(super) fn key<'a>(&self, record: &'a ByteRecord) -> &'a [u8] {
-        &record[self.key]
+    /// How the header was understood, unless that is obvious.
+    pub(super) fn explain(&self) -> Option<String> {
+        let value = match &self.value {
+            Value::Field(index) => format!("column `{}`", self.names[*index].escape_debug()),
+            Value::Object(fields) => format!("a JSON object of the other {} columns", fields.len()),
+        };
+        let key = self.names[self.key].escape_debug().to_string();
+        let padding = if self.is_padded { "; spaces around fields are removed" } else { "" };
+        let is_obvious = key == "key" && value == "column `value`" && !self.is_padded;
+        (self.has_header && !is_obvious)
+            .then(|| format!("read as the header: the key is column `{key}`, the value is {value}{padding}"))
     }
 
-    pub(super) fn value(&self, record: &ByteRecord) -> Result<Vec<u8>, String> {
+    /// Whether a record has no data. `export` writes a key that consists of spaces without quotes.
+    pub(super) fn is_blank(&self, record: &ByteRecord) -> bool {
+        match self.is_exact && record.len() == self.names.len() {
+            true => record.as_slice().is_empty(),
+            // Ctrl-Z ends some files from Windows.
+            false => matches!(record.as_slice().trim_ascii(), b"" | b"\x1a"),
+        }
+    }
+
+    pub(super) fn row(&self, record: &ByteRecord) -> Result<Row, String> {
+        self.check(record)?;
+        let expiry = self.expiry.map(|index| self.field(record, index)).filter(|field| !field.is_empty());
+        let expiry = expiry.map(|field| {
+            let ms = std::str::from_utf8(field).ok().and_then(|text| text.parse().ok());
+            lifetime_of(ms.ok_or_else(|| format!("{EXPIRY} is not a number of milliseconds"))?)
+        });
+        let key = Bytes::copy_from_slice(self.field(record, self.key));
+        Ok(Row { key, value: self.value(record)?.into(), lifetime: expiry.transpose()? })
+    }
+
+    fn check(&self, record: &ByteRecord) -> Result<(), String> {
+        let count = self.names.len();
+        let required = self.names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+        let has_data = |index: &usize| !self.field(record, *index).trim_ascii().is_empty();
+        if self.is_padded && record.iter().any(is_quoted_after_space) {
+            return Err(QUOTE_AFTER_SPACE.to_owned());
+        }
+        if record.len() < required || (count..record.len()).any(|index| has_data(&index)) {
+            return Err(format!("{} fields, where the first line has {count}", record.len()));
+        }
+        if let Some(index) = self.unnamed.iter().copied().find(has_data) {
+            let number = index + 1;
+            return Err(format!("column {number} has data and no name: name it, or give --value-column"));
+        }
+
+        let is_named = |index: usize, name: &str| {
+            self.field(record, index).trim_ascii().eq_ignore_ascii_case(name.as_bytes())
+        };
+        let is_header = self.names.iter().enumerate().all(|(index, name)| is_named(index, name))
+            || (is_named(0, "key") && is_named(1, "value"));
+        if self.has_header && !self.is_exact && is_header {
+            return Err(
+                "this line is a header: remove it, or give --skip-lines if a title precedes it".to_owned()
+            );
+        }
+        Ok(())
+    }
+
+    fn field<'a>(&self, record: &'a ByteRecord, index: usize) -> &'a [u8] {
+        let field = record.get(index).unwrap_or_default();
+        if self.is_padded { field.trim_ascii() } else { field }
+    }
+
+    fn value(&self, record: &ByteRecord) -> Result<Vec<u8>, String> {
+        let text = |index: usize| {
+            std::str::from_utf8(self.field(record, index))
+                .map_err(|_| format!("column `{}` {NOT_UTF8}", self.names[index]))
+        };
+        if !self.accepts_binary {
+            text(self.key)?;
+        }
         let fields = match &self.value {
-            Value::Field(index) => return Ok(record[*index].to_vec()),
+            Value::Field(index) if self.accepts_binary => return Ok(self.field(record, *index).to_vec()),
+            Value::Field(index) => return Ok(text(*index)?.into()),
             Value::Object(fields) => fields,
         };
         let mut object = Vec::with_capacity(record.as_slice().len() + 16 * fields.len());
         for (place, (index, name)) in fields.iter().enumerate() {
-            let text = std::str::from_utf8(&record[*index])
-                .map_err(|_| format!("column {name} is not UTF-8, so it cannot be part of a JSON object"))?;
             object.push(if place == 0 { b'{' } else { b',' });
             object.extend_from_slice(name.as_bytes());
             object.push(b':');
-            object.extend_from_slice(json(text).as_bytes());
+            object.extend_from_slice(json(text(*index)?).as_bytes());
         }
         object.push(b'}');
         Ok(object)
     }
+}
+
+const NOT_UTF8: &str = "is not UTF-8: save the file as UTF-8, or give --binary and a single value column";
+
+const QUOTE_AFTER_SPACE: &str = "a space precedes an opening quote: remove the spaces after the delimiters";
+
+/// The parser takes such a quote for data, and splits the field at its delimiters.
+fn is_quoted_after_space(field: &[u8]) -> bool {
+    field.starts_with(b" ") && field.trim_ascii_start().starts_with(b"\"")
+}
+
+/// The column of that name; in another case only if none has it exactly.
+fn position(names: &[String], wanted: &str) -> Result<usize, String> {
+    let is_there = names.iter().any(|name| name == wanted);
+    let matches = |name: &str| if is_there { name == wanted } else { name.eq_ignore_ascii_case(wanted) };
+    let mut found = (0..names.len()).filter(|&index| matches(&names[index]));
+    match (found.next(), found.next()) {
+        (Some(index), None) => Ok(index),
+        (None, _) => Err(format!("there is no column `{wanted}`, only {}", names.join(", "))),
+        _ => Err(format!("there are several columns `{wanted}`")),
+    }
+}
+
+/// The column `key`, or else the first one, unless the line does not look like a header that begins with a key.
+fn default_key(names: &[String]) -> Result<usize, String> {
+    if names.iter().any(|name| name.eq_ignore_ascii_case("key")) {
+        return position(names, "key");
+    }
+    let first = names.first().map_or("", String::as_str);
+    let is_digit = |character: char| character.is_ascii_digit();
+    if first.starts_with(is_digit) || (first.contains(is_digit) && first.contains(['/', ':'])) {
+        return Err(format!(
+            "`{first}` looks like a key, not like the name of a column: give --no-header, or --key-column if this is the header"
+        ));
+    }
+    if first.eq_ignore_ascii_case("value") {
+        return Err(format!("the first column is `{first}`, and none is `key`: give --key-column"));
+    }
+    Ok(0)
 }
 
 fn json(text: &str) -> String {

@@ -1,12 +1,11 @@
-//! CSV, as RFC 4180 has it: fields in quotes may hold commas, line breaks and doubled quotes.
+//! CSV, as RFC 4180 has it: fields in quotes may hold delimiters, line breaks and doubled quotes.
 
 use super::super::failure::{CORRUPT, IO, USAGE};
-use super::columns::{ColumnArgs, Columns};
-use super::{Fault, Input, ROW_BYTES_MAX, ReadRows, Row, without_mark};
-use bytes::Bytes;
+use super::columns::{ColumnArgs, Columns, EXPIRY};
+use super::dialect::Dialect;
+use super::{Decoded, Fault, ROW_BYTES_MAX, ReadRows, Row, expiry_ms};
 use csv::{ByteRecord, ReaderBuilder, WriterBuilder};
-use std::io::{self, Chain, Read};
-use trandb_client::Entry;
+use std::io::{self, Chain, Cursor, Read};
 
 /// What is read from the file at a time.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -19,31 +18,40 @@ const END: &[u8] = b"\n\0trandb: end of file\0\n";
 pub(crate) struct CsvRows {
     reader: csv::Reader<Bounded>,
     args: ColumnArgs,
+    dialect: Dialect,
     /// Known from the first record on.
     columns: Option<Columns>,
     record: ByteRecord,
+    /// Where the record begins, not counting the lines before the first record.
     line: u64,
-    /// Lines end with a carriage return and a line feed. The parser takes the latter for part of the next record.
-    crlf: bool,
+    /// Where the next record begins, if lines end with a carriage return alone: the parser does not count those.
+    next_line: u64,
     ended: bool,
+    note: Option<String>,
+    has_seen_binary: bool,
 }
 
 impl CsvRows {
-    pub(crate) fn new(input: Box<dyn Read + Send>, args: ColumnArgs) -> io::Result<Self> {
-        let input = Bounded { input: without_mark(input)?.chain(END), left: ROW_BYTES_MAX };
+    pub(crate) fn new(mut input: Decoded, args: ColumnArgs) -> Result<Self, Fault> {
+        let dialect = Dialect::detect(&mut input, &args)?;
+        let input = Cursor::new(dialect.first_line.clone()).chain(input).chain(END);
         let reader = ReaderBuilder::new()
+            .delimiter(dialect.delimiter)
             .has_headers(false)
             .flexible(true)
             .buffer_capacity(BUFFER_BYTES)
-            .from_reader(input);
+            .from_reader(Bounded { input, left: ROW_BYTES_MAX });
         Ok(Self {
             reader,
             args,
+            dialect,
             columns: None,
             record: ByteRecord::new(),
             line: 0,
-            crlf: false,
+            next_line: 1,
             ended: false,
+            note: None,
+            has_seen_binary: false,
         })
     }
 
@@ -64,86 +72,92 @@ impl CsvRows {
             Ok(_) if last.ends_with(END) => Some((CORRUPT, "a quote is never closed".to_owned())),
             Ok(_) => None,
         };
-        self.ended = broken.is_some() || (self.record.len() == 1 && last == END.trim_ascii());
+        // The delimiter may be one of the characters of the last row.
+        let is_end = || {
+            let expected = END.trim_ascii().split(|&byte| byte == self.dialect.delimiter);
+            self.record.iter().eq(expected)
+        };
+        self.ended = broken.is_some() || is_end();
+        self.count_lines(broken.is_none());
         match broken {
-            None => {
-                self.count_lines();
-                Ok(!self.ended)
-            }
-            Some((exit, why)) => {
-                // The record has no end to count back from.
-                let begin = self.record.position().map_or(0, csv::Position::line);
-                self.line = begin + u64::from(self.crlf);
-                Err(self.fault(Some(exit), why))
-            }
+            None => Ok(!self.ended),
+            Some((exit, why)) => Err(self.fault(Some(exit), why)),
         }
     }
 
-    /// Finds out where the record begins, from where it ends.
-    fn count_lines(&mut self) {
-        let breaks = self.record.as_slice().iter().filter(|&&byte| byte == b'\n').count() as u64;
-        let next_line = self.reader.position().line() - breaks;
-        if self.line == 0 {
-            self.crlf = next_line == 1;
+    /// Finds the line on which the record begins.
+    fn count_lines(&mut self, is_complete: bool) {
+        let count = |end: u8| self.record.as_slice().iter().filter(|&&byte| byte == end).count() as u64;
+        // The parser takes the line feed of CRLF for part of the next record.
+        let crlf = u64::from(self.dialect.first_line.ends_with(b"\r\n"));
+        if self.dialect.first_line.ends_with(b"\r") {
+            self.line = self.next_line;
+            self.next_line += 1 + count(b'\r');
+        } else if is_complete {
+            self.line = (self.reader.position().line() + crlf).saturating_sub(count(b'\n') + 1);
+        } else {
+            self.line = self.record.position().map_or(0, csv::Position::line) + crlf;
         }
-        self.line = next_line - u64::from(!self.crlf);
     }
 
     fn fault(&self, fatal: Option<u8>, why: impl Into<String>) -> Fault {
-        Fault { line: self.line, why: why.into(), fatal }
+        Fault { line: self.line(), why: why.into(), fatal }
     }
 
-    /// The record as a row.
-    fn row(&self) -> Option<Result<Row, Fault>> {
-        let columns = self.columns.as_ref()?;
-        let row = match self.record.len() {
-            count if count != columns.count => {
-                Err(format!("{count} fields, where the first line has {}", columns.count))
+    fn next_row(&mut self) -> Result<Option<Row>, Fault> {
+        while self.read()? {
+            if self.columns.is_none() {
+                let columns = Columns::find(&self.record, &self.dialect.first_line, &self.args)
+                    .map_err(|why| self.fault(Some(USAGE), why))?;
+                self.note = columns.explain();
+                self.columns = Some(columns);
+                if !self.args.no_header {
+                    continue;
+                }
             }
-            _ => columns.value(&self.record).map(|value| Row {
-                key: Bytes::copy_from_slice(columns.key(&self.record)),
-                value: value.into(),
-            }),
-        };
-        Some(row.map_err(|why| self.fault(None, why)))
+            if let Some(columns) = self.columns.as_ref().filter(|columns| !columns.is_blank(&self.record)) {
+                let row = columns.row(&self.record).map_err(|why| self.fault(None, why))?;
+                self.note_binary();
+                return Ok(Some(row));
+            }
+        }
+        Ok(None)
+    }
+
+    /// An export of binary values cannot be told from a text file in another encoding that has the same header.
+    fn note_binary(&mut self) {
+        let is_news = !self.has_seen_binary && !self.args.binary && self.note.is_none();
+        if is_news && std::str::from_utf8(self.record.as_slice()).is_err() {
+            self.has_seen_binary = true;
+            let line = self.line();
+            self.note = Some(format!(
+                "line {line} is not UTF-8, and is read as bytes: if the file is text, save it as UTF-8 and import it again"
+            ));
+        }
     }
 }
 
 impl ReadRows for CsvRows {
     fn next(&mut self) -> Option<Result<Row, Fault>> {
-        if self.columns.is_none() {
-            match self.read() {
-                Ok(true) => {}
-                Ok(false) => return None,
-                Err(fault) => return Some(Err(fault)),
-            }
-            match Columns::find(&self.record, &self.args) {
-                Ok(columns) => self.columns = Some(columns),
-                Err(why) => return Some(Err(self.fault(Some(USAGE), why))),
-            }
-            if self.args.no_header {
-                return self.row();
-            }
-        }
-        match self.read() {
-            Ok(true) => self.row(),
-            Ok(false) => None,
-            Err(fault) => Some(Err(fault)),
-        }
+        self.next_row().transpose()
     }
 
     fn line(&self) -> u64 {
-        self.line
+        self.dialect.skipped_lines + self.line
     }
 
     fn bytes(&self) -> u64 {
         self.reader.position().byte()
     }
+
+    fn take_note(&mut self) -> Option<String> {
+        self.note.take()
+    }
 }
 
 /// A file that ends with an error within a row that is too long.
 struct Bounded {
-    input: Chain<Input, &'static [u8]>,
+    input: Chain<Chain<Cursor<Vec<u8>>, Decoded>, &'static [u8]>,
     left: u64,
 }
 
@@ -158,11 +172,18 @@ impl Read for Bounded {
     }
 }
 
-/// Appends entries as records.
-pub(super) fn write(entries: &[Entry], out: &mut Vec<u8>) -> io::Result<()> {
+/// The first line of an export.
+pub(super) fn header(with_expiry: bool) -> Vec<u8> {
+    if with_expiry { format!("key,value,{EXPIRY}\n").into() } else { b"key,value\n".into() }
+}
+
+/// Appends rows as records.
+pub(super) fn write(rows: &[Row], with_expiry: bool, out: &mut Vec<u8>) -> io::Result<()> {
     let mut writer = WriterBuilder::new().from_writer(out);
-    for entry in entries {
-        writer.write_record([&entry.key, &entry.value])?;
+    for row in rows {
+        let expiry = expiry_ms(row).map(|ms| ms.to_string()).unwrap_or_default();
+        let fields = [&row.key[..], &row.value[..], expiry.as_bytes()];
+        writer.write_record(&fields[..2 + usize::from(with_expiry)])?;
     }
     writer.flush()
 }

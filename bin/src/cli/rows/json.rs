@@ -1,77 +1,194 @@
-//! JSON lines: `{"key": "k", "value": "v"}`, or `"value_base64"` for a value that is not text.
+//! JSON lines: `{"key": "k", "value": "v"}`. Also read: an array of such objects, as `scan -o json` prints it, and indented objects.
 
 use super::super::failure::{CORRUPT, IO};
-use super::{Fault, Input, ROW_BYTES_MAX, ReadRows, Row, without_mark};
+use super::super::output::unhex;
+use super::{Decoded, Fault, ROW_BYTES_MAX, ReadRows, Row, expiry_ms, lifetime_of};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
 use serde::Deserialize;
-use std::borrow::Cow;
-use std::io::{self, BufRead, BufReader, Read};
-use trandb_client::Entry;
-
-/// What is read from the file at a time.
-const BUFFER_BYTES: usize = 256 << 10;
+use serde::de::IgnoredAny;
+use serde_json::{Deserializer, Value};
+use std::io::{self, BufRead, Read};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Line<'a> {
-    #[serde(borrow)]
-    key: Cow<'a, str>,
-    value: Option<String>,
+struct Object {
+    key: Option<String>,
+    key_base64: Option<String>,
+    key_hex: Option<String>,
+    value: Option<Value>,
     value_base64: Option<String>,
+    value_hex: Option<String>,
+    expires_ms: Option<u64>,
+    /// Printed by `scan`. Every write gets a new version.
+    #[serde(rename = "version")]
+    _version: Option<IgnoredAny>,
 }
 
-impl Line<'_> {
-    fn into_row(self) -> Result<Row, String> {
-        let value = match (self.value, self.value_base64) {
-            (Some(text), None) => text.into_bytes(),
-            (None, Some(encoded)) => {
-                BASE64_STANDARD.decode(encoded).map_err(|error| format!("`value_base64`: {error}"))?
-            }
-            (None, None) => return Err("neither `value` nor `value_base64`".to_owned()),
-            (Some(_), Some(_)) => return Err("both `value` and `value_base64`".to_owned()),
-        };
-        Ok(Row { key: self.key.into_owned().into(), value: value.into() })
+impl Object {
+    /// `text` is the object as it stands in the file.
+    fn into_row(self, text: &[u8]) -> Result<Row, String> {
+        // Beside `key_hex`, `scan` prints an escaped form as `key`.
+        let key = self.key.filter(|_| self.key_hex.is_none()).map(Bytes::from);
+        let value = self.value.map(|value| match value {
+            Value::String(value) => Bytes::from(value),
+            _ => Bytes::copy_from_slice(raw_value(text).expect("the object has been parsed")),
+        });
+        Ok(Row {
+            key: one_of("key", key, self.key_base64, self.key_hex)?,
+            value: one_of("value", value, self.value_base64, self.value_hex)?,
+            lifetime: self.expires_ms.map(lifetime_of).transpose()?,
+        })
     }
 }
 
-/// Reads JSON lines.
+/// The bytes of a field that has exactly one of its three forms.
+fn one_of(
+    name: &str,
+    plain: Option<Bytes>,
+    base64: Option<String>,
+    hex: Option<String>,
+) -> Result<Bytes, String> {
+    match (plain, base64, hex) {
+        (Some(bytes), None, None) => Ok(bytes),
+        (None, Some(encoded), None) => BASE64_STANDARD
+            .decode(encoded)
+            .map(Bytes::from)
+            .map_err(|error| format!("`{name}_base64`: {error}")),
+        (None, None, Some(encoded)) => unhex(&encoded).map_err(|why| format!("`{name}_hex`: {why}")),
+        (None, None, None) => Err(format!("neither `{name}` nor `{name}_base64`")),
+        (Some(_), Some(_), _) => Err(format!("both `{name}` and `{name}_base64`")),
+        (_, _, Some(_)) => Err(format!("both `{name}_hex` and another form of the {name}")),
+    }
+}
+
+/// The text of an object's member `value`. Printing the parsed value would round numbers and reorder members.
+fn raw_value(object: &[u8]) -> Option<&[u8]> {
+    let mut rest = object;
+    loop {
+        // Each step skips one of `{`, `,` and `:`.
+        rest = rest.trim_ascii_start().get(1..)?;
+        let mut names = Deserializer::from_slice(rest).into_iter::<String>();
+        let name = names.next()?.ok()?;
+        rest = rest[names.byte_offset()..].trim_ascii_start().get(1..)?;
+        let mut values = Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
+        values.next()?.ok()?;
+        let (value, after) = rest.split_at(values.byte_offset());
+        if name == "value" {
+            return Some(value.trim_ascii());
+        }
+        rest = after;
+    }
+}
+
+/// Reads JSON.
 pub(crate) struct JsonRows {
-    input: BufReader<Input>,
+    input: Decoded,
+    /// The text of the current object.
     buffer: Vec<u8>,
+    /// Where it begins.
     line: u64,
+    line_ends: u64,
     bytes: u64,
+    in_array: bool,
+    ended: bool,
 }
 
 impl JsonRows {
-    pub(crate) fn new(input: Box<dyn Read + Send>) -> io::Result<Self> {
-        let input = BufReader::with_capacity(BUFFER_BYTES, without_mark(input)?);
-        Ok(Self { input, buffer: Vec::new(), line: 0, bytes: 0 })
+    pub(crate) fn new(input: Decoded) -> Self {
+        Self { input, buffer: Vec::new(), line: 0, line_ends: 0, bytes: 0, in_array: false, ended: false }
     }
 
     fn fault(&self, fatal: Option<u8>, why: impl Into<String>) -> Fault {
         Fault { line: self.line, why: why.into(), fatal }
     }
+
+    fn peek(&mut self) -> Result<Option<u8>, Fault> {
+        let next = self.input.fill_buf().map(|bytes| bytes.first().copied());
+        next.map_err(|error| self.fault(Some(IO), error.to_string()))
+    }
+
+    fn advance(&mut self, byte: u8) {
+        self.input.consume(1);
+        self.bytes += 1;
+        self.line_ends += u64::from(byte == b'\n');
+    }
+
+    /// Reads the next object into the buffer; false at the end of the file.
+    fn read(&mut self) -> Result<bool, Fault> {
+        self.buffer.clear();
+        loop {
+            self.line = self.line_ends + 1;
+            let Some(byte) = self.peek()? else {
+                return if self.in_array { Err(self.truncated()) } else { Ok(false) };
+            };
+            match (byte, self.in_array) {
+                (b' ' | b'\t' | b'\r' | b'\n', _) | (b',', true) => {}
+                (b'[', false) | (b']', true) => self.in_array = !self.in_array,
+                (b'{', true) => return self.read_to_close(0).map(|()| true),
+                (_, true) => {
+                    return Err(self.fault(Some(CORRUPT), "an element of the array is not an object"));
+                }
+                (_, false) => return self.read_line().map(|()| true),
+            }
+            self.advance(byte);
+        }
+    }
+
+    fn read_line(&mut self) -> Result<(), Fault> {
+        let read = self.input.by_ref().take(ROW_BYTES_MAX).read_until(b'\n', &mut self.buffer);
+        self.bytes += read.map_err(|error| self.fault(Some(IO), error.to_string()))? as u64;
+        self.line_ends += 1;
+        if self.buffer.trim_ascii() == b"{" {
+            return self.read_to_close(1);
+        }
+        self.check_size()
+    }
+
+    /// Reads on until all braces are closed, of which `depth` are open already.
+    fn read_to_close(&mut self, mut depth: usize) -> Result<(), Fault> {
+        let (mut in_string, mut is_escaped) = (false, false);
+        loop {
+            let byte = self.peek()?.ok_or_else(|| self.truncated())?;
+            self.advance(byte);
+            self.buffer.push(byte);
+            self.check_size()?;
+            match byte {
+                _ if is_escaped => is_escaped = false,
+                b'\\' => is_escaped = in_string,
+                b'"' => in_string = !in_string,
+                b'{' if !in_string => depth += 1,
+                b'}' if !in_string && depth == 1 => return Ok(()),
+                b'}' if !in_string => depth -= 1,
+                _ => {}
+            }
+        }
+    }
+
+    fn check_size(&self) -> Result<(), Fault> {
+        match self.buffer.len() as u64 >= ROW_BYTES_MAX {
+            true => Err(self.fault(Some(CORRUPT), format!("a row of more than {} MiB", ROW_BYTES_MAX >> 20))),
+            false => Ok(()),
+        }
+    }
+
+    fn truncated(&self) -> Fault {
+        self.fault(Some(CORRUPT), "the file ends within an array or an object")
+    }
 }
 
 impl ReadRows for JsonRows {
     fn next(&mut self) -> Option<Result<Row, Fault>> {
-        loop {
-            self.buffer.clear();
-            self.line += 1;
-            let read = self.input.by_ref().take(ROW_BYTES_MAX).read_until(b'\n', &mut self.buffer);
-            match read {
-                Ok(0) => return None,
-                Ok(count) => self.bytes += count as u64,
-                Err(error) => return Some(Err(self.fault(Some(IO), error.to_string()))),
-            }
-            if self.buffer.len() as u64 == ROW_BYTES_MAX && !self.buffer.ends_with(b"\n") {
-                let why = format!("a line of more than {} MiB", ROW_BYTES_MAX >> 20);
-                return Some(Err(self.fault(Some(CORRUPT), why)));
-            }
-            if !self.buffer.trim_ascii().is_empty() {
-                return Some(parse(&self.buffer).map_err(|why| self.fault(None, why)));
-            }
+        if self.ended {
+            return None;
+        }
+        let read = self.read();
+        self.ended = read != Ok(true);
+        match read {
+            Ok(true) => Some(parse(&self.buffer).map_err(|why| self.fault(None, why))),
+            Ok(false) => None,
+            Err(fault) => Some(Err(fault)),
         }
     }
 
@@ -84,33 +201,35 @@ impl ReadRows for JsonRows {
     }
 }
 
-fn parse(line: &[u8]) -> Result<Row, String> {
-    if line.trim_ascii_start().starts_with(b"[") {
-        return Err("an array, where each line should be an object: jq -c '.[]' makes it so".to_owned());
+fn parse(text: &[u8]) -> Result<Row, String> {
+    if std::str::from_utf8(text).is_err() {
+        return Err("the text is not UTF-8: save the file as UTF-8".to_owned());
     }
-    let line: Line<'_> = serde_json::from_slice(line).map_err(|error| {
-        // Each line is a document to the parser, so its line numbers say nothing.
+    let object: Object = serde_json::from_slice(text).map_err(|error| {
+        // Each object is a document to the parser, so its line numbers are not those of the file.
         let why = error.to_string();
         let why = why.rsplit_once(" at line ").map_or(why.as_str(), |(why, _)| why);
         format!("{why} at character {}", error.column())
     })?;
-    line.into_row()
+    object.into_row(text)
 }
 
-/// Appends entries as lines.
-pub(super) fn write(entries: &[Entry], out: &mut Vec<u8>) -> io::Result<()> {
-    for entry in entries {
-        out.extend_from_slice(b"{\"key\":");
-        serde_json::to_writer(&mut *out, std::str::from_utf8(&entry.key).map_err(io::Error::other)?)?;
-        match std::str::from_utf8(&entry.value) {
-            Ok(text) => {
-                out.extend_from_slice(b",\"value\":");
-                serde_json::to_writer(&mut *out, text)?;
+/// Appends rows as lines.
+pub(super) fn write(rows: &[Row], out: &mut Vec<u8>) -> io::Result<()> {
+    use io::Write;
+    for row in rows {
+        for (start, bytes) in [("{\"key", &row.key), (",\"value", &row.value)] {
+            out.extend_from_slice(start.as_bytes());
+            match std::str::from_utf8(bytes) {
+                Ok(text) => {
+                    out.extend_from_slice(b"\":");
+                    serde_json::to_writer(&mut *out, text)?;
+                }
+                Err(_) => write!(out, "_base64\":\"{}\"", BASE64_STANDARD.encode(bytes))?,
             }
-            Err(_) => {
-                out.extend_from_slice(b",\"value_base64\":");
-                serde_json::to_writer(&mut *out, &BASE64_STANDARD.encode(&entry.value))?;
-            }
+        }
+        if let Some(ms) = expiry_ms(row) {
+            write!(out, ",\"expires_ms\":{ms}")?;
         }
         out.extend_from_slice(b"}\n");
     }

@@ -1,12 +1,14 @@
 //! Keys and values in files: what `export` writes, `import` reads back bit for bit.
 //!
-//! | format | a row | a value that is not text |
-//! |---|---|---|
-//! | `json` | a line `{"key":"k","value":"v"}` | `"value_base64"` in place of `"value"` |
-//! | `csv` | `k,v` below the header `key,value` | its bytes as they are |
+//! | format | a row | bytes that are not text | expiry, in Unix milliseconds; 0 is never |
+//! |---|---|---|---|
+//! | `json` | a line `{"key":"k","value":"v"}` | `"key_base64"`, `"value_base64"` | `"expires_ms"` |
+//! | `csv` | `k,v` below the header `key,value` | as they are | a third column, if any key has one |
 
 mod columns;
 mod csv;
+mod dialect;
+mod encoding;
 mod json;
 mod meter;
 #[cfg(test)]
@@ -14,14 +16,15 @@ mod tests;
 
 pub(crate) use columns::ColumnArgs;
 pub(crate) use csv::CsvRows;
+pub(crate) use encoding::{Decoded, decode};
 pub(crate) use json::JsonRows;
 pub(crate) use meter::Meter;
 
 use super::failure::{Failure, USAGE};
 use bytes::Bytes;
-use std::io::{self, Chain, Cursor, Read};
+use std::io;
 use std::path::Path;
-use trandb_client::Entry;
+use trandb_client::{Lifetime, Timestamp};
 use trandb_cluster::limits::VALUE_BYTES_MAX;
 
 /// Bytes of one row in a file at the most: a largest value all of whose characters are escaped, and its key. Beyond it
@@ -45,7 +48,7 @@ impl RowFormat {
         let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
         match (asked, ending.to_ascii_lowercase().as_str()) {
             (Some(format), _) => Ok(format),
-            (None, "csv") => Ok(Self::Csv),
+            (None, "csv" | "tsv") => Ok(Self::Csv),
             (None, "json" | "jsonl" | "ndjson") => Ok(Self::Json),
             (None, _) => {
                 let message =
@@ -56,18 +59,18 @@ impl RowFormat {
     }
 
     /// What stands before the first row.
-    pub(crate) fn header(self) -> &'static [u8] {
+    pub(crate) fn header(self, with_expiry: bool) -> Vec<u8> {
         match self {
-            Self::Csv => b"key,value\n",
-            Self::Json => b"",
+            Self::Csv => csv::header(with_expiry),
+            Self::Json => Vec::new(),
         }
     }
 
-    /// Appends rows.
-    pub(crate) fn write(self, entries: &[Entry], out: &mut Vec<u8>) -> io::Result<()> {
+    /// Appends rows. `with_expiry` must be as for the header.
+    pub(crate) fn write(self, rows: &[Row], with_expiry: bool, out: &mut Vec<u8>) -> io::Result<()> {
         match self {
-            Self::Csv => csv::write(entries, out),
-            Self::Json => json::write(entries, out),
+            Self::Csv => csv::write(rows, with_expiry, out),
+            Self::Json => json::write(rows, out),
         }
     }
 }
@@ -77,6 +80,22 @@ impl RowFormat {
 pub(crate) struct Row {
     pub(crate) key: Bytes,
     pub(crate) value: Bytes,
+    /// `Until` or `Unlimited`; none leaves it to the keyspace's default TTL.
+    pub(crate) lifetime: Option<Lifetime>,
+}
+
+/// A row's expiry time as files have it.
+pub(crate) fn expiry_ms(row: &Row) -> Option<u64> {
+    row.lifetime.map(|lifetime| lifetime.end(Timestamp::ZERO).map_or(0, Timestamp::millis))
+}
+
+/// The inverse of [`expiry_ms`].
+fn lifetime_of(expiry_ms: u64) -> Result<Lifetime, String> {
+    match expiry_ms {
+        0 => Ok(Lifetime::Unlimited),
+        ms if ms <= Timestamp::MAX.millis() => Ok(Lifetime::Until(Timestamp::from_millis(ms))),
+        ms => Err(format!("the expiry time {ms} is out of range: it counts milliseconds since 1970")),
+    }
 }
 
 /// A row that cannot be taken.
@@ -99,16 +118,9 @@ pub(crate) trait ReadRows: Send {
 
     /// Bytes of the file up to here.
     fn bytes(&self) -> u64;
-}
 
-/// A file without the mark that some editors put at the beginning of UTF-8.
-type Input = Chain<Cursor<Vec<u8>>, Box<dyn Read + Send>>;
-
-fn without_mark(mut input: Box<dyn Read + Send>) -> io::Result<Input> {
-    let mut head = Vec::new();
-    input.by_ref().take(3).read_to_end(&mut head)?;
-    if head == "\u{feff}".as_bytes() {
-        head.clear();
+    /// A remark for the user on how the file is being read.
+    fn take_note(&mut self) -> Option<String> {
+        None
     }
-    Ok(Cursor::new(head).chain(input))
 }
