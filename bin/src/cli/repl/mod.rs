@@ -6,11 +6,13 @@
 
 mod complete;
 mod grammar;
+mod history;
 mod piped;
 mod session;
 mod terminal;
 mod words;
 
+pub(crate) use history::with_history;
 pub(crate) use session::Session;
 
 use super::args::Global;

@@ -3,10 +3,11 @@
 use super::super::failure::{Failure, INTERRUPTED, USAGE};
 use super::complete::Completions;
 use super::grammar;
+use super::history::with_history;
 use super::session::{Session, Turn};
 use reedline::{
-    ColumnarMenu, Emacs, FileBackedHistory, KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode,
-    PromptHistorySearch, Reedline, ReedlineEvent, ReedlineMenu, Signal, default_emacs_keybindings,
+    ColumnarMenu, Emacs, KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode, PromptHistorySearch,
+    Reedline, ReedlineEvent, ReedlineMenu, Signal, default_emacs_keybindings,
 };
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};
@@ -16,9 +17,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
-
-/// Lines of history kept: enough to find last week's, small enough to load without notice.
-const HISTORY_LINES_MAX: usize = 10_000;
 
 const MENU: &str = "completions";
 
@@ -80,14 +78,8 @@ fn editor(runtime: &Runtime, session: &Session, history: Option<PathBuf>) -> Ree
         .with_menu(ReedlineMenu::EngineCompleter(Box::new(menu)))
         .with_quick_completions(true)
         .with_partial_completions(true);
-    match history.or_else(default_history) {
-        Some(path) => match FileBackedHistory::with_file(HISTORY_LINES_MAX, path.clone()) {
-            Ok(history) => return editor.with_history(Box::new(history)),
-            Err(error) => eprintln!("trandb: no history in {}: {error}", path.display()),
-        },
-        None => eprintln!("trandb: no history, because neither XDG_STATE_HOME nor HOME is set"),
-    }
-    editor
+    let named = || std::env::var_os("TRANDB_HISTORY").filter(|path| !path.is_empty()).map(PathBuf::from);
+    with_history(editor, history.or_else(named), "history")
 }
 
 /// Runs a line. Ctrl-c ends the wait for it.
@@ -119,16 +111,6 @@ async fn one(session: &mut Session, line: &str) -> Turn {
 
 fn has_colours() -> bool {
     std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
-}
-
-/// The history file that the environment names, or the one in the user's state directory, whose folder is made if need be.
-fn default_history() -> Option<PathBuf> {
-    if let Some(path) = std::env::var_os("TRANDB_HISTORY").filter(|path| !path.is_empty()) {
-        return Some(path.into());
-    }
-    let folder = super::super::user_folder("XDG_STATE_HOME", ".local/state")?;
-    std::fs::create_dir_all(&folder).ok()?;
-    Some(folder.join("history"))
 }
 
 /// What stands before the line.

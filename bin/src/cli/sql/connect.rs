@@ -1,7 +1,7 @@
 //! A connection to a node's door for SQL, encrypted where the command line names certificates.
 
 use super::super::args::Global;
-use super::super::failure::{Failure, UNAVAILABLE, USAGE};
+use super::super::failure::{FAILED, Failure, UNAVAILABLE, USAGE};
 use futures_util::future::{Ready, ready};
 use postgres::config::SslMode;
 use postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
@@ -85,8 +85,22 @@ impl AsyncWrite for Encrypted {
     }
 }
 
+/// What PostgreSQL's clients show of an error.
+pub(super) fn failure(error: &postgres::Error) -> Failure {
+    let Some(error) = error.as_db_error() else {
+        return Failure::new(UNAVAILABLE, why(error));
+    };
+    let mut message = format!("{} ({})", error.message(), error.code().code());
+    for (name, text) in [("detail", error.detail()), ("hint", error.hint())] {
+        if let Some(text) = text {
+            message += &format!("\n{name}: {text}");
+        }
+    }
+    Failure::new(FAILED, message)
+}
+
 /// What an error comes from, in one line.
-pub(super) fn why(error: &postgres::Error) -> String {
+fn why(error: &postgres::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
@@ -108,7 +122,7 @@ fn split(addr: &str) -> Option<(&str, Option<u16>)> {
 }
 
 /// Opens a connection as the user of the command line.
-pub(super) fn connect(global: &Global, pg: Option<&str>) -> Result<(Client, Tls), Failure> {
+pub(super) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Result<(Client, Tls), Failure> {
     let first = global.addr.split(',').next().unwrap_or_default();
     let split = |addr| split(addr).ok_or_else(|| Failure::new(USAGE, format!("{addr} has no valid port")));
     let (host, port) = match pg {
@@ -128,7 +142,10 @@ pub(super) fn connect(global: &Global, pg: Option<&str>) -> Result<(Client, Tls)
     config
         .host(host)
         .port(port)
-        .dbname("trandb")
+        .dbname(database)
+        .notice_callback(|notice| {
+            eprintln!("trandb: {}: {}", notice.severity().to_lowercase(), notice.message())
+        })
         .application_name("trandb sql")
         .connect_timeout(Duration::from_millis(global.timeout_ms))
         .ssl_mode(if tls.0.is_some() { SslMode::Require } else { SslMode::Disable });
@@ -140,7 +157,7 @@ pub(super) fn connect(global: &Global, pg: Option<&str>) -> Result<(Client, Tls)
         }
     };
     let client = config.connect(tls.clone()).map_err(|error| match error.as_db_error() {
-        Some(_) => super::failure(&error),
+        Some(_) => failure(&error),
         None => Failure::new(UNAVAILABLE, format!("{host}:{port}: {}", why(&error))),
     })?;
     Ok((client, tls))

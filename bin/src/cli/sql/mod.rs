@@ -4,28 +4,34 @@
 
 pub(super) mod connect;
 mod prompt;
+mod script;
+mod session;
 
-use super::args::{Format, Global};
-use super::failure::{FAILED, Failure, UNAVAILABLE};
-use super::output::Rows;
+use super::args::Global;
+use super::failure::Failure;
+use super::rows::{Decoded, decode};
 use connect::connect;
-use postgres::{Client, SimpleQueryMessage};
-use serde_json::Value;
-use std::io::{IsTerminal, Read, Write};
+use session::{Origin, Session, io_failure};
+use std::fs::File;
+use std::io::{self, IsTerminal, Read, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Duration;
-use tokio::time::Instant;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Address of a node's door for SQL. By default that of the first node in --addr: its port and five.
     #[arg(long, env = "TRANDB_PG", value_name = "ADDR")]
     pg: Option<String>,
-    /// Run these statements, and end.
+    /// The database to connect to.
+    #[arg(long, short, env = "TRANDB_DATABASE", default_value = "trandb", value_name = "NAME")]
+    database: String,
+    /// Commit each statement by itself, as psql does, instead of each file as a whole.
+    #[arg(long)]
+    autocommit: bool,
+    /// Run these statements, and end. COPY ... FROM STDIN reads standard input.
     #[arg(long, short, value_name = "SQL")]
     command: Vec<String>,
-    /// Run the statements in this file, all or none of them, and end.
+    /// Run the statements in this file, all or none of them, and end. It may be the output of pg_dump.
     #[arg(long, short, value_name = "FILE")]
     file: Vec<PathBuf>,
     /// Where statements are remembered; by default trandb/sql-history in the user's state directory.
@@ -35,68 +41,39 @@ pub(crate) struct Args {
 
 /// Runs statements, or lets a person type them.
 pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
-    let mut texts = args.command;
-    for path in args.file {
-        let text = std::fs::read_to_string(&path);
-        texts.push(
-            text.map_err(|error| Failure::new(super::failure::IO, format!("{}: {error}", path.display())))?,
-        );
+    let mut files = Vec::new();
+    for path in &args.file {
+        files.push(open(path.display().to_string(), File::open(path))?);
     }
-    if texts.is_empty() && !std::io::stdin().is_terminal() {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        texts.push(text);
+    if files.is_empty() && args.command.is_empty() && !io::stdin().is_terminal() {
+        files.push(open("standard input".to_owned(), Ok(io::stdin()))?);
     }
-    let (mut client, tls) = connect(global, args.pg.as_deref())?;
-    if texts.is_empty() {
-        return prompt::run(client, tls, global.output, args.history);
+
+    let (client, tls) = connect(global, args.pg.as_deref(), &args.database)?;
+    let mut session = Session::new(client, global.output, args.autocommit);
+    if files.is_empty() && args.command.is_empty() {
+        return prompt::run(session, tls, args.history);
     }
-    let mut out = std::io::stdout().lock();
-    for text in texts {
-        ask(&mut client, &text, global.output, &mut out)?;
+
+    let mut out = io::stdout().lock();
+    let mut run_all = || {
+        for text in &args.command {
+            session.run(text.as_bytes(), Origin::Typed, &mut out)?;
+        }
+        files.iter_mut().try_for_each(|(name, file)| session.run(file, Origin::File(name), &mut out))
+    };
+    if let Err(mut failure) = run_all() {
+        session.roll_back(&mut failure);
+        return Err(failure);
     }
+    session.finish()?;
     out.flush()?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs the statements of a text and prints what they answer. How long that took.
-fn ask(client: &mut Client, text: &str, format: Format, out: &mut dyn Write) -> Result<Duration, Failure> {
-    let began = Instant::now();
-    let answers = client.simple_query(text).map_err(|error| failure(&error))?;
-    let took = began.elapsed();
-    let mut rows: Option<Rows> = None;
-    for answer in answers {
-        match answer {
-            SimpleQueryMessage::RowDescription(columns) => {
-                rows = Some(Rows::named(columns.iter().map(|column| column.name().to_owned()).collect()));
-            }
-            SimpleQueryMessage::Row(row) => {
-                let cell = |at| row.get(at).map_or(Value::Null, |text| Value::String(text.to_owned()));
-                if let Some(rows) = &mut rows {
-                    rows.push((0..row.len()).map(cell).collect());
-                }
-            }
-            SimpleQueryMessage::CommandComplete(count) => match (rows.take(), format) {
-                (Some(rows), format) => rows.print(format, out)?,
-                (None, Format::Table) if count > 0 => writeln!(out, "{count} rows")?,
-                (None, _) => {}
-            },
-            _ => {}
-        }
+fn open(name: String, file: io::Result<impl Read + Send + 'static>) -> Result<(String, Decoded), Failure> {
+    match file.and_then(|file| decode(Box::new(file))).map_err(io_failure) {
+        Ok(file) => Ok((name, file)),
+        Err(failure) => Err(Failure::new(failure.exit, format!("{name}: {}", failure.message))),
     }
-    Ok(took)
-}
-
-/// What PostgreSQL's clients show of an error.
-fn failure(error: &postgres::Error) -> Failure {
-    let Some(error) = error.as_db_error() else {
-        return Failure::new(UNAVAILABLE, connect::why(error));
-    };
-    let mut message = format!("{} ({})", error.message(), error.code().code());
-    for (name, text) in [("detail", error.detail()), ("hint", error.hint())] {
-        if let Some(text) = text {
-            message += &format!("\n{name}: {text}");
-        }
-    }
-    Failure::new(FAILED, message)
 }

@@ -1,22 +1,22 @@
 //! Statements that a person types.
 
-use super::super::args::Format;
 use super::super::failure::Failure;
-use super::ask;
+use super::super::repl::with_history;
 use super::connect::Tls;
-use postgres::Client;
+use super::script::Script;
+use super::session::{Origin, Session};
+use postgres::{Client, SimpleQueryMessage};
 use reedline::{
-    ColumnarMenu, Completer, CompletionResult, Emacs, FileBackedHistory, KeyCode, KeyModifiers, MenuBuilder,
-    Prompt, PromptEditMode, PromptHistorySearch, Reedline, ReedlineEvent, ReedlineMenu, Signal, Span,
-    Suggestion, ValidationResult, Validator, default_emacs_keybindings,
+    ColumnarMenu, Completer, CompletionResult, Emacs, KeyCode, KeyModifiers, MenuBuilder, Prompt,
+    PromptEditMode, PromptHistorySearch, Reedline, ReedlineEvent, ReedlineMenu, Signal, Span, Suggestion,
+    ValidationResult, Validator, default_emacs_keybindings,
 };
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-const HISTORY_LINES_MAX: usize = 10_000;
+use tokio::time::Instant;
 
 const MENU: &str = "completions";
 
@@ -52,7 +52,7 @@ impl Names {
         let Ok(answers) = client.simple_query(query) else { return };
         let mut names: BTreeSet<String> = KEYWORDS.split_whitespace().map(str::to_owned).collect();
         for answer in answers {
-            if let postgres::SimpleQueryMessage::Row(row) = answer {
+            if let SimpleQueryMessage::Row(row) = answer {
                 names.extend((0..row.len()).filter_map(|at| row.get(at)).map(str::to_owned));
             }
         }
@@ -85,7 +85,10 @@ struct Ends;
 impl Validator for Ends {
     fn validate(&self, text: &str) -> ValidationResult {
         let text = text.trim();
-        match text.is_empty() || text.ends_with(';') || text.starts_with('\\') {
+        let mut script = Script::new(text.as_bytes());
+        let is_closed = std::iter::from_fn(|| script.next().transpose()).all(|statement| statement.is_ok());
+        let is_command = text.starts_with('\\') || ["", "help", "quit", "exit"].contains(&text);
+        match is_command || (is_closed && text.ends_with(';')) {
             true => ValidationResult::Complete,
             false => ValidationResult::Incomplete,
         }
@@ -127,20 +130,7 @@ fn editor(names: &Names, history: Option<PathBuf>) -> Reedline {
         .with_validator(Box::new(Ends))
         .with_menu(ReedlineMenu::EngineCompleter(Box::new(menu)))
         .with_quick_completions(true);
-    let folder = || super::super::user_folder("XDG_STATE_HOME", ".local/state");
-    let path = history.or_else(|| {
-        let folder = folder()?;
-        std::fs::create_dir_all(&folder).ok()?;
-        Some(folder.join("sql-history"))
-    });
-    let Some(path) = path else { return editor };
-    match FileBackedHistory::with_file(HISTORY_LINES_MAX, path.clone()) {
-        Ok(history) => editor.with_history(Box::new(history)),
-        Err(error) => {
-            eprintln!("trandb: no history in {}: {error}", path.display());
-            editor
-        }
-    }
+    with_history(editor, history, "sql-history")
 }
 
 /// Ends the running statement whenever ctrl-c is pressed.
@@ -157,15 +147,10 @@ fn cancel_on_ctrl_c(client: &Client, tls: Tls) -> Result<(), Failure> {
 }
 
 /// Runs what is typed until ctrl-d.
-pub(super) fn run(
-    mut client: Client,
-    tls: Tls,
-    format: Format,
-    history: Option<PathBuf>,
-) -> Result<ExitCode, Failure> {
-    cancel_on_ctrl_c(&client, tls)?;
+pub(super) fn run(mut session: Session, tls: Tls, history: Option<PathBuf>) -> Result<ExitCode, Failure> {
+    cancel_on_ctrl_c(&session.client, tls)?;
     let names = Names::default();
-    names.renew(&mut client);
+    names.renew(&mut session.client);
     let mut editor = editor(&names, history);
     let mut shows_time = false;
     eprintln!("statements end with a semicolon; \\? tells more, tab completes names, ctrl-d leaves");
@@ -178,47 +163,68 @@ pub(super) fn run(
         let mut words = line.trim().trim_end_matches(';').split_whitespace();
         let texts = match (words.next(), words.next()) {
             (None, _) => continue,
-            (Some("\\q"), _) => break,
+            (Some("\\q"), _) | (Some("quit" | "exit"), None) => break,
             (Some("\\timing"), _) => {
                 shows_time = !shows_time;
                 eprintln!("timing is {}", if shows_time { "on" } else { "off" });
                 continue;
             }
             (Some("\\dt"), _) | (Some("\\d"), None) => vec![TABLES.to_owned()],
-            (Some("\\d"), Some(name)) => {
-                let name = name.replace('\'', "''");
-                vec![
-                    format!(
-                        "SELECT column_name AS column, data_type AS type, is_nullable AS nullable, column_default AS default \
-                         FROM information_schema.columns WHERE table_name = '{name}' ORDER BY ordinal_position"
-                    ),
-                    format!("SELECT indexdef AS index FROM pg_indexes WHERE tablename = '{name}' ORDER BY 1"),
-                ]
-            }
-            (Some(first), _) if first.starts_with('\\') => {
+            (Some("\\d"), Some(name)) => describe(&mut session.client, name),
+            (Some(first), second) if first.starts_with('\\') || (first, second) == ("help", None) => {
                 eprintln!("{HELP}");
                 continue;
             }
             _ => vec![line],
         };
         for text in texts {
-            match ask(&mut client, &text, format, &mut std::io::stdout()) {
-                Ok(took) if shows_time => eprintln!("{:.3} ms", took.as_secs_f64() * 1000.0),
-                Ok(_) => {}
+            let began = Instant::now();
+            match session.run(text.as_bytes(), Origin::Typed, &mut std::io::stdout()) {
+                Ok(()) if shows_time => eprintln!("{:.3} ms", began.elapsed().as_secs_f64() * 1000.0),
+                Ok(()) => {}
                 Err(failure) => {
                     failure.report();
-                    if client.is_closed() {
+                    if session.client.is_closed() {
                         return Ok(ExitCode::from(failure.exit));
                     }
                 }
             }
             let first = text.split_whitespace().next().unwrap_or_default().to_uppercase();
             if ["CREATE", "ALTER", "DROP"].contains(&first.as_str()) {
-                names.renew(&mut client);
+                names.renew(&mut session.client);
             }
         }
     }
+    if let Err(failure) = session.finish() {
+        failure.report();
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The queries that describe a table; none if there is no such table, which is reported.
+fn describe(client: &mut Client, name: &str) -> Vec<String> {
+    let literal = |part: &str| match part.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(quoted) => quoted.replace('\'', "''"),
+        None => part.to_ascii_lowercase().replace('\'', "''"),
+    };
+    let filter = |schema_column: &str, table_column: &str| match name.split_once('.') {
+        Some((schema, table)) => {
+            format!("{schema_column} = '{}' AND {table_column} = '{}'", literal(schema), literal(table))
+        }
+        None => format!("{table_column} = '{}'", literal(name)),
+    };
+    let columns = format!(
+        "SELECT column_name AS column, data_type AS type, is_nullable AS nullable, column_default AS default \
+         FROM information_schema.columns WHERE {} ORDER BY ordinal_position",
+        filter("table_schema", "table_name")
+    );
+    let is_row = |answer: &SimpleQueryMessage| matches!(answer, SimpleQueryMessage::Row(_));
+    if client.simple_query(&columns).is_ok_and(|answers| !answers.iter().any(is_row)) {
+        eprintln!("trandb: there is no table {name}");
+        return Vec::new();
+    }
+    let indexes = filter("schemaname", "tablename");
+    vec![columns, format!("SELECT indexdef AS index FROM pg_indexes WHERE {indexes} ORDER BY 1")]
 }
 
 #[cfg(test)]

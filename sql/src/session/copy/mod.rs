@@ -1,15 +1,17 @@
 //! `COPY`: many rows at once, as lines of text or in binary form.
 
 mod binary;
+mod text;
 
 use super::shown;
 use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
 use crate::types::Type;
-use crate::value::{Value, from_text};
+use crate::value::Value;
 use sqlparser::ast::{CopyLegacyCsvOption, CopyLegacyOption, CopyOption};
 use std::sync::Arc;
+use text::LineEnd;
 
 /// Bytes of one row at the most.
 const ROW_BYTES_MAX: usize = 64 << 20;
@@ -62,14 +64,15 @@ impl Format {
             quote: '"',
             escape: '"',
         };
+        let mut named_escape = None;
         for option in options {
             match option {
                 CopyOption::Format(_) | CopyOption::Freeze(_) => {}
                 CopyOption::Delimiter(delimiter) => format.delimiter = *delimiter,
                 CopyOption::Null(null) => format.null.clone_from(null),
                 CopyOption::Header(header) => format.has_header = *header,
-                CopyOption::Quote(quote) => (format.quote, format.escape) = (*quote, *quote),
-                CopyOption::Escape(escape) => format.escape = *escape,
+                CopyOption::Quote(quote) => format.quote = *quote,
+                CopyOption::Escape(escape) => named_escape = Some(*escape),
                 CopyOption::Encoding(name)
                     if name.eq_ignore_ascii_case("utf8") || name.eq_ignore_ascii_case("utf-8") => {}
                 other => return Err(SqlError::unsupported(format!("the COPY option {other}"))),
@@ -81,10 +84,8 @@ impl Format {
                     for option in options {
                         match option {
                             CopyLegacyCsvOption::Header => format.has_header = true,
-                            CopyLegacyCsvOption::Quote(quote) => {
-                                (format.quote, format.escape) = (*quote, *quote)
-                            }
-                            CopyLegacyCsvOption::Escape(escape) => format.escape = *escape,
+                            CopyLegacyCsvOption::Quote(quote) => format.quote = *quote,
+                            CopyLegacyCsvOption::Escape(escape) => named_escape = Some(*escape),
                             other => return Err(SqlError::unsupported(format!("the COPY option {other}"))),
                         }
                     }
@@ -95,6 +96,11 @@ impl Format {
                 CopyLegacyOption::Null(null) => format.null.clone_from(null),
                 other => return Err(SqlError::unsupported(format!("the COPY option {other}"))),
             }
+        }
+        format.escape = named_escape.unwrap_or(format.quote);
+        if !(format.quote.is_ascii() && format.escape.is_ascii()) {
+            let message = "COPY quote and escape must be single one-byte characters";
+            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
         }
         Ok(format)
     }
@@ -135,9 +141,16 @@ impl Format {
                 let is_special = |character: char| {
                     character == self.delimiter || character == self.quote || matches!(character, '\n' | '\r')
                 };
-                if text.contains(is_special) || text == self.null {
-                    let quoted = text.replace(self.quote, &format!("{}{}", self.escape, self.quote));
-                    out.extend(format!("{0}{quoted}{0}", self.quote).bytes());
+                // Alone on its line, `\.` would end the data.
+                if text.contains(is_special) || text == self.null || (values.len() == 1 && text == "\\.") {
+                    out.push(self.quote as u8);
+                    for byte in text.bytes() {
+                        if byte == self.quote as u8 || byte == self.escape as u8 {
+                            out.push(self.escape as u8);
+                        }
+                        out.push(byte);
+                    }
+                    out.push(self.quote as u8);
                 } else {
                     out.extend(text.bytes());
                 }
@@ -179,6 +192,8 @@ pub struct CopyIn {
     pub(super) incoming: Vec<u8>,
     buffer: Vec<u8>,
     line: usize,
+    /// Known from the end of the first line on.
+    line_end: Option<LineEnd>,
     /// Rows so far.
     pub count: u64,
     is_over: bool,
@@ -193,6 +208,7 @@ impl CopyIn {
             incoming: Vec::new(),
             buffer: Vec::new(),
             line: 0,
+            line_end: None,
             count: 0,
             is_over: false,
         }
@@ -213,42 +229,7 @@ impl CopyIn {
     /// # Errors
     /// `22P04` and those of values, with the line.
     pub(super) fn take(&mut self, bytes: &[u8], is_last: bool) -> Result<Vec<Vec<Value>>> {
-        if self.format.is_binary {
-            return self.take_binary(bytes, is_last);
-        }
-        self.buffer.extend(bytes);
-        let buffer = std::mem::take(&mut self.buffer);
-        let mut rest = &buffer[..];
-        let mut rows = Vec::new();
-        while !rest.is_empty() && !self.is_over {
-            let end = match self.end_of_row(rest) {
-                Some(end) => end,
-                None if is_last => rest.len(),
-                None => break,
-            };
-            let line = &rest[..end];
-            rest = rest.get(end + 1..).unwrap_or_default();
-            self.line += 1;
-            let line = std::str::from_utf8(line.strip_suffix(b"\r").unwrap_or(line)).map_err(|_| {
-                self.place(SqlError::new(
-                    state::CHARACTER_NOT_IN_REPERTOIRE,
-                    "invalid byte sequence for encoding \"UTF8\"",
-                ))
-            })?;
-            if line == "\\." {
-                self.is_over = true;
-                break;
-            }
-            if self.format.has_header && self.line == 1 {
-                continue;
-            }
-            rows.push(self.row(line).map_err(|error| self.place(error))?);
-        }
-        if rest.len() > ROW_BYTES_MAX {
-            return Err(self.place(Self::too_large()));
-        }
-        self.buffer = rest.to_vec();
-        Ok(rows)
+        if self.format.is_binary { self.take_binary(bytes, is_last) } else { self.take_text(bytes, is_last) }
     }
 
     fn too_large() -> SqlError {
@@ -262,105 +243,6 @@ impl CopyIn {
         match &error.fields().detail {
             Some(_) => error,
             None => error.detail(format!("COPY {}, line {}", self.table.name, self.line)),
-        }
-    }
-
-    fn end_of_row(&self, bytes: &[u8]) -> Option<usize> {
-        if !self.format.is_csv {
-            return bytes.iter().position(|byte| *byte == b'\n');
-        }
-        // A quoted value may have lines of its own.
-        let mut is_quoted = false;
-        bytes.iter().position(|byte| {
-            is_quoted ^= u32::from(*byte) == u32::from(self.format.quote);
-            *byte == b'\n' && !is_quoted
-        })
-    }
-
-    fn row(&self, line: &str) -> Result<Vec<Value>> {
-        let fields = if self.format.is_csv { self.csv_fields(line)? } else { self.text_fields(line) };
-        if fields.len() != self.places.len() {
-            let message = match fields.len() < self.places.len() {
-                true => format!(
-                    "missing data for column \"{}\"",
-                    self.table.columns[self.places[fields.len()]].name
-                ),
-                false => "extra data after last expected column".to_owned(),
-            };
-            return Err(SqlError::new(state::BAD_COPY_FILE_FORMAT, message));
-        }
-        let value = |(field, place): (Option<String>, &usize)| {
-            let column = &self.table.columns[*place];
-            let value = field.map_or(Ok(Value::Null), |field| from_text(&field, column.ty()))?;
-            crate::expr::fit(value, column.ty(), column.modifier(), false)
-        };
-        fields.into_iter().zip(&self.places).map(value).collect()
-    }
-
-    fn text_fields(&self, line: &str) -> Vec<Option<String>> {
-        let mut fields = Vec::with_capacity(self.places.len());
-        let (mut field, mut raw) = (String::new(), String::new());
-        let mut characters = line.chars();
-        loop {
-            let next = characters.next();
-            if next.is_none_or(|character| character == self.format.delimiter) {
-                let is_null = std::mem::take(&mut raw) == self.format.null;
-                let field = std::mem::take(&mut field);
-                fields.push((!is_null).then_some(field));
-                if next.is_none() {
-                    return fields;
-                }
-                continue;
-            }
-            let character = next.unwrap_or_default();
-            raw.push(character);
-            if character != '\\' {
-                field.push(character);
-                continue;
-            }
-            let Some(escaped) = characters.next() else { continue };
-            raw.push(escaped);
-            field.push(match escaped {
-                'n' => '\n',
-                'r' => '\r',
-                't' => '\t',
-                'b' => '\u{8}',
-                'f' => '\u{c}',
-                'v' => '\u{b}',
-                other => other,
-            });
-        }
-    }
-
-    fn csv_fields(&self, line: &str) -> Result<Vec<Option<String>>> {
-        let Format { delimiter, quote, escape, null, .. } = &self.format;
-        let mut fields = Vec::with_capacity(self.places.len());
-        let (mut field, mut is_quoted, mut was_quoted) = (String::new(), false, false);
-        let mut characters = line.chars().peekable();
-        loop {
-            match characters.next() {
-                Some(character) if is_quoted && character == *escape && characters.peek() == Some(quote) => {
-                    field.push(*quote);
-                    characters.next();
-                }
-                Some(character) if character == *quote => {
-                    is_quoted = !is_quoted;
-                    was_quoted = true;
-                }
-                Some(character) if is_quoted || character != *delimiter => field.push(character),
-                None if is_quoted => {
-                    return Err(SqlError::new(state::BAD_COPY_FILE_FORMAT, "unterminated CSV quoted field"));
-                }
-                end => {
-                    let is_null = !was_quoted && field == *null;
-                    let field = std::mem::take(&mut field);
-                    fields.push((!is_null).then_some(field));
-                    was_quoted = false;
-                    if end.is_none() {
-                        return Ok(fields);
-                    }
-                }
-            }
         }
     }
 }
