@@ -67,7 +67,6 @@ fn words_of_habit_and_settings_without_effect_are_refused_with_the_right_ones() 
     for (line, wanted) in [
         ("set a b", "here it is `put KEY VALUE`"),
         ("ls", "here it is `scan --prefix TEXT`"),
-        ("get a --yes", "unexpected argument '--yes'"),
         ("get a --addr http://127.0.0.1:7402", "not a URL"),
         ("get a --addr localhost:http", "from 1 to 65535"),
         ("local --nodes 3 --fresh=no", "unexpected value"),
@@ -157,6 +156,34 @@ fn a_local_cluster_without_its_program_says_so() {
     assert_eq!((code, out.as_str()), (1, ""));
     assert!(err.contains("there is no ") && err.contains("trandb-node"), "{err}");
     assert!(!folder.path().join("trandb-local").exists(), "nothing is left behind");
+}
+
+#[test]
+fn a_new_client_certificate_or_a_renewal_keeps_the_hosts_and_the_shared_client() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let create = |options: &[&str]| {
+        run(&[&["cert", "create", "--dir", folder.path().to_str().expect("is text")], options].concat())
+    };
+    let files =
+        || ["node.pem", "client.pem"].map(|name| std::fs::read(folder.path().join(name)).expect("is there"));
+    let issued = |below: &str| trandb_tls::issued(&folder.path().join(below)).expect("is readable");
+    assert_eq!(create(&["--hosts", "db1,10.0.0.7", "--client", "ada"]).0, 0);
+    let (first, before) = (issued(""), files());
+    assert_eq!(
+        (&first.hosts[..2], first.client.as_deref()),
+        (&["db1", "10.0.0.7"].map(str::to_owned)[..], Some("ada"))
+    );
+
+    assert_eq!(create(&["--client", "zed"]).0, 0);
+    assert!(files() == before);
+    assert_eq!(issued("clients/zed").client.as_deref(), Some("zed"));
+    trandb_tls::ClientTls::from_directory(&folder.path().join("clients/zed")).expect("is complete");
+    assert_eq!(create(&["--client", "../zed"]).0, 2);
+
+    assert_eq!(create(&[]).0, 0);
+    assert!(files() != before);
+    assert_eq!(issued(""), first);
+    assert!(create(&["--hosts", "db1"]).2.contains("no longer valid for 10.0.0.7"));
 }
 
 #[test]

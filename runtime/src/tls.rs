@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use trandb_tls::{Asks, Io, NodeTls, TlsStream};
 
@@ -53,6 +54,9 @@ const FIRST_BYTES: usize = 1024;
 /// Questions about encryption that a client may have before it begins.
 const QUESTIONS_MAX: usize = 2;
 
+/// How often a listener without new connections looks for new certificates, so that the metric of their expiry follows a renewal.
+const RENEW: Duration = Duration::from_secs(10);
+
 /// What others are told.
 const NO_TLS: &str = "this port speaks TLS: use https:// for HTTP, and --tls-dir with the program trandb";
 
@@ -82,6 +86,20 @@ struct TlsListener {
     asks: Asks,
 }
 
+impl TlsListener {
+    /// Loads new certificates, if there are any.
+    fn renew(&self) {
+        if let Some(error) = self.tls.renew() {
+            tracing::warn!(%error, "new certificates cannot be used; the old ones are kept");
+        }
+        let Some(expiry) = self.tls.expiry() else { return };
+        for (certificate, seconds) in [("node", expiry.node_s), ("authority", expiry.authority_s)] {
+            metrics::gauge!("trandb_certificate_expiry_timestamp_seconds", "certificate" => certificate)
+                .set(seconds as f64);
+        }
+    }
+}
+
 impl Listener for TlsListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxedStream, SocketAddr)>> {
         Box::pin(async move { self.accept_client().await.map(|(stream, from, _)| (stream, from)) })
@@ -89,10 +107,14 @@ impl Listener for TlsListener {
 
     fn accept_client(&self) -> BoxFuture<'_, io::Result<Accepted>> {
         Box::pin(async move {
-            let (stream, from) = self.listener.accept().await?;
-            if let Some(error) = self.tls.renew() {
-                tracing::warn!(%error, "new certificates cannot be used; the old ones are kept");
-            }
+            let mut accept = self.listener.accept();
+            let (stream, from) = loop {
+                let accepted = tokio::time::timeout(RENEW, &mut accept).await;
+                self.renew();
+                if let Ok(accepted) = accepted {
+                    break accepted?;
+                }
+            };
             let user = CertifiedUser::default();
             let opening = open(stream, self.tls.clone(), self.asks, user.clone());
             Ok((Box::new(TlsStream::new(opening)) as BoxedStream, from, Some(user)))

@@ -11,6 +11,7 @@
 //! although the same authority has signed it. A client's certificate says which user he is: it is valid for the name of the user before
 //! [`USER_SUFFIX`].
 
+mod certificate;
 mod client;
 mod files;
 #[cfg(feature = "make")]
@@ -20,10 +21,11 @@ mod stream;
 #[cfg(all(test, feature = "make"))]
 mod tests;
 
+pub use certificate::Certificate;
 pub use client::ClientTls;
 #[cfg(feature = "make")]
-pub use make::{Wanted, make};
-pub use node::{Asks, NodeTls};
+pub use make::{Issued, Wanted, issued, make, make_client};
+pub use node::{Asks, Expiry, NodeTls};
 pub use stream::{Io, TlsStream};
 
 use std::io;

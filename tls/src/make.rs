@@ -1,6 +1,6 @@
 //! Makes certificates, for people who have no authority of their own.
 
-use crate::{NODE_NAME, TlsError, USER_SUFFIX};
+use crate::{Certificate, NODE_NAME, TlsError, USER_SUFFIX};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose,
@@ -22,6 +22,9 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// How many days the authority is good for: as long as anybody keeps a cluster.
 const AUTHORITY_DAYS: u32 = 20 * 365;
 
+/// The names that every node's certificate has.
+const NODE_NAMES: [&str; 4] = [NODE_NAME, "localhost", "127.0.0.1", "::1"];
+
 /// What is asked for.
 #[derive(Debug, Clone)]
 pub struct Wanted<'a> {
@@ -35,11 +38,64 @@ pub struct Wanted<'a> {
     pub now: SystemTime,
 }
 
+/// What the certificates in a directory were issued for.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Issued {
+    /// The hosts of `node.pem`, apart from the names that it always has.
+    pub hosts: Vec<String>,
+    /// The user of `client.pem`.
+    pub client: Option<String>,
+}
+
+/// Reads what a renewal has to keep.
+///
+/// # Errors
+/// [`TlsError`] for a certificate that exists and cannot be read.
+pub fn issued(directory: &Path) -> Result<Issued, TlsError> {
+    let names = |file: &str| {
+        let path = directory.join(file);
+        if path.exists() {
+            Certificate::read_all(&path).map(|mut all| all.swap_remove(0).names)
+        } else {
+            Ok(Vec::new())
+        }
+    };
+    let hosts = names("node.pem")?.into_iter().filter(|name| !NODE_NAMES.contains(&name.as_str())).collect();
+    let client =
+        names("client.pem")?.iter().find_map(|name| name.strip_suffix(USER_SUFFIX)).map(str::to_owned);
+    Ok(Issued { hosts, client })
+}
+
 /// Makes all files that the [crate] names, and `ca.key`. The authority is kept if it is there.
 ///
 /// # Errors
 /// [`TlsError`] for an authority without its key, and for what cannot be read or written.
 pub fn make(directory: &Path, wanted: &Wanted<'_>) -> Result<(), TlsError> {
+    let issuer = authority(directory, wanted.now)?;
+    let mut names = NODE_NAMES.to_vec();
+    names.extend(wanted.hosts.iter().map(String::as_str));
+    let mut node =
+        params(&names, "node", wanted.days, wanted.now).map_err(|error| wrong(directory, error))?;
+    node.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    let client = client_params(wanted).map_err(|error| wrong(directory, error))?;
+    issue(directory, "node", &node, &issuer)?;
+    issue(directory, "client", &client, &issuer)
+}
+
+/// Creates `ca.pem`, `client.pem` and `client.key` in `target`, with the authority in `directory`. No other certificate changes.
+///
+/// # Errors
+/// As [`make`].
+pub fn make_client(directory: &Path, target: &Path, wanted: &Wanted<'_>) -> Result<(), TlsError> {
+    let issuer = authority(directory, wanted.now)?;
+    let client = client_params(wanted).map_err(|error| wrong(target, error))?;
+    fs::create_dir_all(target).map_err(|error| wrong(target, error))?;
+    fs::copy(directory.join("ca.pem"), target.join("ca.pem")).map_err(|error| wrong(target, error))?;
+    issue(target, "client", &client, &issuer)
+}
+
+/// The authority of a directory, which is created if there is none.
+fn authority(directory: &Path, now: SystemTime) -> Result<Issuer<'static, KeyPair>, TlsError> {
     let (certificate, key) = (directory.join("ca.pem"), directory.join("ca.key"));
     fs::create_dir_all(directory).map_err(|error| wrong(directory, error))?;
     let is_new = !certificate.exists();
@@ -55,7 +111,7 @@ pub fn make(directory: &Path, wanted: &Wanted<'_>) -> Result<(), TlsError> {
         (true, true) => return Err(wrong(&key, "its certificate ca.pem is not there")),
     };
     let unfit = |error: rcgen::Error| wrong(directory, error);
-    let mut authority = params(&[], &authority_name(&signer), AUTHORITY_DAYS, wanted.now).map_err(unfit)?;
+    let mut authority = params(&[], &authority_name(&signer), AUTHORITY_DAYS, now).map_err(unfit)?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     if is_new {
@@ -64,25 +120,30 @@ pub fn make(directory: &Path, wanted: &Wanted<'_>) -> Result<(), TlsError> {
         prepare(&certificate, &signed.pem())?;
         [&key, &certificate].into_iter().try_for_each(|path| put_in_place(path))?;
     }
-    let issuer = Issuer::from_params(&authority, &signer);
+    Ok(Issuer::new(authority, signer))
+}
 
-    let mut names = vec![NODE_NAME, "localhost", "127.0.0.1", "::1"];
-    names.extend(wanted.hosts.iter().map(String::as_str));
-    let mut node = params(&names, "node", wanted.days, wanted.now).map_err(unfit)?;
-    node.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+fn client_params(wanted: &Wanted<'_>) -> Result<CertificateParams, rcgen::Error> {
     let user = format!("{}{USER_SUFFIX}", wanted.client);
-    let mut client = params(&[&user], wanted.client, wanted.days, wanted.now).map_err(unfit)?;
+    let mut client = params(&[&user], wanted.client, wanted.days, wanted.now)?;
     client.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-    for (name, params) in [("node", node), ("client", client)] {
-        let key = KeyPair::generate().map_err(unfit)?;
-        let signed = params.signed_by(&key, &issuer).map_err(unfit)?;
-        let files = [format!("{name}.key"), format!("{name}.pem")].map(|name| directory.join(name));
-        prepare(&files[0], &key.serialize_pem())?;
-        prepare(&files[1], &signed.pem())?;
-        // Right after each other: for a moment they do not belong together.
-        files.iter().try_for_each(|path| put_in_place(path))?;
-    }
-    Ok(())
+    Ok(client)
+}
+
+/// Writes `NAME.key` and `NAME.pem`.
+fn issue(
+    directory: &Path,
+    name: &str,
+    params: &CertificateParams,
+    issuer: &Issuer<'_, KeyPair>,
+) -> Result<(), TlsError> {
+    let key = KeyPair::generate().map_err(|error| wrong(directory, error))?;
+    let signed = params.signed_by(&key, issuer).map_err(|error| wrong(directory, error))?;
+    let files = [format!("{name}.key"), format!("{name}.pem")].map(|name| directory.join(name));
+    prepare(&files[0], &key.serialize_pem())?;
+    prepare(&files[1], &signed.pem())?;
+    // Right after each other: for a moment they do not belong together.
+    files.iter().try_for_each(|path| put_in_place(path))
 }
 
 fn wrong(path: &Path, reason: impl ToString) -> TlsError {

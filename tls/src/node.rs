@@ -3,7 +3,7 @@
 use crate::client::ClientTls;
 use crate::files;
 use crate::stream::{Io, explained};
-use crate::{NODE_NAME, TlsError, USER_SUFFIX, provider};
+use crate::{Certificate, NODE_NAME, TlsError, USER_SUFFIX, provider};
 use futures_rustls::TlsAcceptor;
 use rustls::ServerConfig;
 use rustls::client::verify_server_name;
@@ -31,12 +31,32 @@ pub enum Asks {
     Nodes,
 }
 
+/// When the certificates in use expire, in seconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Expiry {
+    /// The first of the chain in `node.pem` to expire.
+    pub node_s: i64,
+    /// The last in `ca.pem` to expire: during a change of authority the file also has the old one.
+    pub authority_s: i64,
+}
+
+impl Expiry {
+    /// None if the dates cannot be parsed, which is no reason to refuse certificates that rustls accepts.
+    fn of(directory: &Path) -> Option<Self> {
+        let times = |file| {
+            Some(Certificate::read_all(&directory.join(file)).ok()?.into_iter().map(|it| it.expires_s))
+        };
+        Some(Self { node_s: times("node.pem")?.min()?, authority_s: times("ca.pem")?.max()? })
+    }
+}
+
 /// What is made of the files.
 #[derive(Clone)]
 struct Made {
     nobody: TlsAcceptor,
     clients: TlsAcceptor,
     dials: ClientTls,
+    expiry: Option<Expiry>,
 }
 
 /// The certificates of a node. New ones count from the next connection on, without a restart.
@@ -76,6 +96,7 @@ impl Made {
             nobody: accept(verifier().allow_unauthenticated().build())?,
             clients: accept(verifier().build())?,
             dials: ClientTls::of(directory, Some("node"))?,
+            expiry: Expiry::of(directory),
         })
     }
 }
@@ -128,6 +149,11 @@ impl NodeTls {
     /// Why the files in the directory cannot be used, if they are new and cannot.
     pub fn renew(&self) -> Option<TlsError> {
         self.made().1
+    }
+
+    /// When the certificates in use expire.
+    pub fn expiry(&self) -> Option<Expiry> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).made.expiry
     }
 
     /// Accepts TLS on a stream. Says which user the client's certificate is one of.

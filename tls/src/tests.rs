@@ -131,3 +131,17 @@ async fn a_certificate_says_which_user_its_client_is() {
     }
     assert_eq!(users, [Some("ada".to_owned()), None]);
 }
+
+#[tokio::test]
+async fn names_and_expiry_times_are_read_back() {
+    // Dates from 2050 on are encoded in another form, and the authority's is one of them.
+    let made_s = 2_000_000_000;
+    let now = SystemTime::UNIX_EPOCH + Duration::from_secs(made_s as u64);
+    let directory = tempfile::tempdir().expect("a folder");
+    assert_eq!(issued(directory.path()).expect("is empty"), Issued::default());
+    let hosts = ["db1", "10.0.0.7", "fd00::7"].map(str::to_owned).to_vec();
+    make(directory.path(), &Wanted { hosts: &hosts, client: "ada", days: 30, now }).expect("is made");
+    assert_eq!(issued(directory.path()).expect("is read"), Issued { hosts, client: Some("ada".to_owned()) });
+    let expiry = NodeTls::from_directory(directory.path()).expect("certificates").expiry();
+    assert_eq!(expiry, Some(Expiry { node_s: made_s + 30 * 86_400, authority_s: made_s + 7300 * 86_400 }));
+}

@@ -13,7 +13,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use trandb_runtime::clock::{Clock, SystemClock};
 use trandb_runtime::net::machine_name;
 use trandb_runtime::random::Random;
-use trandb_tls::{Wanted, make};
+use trandb_tls::{Issued, TlsError, Wanted, issued, make, make_client};
+
+/// The client of a new directory, unless another is named.
+const CLIENT_DEFAULT: &str = "admin";
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
@@ -28,39 +31,81 @@ pub(crate) struct Create {
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// Host names and IP addresses under which clients reach the nodes, with commas between them; this machine's are included.
+    /// By default those of the existing certificate.
     #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Name of the client.
-    #[arg(long, value_name = "NAME", default_value = "admin")]
-    client: String,
+    /// Name of the client. If DIR/client.pem is another user's, the files go into DIR/clients/NAME, and the others stay as they are.
+    #[arg(long, value_name = "NAME", value_parser = client_name)]
+    client: Option<String>,
     /// How many days the certificates are good for.
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
 }
 
+/// The name becomes part of a path.
+fn client_name(name: &str) -> Result<String, String> {
+    match name.is_empty() || name.starts_with('.') || name.contains('/') {
+        true => Err("a client's name is not empty, has no slash, and does not begin with a dot".to_owned()),
+        false => Ok(name.to_owned()),
+    }
+}
+
 pub(crate) fn run(command: Command, format: Format, out: &mut dyn Write) -> Result<ExitCode, Failure> {
     let Command::Create(Create { dir, hosts, client, days }) = command;
-    create(&dir, &hosts, &client, days)?;
+    let shared = issued(&dir).map_err(refused)?.client;
+    let other = client.as_deref().filter(|&name| shared.as_deref().is_some_and(|shared| shared != name));
     let mut rows = Rows::new(&["file", "what", "for"]);
-    for (file, what, who) in [
-        ("ca.pem", "certificate of the authority", "everybody"),
-        ("ca.key", "its key, which signs others", "this command alone: keep it safe"),
-        ("node.pem, node.key", "certificate and key of nodes", "nodes"),
-        ("client.pem, client.key", "certificate and key of a client", "clients"),
-    ] {
-        rows.push(vec![json!(file), json!(what), json!(who)]);
+    if other.is_none() || !hosts.is_empty() {
+        create(&dir, &hosts, client.as_deref().filter(|_| other.is_none()), days)?;
+        for (file, what, who) in [
+            ("ca.pem", "certificate of the authority", "everybody"),
+            ("ca.key", "its key, which signs others", "this command alone: keep it safe"),
+            ("node.pem, node.key", "certificate and key of nodes", "nodes"),
+            ("client.pem, client.key", "certificate and key of a client", "clients"),
+        ] {
+            rows.push(vec![json!(file), json!(what), json!(who)]);
+        }
+    }
+    if let Some(client) = other {
+        let target = format!("clients/{client}");
+        make_client(&dir, &dir.join(&target), &wanted(&[], client, days)).map_err(refused)?;
+        rows.push(vec![
+            json!(target),
+            json!("ca.pem, client.pem and client.key, for --tls-dir"),
+            json!(client),
+        ]);
     }
     rows.print(format, out)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Makes all files of a directory. The authority is kept if it is there.
-pub(super) fn create(dir: &Path, hosts: &[String], client: &str, days: u32) -> Result<(), Failure> {
-    let machine = Some(machine_name()).filter(|name| !name.is_empty());
-    let hosts: Vec<String> = hosts.iter().cloned().chain(machine).collect();
-    let now = UNIX_EPOCH + Duration::from_millis(SystemClock.now_ms());
-    let made = make(dir, &Wanted { hosts: &hosts, client, days, now });
-    made.map_err(|error| Failure::new(USAGE, error.to_string()))
+/// Creates or renews all files of a directory. The authority is kept, and so are the hosts and the client unless they are given.
+pub(super) fn create(dir: &Path, hosts: &[String], client: Option<&str>, days: u32) -> Result<(), Failure> {
+    let Issued { hosts: old_hosts, client: old_client } = issued(dir).map_err(refused)?;
+    let mut hosts = if hosts.is_empty() { old_hosts.clone() } else { hosts.to_vec() };
+    let machine = machine_name();
+    if !machine.is_empty() && !hosts.contains(&machine) {
+        hosts.push(machine);
+    }
+    let client = client.or(old_client.as_deref()).unwrap_or(CLIENT_DEFAULT);
+    make(dir, &wanted(&hosts, client, days)).map_err(refused)?;
+
+    let dropped: Vec<String> = old_hosts.into_iter().filter(|host| !hosts.contains(host)).collect();
+    if !dropped.is_empty() {
+        eprintln!(
+            "trandb: node.pem is no longer valid for {}: --hosts replaces the list",
+            dropped.join(", ")
+        );
+    }
+    Ok(())
+}
+
+fn wanted<'a>(hosts: &'a [String], client: &'a str, days: u32) -> Wanted<'a> {
+    Wanted { hosts, client, days, now: UNIX_EPOCH + Duration::from_millis(SystemClock.now_ms()) }
+}
+
+fn refused(error: TlsError) -> Failure {
+    Failure::new(USAGE, error.to_string())
 }
 
 /// Makes a file with a random password, if it is not there.

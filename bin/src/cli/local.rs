@@ -73,11 +73,13 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     };
     let mut global = global.clone();
     let mut options = args.node_options;
+    let tls = folder.join("tls");
+    // Its presence also says that the data was started with --secure.
+    let password = tls.join("admin.password");
     if args.secure {
-        let tls = folder.join("tls");
-        cert::create(&tls, &[], "admin", 365)?;
+        cert::create(&tls, &[], Some("admin"), 365)?;
         options.splice(0..0, ["--tls-dir".to_owned(), tls.display().to_string()]);
-        global.password_file = Some(cert::create_password(&tls.join("admin.password"))?);
+        global.password_file = Some(cert::create_password(&password)?);
         global.login = Some("admin".to_owned());
         global.tls_dir = Some(tls);
     }
@@ -97,6 +99,13 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         if args.fresh && kept > 0 {
             args.confirm.ask(&format!("Remove all data in {}?", cluster.folder.display()))?;
             remove(&cluster.folder, kept)?;
+        }
+        if !args.secure && password.exists() {
+            if kept > 0 && !args.fresh {
+                eprintln!("trandb: warning: this data was started with --secure before; without it, connections are NOT encrypted");
+            } else {
+                std::fs::remove_file(&password)?;
+            }
         }
         std::fs::create_dir_all(&cluster.folder)?;
         serve(cluster, kept > 0 && !args.fresh, args.secure, &global).await

@@ -112,14 +112,23 @@ where
 fn start_telemetry(config: &Config) -> Result<Telemetry, trandb_runtime::telemetry::TelemetryError> {
     let on_terminal = std::io::stderr().is_terminal();
     let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    Telemetry::start(&TelemetryOptions {
+    // The OTEL_ variables are often set for a whole fleet. One that cannot be honoured must not keep the database down.
+    let (trace, unusable) = match TraceOptions::from_environment(|variable| std::env::var(variable).ok()) {
+        Ok(trace) => (trace, None),
+        Err(error) => (None, Some(error)),
+    };
+    let telemetry = Telemetry::start(&TelemetryOptions {
         log_format: config.log_format(on_terminal),
         colour: on_terminal && !no_colour,
         log_filter: std::env::var("RUST_LOG").ok(),
-        trace: TraceOptions::from_environment(|variable| std::env::var(variable).ok())?,
+        trace,
         version: VERSION,
         commit: COMMIT,
-    })
+    })?;
+    if let Some(error) = unusable {
+        tracing::warn!(%error, "traces are not exported");
+    }
+    Ok(telemetry)
 }
 
 /// Scripts wait for this line, so it is data and goes to standard output. Nobody reading it is no failure.

@@ -91,3 +91,16 @@ fn its_nodes_end_with_it() {
     assert_eq!(terminal.wait(), None);
     crate::harness::eventually("free ports", || std::net::TcpListener::bind(("127.0.0.1", base)).map(drop));
 }
+
+#[test]
+fn it_warns_when_secured_data_is_started_without_tls() {
+    let home = tempfile::tempdir().expect("a folder");
+    let base = free_port_base();
+    for (arguments, warns) in [(&["--secure"][..], false), (&[], true)] {
+        let mut terminal = Terminal::run(local(home.path(), base).args(["--nodes", "1"]).args(arguments));
+        terminal.wait_for("one node ready");
+        assert_eq!(terminal.shown().contains("NOT encrypted"), warns, "{}", terminal.shown());
+        terminal.signal(Signal::INT);
+        assert_eq!(terminal.wait(), Some(0));
+    }
+}

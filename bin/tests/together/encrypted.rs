@@ -48,6 +48,34 @@ impl Encrypted {
 }
 
 #[test]
+fn metrics_tell_when_the_certificate_expires() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let certificates = folder.path().join("certificates");
+    make_certificates(&certificates);
+    let options = ["--tls-dir", text(&certificates), "--partitions", "1"].map(str::to_owned);
+    let node = Node::start(folder.path(), Ports::free(1).remove(0), &options);
+    for days in ["30", "90"] {
+        assert_eq!(
+            trandb("localhost", &["cert", "create", "--dir", text(&certificates), "--days", days]).0,
+            0
+        );
+        let expires_s =
+            trandb_tls::Certificate::read_all(&certificates.join("node.pem")).expect("is read")[0].expires_s;
+        let expected =
+            format!("trandb_certificate_expiry_timestamp_seconds{{certificate=\"node\"}} {expires_s}\n");
+        eventually(&expected, || {
+            let mut curl = std::process::Command::new("curl");
+            curl.args(["-sS", "--cacert", "ca.pem", "--cert", "client.pem", "--key", "client.key"])
+                .current_dir(&certificates);
+            let output =
+                curl.arg(format!("https://{}/metrics", node.ports.http)).output().expect("curl runs");
+            let metrics = String::from_utf8_lossy(&output.stdout).into_owned();
+            if metrics.contains(&expected) { Ok(()) } else { Err(metrics) }
+        });
+    }
+}
+
+#[test]
 fn only_who_has_a_certificate_comes_in() {
     let cluster = start();
     let [one, _, last] = &cluster.nodes[..] else { panic!("three") };

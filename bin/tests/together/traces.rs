@@ -233,3 +233,14 @@ fn each_step_of_a_transaction_is_a_span_of_its_own_request() {
         });
     }
 }
+
+#[test]
+fn a_node_starts_without_traces_if_their_protocol_is_not_built() {
+    let environment = [("OTEL_TRACES_EXPORTER", "otlp"), ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")];
+    let cluster = Cluster::start_with(
+        1,
+        &["--partitions", "1"],
+        environment.map(|(name, value)| (name, value.to_owned())).into(),
+    );
+    cluster.nodes[0].wait_logged("traces are not exported");
+}

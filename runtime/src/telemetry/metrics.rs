@@ -121,6 +121,12 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Times that somebody showed wrong credentials to this node, or none where users have to sign in.",
     ),
+    row(
+        "trandb_certificate_expiry_timestamp_seconds",
+        Gauge,
+        &["certificate"],
+        "When the TLS certificate of the node or of its authority expires, in seconds since 1970.",
+    ),
     // Keyspaces.
     row(
         "trandb_keyspace_keys",
@@ -342,14 +348,15 @@ impl Metrics {
 
     /// Everything in Prometheus's text format, the process's own figures as they are now.
     pub fn render(&self) -> String {
-        if let Some(usage) = ProcessUsage::read() {
+        let usage = ProcessUsage::read();
+        if let Some(usage) = usage {
             metrics::gauge!("trandb_process_resident_bytes").set(usage.resident_bytes as f64);
             metrics::gauge!("trandb_process_cpu_seconds").set(usage.cpu_seconds);
             metrics::gauge!("trandb_process_open_fds").set(usage.open_fds as f64);
             metrics::gauge!("trandb_process_max_fds").set(usage.max_fds as f64);
             metrics::gauge!("trandb_process_threads").set(usage.threads as f64);
         }
-        self.handle.render()
+        self.handle.render() + &usage.map(|usage| usage.render()).unwrap_or_default()
     }
 
     /// Folds observations into buckets again and again; without it they pile up until somebody renders. Never

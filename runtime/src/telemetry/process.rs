@@ -9,6 +9,10 @@ const TICKS_PER_SECOND: f64 = 100.0;
 pub struct ProcessUsage {
     /// Memory that is really there.
     pub resident_bytes: u64,
+    /// Size of the address space.
+    pub virtual_bytes: u64,
+    /// When the process started, in seconds since 1970.
+    pub start_seconds: f64,
     /// User and system time of all threads since the start, in seconds.
     pub cpu_seconds: f64,
     /// Open file descriptors.
@@ -26,14 +30,37 @@ impl ProcessUsage {
         let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
         let limits = std::fs::read_to_string("/proc/self/limits").ok()?;
         let open_fds = std::fs::read_dir("/proc/self/fd").ok()?.count() as u64;
+        let boot_seconds = number_after(&std::fs::read_to_string("/proc/stat").ok()?, "btime")?;
         Some(Self {
             resident_bytes: number_after(&status, "VmRSS:")? * 1024,
+            virtual_bytes: number_after(&status, "VmSize:")? * 1024,
+            start_seconds: boot_seconds as f64 + stat_field(&stat, 22)? as f64 / TICKS_PER_SECOND,
             cpu_seconds: cpu_seconds(&stat)?,
             // The directory that is being listed holds one itself.
             open_fds: open_fds.saturating_sub(1),
             max_fds: number_after(&limits, "Max open files")?,
             threads: number_after(&status, "Threads:")?,
         })
+    }
+
+    /// The `process_*` metrics that Prometheus's client libraries export, in its text format. The recorder cannot hold them, because its
+    /// counters are integers.
+    pub(super) fn render(&self) -> String {
+        let family = |(name, value, help): (&str, f64, &str)| {
+            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+            format!("# HELP process_{name} {help}\n# TYPE process_{name} {kind}\nprocess_{name} {value}\n\n")
+        };
+        [
+            ("cpu_seconds_total", self.cpu_seconds, "User and system processor time."),
+            ("resident_memory_bytes", self.resident_bytes as f64, "Resident memory."),
+            ("virtual_memory_bytes", self.virtual_bytes as f64, "Size of the address space."),
+            ("open_fds", self.open_fds as f64, "Open file descriptors."),
+            ("max_fds", self.max_fds as f64, "File descriptors that may be open."),
+            ("threads", self.threads as f64, "Threads."),
+            ("start_time_seconds", self.start_seconds, "Start of the process, in seconds since 1970."),
+        ]
+        .map(family)
+        .concat()
     }
 }
 
@@ -49,13 +76,15 @@ fn number_after(text: &str, name: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-/// Fields 14 and 15 of `/proc/self/stat`. The second field is the program's name in brackets and may hold
-/// spaces and brackets itself, so counting starts after the last bracket.
 fn cpu_seconds(stat: &str) -> Option<f64> {
+    Some((stat_field(stat, 14)? + stat_field(stat, 15)?) as f64 / TICKS_PER_SECOND)
+}
+
+/// A field of `/proc/self/stat`, counted from 1. The second field is the program's name in brackets and may hold
+/// spaces and brackets itself, so counting starts after the last bracket.
+fn stat_field(stat: &str, number: usize) -> Option<u64> {
     let (_, fields) = stat.rsplit_once(')')?;
-    let mut fields = fields.split_whitespace().skip(11);
-    let mut ticks = || fields.next()?.parse::<u64>().ok();
-    Some((ticks()? + ticks()?) as f64 / TICKS_PER_SECOND)
+    fields.split_whitespace().nth(number - 3)?.parse().ok()
 }
 
 #[cfg(test)]

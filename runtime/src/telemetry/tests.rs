@@ -131,7 +131,23 @@ fn traces_follow_the_standard_variables() {
         read(&[shared, ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")]),
         Err("OTEL_EXPORTER_OTLP_PROTOCOL: \"grpc\" is not http/protobuf, the only one built".into())
     );
+    let protocols =
+        [("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf")];
+    assert_eq!(read(&[shared, protocols[0], protocols[1]]), on("http://collector:4318/v1/traces"));
     assert!(read(&[("OTEL_EXPORTER_OTLP_ENDPOINT", "https://c")]).expect_err("no TLS").contains("TLS"));
+}
+
+#[test]
+fn the_service_is_named_by_its_own_variable_or_among_the_attributes() {
+    for (own, expected) in [(None, "orders"), (Some("billing"), "billing")] {
+        let options = TraceOptions::from_environment(|variable| match variable {
+            "OTEL_TRACES_EXPORTER" => Some("otlp".to_owned()),
+            "OTEL_RESOURCE_ATTRIBUTES" => Some("zone=a, service.name=orders".to_owned()),
+            "OTEL_SERVICE_NAME" => own.map(str::to_owned),
+            _ => None,
+        });
+        assert_eq!(options.expect("is valid").expect("is on").service_name.as_deref(), Some(expected));
+    }
 }
 
 #[test]
@@ -258,6 +274,10 @@ fn histograms_have_buckets_and_the_process_shows_itself() {
         assert!(rendered.lines().any(|rendered| rendered == line), "{line} is not in\n{rendered}");
     }
     assert!(rendered.contains("\ntrandb_process_resident_bytes "), "{rendered}");
+    assert!(
+        rendered.contains("\n# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total "),
+        "{rendered}"
+    );
 }
 
 fn sources_below(dir: &Path, found: &mut Vec<PathBuf>) {

@@ -42,7 +42,7 @@ const TRACES_PATH: &str = "v1/traces";
 pub struct TraceOptions {
     /// The whole URL, `http://host:4318/v1/traces`.
     pub endpoint: String,
-    /// Name of the service; none takes `OTEL_SERVICE_NAME` or `trandb`.
+    /// Name of the service; none is `trandb`.
     pub service_name: Option<String>,
 }
 
@@ -72,11 +72,12 @@ impl TraceOptions {
             None if specific.is_none() && shared.is_none() => return Ok(None),
             None => {}
         }
-        for variable in ["OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"] {
-            if let Some(protocol) = lookup(variable).filter(|protocol| protocol != "http/protobuf") {
-                let message = format!("\"{protocol}\" is not http/protobuf, the only one built");
-                return Err(TelemetryError::Variable { variable, message });
-            }
+        let protocol = ["OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"]
+            .into_iter()
+            .find_map(|variable| Some((variable, lookup(variable)?)));
+        if let Some((variable, protocol)) = protocol.filter(|(_, protocol)| protocol != "http/protobuf") {
+            let message = format!("\"{protocol}\" is not http/protobuf, the only one built");
+            return Err(TelemetryError::Variable { variable, message });
         }
         let (variable, endpoint) = match (specific, shared) {
             (Some(endpoint), _) => ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", endpoint),
@@ -89,7 +90,12 @@ impl TraceOptions {
             let message = format!("\"{endpoint}\" does not start with http://, and TLS is not built in");
             return Err(TelemetryError::Variable { variable, message });
         }
-        Ok(Some(Self { endpoint, service_name: lookup("OTEL_SERVICE_NAME") }))
+        let in_attributes = || {
+            let attributes = lookup("OTEL_RESOURCE_ATTRIBUTES")?;
+            let mut pairs = attributes.split(',').filter_map(|pair| pair.split_once('='));
+            pairs.find(|(name, _)| name.trim() == "service.name").map(|(_, value)| value.trim().to_owned())
+        };
+        Ok(Some(Self { endpoint, service_name: lookup("OTEL_SERVICE_NAME").or_else(in_attributes) }))
     }
 }
 
