@@ -1,7 +1,7 @@
 //! The page at `/` as a browser shows it, and what a browser can do from other pages.
 
 use crate::browser::Browser;
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, eventually, trandb};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -60,6 +60,44 @@ fn the_page_shows_the_cluster_and_writes_keys() {
     browser.wait("document.querySelectorAll('#nodes tbody tr.up').length === 2");
     browser.wait("document.querySelector('#nodes tbody tr:not(.up) .number').textContent === '0'");
     browser.wait("document.querySelectorAll('#map .headless').length === 0");
+    assert_eq!(browser.faults(), [] as [String; 0]);
+}
+
+#[test]
+#[ignore = "needs Chromium; .ci/run installs it and runs this"]
+fn the_page_has_keyspaces_and_keeps_expiry_times() {
+    let cluster = Cluster::start(1, &["--partitions", "2"]);
+    let node = &cluster.nodes[0];
+    assert_eq!(
+        trandb(&node.ports.native, &["keyspace", "create", "cache", "--keys", "bytes", "--ttl", "1h"]).0,
+        0
+    );
+    let mut client = node.client();
+    client.set_keyspace("cache");
+    client.put("session", "old").expect("is written");
+    client.put(b"\xff", "binary").expect("is written");
+    let stored = || client.get("session").expect("is read").expect("is there");
+    let expiry_ms = || stored().ends.map(trandb_client::Timestamp::millis);
+    let before = expiry_ms();
+
+    let mut browser = Browser::open(&format!("http://{}/", node.ports.http));
+    browser.wait("document.querySelector('#keyspace').options.length === 2");
+    browser.run("{ const list = document.querySelector('#keyspace'); list.value = 'cache'; list.dispatchEvent(new Event('change')); }");
+    browser.wait("document.querySelector('#entries').textContent === 'session(base64) /w=='");
+    browser.run("document.querySelector('#entries button').click()");
+    browser.wait("document.querySelector('#about').textContent.includes(', expires ')");
+    for (ttl, value, expected) in
+        [(None, "kept", before), (Some("0"), "for ever", None), (None, "still", None)]
+    {
+        browser.fill("#value", value);
+        if let Some(ttl) = ttl {
+            browser.fill("#ttl", ttl);
+        }
+        browser
+            .run("document.querySelector('#said').textContent = ''; document.querySelector('#save').click()");
+        browser.wait("document.querySelector('#said').textContent === 'Saved'");
+        assert_eq!((stored().value, expiry_ms()), (value.into(), expected));
+    }
     assert_eq!(browser.faults(), [] as [String; 0]);
 }
 

@@ -44,6 +44,7 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     let from = client.as_ref().map(|client| client.from);
     let friend = admission::friend(&request);
     let is_script = request.headers().get(FETCH_DEST).is_some_and(|dest| dest == "empty");
+    let is_data = ["/keys", "/txn/"].iter().any(|prefix| request.uri().path().starts_with(prefix));
     let checked = http.options.admission.check(&request);
     let is_friendly = checked.is_ok();
     if is_friendly && friend.is_some() && *request.method() == Method::OPTIONS {
@@ -82,6 +83,11 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     http.metrics.count(kind, outcome);
     http.metrics.took(kind, started.elapsed(), 1);
     let headers = response.headers_mut();
+    if is_data {
+        // Also on a 404, which a cache would otherwise keep for a time of its own choosing.
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
+        headers.append(header::VARY, keys::KEYSPACE_HEADER.into());
+    }
     if is_script {
         // The page asks its user itself; the browser's own question would come before it.
         headers.remove(header::WWW_AUTHENTICATE);

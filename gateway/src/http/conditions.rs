@@ -1,6 +1,7 @@
 //! Versions as entity tags, and the conditions that requests make with them.
 
 use super::problem::Failure;
+use crate::rules;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use trandb_cluster::command::Condition;
 use trandb_cluster::{Error, Timestamp};
@@ -12,8 +13,13 @@ pub(super) fn etag(version: Timestamp) -> HeaderValue {
 
 /// The condition of a write: `If-Match` with one version or `*`, or `If-None-Match: *`.
 ///
-/// A condition that cannot be kept is refused, never ignored: its writer relies on it.
+/// A condition that cannot be kept is refused, never ignored: its writer relies on it. So is `Content-Range`, since the part would replace
+/// the whole value (RFC 9110, section 14.5).
 pub(super) fn of_write(headers: &HeaderMap) -> Result<Condition, Failure> {
+    if headers.contains_key(header::CONTENT_RANGE) {
+        let why = "content-range is not supported: POST the operation `overwrite` to replace part of a value";
+        return Err(Error::invalid(why).into());
+    }
     let if_match = text(headers, &header::IF_MATCH)?;
     let if_none_match = text(headers, &header::IF_NONE_MATCH)?;
     match (if_match, if_none_match) {
@@ -28,6 +34,15 @@ pub(super) fn of_write(headers: &HeaderMap) -> Result<Condition, Failure> {
         }
         (Some(_), Some(_)) => Err(Error::invalid("if-match and if-none-match exclude each other").into()),
     }
+}
+
+/// Refuses a read whose `If-Match` does not name `current`. Weak tags never match (RFC 9110, section 13.1.1).
+pub(super) fn check_read(headers: &HeaderMap, current: Option<Timestamp>) -> Result<(), Failure> {
+    let Some(tags) = text(headers, &header::IF_MATCH)? else { return Ok(()) };
+    if tags == "*" || tags.split(',').filter_map(|tag| version(tag.trim())).any(|tag| Some(tag) == current) {
+        return Ok(());
+    }
+    Err(Failure::from(rules::condition_failed(current)).with_current(current))
 }
 
 /// Whether a read's `If-None-Match` names `current`, so that the client has the value already.

@@ -4,14 +4,11 @@ use super::problem::Failure;
 use super::query::{Query, percent_decode};
 use super::{Http, RequestInfo, body, conditions, json};
 use crate::rules;
-use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures_util::stream;
 use serde_json::json;
-use std::convert::Infallible;
 use std::sync::Arc;
 use trandb_cluster::command::WriteOutcome;
 use trandb_cluster::wire::{KeyOp, KeyResult, Versioned};
@@ -39,21 +36,9 @@ pub(super) async fn get(State(http): State<Arc<Http>>, request: Request) -> Resu
     }
 }
 
-pub(super) async fn head(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let query = Query::parse(request.uri().query(), &["at", "keyspace"])?;
-    let key = key(&http, &request, &query)?;
-    let op = match query.at()? {
-        // Whether it existed then is only known with its value.
-        Some(at) => KeyOp::Get { key, at: Some(at) },
-        None => KeyOp::Exists { key },
-    };
-    match run(&http, RequestInfo::of(&request), op).await? {
-        KeyResult::Exists(Some(version)) | KeyResult::Value(Some(Versioned { version, .. })) => {
-            found(request.headers(), version, None)
-        }
-        KeyResult::Exists(None) | KeyResult::Value(None) => Err(absent()),
-        other @ KeyResult::Write(_) => Err(mismatch(&other)),
-    }
+/// The headers of a GET, which only the value itself can tell. The router removes the body.
+pub(super) async fn head(state: State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+    get(state, request).await
 }
 
 pub(super) async fn put(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
@@ -122,35 +107,19 @@ pub(super) fn decode_key(encoded: &str) -> Result<Bytes, Error> {
     Ok(Bytes::from(key))
 }
 
-/// A value, or only that it is there (for HEAD), or that the client knows it. What a transaction has written itself
+/// A value with its version and expiry time, or that the client has it. What a transaction has written itself
 /// has version 0, and no entity tag: it gets its version when the transaction commits.
-pub(super) fn found(
-    headers: &HeaderMap,
-    version: Timestamp,
-    value: Option<Bytes>,
-) -> Result<Response, Failure> {
+pub(super) fn found_value(headers: &HeaderMap, found: Versioned) -> Result<Response, Failure> {
+    let Versioned { value, version, ends } = found;
     let is_committed = version != Timestamp::ZERO;
-    let mut response = if is_committed && conditions::is_known(headers, version)? {
-        StatusCode::NOT_MODIFIED.into_response()
-    } else {
-        let mut response = match value {
-            Some(value) => value.into_response(),
-            // Of unknown length: an empty body would be announced as "content-length: 0", which is false.
-            None => Body::from_stream(stream::empty::<Result<Bytes, Infallible>>()).into_response(),
-        };
-        response.headers_mut().insert(header::CONTENT_TYPE, OCTETS);
-        response
+    conditions::check_read(headers, is_committed.then_some(version))?;
+    let mut response = match is_committed && conditions::is_known(headers, version)? {
+        true => StatusCode::NOT_MODIFIED.into_response(),
+        false => ([(header::CONTENT_TYPE, OCTETS)], value).into_response(),
     };
     if is_committed {
         response.headers_mut().insert(header::ETAG, conditions::etag(version));
     }
-    Ok(response)
-}
-
-/// A value with its version and, if it ends by itself, when that is.
-pub(super) fn found_value(headers: &HeaderMap, found_value: Versioned) -> Result<Response, Failure> {
-    let Versioned { value, version, ends } = found_value;
-    let mut response = found(headers, version, Some(value))?;
     if let Some(end) = ends {
         response.headers_mut().insert(ENDS_HEADER, end.millis().into());
     }

@@ -77,10 +77,20 @@ pub(super) struct PageBody<'a> {
 
 #[derive(Serialize)]
 struct EntryBody<'a> {
-    key: std::borrow::Cow<'a, str>,
+    #[serde(flatten)]
+    key: KeyBody<'a>,
     #[serde(flatten)]
     value: Option<ValueBody<'a>>,
     version: Option<String>,
+}
+
+/// A key in JSON: as text if it is UTF-8, else in base64.
+#[derive(Serialize)]
+enum KeyBody<'a> {
+    #[serde(rename = "key")]
+    Text(&'a str),
+    #[serde(rename = "key_base64")]
+    Base64(String),
 }
 
 /// A value in JSON: as text if it is UTF-8, else in base64.
@@ -110,7 +120,8 @@ pub(super) fn version_body(version: Timestamp) -> Option<String> {
 impl<'a> PageBody<'a> {
     pub(super) fn new(page: &'a Page, keys_only: bool) -> Self {
         let entries = page.entries.iter().map(|entry| EntryBody {
-            key: String::from_utf8_lossy(&entry.key),
+            key: std::str::from_utf8(&entry.key)
+                .map_or_else(|_| KeyBody::Base64(STANDARD.encode(&entry.key)), KeyBody::Text),
             value: (!keys_only).then(|| ValueBody::new(&entry.value)),
             version: version_body(entry.version),
         });

@@ -13,6 +13,7 @@ mod admission;
 mod changes;
 mod invitations;
 mod keyspaces;
+mod semantics;
 mod txn;
 
 struct Door {

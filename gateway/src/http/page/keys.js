@@ -9,16 +9,30 @@ const FOLLOW_MS = 2500;
 
 const keys = { listed: [], cursor: null, open: null, applied: -1, asked: 0, at: -FOLLOW_MS };
 
+const keyspace = () => find('keyspace').value;
+
+/** The keyspaces of SQL hold encoded rows, which are not for this editor. */
+async function listKeyspaces() {
+  const { keyspaces } = await ask('GET', '/admin/keyspaces');
+  const chosen = keyspace();
+  const names = [...new Set(['default', chosen, ...keyspaces.map(({ name }) => name).filter((name) => !name.startsWith('sql-'))])].sort();
+  if (names.join() === [...find('keyspace').options].map((option) => option.value).join()) return;
+  find('keyspace').replaceChildren(...names.map((name) => make('option', { value: name, selected: name === chosen }, name)));
+}
+
+/** A key that is not text cannot be opened here. It is listed in base64, in a form that no text key has: a lone surrogate marks it. */
+const BINARY = '\ud800';
+
 async function list(more) {
   const turn = ++keys.asked;
-  const query = new URLSearchParams({ keys_only: 'true', limit: more ? PAGE : Math.max(PAGE, Math.min(keys.listed.length, 10000)) });
+  const query = new URLSearchParams({ keyspace: keyspace(), keys_only: 'true', limit: more ? PAGE : Math.max(PAGE, Math.min(keys.listed.length, 10000)) });
   if (find('prefix').value) query.set('prefix', find('prefix').value);
   if (more) query.set('cursor', keys.cursor);
   try {
     const page = await ask('GET', `/keys?${query}`);
     // Somebody has typed on.
     if (turn !== keys.asked) return;
-    const found = page.entries.map((entry) => entry.key);
+    const found = page.entries.map((entry) => entry.key ?? BINARY + entry.key_base64);
     keys.listed = more ? [...keys.listed, ...found] : found;
     keys.cursor = page.cursor;
     showList();
@@ -35,7 +49,8 @@ function showList() {
     const focused = entries.contains(document.activeElement) ? document.activeElement.parentElement.key : null;
     const scrolled = entries.scrollTop;
     entries.replaceChildren(...keys.listed.map((key) => {
-      const entry = make('li', {}, make('button', { type: 'button', onclick: () => open(key) }, visible(key)));
+      const label = key.startsWith(BINARY) ? `(base64) ${key.slice(1)}` : visible(key);
+      const entry = make('li', {}, make('button', { type: 'button', onclick: () => open(key) }, label));
       entry.key = key;
       return entry;
     }));
@@ -65,23 +80,26 @@ function showNone(text) {
 /** What the text field holds, as bytes of the value: fields know only one kind of line end. */
 const typed = () => (keys.open?.crlf ? find('value').value.replaceAll('\n', '\r\n') : find('value').value);
 
-async function open(key) {
+async function open(key, message = '') {
+  if (key.startsWith(BINARY)) return say('This key is not text, so it cannot be opened here.', true);
   try {
-    const { results: [found] } = await batch({ op: 'get', key });
+    const from = keyspace();
+    const { results: [found] } = await batch({ op: 'get', key, keyspace: from });
+    if (from !== keyspace()) return;
     if (found.value === null) {
       say('It was deleted meanwhile.', true);
       return list();
     }
     show(key, found);
-    say('');
+    say(message);
   } catch (refusal) {
     say(`Not read: ${refusal.message}`, true);
   }
 }
 
-function show(key, { value, value_base64: base64, version }) {
+function show(key, { value, value_base64: base64, version, expires_ms: expires }) {
   const text = value ?? '';
-  keys.open = { key, version, crlf: text.includes('\r\n') };
+  keys.open = { key, version, expires, crlf: text.includes('\r\n') };
   const field = find('value');
   field.value = text.length > VALUE_CHARS_MAX ? '' : text;
   const size = value === undefined ? Math.floor((base64.length * 3) / 4) - (base64.match(/=*$/)[0].length) : new TextEncoder().encode(text).length;
@@ -91,7 +109,9 @@ function show(key, { value, value_base64: base64, version }) {
   if (value === undefined) field.value = base64.slice(0, 4096);
   // A version is a time: its high bits are milliseconds.
   const written = new Date(Number(BigInt(version) >> 18n)).toLocaleString();
-  find('about').textContent = `${bytes(size)}, written ${written}, version ${version}${isFaithful ? '' : `. It cannot be changed here: ${why}${value === undefined ? ' (shown in base64)' : ''}.`}`;
+  const expiry = expires === undefined ? 'never expires' : `expires ${new Date(expires).toLocaleString()}`;
+  find('ttl').value = '';
+  find('about').textContent = `${bytes(size)}, written ${written}, ${expiry}, version ${version}${isFaithful ? '' : `. It cannot be changed here: ${why}${value === undefined ? ' (shown in base64)' : ''}.`}`;
   arrange();
 }
 
@@ -100,13 +120,14 @@ function arrange() {
   find('naming').hidden = isOpen;
   find('opened').hidden = find('delete').hidden = find('new').hidden = !isOpen;
   find('name').textContent = isOpen ? visible(keys.open.key) : '';
+  find('ttl').placeholder = isOpen ? 'unchanged' : "the keyspace's default";
   find('save').disabled = find('value').readOnly;
   showList();
 }
 
 function close() {
   keys.open = null;
-  find('value').value = find('key').value = find('about').textContent = '';
+  find('value').value = find('key').value = find('ttl').value = find('about').textContent = '';
   find('value').readOnly = false;
   arrange();
 }
@@ -119,8 +140,9 @@ function say(text, isBad = false) {
 
 async function change(op, done) {
   try {
-    const { timestamp } = await batch(op);
-    done(timestamp);
+    const from = keyspace();
+    await batch({ ...op, keyspace: from });
+    if (from === keyspace()) await done();
     await list();
   } catch (refusal) {
     const words = {
@@ -131,15 +153,19 @@ async function change(op, done) {
   }
 }
 
+/** The TTL that was typed; without one, an open key keeps its expiry time. */
+function lifetime() {
+  if (find('ttl').value !== '') return { ttl_ms: Math.ceil(find('ttl').valueAsNumber * 1000) };
+  if (!keys.open) return {};
+  return keys.open.expires === undefined ? { ttl_ms: 0 } : { expires_ms: keys.open.expires };
+}
+
 find('editor').addEventListener('submit', (event) => {
   event.preventDefault();
   const value = typed();
   const key = keys.open?.key ?? find('key').value;
   const condition = keys.open ? { if_version: keys.open.version } : { if_absent: true };
-  change({ op: 'put', key, value, ...condition }, (version) => {
-    show(key, { value, version });
-    say('Saved');
-  });
+  change({ op: 'put', key, value, ...condition, ...lifetime() }, () => open(key, 'Saved'));
 });
 
 find('delete').addEventListener('click', () => {
@@ -165,6 +191,16 @@ find('prefix').addEventListener('input', () => {
   list();
 });
 
+find('keyspace').addEventListener('change', () => {
+  keys.listed = [];
+  close();
+  say('');
+  list();
+});
+
+// The list of keys reports a node that does not answer.
+find('keyspace').addEventListener('focus', () => listKeyspaces().catch(() => {}));
+
 find('more').addEventListener('click', () => list(true));
 
 find('entries').addEventListener('focusin', ({ target }) => {
@@ -185,4 +221,5 @@ cluster.listeners.push(({ partitions }) => {
   keys.applied = applied;
   keys.at = performance.now();
   list();
+  listKeyspaces().catch(() => {});
 });

@@ -54,6 +54,8 @@ enum OpBody {
         if_present: Option<bool>,
         /// After how many milliseconds the value ends; zero: never.
         ttl_ms: Option<u64>,
+        /// When the value expires, in milliseconds since 1970.
+        expires_ms: Option<u64>,
     },
     Delete {
         key: String,
@@ -134,14 +136,22 @@ impl OpBody {
         let named = |key: String, keyspace| TxnKey { key: key.into_bytes().into(), keyspace };
         Ok(match self {
             Self::Get { key, keyspace } => TxnOp::Get(named(key, keyspace)),
-            Self::Put { key, keyspace, value, value_base64, if_version, if_absent, if_present, ttl_ms } => {
-                TxnOp::Write(TxnWrite {
-                    key: named(key, keyspace),
-                    value: Some(value_of(value, value_base64)?),
-                    condition: condition(if_version, if_absent, if_present)?,
-                    lifetime: ttl_ms.map(Lifetime::of_ms),
-                })
-            }
+            Self::Put {
+                key,
+                keyspace,
+                value,
+                value_base64,
+                if_version,
+                if_absent,
+                if_present,
+                ttl_ms,
+                expires_ms,
+            } => TxnOp::Write(TxnWrite {
+                key: named(key, keyspace),
+                value: Some(value_of(value, value_base64)?),
+                condition: condition(if_version, if_absent, if_present)?,
+                lifetime: lifetime(ttl_ms, expires_ms)?,
+            }),
             Self::Delete { key, keyspace, if_version, if_present } => TxnOp::Write(TxnWrite {
                 key: named(key, keyspace),
                 value: None,
@@ -179,6 +189,17 @@ pub(crate) fn value_of(text: Option<String>, base64: Option<String>) -> Result<B
             .map_err(|error| Error::invalid(format!("\"value_base64\" is not base64: {error}"))),
         (Some(_), Some(_)) => Err(Error::invalid("\"value\" and \"value_base64\" exclude each other")),
         (None, None) => Err(Error::invalid("neither \"value\" nor \"value_base64\" is there")),
+    }
+}
+
+fn lifetime(ttl_ms: Option<u64>, expires_ms: Option<u64>) -> Result<Option<Lifetime>, Error> {
+    match (ttl_ms, expires_ms) {
+        (_, None) => Ok(ttl_ms.map(Lifetime::of_ms)),
+        (None, Some(ms)) if (1..=Timestamp::MAX.millis()).contains(&ms) => {
+            Ok(Some(Lifetime::Until(Timestamp::from_millis(ms))))
+        }
+        (None, Some(ms)) => Err(Error::invalid(format!("\"expires_ms\" is {ms}, which is out of range"))),
+        (Some(_), Some(_)) => Err(Error::invalid("\"ttl_ms\" and \"expires_ms\" exclude each other")),
     }
 }
 
@@ -228,6 +249,7 @@ impl Shape {
             (Self::Read, TxnResponse::Value(Some(found))) => ResultBody::Value {
                 value: ValueBody::new(&found.value),
                 version: version_body(found.version),
+                expires_ms: found.ends.map(Timestamp::millis),
             },
             (Self::Read, TxnResponse::Value(None)) => ResultBody::Nothing { value: () },
             (Self::Write { deletes: false }, TxnResponse::Done) => {
@@ -259,6 +281,8 @@ enum ResultBody<'a> {
         #[serde(flatten)]
         value: ValueBody<'a>,
         version: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        expires_ms: Option<u64>,
     },
     /// The key has no value.
     Nothing {

@@ -1,7 +1,7 @@
 //! `/txn/{id}/keys`: keys as a transaction sees and changes them.
 
 use super::super::body::{self, Purpose};
-use super::super::keys::{absent, decode_key, found, found_value, keyspace_name};
+use super::super::keys::{absent, decode_key, found_value, keyspace_name};
 use super::super::problem::Failure;
 use super::super::query::Query;
 use super::super::scan::{PageBody, asked};
@@ -31,9 +31,8 @@ pub(crate) async fn get(State(http): State<Arc<Http>>, request: Request) -> Resu
     found_value(request.headers(), value)
 }
 
-pub(crate) async fn head(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let Versioned { version, .. } = read(&http, RequestInfo::of(&request), reading(&request)?).await?;
-    found(request.headers(), version, None)
+pub(crate) async fn head(state: State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+    get(state, request).await
 }
 
 pub(crate) async fn put(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
