@@ -30,9 +30,9 @@ simulate *ARGS:
 doc *ARGS:
     cargo doc --workspace --no-deps --document-private-items {{ARGS}}
 
-# Line coverage (needs cargo-llvm-cov)
-coverage:
-    cargo llvm-cov --workspace --html
+# Line coverage, opened in a browser (needs cargo-llvm-cov)
+coverage *ARGS:
+    cargo llvm-cov --workspace --open {{ARGS}}
 
 # Measures what is promised, on optimised programs, with one table at the end; estimated at three quarters of an hour
 proof *PATTERN:

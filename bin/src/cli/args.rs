@@ -11,12 +11,18 @@ use std::path::PathBuf;
 ///
 /// Without a command it is a prompt, or runs the lines that it is given: trandb < commands.txt
 #[derive(Parser)]
-#[command(name = "trandb", version = trandb::build::LONG_VERSION)]
+#[command(name = "trandb", version = trandb::build::LONG_VERSION, arg = yes())]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
+}
+
+/// `--yes`, before or after any command. Commands that ask have an argument of the same name, which gets its value.
+fn yes() -> clap::Arg {
+    let yes = clap::Arg::new("yes").long("yes").short('y').global(true).action(clap::ArgAction::SetTrue);
+    yes.help("Do not ask before destructive commands")
 }
 
 /// A node on this machine that was told nothing about addresses.
@@ -73,7 +79,7 @@ pub(crate) enum Format {
     Table,
     /// For programs.
     Json,
-    /// For spreadsheets.
+    /// For spreadsheets; text that would be a formula gets an apostrophe before it.
     Csv,
 }
 

@@ -17,4 +17,6 @@ mod import;
 mod memory;
 mod panics;
 mod refusals;
+mod releases;
+mod sql_files;
 mod tour;
