@@ -1,7 +1,7 @@
 # One image with both programs.
 #
 #   docker build -f docker/Dockerfile --build-arg TRANDB_COMMIT=$(git rev-parse --short=12 HEAD) -t trandb .
-#   docker run -p 127.0.0.1:7400:7400 -p 127.0.0.1:7402:7402 -v trandb:/data trandb
+#   docker run -p 127.0.0.1:7400:7400 -p 127.0.0.1:7402:7402 -p 127.0.0.1:7405:7405 -v trandb:/data trandb
 #
 # CI has no container engine and does not build it: `docker/check` follows these steps by hand there.
 
@@ -22,7 +22,7 @@ COPY --from=build /out/bin/ /usr/local/bin/
 # A named volume takes its owner from here.
 COPY --from=build --chown=nonroot:nonroot /out/data /data
 VOLUME /data
-EXPOSE 7400 7401 7402
+EXPOSE 7400 7401 7402 7405
 ENV TRANDB_NODE__DATA_DIR=/data
 # Published ports arrive at the container's own address, not at its loopback. Nobody is authenticated there yet: whoever
 # reaches a published port can read and write everything, which is why the command above publishes them on 127.0.0.1.
@@ -30,5 +30,6 @@ ENV TRANDB_NODE__INSECURE=true
 ENV TRANDB_NATIVE__ADDR=0.0.0.0:7400
 ENV TRANDB_HTTP__ADDR=0.0.0.0:7402
 # What clients are told to find this node by. Clients on other machines need its host's name here.
+# Other containers that call it by name need that name in TRANDB_HTTP__HOSTS.
 ENV TRANDB_NODE__ADVERTISE=localhost
 ENTRYPOINT ["/usr/local/bin/trandb-node"]

@@ -2,7 +2,7 @@
 #
 #   TRANDB_PEER_SECRET=$(openssl rand -hex 32) docker compose -f docker/compose.yaml up --build
 #
-# HTTP of the nodes: localhost:7402, 7412, 7422. Grafana: localhost:3000.
+# HTTP of the nodes: localhost:7402, 7412, 7422. SQL: localhost:7405, 7415, 7425. Grafana: localhost:3000.
 # Ports are published on loopback only, because clients are not authenticated yet.
 
 name: trandb
@@ -34,17 +34,17 @@ services:
   node1:
     <<: *node
     environment: { <<: *environment, TRANDB_NODE__ADVERTISE: node1 }
-    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402"]
+    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402", "127.0.0.1:7405:7405"]
     volumes: ["node1:/data"]
   node2:
     <<: *node
     environment: { <<: *environment, TRANDB_NODE__ADVERTISE: node2 }
-    ports: ["127.0.0.1:7410:7400", "127.0.0.1:7412:7402"]
+    ports: ["127.0.0.1:7410:7400", "127.0.0.1:7412:7402", "127.0.0.1:7415:7405"]
     volumes: ["node2:/data"]
   node3:
     <<: *node
     environment: { <<: *environment, TRANDB_NODE__ADVERTISE: node3 }
-    ports: ["127.0.0.1:7420:7400", "127.0.0.1:7422:7402"]
+    ports: ["127.0.0.1:7420:7400", "127.0.0.1:7422:7402", "127.0.0.1:7425:7405"]
     volumes: ["node3:/data"]
 
   prometheus:
