@@ -74,6 +74,14 @@ pub enum Planted {
     TakesInAnybody,
     /// Partitions take requests for keyspaces that were dropped, from whoever has an old map.
     OldMapTaken,
+    /// Timestamps follow the system leader's own clock, whatever the other clocks read.
+    TrustOwnClock,
+    /// A new system leader starts at the end of its predecessor's window before that time has come.
+    SkipWindow,
+    /// A broken link is not relayed through a third node.
+    NeverRelay,
+    /// Failure detection and elections ignore the measured round trip.
+    FixedTimeouts,
     /// The latest value is taken as it is, though it may have ended.
     EndUnseen,
     /// A transaction over several partitions commits though a value that it has read has ended meanwhile.
@@ -117,6 +125,10 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("stand-when-down", Planted::StandWhenDown),
     ("takes-in-anybody", Planted::TakesInAnybody),
     ("old-map-taken", Planted::OldMapTaken),
+    ("trust-own-clock", Planted::TrustOwnClock),
+    ("skip-window", Planted::SkipWindow),
+    ("never-relay", Planted::NeverRelay),
+    ("fixed-timeouts", Planted::FixedTimeouts),
     ("end-unseen", Planted::EndUnseen),
     ("ended-read", Planted::EndedRead),
     ("commit-index-unsaved", Planted::CommitIndexUnsaved),

@@ -80,6 +80,13 @@ pub fn decide(instance: InstanceId, seeds: &[String], answers: &[SeedState]) -> 
     let mut fresh = 0;
     for (place, (seed, answer)) in seeds.iter().zip(answers).enumerate() {
         if let SeedState::Fresh { instance: theirs, seeds: their_seeds } = answer {
+            // Each seed becomes a voter, and only one of two for the same node would ever vote.
+            if let Some(first) = answers[..place].iter().position(|other| other == answer) {
+                return Decision::Wait(format!(
+                    "the seeds {} and {seed} are the same node: name each node once in --seeds",
+                    seeds[first]
+                ));
+            }
             if *theirs == instance {
                 me = Some(NodeId(place as u64 + 1));
             } else if normalize(their_seeds) != seeds {
@@ -161,6 +168,15 @@ mod tests {
             panic!("the other one founds, too")
         };
         assert_eq!(founders, theirs, "every founder computes the same members");
+    }
+
+    #[test]
+    fn a_node_that_is_listed_under_two_spellings_founds_nothing() {
+        let why = "the seeds a:1 and c:1 are the same node: name each node once in --seeds";
+        for asker in [7, 8] {
+            let decision = decide(InstanceId(asker), &seeds(), &[fresh(7), fresh(8), fresh(7)]);
+            assert_eq!(decision, Decision::Wait(why.into()));
+        }
     }
 
     #[test]

@@ -9,6 +9,7 @@ pub mod access;
 pub mod audit;
 pub mod catch_up;
 pub mod change;
+pub mod cluster_time;
 pub mod command;
 pub mod compression;
 pub mod digest;
@@ -36,6 +37,7 @@ pub mod recovery;
 pub mod removal;
 #[cfg(feature = "raft")]
 pub mod replica;
+pub mod round_trip;
 pub mod shared;
 pub mod system;
 pub mod table;

@@ -2,7 +2,9 @@
 //!
 //! A replica that hears its leader keeps putting its own candidacy off. When the link to the leader breaks, it stands as soon as
 //! the lease that it has granted is over; replicas that are next in line wait a little longer, so that they do not split the vote.
+//! All waits grow with the measured [round trip](crate::round_trip), so that an attempt on a slow network can finish before the next.
 
+use super::Group;
 use crate::ids::NodeId;
 use std::time::Duration;
 
@@ -31,12 +33,26 @@ pub(super) struct Election {
     pause: Duration,
     /// The leader whose link broke, if that is why this replica stands.
     pub(super) lost: Option<NodeId>,
+    /// An upper estimate of the round trip to the other replicas.
+    pub(super) round_trip: Duration,
     random: u64,
+}
+
+impl Group {
+    /// Sets an upper estimate of the round trip to the other replicas. It delays elections, and never affects a lease.
+    pub fn set_round_trip(&mut self, round_trip: Duration) {
+        self.election.round_trip = round_trip;
+    }
+
+    /// The estimate from [`Group::set_round_trip`].
+    pub fn round_trip(&self) -> Duration {
+        self.election.round_trip
+    }
 }
 
 impl Election {
     pub(super) fn new(now: Duration, spread: Duration, seed: u64) -> Self {
-        let mut election = Self { at: now, free: now, pause: AGAIN, lost: None, random: seed | 1 };
+        let mut election = Self { at: now, free: now, pause: AGAIN, lost: None, round_trip: Duration::ZERO, random: seed | 1 };
         election.at = now + election.within(spread);
         election
     }
@@ -57,20 +73,20 @@ impl Election {
     /// The leader was heard.
     pub(super) fn heard(&mut self, now: Duration, lease: Duration, spread: Duration) {
         self.free = now + lease;
-        self.at = self.free + AFTER_LEASE + self.within(spread);
+        self.at = self.free + AFTER_LEASE + self.round_trip + self.within(spread + self.round_trip);
         (self.pause, self.lost) = (AGAIN, None);
     }
 
     /// The link to the leader broke. `rank` is this replica's place among those that may follow it.
     pub(super) fn lost(&mut self, leader: NodeId, rank: u32, now: Duration) {
-        self.at = self.free.max(now) + AFTER_LEASE + STAGGER * rank;
+        self.at = self.free.max(now) + AFTER_LEASE + (STAGGER + self.round_trip) * rank;
         (self.pause, self.lost) = (AGAIN, Some(leader));
     }
 
     /// A voter can be reached again, and attempts may succeed now. If it leads, it is to be heard first.
     pub(super) fn reaches_another(&mut self, heartbeat: Duration, now: Duration) {
         if self.lost.is_some() {
-            self.at = self.at.min(self.free.max(now) + heartbeat + AFTER_LEASE);
+            self.at = self.at.min(self.free.max(now) + heartbeat + AFTER_LEASE + self.round_trip);
             self.pause = AGAIN;
         }
     }
@@ -87,7 +103,8 @@ impl Election {
             self.pause = (pause * 2).min(AGAIN_MAX);
             pause
         };
-        self.at = now + pause + self.within(pause / 4);
+        // An attempt takes one round trip for the pre-vote and one for the vote.
+        self.at = now + pause + self.round_trip * 2 + self.within(pause / 4 + self.round_trip);
         true
     }
 
@@ -136,6 +153,16 @@ mod tests {
         election.heard(ms(300), LEASE, ms(100));
         assert_eq!(attempts(&mut election, 300, 710), []);
         assert_eq!(attempts(&mut election, 710, 812).len(), 1);
+    }
+
+    #[test]
+    fn on_a_slow_network_an_attempt_can_finish_before_the_next() {
+        let mut election = lost(0);
+        election.round_trip = ms(700);
+        election.heard(ms(0), LEASE, ms(100));
+        let attempts = attempts(&mut election, 0, 20_000);
+        assert!(attempts[0] > 1_100 && attempts.len() > 3, "{attempts:?}");
+        assert!(attempts.windows(2).all(|pair| pair[1] - pair[0] > 1_400), "{attempts:?}");
     }
 
     #[test]

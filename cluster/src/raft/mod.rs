@@ -439,7 +439,9 @@ impl Group {
             return true;
         }
         let granted = self.heard.is_some_and(|heard| now < heard.at + self.options.lease);
-        let holds = self.leads() && self.heard_majority(now).is_some_and(|at| now < at + self.options.lease);
+        // A leader's news of its majority is a round trip old when it arrives.
+        let fresh = self.options.lease + self.round_trip();
+        let holds = self.leads() && self.heard_majority(now).is_some_and(|at| now < at + fresh);
         !granted && !holds
     }
 
