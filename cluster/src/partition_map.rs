@@ -50,6 +50,11 @@ impl PartitionMap {
         map
     }
 
+    /// The partitions that belong to no single keyspace. They are never removed.
+    pub fn shared(&self) -> impl ExactSizeIterator<Item = PartitionId> {
+        self.partitions[..self.shared].iter().map(|(_, id)| *id)
+    }
+
     /// All partitions that can hold keys of the keyspace.
     fn of_keyspace(&self, keyspace: KeyspaceId) -> &[(Territory, PartitionId)] {
         let places = self.own.get(&keyspace).cloned().unwrap_or(0..self.shared);

@@ -121,19 +121,39 @@ impl Database {
         self.routes.borrow().table.map().partitions_of(id).collect()
     }
 
-    /// Takes a step of a dropped keyspace's removal in all partitions. Whether there is more to remove.
+    /// Takes a step of a dropped keyspace's removal in all partitions. Returns whether another step is needed.
+    ///
+    /// Partitions of its own are removed as a whole, once the commits that they decided are resolved. Those without a majority are
+    /// skipped: they accept no writes, and waiting for them would make a lost replica block the drop for ever.
     async fn drop_keys(&self, id: KeyspaceId, context: &RequestContext) -> Result<bool, Error> {
+        let system = self.context.system();
         let step = Arc::new(TxnStep::DropKeys { keyspace: id });
         let steps = self.partitions_of(id).into_iter().map(|partition| {
+            let own = system.partitions.get(&partition).filter(|info| info.territory.keyspace.is_some());
             let step = &step;
             async move {
-                match self.txn_step_once(partition, step, context).await? {
-                    TxnApplied::KeysDropped { has_more } => Ok(has_more),
-                    other => Err(Error::internal(format!("{partition} answered {other:?}"))),
+                if own.is_some_and(|info| self.is_lost(partition, &info.replicas)) {
+                    return Ok(false);
+                }
+                match self.txn_step_once(partition, step, context).await {
+                    Ok(TxnApplied::KeysDropped { has_unresolved, .. }) if own.is_some() => Ok(has_unresolved),
+                    Ok(TxnApplied::KeysDropped { has_more, .. }) => Ok(has_more),
+                    Ok(other) => Err(Error::internal(format!("{partition} answered {other:?}"))),
+                    // The controller was faster.
+                    Err(_) if self.context.system().is_dropped(partition) => Ok(false),
+                    Err(error) => Err(error),
                 }
             }
         });
         Ok(try_join_all(steps).await?.contains(&true))
+    }
+
+    /// Whether no majority of a partition's voters is reachable. `replicas` stands in for the voters if no leader has reported them.
+    fn is_lost(&self, partition: PartitionId, replicas: &[NodeId]) -> bool {
+        let routes = self.routes.borrow().clone();
+        let voters = routes.leads.get(&partition).map(|lead| &lead.voters[..]);
+        let voters = voters.filter(|voters| !voters.is_empty()).unwrap_or(replicas);
+        voters.iter().filter(|&&node| self.context.is_node_up(node)).count() <= voters.len() / 2
     }
 
     /// Removes all keys of a dropped keyspace, a few at a time, and then the last that was known of it.
@@ -146,8 +166,11 @@ impl Database {
         let context = || RequestContext::until(Instant::now() + WITHIN);
         let system = self.context.system();
         let has_own = system.partitions.values().any(|info| info.territory.keyspace == Some(id));
-        // Partitions of its own go as a whole.
-        while self.drop_keys(id, &context()).await? && !has_own {
+        while self.drop_keys(id, &context()).await? {
+            if has_own {
+                // The controller tries again, so that a stalled partition costs one entry per attempt.
+                return Err(Error::unavailable("commits that its partitions decided are not resolved yet"));
+            }
             tokio::time::sleep(REST).await;
         }
         self.change(SystemCommand::ForgetKeyspace { keyspace: id }, &context()).await.map(drop)

@@ -26,6 +26,9 @@ struct Cursor {
     at: Timestamp,
     /// The last key of the page before.
     after: Bytes,
+    /// The keyspace of the first page. Its name may refer to another keyspace by now.
+    #[serde(default)]
+    keyspace: Option<KeyspaceId>,
 }
 
 impl Database {
@@ -178,8 +181,8 @@ pub(crate) struct Range {
 
 impl Range {
     /// Where a scan goes on after a key.
-    pub(crate) fn cursor(at: Timestamp, after: &Bytes) -> Bytes {
-        wire::encode(&Cursor { at, after: after.clone() }).into()
+    pub(crate) fn cursor(keyspace: KeyspaceId, at: Timestamp, after: &Bytes) -> Bytes {
+        wire::encode(&Cursor { at, after: after.clone(), keyspace: Some(keyspace) }).into()
     }
 
     pub(crate) fn of(scan: &ScanRequest, keyspace: KeyspaceId) -> Result<Self, Error> {
@@ -203,6 +206,11 @@ impl Range {
                 .map_err(|_| Error::invalid("the cursor was not made by this database"))?;
             if scan.at.is_some_and(|asked| asked != cursor.at) {
                 return Err(Error::invalid("the cursor belongs to another point in time"));
+            }
+            if cursor.keyspace.is_some_and(|first| first != keyspace) {
+                return Err(Error::not_found(
+                    "the cursor belongs to another keyspace, or its keyspace was dropped",
+                ));
             }
             at = Some(cursor.at);
             // The next key after a key is that key and a zero byte.
@@ -261,6 +269,7 @@ fn merge(pages: Vec<RangePage>, limit: usize, at: Timestamp) -> Result<Page, Err
         entries.truncate(entries.partition_point(|(key, _)| *key <= upto));
     }
     let mut page = Page { at, entries: Vec::with_capacity(entries.len().min(limit)), cursor: None };
+    let keyspace = entries.first().map(|(key, _)| key.keyspace());
     let mut bytes = 0;
     for (key, versioned) in entries {
         let value = match key.keyspace().compression() {
@@ -276,8 +285,8 @@ fn merge(pages: Vec<RangePage>, limit: usize, at: Timestamp) -> Result<Page, Err
         bytes += weight;
         page.entries.push(Entry { key, value, version: versioned.version });
     }
-    if more && let Some(last) = page.entries.last() {
-        page.cursor = Some(Range::cursor(at, &last.key));
+    if more && let Some((keyspace, last)) = keyspace.zip(page.entries.last()) {
+        page.cursor = Some(Range::cursor(keyspace, at, &last.key));
     }
     Ok(page)
 }

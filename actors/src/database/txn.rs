@@ -112,6 +112,7 @@ impl Database {
                 called.map(|called| called.map(|outcome| outcome.map(TxnResponse::Outcome)))
             }
             TxnRequest::Abort { .. } => {
+                handle.idle.aborted.notify_one();
                 let called = handle.actor.call(SessionMessage::Abort, timeout).await;
                 called.map(|called| called.map(|outcome| Ok(TxnResponse::Outcome(outcome))))
             }
@@ -154,12 +155,27 @@ impl Database {
     pub(crate) fn plan(&self, core: &Coordinator) -> Option<Plan> {
         let routes = self.routes.borrow().clone();
         let map = routes.table.map();
-        core.plan(|key| map.partition_of(key), |start, end| map.partitions_in(start, end))
+        let plan = core.plan(|key| map.partition_of(key), |start, end| map.partitions_in(start, end))?;
+        // A keyspace's own partitions are removed with it, but the other keyspaces would still need the decision.
+        let is_removable = |anchor: &PartitionId| map.shared().all(|shared| shared != *anchor);
+        match &plan {
+            Plan::Commit { anchor, .. } if core.writes_several_keyspaces() && is_removable(anchor) => {
+                // Every run of a named batch chooses the same anchor.
+                let place = core.txn().begin.millis().checked_rem(map.shared().len() as u64)?;
+                Some(plan.with_anchor(map.shared().nth(place as usize)?))
+            }
+            _ => Some(plan),
+        }
     }
 
     /// All data partitions.
     pub(crate) fn partitions(&self) -> Vec<PartitionId> {
         self.routes.borrow().table.partitions().collect()
+    }
+
+    /// Whether the routing table has a data partition.
+    pub(crate) fn has_partition(&self, partition: PartitionId) -> bool {
+        !self.routes.borrow().table.replicas(partition).is_empty()
     }
 
     /// Asks about key locks at the leader of a partition.

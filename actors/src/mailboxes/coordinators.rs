@@ -64,6 +64,9 @@ pub(crate) enum DeadlockCall {
         txn: TxnId,
         /// The transactions in its way.
         behind: Vec<TxnId>,
+        /// Its place in the queue.
+        #[serde(default)]
+        tickets: trandb_cluster::txn::Tickets,
     },
     /// A path of waits, whose last one is of the node that is told.
     Probe(Probe),

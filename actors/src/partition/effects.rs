@@ -86,8 +86,8 @@ impl Partition {
         if let Some(term) = effects.gather_locks {
             self.gather_locks(term);
         }
-        for (txn, behind) in effects.lock_waits {
-            find_deadlocks(&self.context, DeadlockCall::Waits { txn, behind });
+        for (txn, behind, tickets) in effects.lock_waits {
+            find_deadlocks(&self.context, DeadlockCall::Waits { txn, behind, tickets });
         }
         for (writes, took) in effects.committed {
             self.context.gauges.proposed(writes, took);

@@ -52,6 +52,9 @@ pub enum LockAsk {
         mode: LockMode,
         /// How long to wait for it.
         within_ms: u64,
+        /// How much longer the transaction keeps its place in the queue, so that it can ask again.
+        #[serde(default)]
+        keep_ms: u64,
     },
     /// Locks that nobody else has: of these keys in order, up to the first one that is taken.
     Free {

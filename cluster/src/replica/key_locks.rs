@@ -98,9 +98,10 @@ impl<C: Caller> Replica<C> {
         let mut answer = Answer::Done(LockAnswer::Done);
         let mut events = Vec::new();
         match ask {
-            LockAsk::Lock { key, mode, within_ms } => {
+            LockAsk::Lock { key, mode, within_ms, keep_ms } => {
                 match self.locks.core.ask(&key, txn, mode, now_ms, now_ms + within_ms) {
                     Ok(events) => {
+                        self.locks.core.keep_place(&key, txn, keep_ms);
                         // If it asked before, that question ends here.
                         self.locks.waiting.insert((key, txn), caller);
                         return self.lock_events(events, effects);
@@ -176,8 +177,8 @@ impl<C: Caller> Replica<C> {
             let (key, txn, answer) = match event {
                 LockEvent::Granted { key, txn } => (key, txn, LockAnswer::Granted { count: 1, term }),
                 LockEvent::TimedOut { key, txn, holder } => (key, txn, LockAnswer::TimedOut { holder }),
-                LockEvent::Behind { txn, behind } => {
-                    effects.lock_waits.push((txn, behind));
+                LockEvent::Behind { txn, behind, tickets } => {
+                    effects.lock_waits.push((txn, behind, tickets));
                     continue;
                 }
             };

@@ -6,7 +6,7 @@ use crate::ids::{NodeId, PartitionId};
 use crate::placement::Members;
 use crate::raft::{GroupMessage, LogId, Record, SnapshotOffer};
 use crate::timestamp::Timestamp;
-use crate::txn::{Blocker, HeldLock, TxnApplied, TxnId, TxnStep};
+use crate::txn::{Blocker, HeldLock, Tickets, TxnApplied, TxnId, TxnStep};
 use crate::wire::{KeyOp, RangeScan};
 use std::sync::Arc;
 use std::time::Duration;
@@ -178,7 +178,7 @@ pub struct Effects<C> {
     /// Commits whose other partitions are to be told, with their timestamps.
     pub unfinished: Vec<(TxnId, Timestamp, Vec<PartitionId>)>,
     /// Transactions that wait for locks, each behind others.
-    pub lock_waits: Vec<(TxnId, Vec<TxnId>)>,
+    pub lock_waits: Vec<(TxnId, Vec<TxnId>, Tickets)>,
     /// Ask all nodes, in this term, which locks their transactions hold here.
     pub gather_locks: Option<u64>,
     /// To be written to the log, in order, and synced.

@@ -132,6 +132,13 @@ struct Pending {
     pause: Duration,
 }
 
+/// Whether a transaction accesses keys without locking them. If so, the holder of such a key's lock may be waiting for this commit.
+#[derive(Debug, Default, Clone, Copy)]
+struct Unlocked {
+    reads: bool,
+    writes: bool,
+}
+
 /// The commit of one transaction. See the [module](self).
 #[derive(Debug)]
 pub struct Commit {
@@ -141,8 +148,7 @@ pub struct Commit {
     others: Vec<PartitionId>,
     /// An earlier run of the same named batch may have committed it.
     again: bool,
-    /// It has read keys without locking them. Then another commit may be waiting for this one.
-    has_unlocked_reads: bool,
+    unlocked: Unlocked,
     phase: Phase,
     /// What is still to be prepared: each partition takes one part after the other.
     parts: BTreeMap<PartitionId, VecDeque<Prepare>>,
@@ -166,11 +172,11 @@ impl Commit {
     pub fn new(txn: TxnId, plan: Plan, again: bool) -> Option<Self> {
         let Plan::Commit { anchor, prepares, last } = plan else { return None };
         let others = prepares.keys().copied().filter(|&partition| partition != anchor).collect();
-        let has_unlocked_reads = prepares
-            .values()
-            .flatten()
-            .chain([&last])
-            .any(|part| !part.ranges.is_empty() || part.reads.iter().any(|read| !read.is_locked));
+        let mut unlocked = Unlocked::default();
+        for part in prepares.values().flatten().chain([&last]) {
+            unlocked.reads |= !part.ranges.is_empty() || part.reads.iter().any(|read| !read.is_locked);
+            unlocked.writes |= part.writes.iter().any(|write| !write.is_locked);
+        }
         let parts = prepares.into_iter().map(|(partition, parts)| {
             let prepare = |(part, effects)| Prepare { txn, anchor, part, effects };
             (partition, (0..).zip(parts).map(prepare).collect())
@@ -179,7 +185,7 @@ impl Commit {
         let phase = if parts.is_empty() { Phase::Deciding } else { Phase::Preparing };
         Some(Self {
             again,
-            has_unlocked_reads,
+            unlocked,
             last,
             has_prepared: !parts.is_empty(),
             parts,
@@ -198,7 +204,7 @@ impl Commit {
             anchor,
             others,
             again: false,
-            has_unlocked_reads: false,
+            unlocked: Unlocked::default(),
             phase,
             parts: BTreeMap::new(),
             has_prepared: false,
@@ -266,7 +272,7 @@ impl Commit {
         let mut effects = Vec::new();
         let Some(pending) = self.pending.remove(&id) else { return effects };
         if let Ok(TxnApplied::Refused(conflict)) = &answer
-            && now < pending.since + patience(conflict, &pending.call.step, self.has_unlocked_reads)
+            && now < pending.since + patience(conflict, &pending.call.step, self.unlocked)
         {
             self.retry(now, pending, &mut effects);
             return effects;
@@ -450,7 +456,7 @@ impl Commit {
 
 /// For how long it helps to try again: the transaction in the way has only read, or nothing that this one has read of the key is checked,
 /// or the key is locked.
-fn patience(conflict: &Conflict, step: &TxnStep, has_unlocked_reads: bool) -> Duration {
+fn patience(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration {
     let (TxnStep::Commit { txn, effects, .. } | TxnStep::Prepare(Prepare { txn, effects, .. })) = step else {
         return Duration::ZERO;
     };
@@ -458,12 +464,14 @@ fn patience(conflict: &Conflict, step: &TxnStep, has_unlocked_reads: bool) -> Du
     let write = effects.writes.iter().find(|write| write.key == *key);
     let read = effects.reads.iter().find(|read| read.key == *key);
     // In a write skew, each of two transactions has locked what the other one has read.
-    let may_be_skew = !writes && has_unlocked_reads;
-    if write.is_some_and(|write| write.is_locked && !may_be_skew)
-        || read.is_some_and(|read| read.is_locked || read.only_exists)
-    {
-        LOCKED_MAX
-    } else if by.begin < txn.begin {
+    let may_be_skew = !writes && unlocked.reads;
+    let is_locked = write.is_some_and(|write| write.is_locked) || read.is_some_and(|read| read.is_locked);
+    let is_reference = read.is_some_and(|read| read.reference.is_some() || read.only_exists);
+    let is_younger = by.begin < txn.begin;
+    if is_reference || is_locked && !may_be_skew {
+        // If the two may be waiting for each other, the older one gives up well before their leases expire.
+        if is_younger || !(may_be_skew || unlocked.writes) { LOCKED_MAX } else { OLDER_MAX }
+    } else if is_younger {
         OLDER_MAX
     } else if !writes || write.is_some_and(|write| write.since == Timestamp::MAX) {
         BLOCKED_MAX

@@ -1,7 +1,7 @@
 use super::*;
 use crate::ids::{KeyspaceId, NodeId};
 use crate::key::EncodedKey;
-use crate::txn::TxnPut;
+use crate::txn::{ReadKey, TxnPut};
 
 const ANCHOR: PartitionId = PartitionId(1);
 const OTHER: PartitionId = PartitionId(2);
@@ -182,7 +182,15 @@ fn who_will_be_gone_soon_is_waited_for() {
 fn a_locked_write_does_not_wait_long_in_a_write_skew() {
     let mut effects = effects();
     effects.writes[0].is_locked = true;
-    let step = TxnStep::Commit { txn: TxnId::default(), participants: Vec::new(), effects, before: None };
-    assert_eq!(patience(&blocked(false), &step, true), BLOCKED_MAX);
-    assert_eq!(patience(&blocked(false), &step, false), LOCKED_MAX);
+    let read =
+        ReadKey { key: key(), since: Timestamp(5), only_exists: false, reference: None, is_locked: true };
+    // The key may have been read before it was locked, or not.
+    for reads in [Vec::new(), vec![read]] {
+        let effects = Effects { reads, ..effects.clone() };
+        let step = TxnStep::Commit { txn: TxnId::default(), participants: Vec::new(), effects, before: None };
+        let waits = |reads, writes| patience(&blocked(false), &step, Unlocked { reads, writes });
+        assert_eq!(waits(true, false), BLOCKED_MAX);
+        assert_eq!(waits(false, true), OLDER_MAX);
+        assert_eq!(waits(false, false), LOCKED_MAX);
+    }
 }

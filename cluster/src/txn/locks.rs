@@ -7,7 +7,7 @@
 //!
 //! **Caveat:** as in PostgreSQL, shared locks that overlap without end keep an exclusive waiter out.
 
-use super::TxnId;
+use super::{Tickets, TxnId};
 use crate::error::Error;
 use crate::key::EncodedKey;
 use serde::{Deserialize, Serialize};
@@ -68,6 +68,8 @@ pub enum LockEvent {
         txn: TxnId,
         /// All of these must go first.
         behind: Vec<TxnId>,
+        /// Its place in the queue.
+        tickets: Tickets,
     },
 }
 
@@ -75,9 +77,19 @@ pub enum LockEvent {
 struct Waiter {
     txn: TxnId,
     mode: LockMode,
+    /// When its request times out. None once it has.
+    timeout_ms: Option<u64>,
+    /// When it loses its place.
     until_ms: u64,
     /// As the last [`LockEvent::Behind`] said.
     behind: Vec<TxnId>,
+    tickets: Tickets,
+}
+
+impl Waiter {
+    fn due_ms(&self) -> u64 {
+        self.timeout_ms.unwrap_or(self.until_ms)
+    }
 }
 
 /// The holders of one key.
@@ -118,6 +130,8 @@ pub struct Locks {
     /// By transaction, the end of its lease and the keys that it holds or waits for.
     keys: BTreeMap<TxnId, (u64, BTreeSet<EncodedKey>)>,
     waiting: usize,
+    /// Waiters that have joined a queue so far.
+    joined: u64,
 }
 
 impl Locks {
@@ -136,10 +150,13 @@ impl Locks {
         if self.take_free(key, txn, mode, now_ms) {
             return Ok(vec![LockEvent::Granted { key: key.clone(), txn }]);
         }
-        let waiter = Waiter { txn, mode, until_ms, behind: Vec::new() };
+        // The token keeps the tickets of different partitions apart.
+        let tickets = Tickets { own: key.token().0.wrapping_add(self.joined), ahead: None };
+        let waiter = Waiter { txn, mode, timeout_ms: Some(until_ms), until_ms, behind: Vec::new(), tickets };
         if let Some(earlier) = self.queues.get_mut(key).into_iter().flatten().find(|other| other.txn == txn) {
-            *earlier = waiter;
+            *earlier = Waiter { tickets: earlier.tickets, ..waiter };
         } else if self.waiting < LOCK_WAITERS_MAX {
+            self.joined += 1;
             self.waiting += 1;
             self.queues.entry(key.clone()).or_default().push(waiter);
         } else {
@@ -149,6 +166,14 @@ impl Locks {
         }
         self.remember(key, txn, now_ms);
         Ok(self.serve(key))
+    }
+
+    /// Lets a waiter keep its place for `keep_ms` after its request times out. The lock may be granted to it meanwhile.
+    pub fn keep_place(&mut self, key: &EncodedKey, txn: TxnId, keep_ms: u64) {
+        if let Some(waiter) = self.queues.get_mut(key).into_iter().flatten().find(|waiter| waiter.txn == txn)
+        {
+            waiter.until_ms += keep_ms;
+        }
     }
 
     /// Takes a lock unless a holder conflicts. Waiters learn of the new holder when they ask again.
@@ -224,13 +249,16 @@ impl Locks {
             let Waiter { txn, mode, .. } = *waiter;
             let is_in_line = mode.conflicts_with(mode) && !holders.has(txn);
             behind.clear();
-            match is_in_line.then(|| last.insert(mode, txn)).flatten() {
-                Some(before) => behind.push(before),
+            let before = is_in_line.then(|| last.insert(mode, (txn, waiter.tickets.own))).flatten();
+            match before {
+                Some((before, _)) => behind.push(before),
                 None => behind.extend(holders.blocking(txn, mode)),
             }
-            if behind != waiter.behind {
+            let ahead = before.map(|(_, ticket)| ticket);
+            if behind != waiter.behind || ahead != waiter.tickets.ahead {
                 waiter.behind.clone_from(&behind);
-                events.push(LockEvent::Behind { txn, behind: behind.clone() });
+                waiter.tickets.ahead = ahead;
+                events.push(LockEvent::Behind { txn, behind: behind.clone(), tickets: waiter.tickets });
             }
         }
         if queue.is_empty() {
@@ -245,22 +273,30 @@ impl Locks {
             self.keys.iter().filter(|(_, (alive_ms, _))| *alive_ms < now_ms).map(|(&txn, _)| txn).collect();
         let mut events: Vec<LockEvent> = gone.into_iter().flat_map(|txn| self.release(txn)).collect();
         let mut overdue = Vec::new();
-        for (key, queue) in &self.queues {
-            for waiter in queue.iter().filter(|waiter| waiter.until_ms <= now_ms) {
-                let holder = self.holders[key].blocking(waiter.txn, waiter.mode).next();
-                overdue.push((key.clone(), waiter.txn, holder.expect("a holder blocks each waiter")));
+        let mut timeouts = Vec::new();
+        for (key, queue) in &mut self.queues {
+            for waiter in queue.iter_mut().filter(|waiter| waiter.due_ms() <= now_ms) {
+                let txn = waiter.txn;
+                if waiter.timeout_ms.take().is_some() {
+                    let holder = self.holders[key].blocking(txn, waiter.mode).next();
+                    let holder = holder.expect("a holder blocks each waiter");
+                    timeouts.push(LockEvent::TimedOut { key: key.clone(), txn, holder });
+                }
+                if waiter.until_ms <= now_ms {
+                    overdue.push((key.clone(), txn));
+                }
             }
         }
-        for (key, txn, holder) in overdue {
+        for (key, txn) in overdue {
             events.extend(self.give_up(&key, txn));
-            events.push(LockEvent::TimedOut { key, txn, holder });
         }
+        events.extend(timeouts);
         events
     }
 
     /// When something is due next: a wait or a lease is over.
     pub fn next_due_ms(&self) -> Option<u64> {
-        let waits = self.queues.values().flatten().map(|waiter| waiter.until_ms);
+        let waits = self.queues.values().flatten().map(Waiter::due_ms);
         let leases = self.keys.values().map(|(alive_ms, _)| *alive_ms);
         waits.chain(leases).min()
     }

@@ -19,8 +19,11 @@ fn granted(to: u64) -> LockEvent {
     LockEvent::Granted { key: key(), txn: txn(to) }
 }
 
-fn behind(waiter: u64, others: &[u64]) -> LockEvent {
-    LockEvent::Behind { txn: txn(waiter), behind: others.iter().copied().map(txn).collect() }
+/// A waiter and the transactions in its way. `place` and `ahead` count the waiters in the order in which they joined.
+fn behind(waiter: u64, others: &[u64], place: u64, ahead: Option<u64>) -> LockEvent {
+    let ticket = |place| key().token().0.wrapping_add(place);
+    let tickets = Tickets { own: ticket(place), ahead: ahead.map(ticket) };
+    LockEvent::Behind { txn: txn(waiter), behind: others.iter().copied().map(txn).collect(), tickets }
 }
 
 #[test]
@@ -28,10 +31,10 @@ fn first_come_first_served() {
     let mut locks = Locks::default();
     assert_eq!(ask(&mut locks, 1, Exclusive), [granted(1)]);
     assert_eq!(ask(&mut locks, 1, Exclusive), [granted(1)], "it holds it already");
-    assert_eq!(ask(&mut locks, 3, Exclusive), [behind(3, &[1])]);
-    assert_eq!(ask(&mut locks, 2, Exclusive), [behind(2, &[3])]);
-    assert_eq!(ask(&mut locks, 3, Exclusive), [behind(3, &[1])], "it keeps its place");
-    assert_eq!(locks.release(txn(1)), [granted(3)]);
+    assert_eq!(ask(&mut locks, 3, Exclusive), [behind(3, &[1], 0, None)]);
+    assert_eq!(ask(&mut locks, 2, Exclusive), [behind(2, &[3], 1, Some(0))]);
+    assert_eq!(ask(&mut locks, 3, Exclusive), [behind(3, &[1], 0, None)], "it keeps its place");
+    assert_eq!(locks.release(txn(1)), [granted(3), behind(2, &[3], 1, None)]);
     assert_eq!(locks.release(txn(3)), [granted(2)]);
     assert_eq!(locks.release(txn(2)), []);
     assert_eq!((locks.held(), locks.next_due_ms()), (0, None));
@@ -42,10 +45,10 @@ fn a_holder_raises_its_lock_ahead_of_other_waiters() {
     let mut locks = Locks::default();
     assert_eq!(ask(&mut locks, 1, Share), [granted(1)]);
     assert_eq!(ask(&mut locks, 2, Share), [granted(2)]);
-    assert_eq!(ask(&mut locks, 3, Update), [behind(3, &[1, 2])]);
-    assert_eq!(ask(&mut locks, 1, Update), [behind(1, &[2])]);
-    assert_eq!(locks.lower(&key(), txn(2), Some(KeyShare)), [granted(1), behind(3, &[1])]);
-    assert_eq!(ask(&mut locks, 1, Exclusive), [behind(1, &[2])]);
+    assert_eq!(ask(&mut locks, 3, Update), [behind(3, &[1, 2], 0, None)]);
+    assert_eq!(ask(&mut locks, 1, Update), [behind(1, &[2], 1, None)]);
+    assert_eq!(locks.lower(&key(), txn(2), Some(KeyShare)), [granted(1), behind(3, &[1], 0, None)]);
+    assert_eq!(ask(&mut locks, 1, Exclusive), [behind(1, &[2], 2, None)]);
     assert_eq!(locks.give_up(&key(), txn(1)), [], "it keeps the weaker lock");
     assert_eq!(locks.lower(&key(), txn(1), None), [granted(3)]);
 }
@@ -58,9 +61,26 @@ fn waits_and_leases_end() {
     locks.ask(&key(), txn(3), Exclusive, 0, 9_000).expect("there is room");
     locks.keep(txn(3), 2_000);
     let timed_out = LockEvent::TimedOut { key: key(), txn: txn(2), holder: txn(1) };
-    assert_eq!(locks.expire(100), [behind(3, &[1]), timed_out]);
+    assert_eq!(locks.expire(100), [behind(3, &[1], 1, None), timed_out]);
     assert_eq!(locks.expire(LOCK_LEASE_MS), []);
     assert_eq!(locks.expire(LOCK_LEASE_MS + 1), [granted(3)], "the holder's coordinator is gone");
+}
+
+#[test]
+fn a_waiter_keeps_its_place_after_a_timeout() {
+    let mut locks = Locks::default();
+    ask(&mut locks, 1, Exclusive);
+    for number in [2, 3] {
+        ask(&mut locks, number, Exclusive);
+        locks.keep_place(&key(), txn(number), 500);
+    }
+    let timed_out = |number| LockEvent::TimedOut { key: key(), txn: txn(number), holder: txn(1) };
+    assert_eq!(locks.expire(100), [timed_out(2), timed_out(3)]);
+    assert_eq!((locks.expire(599), locks.next_due_ms()), (vec![], Some(600)));
+
+    let again = locks.ask(&key(), txn(3), Exclusive, 599, 2_000);
+    assert_eq!(again, Ok(vec![behind(3, &[2], 1, Some(0))]));
+    assert_eq!(locks.expire(600), [behind(3, &[1], 1, None)], "the other one did not ask again");
 }
 
 #[test]
@@ -75,5 +95,5 @@ fn the_number_of_waiters_is_bounded() {
     let error = locks.ask(&key(), txn(1 << 20), Exclusive, 0, 1).expect_err("one too many");
     assert_eq!(error.message, "8192 transactions wait for locks in this partition, the limit");
     locks.release(txn(7));
-    assert_eq!(ask(&mut locks, 1 << 20, Exclusive), [behind(1 << 20, &[0])]);
+    assert_eq!(ask(&mut locks, 1 << 20, Exclusive), [behind(1 << 20, &[0], LOCK_WAITERS_MAX as u64, None)]);
 }

@@ -21,13 +21,16 @@ pub use step::{
     Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,
 };
 
-pub use waits::{DEADLOCK, PROBE_MAX, Probe, Probed, Waits, describe_cycle};
+pub use waits::{DEADLOCK, PROBE_MAX, Probe, Probed, Tickets, Waits, describe_cycle};
 
 use crate::error::Error;
 use crate::ids::NodeId;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// The version that a transaction sees for its own uncommitted writes.
+pub const OWN_VERSION: Timestamp = Timestamp::ZERO;
 
 /// A transaction's name, unique in the cluster for good: the timestamp it began at, which the oracle gave to nobody
 /// else, and the node whose coordinator runs it, so that any node can find that. Shown as `<begin>-<node>`, both

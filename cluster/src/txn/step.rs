@@ -325,6 +325,9 @@ pub enum TxnApplied {
     KeysDropped {
         /// Some are left.
         has_more: bool,
+        /// Other partitions have yet to resolve commits that were decided here.
+        #[serde(default)]
+        has_unresolved: bool,
     },
     /// The part is held. A value that was read for it ends then by itself: only before can the transaction commit.
     PreparedUntil(Timestamp),

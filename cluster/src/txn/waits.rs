@@ -3,6 +3,9 @@
 //! A transaction waits for one lock at a time, and its coordinator's node knows which transactions are in its way. When it begins to wait, a
 //! *probe* goes to the node of each of them. If that one waits too, the path grows and the probe goes on. A probe that comes upon a transaction
 //! of its own path has found a cycle, whose youngest member gives way. First its node checks that it still waits as the cycle says.
+//!
+//! A waiter that is queued behind another waiter depends on it only while that one keeps its place. Each place has a [ticket](Tickets), and a
+//! probe follows such an edge only if the ticket is still current. Otherwise a waiter that left the queue and joined it again would close a cycle.
 
 use super::TxnId;
 use serde::{Deserialize, Serialize};
@@ -18,7 +21,16 @@ const BRANCHES_MAX: usize = 4096;
 /// The waits of the transactions of one node.
 #[derive(Debug, Default)]
 pub struct Waits {
-    behind: BTreeMap<TxnId, Vec<TxnId>>,
+    behind: BTreeMap<TxnId, (Vec<TxnId>, Tickets)>,
+}
+
+/// Identifies a waiter's place in the queue of a key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tickets {
+    /// The waiter's ticket.
+    pub own: u64,
+    /// The ticket of the waiter directly ahead of it. None if it waits for holders.
+    pub ahead: Option<u64>,
 }
 
 /// A search for a cycle, on its way to the node of its path's last transaction.
@@ -28,6 +40,9 @@ pub struct Probe {
     pub path: Vec<TxnId>,
     /// Its share of [`BRANCHES_MAX`].
     branches: usize,
+    /// The ticket that the last transaction must hold, if it was reached as a waiter.
+    #[serde(default)]
+    ticket: Option<u64>,
 }
 
 /// What is to be done after a probe or a new wait.
@@ -41,9 +56,9 @@ pub enum Probed {
 
 impl Waits {
     /// A transaction of this node waits behind others from now on.
-    pub fn set(&mut self, txn: TxnId, behind: Vec<TxnId>) -> Probed {
-        self.behind.insert(txn, behind);
-        self.probe(Probe { path: vec![txn], branches: BRANCHES_MAX })
+    pub fn set(&mut self, txn: TxnId, behind: Vec<TxnId>, tickets: Tickets) -> Probed {
+        self.behind.insert(txn, (behind, tickets));
+        self.probe(Probe { path: vec![txn], branches: BRANCHES_MAX, ticket: None })
     }
 
     /// It waits no more.
@@ -52,26 +67,46 @@ impl Waits {
     }
 
     /// A probe has come whose last transaction is of this node.
-    pub fn probe(&self, Probe { mut path, branches }: Probe) -> Probed {
-        let next = path.last().and_then(|last| self.behind.get(last)).map_or(&[][..], Vec::as_slice);
-        if let Some(place) = path.iter().rposition(|txn| next.contains(txn)) {
-            let mut cycle = path.split_off(place);
-            let youngest = (0..cycle.len()).max_by_key(|&place| cycle[place]).unwrap_or(0);
-            cycle.rotate_left(youngest);
-            return Probed::Deadlock(cycle);
+    pub fn probe(&self, Probe { path, branches, ticket }: Probe) -> Probed {
+        let ended = Probed::Forward(Vec::new());
+        let Some((last, before)) = path.split_last() else { return ended };
+        let is_current = |(_, tickets): &&(_, Tickets)| ticket.is_none_or(|ticket| ticket == tickets.own);
+        let Some((next, tickets)) = self.behind.get(last).filter(is_current) else { return ended };
+
+        if let Some(place) = before.iter().position(|txn| txn == last) {
+            return if next.contains(&path[place + 1]) { deadlock(&before[place..]) } else { ended };
         }
-        let count = if path.len() < PROBE_MAX { next.len().min(branches) } else { 0 };
-        let branch = |&txn| Probe { path: [&path[..], &[txn]].concat(), branches: branches / count };
+        // An edge to a waiter closes a cycle only after that waiter's node has checked the ticket.
+        if tickets.ahead.is_none()
+            && let Some(place) = path.iter().rposition(|txn| next.contains(txn))
+        {
+            return deadlock(&path[place..]);
+        }
+
+        let count = if path.len() <= PROBE_MAX { next.len().min(branches) } else { 0 };
+        let branch = |&txn| Probe {
+            path: [&path[..], &[txn]].concat(),
+            branches: branches / count,
+            ticket: tickets.ahead,
+        };
         Probed::Forward(next[..count].iter().map(branch).collect())
     }
 
     /// Whether the first of a cycle, a transaction of this node, still waits as the cycle says.
     pub fn confirms(&self, cycle: &[TxnId]) -> bool {
         match cycle {
-            [victim, next, ..] => self.behind.get(victim).is_some_and(|behind| behind.contains(next)),
+            [victim, next, ..] => self.behind.get(victim).is_some_and(|(behind, _)| behind.contains(next)),
             _ => false,
         }
     }
+}
+
+/// A cycle with its youngest transaction first.
+fn deadlock(cycle: &[TxnId]) -> Probed {
+    let mut cycle = cycle.to_vec();
+    let youngest = (0..cycle.len()).max_by_key(|&place| cycle[place]).unwrap_or(0);
+    cycle.rotate_left(youngest);
+    Probed::Deadlock(cycle)
 }
 
 /// A cycle in words.
@@ -122,7 +157,7 @@ mod tests {
         for &(from, _) in edges {
             let waits = nodes.get_mut(&txn(from).node).expect("was made");
             let behind = edges.iter().filter(|edge| edge.0 == from).map(|edge| txn(edge.1)).collect();
-            if let Probed::Forward(next) = waits.set(txn(from), behind) {
+            if let Probed::Forward(next) = waits.set(txn(from), behind, Tickets::default()) {
                 probes.extend(next);
             }
         }
@@ -173,6 +208,24 @@ mod tests {
             let mut nodes = BTreeMap::new();
             let probes = wait(&mut nodes, &edges);
             assert_eq!(deliver(&nodes, probes, pick), Vec::<Vec<TxnId>>::new());
+        }
+    }
+
+    #[test]
+    fn a_waiter_that_joined_the_queue_again_closes_no_cycle() {
+        let queued = |own, ahead| Tickets { own, ahead: Some(ahead) };
+        // The node of 1 has not heard yet that 2 left its place 7 and is now behind 1.
+        for (ticket_of_2, cycles) in [(9, 0), (7, 1)] {
+            let mut nodes = BTreeMap::new();
+            wait(&mut nodes, &[]);
+            nodes.get_mut(&txn(1).node).expect("exists").set(txn(1), vec![txn(2)], queued(8, 7));
+            let probed = nodes.get_mut(&txn(2).node).expect("exists").set(
+                txn(2),
+                vec![txn(1)],
+                queued(ticket_of_2, 8),
+            );
+            let Probed::Forward(probes) = probed else { panic!("{probed:?}") };
+            assert_eq!(deliver(&nodes, probes, 1).len(), cycles);
         }
     }
 

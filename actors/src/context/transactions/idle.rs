@@ -7,6 +7,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::Notify;
 use trandb_cluster::limits::TXN_LEASE_MS;
 
 /// How often idle transactions are looked for.
@@ -22,6 +23,8 @@ pub(crate) struct Idle {
     used_ms: AtomicU64,
     /// One more than when its client went; zero while it is there.
     left_ms: AtomicU64,
+    /// Notified when the client aborts the transaction, so that a running operation need not finish first.
+    pub(crate) aborted: Notify,
 }
 
 /// Why it has been long enough.
@@ -35,7 +38,7 @@ pub(crate) enum Over {
 
 impl Idle {
     pub(crate) fn new(timeout: Duration, now_ms: u64) -> Self {
-        Self { timeout, used_ms: AtomicU64::new(now_ms), left_ms: AtomicU64::new(0) }
+        Self { timeout, used_ms: AtomicU64::new(now_ms), left_ms: AtomicU64::new(0), aborted: Notify::new() }
     }
 
     /// Something is asked of it: there is a client.

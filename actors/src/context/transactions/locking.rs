@@ -54,7 +54,7 @@ impl Transactions {
             DeadlockCall::Waits { txn, .. } if !locking.victims.contains_key(&txn) => {
                 Probed::Forward(Vec::new())
             }
-            DeadlockCall::Waits { txn, behind } => locking.waits.set(txn, behind),
+            DeadlockCall::Waits { txn, behind, tickets } => locking.waits.set(txn, behind, tickets),
             DeadlockCall::Probe(probe) => locking.waits.probe(probe),
             DeadlockCall::Victim(cycle) => {
                 if locking.waits.confirms(&cycle)

@@ -7,6 +7,7 @@
 //! A name is good for less time than outcomes are kept at the least. Were it not, one that is sent again could meet no
 //! trace of its first run, and be done twice.
 
+use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::trace::phase;
 use super::{commit, ops};
 use crate::context::NodeContext;
@@ -124,7 +125,13 @@ impl Database {
         let txn = batch.id.unwrap_or(TxnId { begin: now, node: self.node() });
         span.record("txn", tracing::field::display(txn));
         drop(span);
-        check_name(txn, now)?;
+        match check_name(txn, now) {
+            // The advice to take another id is safe only if this one has not committed, and now cannot.
+            Err(error) if error.code == ErrorCode::Conflict => {
+                return self.earlier_run(txn, error, request).await;
+            }
+            checked => checked?,
+        }
         let doubt = batch.id.is_some() && self.context().transactions.may_have_run(txn, now);
         let read_at = if blind { Timestamp::MAX } else { now };
         let _snapshot = (!blind).then(|| OpenSnapshot::new(self.context().clone(), txn, now));
@@ -138,13 +145,28 @@ impl Database {
                     && error.code != ErrorCode::Unknown
                     && (!error.is_retryable() || error.out_of_memory) =>
             {
-                match self.inquire(txn, request).await {
-                    Ok(committed @ TxnOutcome::Committed(_)) => Ok(TxnResponse::Outcome(committed)),
-                    Ok(_) => Err(error),
-                    Err(asked) => Err(Error::unknown(format!("{}; and {}", error.message, asked.message))),
-                }
+                self.earlier_run(txn, error, request).await
             }
             done => done,
+        }
+    }
+
+    /// Responds for a named batch that fails with `error` now, but may have committed in an earlier run.
+    async fn earlier_run(
+        &self,
+        txn: TxnId,
+        error: Error,
+        request: &RequestContext,
+    ) -> Result<TxnResponse, Error> {
+        match self.inquire(txn, request).await {
+            Ok(committed @ TxnOutcome::Committed(_)) => Ok(TxnResponse::Outcome(committed)),
+            Ok(TxnOutcome::Aborted(_)) => Err(error),
+            Ok(TxnOutcome::Open | TxnOutcome::Unknown) => Err(Error::unknown(format!(
+                "the batch {txn} may have run before, and its outcome is no longer known"
+            ))),
+            Err(asked) => {
+                Err(Error::unknown(format!("the batch {txn} may have run before, and {}", asked.message)))
+            }
         }
     }
 
@@ -158,9 +180,11 @@ impl Database {
     ) -> Result<TxnResponse, Error> {
         let (txn, began) = (core.txn(), core.read_at());
         let (mut results, mut bytes) = (Vec::with_capacity(batch.ops.len().min(1024)), 0);
+        let mut keyspaces = SnapshotKeyspaces::new(self, core);
+        let mut storage = ClusterStorage { database: self, request, keyspaces: &mut keyspaces };
         for (index, op) in batch.ops.into_iter().enumerate() {
             let key = rules::condition_key(&op);
-            let result = ops::run(self, core, op, request).await;
+            let result = ops::run(&mut storage, core, op).await;
             let result = result.map_err(|error| rules::in_batch(index, key.as_ref(), error))?;
             bytes += result.weight();
             if bytes > TXN_BATCH_RESULT_BYTES_MAX {

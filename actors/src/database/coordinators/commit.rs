@@ -119,6 +119,18 @@ fn dead() -> Failed {
     Failed::unknown(Error::unknown("its coordinator died"))
 }
 
+/// The result of a step at a partition that was removed with its keyspace.
+fn at_removed_partition(step: &TxnStep) -> TxnApplied {
+    match step {
+        TxnStep::Prepare(_) | TxnStep::Extend { .. } => TxnApplied::Refused(Conflict::Dropped),
+        // An anchor is removed only after the other partitions have resolved its commits.
+        TxnStep::Push { .. } => TxnApplied::Aborted(Conflict::Dropped.to_string()),
+        TxnStep::Resolve { .. } | TxnStep::Finish { .. } => TxnApplied::Resolved,
+        TxnStep::Commit { .. } | TxnStep::Abort { .. } | TxnStep::Inquire { .. } => TxnApplied::Forgotten,
+        TxnStep::DropKeys { .. } => TxnApplied::KeysDropped { has_more: false, has_unresolved: false },
+    }
+}
+
 /// A commit under way.
 struct Run {
     database: Database,
@@ -298,8 +310,14 @@ impl Database {
     ) -> Result<TxnApplied, Error> {
         let step = step.into();
         loop {
+            if !self.has_partition(partition) && self.context().system().is_dropped(partition) {
+                return Ok(at_removed_partition(&step));
+            }
             let error = match self.txn_step_once(partition, &step, request).await {
                 Ok(applied) => return Ok(applied),
+                Err(_) if self.context().system().is_dropped(partition) => {
+                    return Ok(at_removed_partition(&step));
+                }
                 Err(error) => error,
             };
             let again =

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::txn::{LOCK_LEASE_MS, LockMode};
-use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, TxnId};
 
 /// How long a message about locks may take; the lease makes up for what is lost.
 const MESSAGE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
@@ -19,6 +19,9 @@ const MARGIN: Duration = Duration::from_millis(50);
 
 /// How long a transaction keeps its place in a lock's queue after a limited wait, so that it can ask again.
 const PLACE_KEPT: Duration = Duration::from_millis(100);
+
+/// The same after a client's request has timed out. It covers the pause that `Retry-After` asks for.
+pub(super) const REQUEUE_MAX: Duration = Duration::from_secs(3);
 
 /// Keys whose locks are asked for at once.
 const FREE_MAX: usize = 1024;
@@ -45,6 +48,15 @@ fn no_map() -> Error {
 
 fn strange() -> Error {
     Error::internal("a lock was answered as something else")
+}
+
+/// Removes a transaction from the graph of waits when its wait ends or is cancelled.
+struct Waiting<'a>(&'a NodeContext, TxnId);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.transactions.end_wait(self.1);
+    }
 }
 
 impl Database {
@@ -112,11 +124,12 @@ impl Database {
         Ok(count)
     }
 
-    /// Waits for a key's lock until the deadline. False if `until` comes first.
+    /// Waits for a key's lock until the deadline. False if `until` comes first. Without `until`, the transaction keeps its place for
+    /// [`REQUEUE_MAX`] after the deadline.
     ///
     /// # Errors
     /// `unavailable` when it was not got in time, `conflict` when waiting for it closed a cycle.
-    async fn lock_key(
+    pub(super) async fn lock_key(
         &self,
         txn: TxnId,
         key: &EncodedKey,
@@ -130,16 +143,18 @@ impl Database {
         let within = request.deadline.saturating_duration_since(began).saturating_sub(MARGIN);
         let within =
             until.map_or(within, |until| within.min(until.saturating_duration_since(began) + PLACE_KEPT));
-        let ask = LockAsk::Lock { key: key.clone(), mode, within_ms: within.as_millis() as u64 };
+        let keep_ms = if until.is_none() { REQUEUE_MAX.as_millis() as u64 } else { 0 };
+        let ask = LockAsk::Lock { key: key.clone(), mode, within_ms: within.as_millis() as u64, keep_ms };
         let (_span, request) = phase("txn lock wait", context.node, Some(txn), request);
         let victim = context.transactions.begin_wait(txn, partition);
+        let waiting = Waiting(context, txn);
         let answer = tokio::select! {
             biased;
             Ok(cycle) = victim => Err(Error::conflict(cycle)),
             answer = self.lock_call(partition, txn, &ask, &request) => answer.map(Some),
             () = tokio::time::sleep_until(until.unwrap_or(began)), if until.is_some() => Ok(None),
         };
-        context.transactions.end_wait(txn);
+        drop(waiting);
         metrics::histogram!("trandb_txn_lock_wait_seconds").record(began.elapsed().as_secs_f64());
         match answer {
             Ok(Some(LockAnswer::Granted { term, .. })) => {
@@ -161,6 +176,7 @@ impl Database {
                 Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
             }
             Ok(Some(LockAnswer::Done)) => Err(strange()),
+            Err(error) if until.is_none() && error.code == ErrorCode::Unavailable => Err(error),
             Err(error) => {
                 tell(context, partition, txn, LockAsk::GiveUp { key: key.clone() });
                 Err(error)

@@ -7,14 +7,19 @@
 
 mod batch;
 mod commit;
+#[cfg(test)]
+mod isolation_tests;
 mod left;
 mod locks;
 mod ops;
 mod outcome;
+mod queued_lock;
+mod scan;
 mod session;
 #[cfg(test)]
 mod snapshots_tests;
 mod sql_ops;
+mod storage;
 mod trace;
 
 use crate::context::{IDLE_TICK, NodeContext, find_deadlocks};

@@ -2,7 +2,7 @@
 //! logs. Where none has anything of it, none will ever commit it afterwards.
 
 use crate::database::{Database, RequestContext};
-use futures_util::future::try_join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::txn::{TxnApplied, TxnOutcome, TxnStep};
@@ -19,24 +19,9 @@ impl Database {
     pub(crate) async fn inquire(&self, txn: TxnId, request: &RequestContext) -> Result<TxnOutcome, Error> {
         metrics::counter!("trandb_txn_inquiries_total").increment(1);
         loop {
-            let asked = self.partitions().into_iter().map(|partition| async move {
-                self.txn_step(partition, TxnStep::Inquire { txn }, request).await
-            });
-            let answers = try_join_all(asked).await.map_err(|error| {
-                Error::unavailable(format!(
-                    "not every partition said what became of {txn}: {}",
-                    error.message
-                ))
-            })?;
-            if answers.is_empty() {
-                return Err(Error::unavailable("the partition map is not known yet"));
-            }
-            let committed = answers.iter().find_map(|answer| match answer {
-                TxnApplied::Committed(at) => Some(*at),
-                _ => None,
-            });
-            if let Some(at) = committed {
-                return Ok(TxnOutcome::Committed(at));
+            let answers = self.inquire_everywhere(txn, request).await?;
+            if let Some(TxnApplied::Committed(at)) = answers.last() {
+                return Ok(TxnOutcome::Committed(*at));
             }
             let held = answers.iter().find_map(|answer| match answer {
                 TxnApplied::Held { anchor, expires } => Some((*anchor, *expires)),
@@ -54,6 +39,10 @@ impl Database {
             };
             match self.txn_step(anchor, TxnStep::Push { txn, expires }, request).await? {
                 TxnApplied::Committed(at) => return Ok(TxnOutcome::Committed(at)),
+                // A removed anchor may have committed it since the other partition responded.
+                TxnApplied::Aborted(_) if self.context().system().is_dropped(anchor) => {
+                    return Ok(TxnOutcome::Unknown);
+                }
                 TxnApplied::Aborted(why) => return Ok(TxnOutcome::Aborted(why)),
                 _ => {}
             }
@@ -62,5 +51,33 @@ impl Database {
             }
             tokio::time::sleep(AGAIN).await;
         }
+    }
+
+    /// Collects the responses of all partitions, or stops at the first that reports a commit.
+    async fn inquire_everywhere(
+        &self,
+        txn: TxnId,
+        request: &RequestContext,
+    ) -> Result<Vec<TxnApplied>, Error> {
+        let ask = |partition| self.txn_step(partition, TxnStep::Inquire { txn }, request);
+        let mut pending: FuturesUnordered<_> = self.partitions().into_iter().map(ask).collect();
+        if pending.is_empty() {
+            return Err(Error::unavailable("the partition map is not known yet"));
+        }
+        let mut answers = Vec::new();
+        while let Some(answer) = pending.next().await {
+            let answer = answer.map_err(|error| {
+                Error::unavailable(format!(
+                    "not every partition said what became of {txn}: {}",
+                    error.message
+                ))
+            })?;
+            let is_final = matches!(answer, TxnApplied::Committed(_));
+            answers.push(answer);
+            if is_final {
+                break;
+            }
+        }
+        Ok(answers)
     }
 }

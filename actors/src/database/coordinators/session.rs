@@ -1,7 +1,9 @@
 //! The coordinator of one open transaction: does its operations one after the other, and ends it.
 
-use super::commit;
+use super::queued_lock::QueuedLock;
+use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::trace::phase;
+use super::{commit, ops};
 use crate::context::Handle;
 use crate::context::Held;
 use crate::context::NodeContext;
@@ -14,8 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::access::UserId;
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
-use trandb_cluster::txn::{Bounds, Coordinator, DEADLOCK, Isolation, TxnOp, TxnOutcome, TxnWrite};
-use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
+use trandb_cluster::txn::{
+    Bounds, Coordinator, DEADLOCK, Isolation, TxnOp, TxnOutcome, TxnResponse, TxnWrite,
+};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Timestamp, TxnId};
+
+/// The reason that is recorded for an abort by the client.
+const ABORTED_BY_CLIENT: &str = "its client aborted it";
 
 pub(super) struct SessionActor;
 
@@ -23,6 +30,9 @@ pub(super) struct Session {
     context: Arc<NodeContext>,
     database: Database,
     core: Coordinator,
+    keyspaces: SnapshotKeyspaces,
+    /// The lock request that timed out last, unless another request has followed it.
+    queued: Option<QueuedLock>,
     idle: Arc<Idle>,
     began_ms: u64,
     /// Its part of what the user who began it may hold.
@@ -102,7 +112,18 @@ impl Actor for SessionActor {
     ) -> Result<Session, ActorProcessingErr> {
         let database = Database::new(context.clone());
         let began_ms = context.uptime_ms();
-        Ok(Session { context, database, core, idle, began_ms, held, _snapshot: snapshot })
+        let keyspaces = SnapshotKeyspaces::new(&database, &core);
+        Ok(Session {
+            context,
+            database,
+            core,
+            keyspaces,
+            queued: None,
+            idle,
+            began_ms,
+            held,
+            _snapshot: snapshot,
+        })
     }
 
     async fn handle(
@@ -120,10 +141,7 @@ impl Actor for SessionActor {
                 }
                 // After a deadlock SQL releases locks by itself, and may go on from a savepoint.
                 let survives_deadlock = matches!(*op, TxnOp::Sql(_));
-                let result = match session.has_room(&op) {
-                    Ok(()) => super::ops::run(&session.database, &mut session.core, *op, &request).await,
-                    Err(error) => Err(error),
-                };
+                let result = session.run(*op, &request).await;
                 if let Some((_, held)) = &mut session.held {
                     held.set(session.core.bytes());
                 }
@@ -133,28 +151,31 @@ impl Actor for SessionActor {
                     && error.code == ErrorCode::Conflict
                     && !(survives_deadlock && error.message.starts_with(DEADLOCK))
                 {
-                    session.end(&me, Some(TxnOutcome::Aborted(error.message.clone())));
+                    session.end(&me, Some(TxnOutcome::Aborted(error.message.clone()))).await;
                 }
                 let chose_past = session.core.reads_chosen_past();
                 let _ = reply
                     .send(result.map_err(|error| if chose_past { error.of_chosen_past() } else { error }));
             }
             SessionMessage::Commit(request, reply) => {
-                let result = commit::commit(&session.database, &session.core, false, &request).await;
+                let result = match session.stop_queued().await {
+                    Ok(_) => commit::commit(&session.database, &session.core, false, &request).await,
+                    Err(error) => Err(commit::Failed { aborted: Some(error.message.clone()), error }),
+                };
                 let outcome = match &result {
                     Ok(at) => Some(TxnOutcome::Committed(*at)),
                     Err(failed) => failed.aborted.clone().map(TxnOutcome::Aborted),
                 };
-                session.end(&me, outcome);
+                session.end(&me, outcome).await;
                 let _ = reply.send(result.map(TxnOutcome::Committed).map_err(|failed| failed.error));
             }
             SessionMessage::Abort(reply) => {
-                let outcome = TxnOutcome::Aborted("its client aborted it".into());
-                session.end(&me, Some(outcome.clone()));
+                let outcome = TxnOutcome::Aborted(ABORTED_BY_CLIENT.into());
+                session.end(&me, Some(outcome.clone())).await;
                 metrics::counter!("trandb_txn_aborts_total", "cause" => "client").increment(1);
                 let _ = reply.send(outcome);
             }
-            SessionMessage::Idle => session.give_up_if_idle(&me),
+            SessionMessage::Idle => session.give_up_if_idle(&me).await,
         }
         Ok(())
     }
@@ -165,6 +186,7 @@ impl Actor for SessionActor {
         session: &mut Session,
     ) -> Result<(), ActorProcessingErr> {
         // Stopped from outside, with the node: nothing was committed.
+        let _ = session.stop_queued().await;
         session.context.transactions.end(session.core.txn(), None);
         session.database.release_locks(session.core.txn());
         Ok(())
@@ -172,7 +194,46 @@ impl Actor for SessionActor {
 }
 
 impl Session {
-    fn end(&mut self, me: &ActorRef<SessionMessage>, outcome: Option<TxnOutcome>) {
+    /// Executes an operation, unless the client aborts the transaction meanwhile.
+    async fn run(&mut self, op: TxnOp, request: &RequestContext) -> Result<TxnResponse, Error> {
+        self.has_room(&op)?;
+        let queued = self.stop_queued().await?;
+        let mut storage =
+            ClusterStorage { database: &self.database, request, keyspaces: &mut self.keyspaces };
+        let wanted = match &op {
+            TxnOp::Lock(key) | TxnOp::GetForUpdate(key) => ops::encode(&mut storage, key).ok(),
+            _ => None,
+        };
+        if let Some(key) = queued.filter(|key| wanted.as_ref() != Some(key)) {
+            let held = self.core.lock_of(&key);
+            self.database.lower_locks(self.core.txn(), vec![(key, held)], request).await;
+        }
+
+        let result = tokio::select! {
+            biased;
+            result = ops::run(&mut storage, &mut self.core, op) => result,
+            () = self.idle.aborted.notified() => {
+                metrics::counter!("trandb_txn_aborts_total", "cause" => "client").increment(1);
+                Err(Error::conflict(ABORTED_BY_CLIENT))
+            }
+        };
+        if let (Some(key), Err(Error { code: ErrorCode::Unavailable, .. })) = (wanted, &result) {
+            self.queued = Some(QueuedLock::start(&self.database, &self.core, key));
+        }
+        result
+    }
+
+    /// See [`QueuedLock::stop`].
+    async fn stop_queued(&mut self) -> Result<Option<EncodedKey>, Error> {
+        match self.queued.take() {
+            Some(queued) => queued.stop().await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    async fn end(&mut self, me: &ActorRef<SessionMessage>, outcome: Option<TxnOutcome>) {
+        // Otherwise it could ask for its lock after the release.
+        let _ = self.stop_queued().await;
         // Its room is free before its client hears of the end: the next transaction may need it at once.
         self.held = None;
         self.context.transactions.end(self.core.txn(), outcome);
@@ -203,7 +264,7 @@ impl Session {
         )))
     }
 
-    fn give_up_if_idle(&mut self, me: &ActorRef<SessionMessage>) {
+    async fn give_up_if_idle(&mut self, me: &ActorRef<SessionMessage>) {
         let now_ms = self.context.uptime_ms();
         let (cause, why) = if now_ms.saturating_sub(self.began_ms) > TXN_LIFE_MS_MAX {
             ("too_old", format!("it was open for longer than {} s", TXN_LIFE_MS_MAX / 1000))
@@ -220,6 +281,6 @@ impl Session {
             }
         };
         metrics::counter!("trandb_txn_aborts_total", "cause" => cause).increment(1);
-        self.end(me, Some(TxnOutcome::Aborted(why)));
+        self.end(me, Some(TxnOutcome::Aborted(why))).await;
     }
 }

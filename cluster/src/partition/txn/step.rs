@@ -42,7 +42,8 @@ impl PartitionState {
 
     fn apply_step(&mut self, now: Timestamp, step: TxnStep) -> TxnApplied {
         if let TxnStep::DropKeys { keyspace } = step {
-            return TxnApplied::KeysDropped { has_more: self.drop_keys(keyspace, now) };
+            let has_more = self.drop_keys(keyspace, now);
+            return TxnApplied::KeysDropped { has_more, has_unresolved: self.unresolved().len() > 0 };
         }
         let txn = step.txn();
         if let Some(outcome) = self.outcome(txn) {

@@ -1,16 +1,18 @@
 //! A coordinator remembers its transaction's reads and writes until the commit, and then splits them by partition.
 //!
-//! Writes are buffered; reads are remembered as far as the isolation level wants them checked. The level turns into
-//! *since* timestamps, key by key, which is all that partitions know of it:
+//! Writes are buffered. The isolation level becomes a *since* timestamp for each key and range, which is all that partitions know of it.
+//! One rule applies to all operations: a check starts at the earliest time at which its key was observed, and nothing moves it later.
 //!
-//! | level | a key that is written must not have changed since | a key or range that was read |
+//! | level | a written key must not have changed since | a key or range that was read |
 //! |---|---|---|
-//! | read committed, statements | any time (unless the write had a condition: since that was looked at) | is not checked |
-//! | snapshot | the transaction's snapshot | is not checked |
-//! | serializable | the transaction's snapshot | since it was read |
+//! | read committed, statements | its condition was evaluated or it was locked; otherwise not checked | is not checked |
+//! | snapshot | the snapshot, or its lock if it was never read at the snapshot or written before | is not checked |
+//! | serializable | the snapshot, or its lock if it was not written before | since its earliest read |
 //!
-//! A key that was read for an update is checked at every level, from that read on. So is what was read by [`TxnOp::Checked`](super::TxnOp).
+//! At every level, a locked key is checked from the time of its lock, and so is a key read by [`TxnOp::Checked`](super::TxnOp). Checks apply
+//! whether or not the transaction writes, unless all it has observed is its snapshot.
 
+mod observed;
 mod plan;
 mod savepoints;
 #[cfg(test)]
@@ -20,12 +22,14 @@ pub use plan::Plan;
 
 use super::{Isolation, Keep, LockMode, ReadRange, TxnId};
 use crate::error::Error;
+use crate::fault::{Planted, is_planted};
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
-use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX};
+use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX, WRITE_BYTES_MAX};
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
+use observed::Observed;
 use savepoints::Savepoint;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -50,6 +54,11 @@ impl Check {
     fn holds_value(&self) -> bool {
         self.lock > Some(LockMode::KeyShare)
     }
+
+    /// Records an observation. The earliest one is validated.
+    fn observe(&mut self, at: Timestamp) {
+        self.read = Some(self.read.map_or(at, |read| read.min(at)));
+    }
 }
 
 /// A transaction that is open: what it has read and is going to write.
@@ -63,6 +72,10 @@ pub struct Coordinator {
     locked_at: Timestamp,
     checks: BTreeMap<EncodedKey, Check>,
     ranges: Vec<ReadRange>,
+    /// At the level `snapshot`, the keys that were read at the snapshot. They are validated only if they are written.
+    observed: Observed,
+    /// It has locked a key or read one after its snapshot. A rollback to a savepoint does not reset this.
+    has_read_past_snapshot: bool,
     writes: BTreeMap<EncodedKey, Option<Bytes>>,
     /// How long what it writes stays, where that is not for ever.
     lifetimes: BTreeMap<EncodedKey, Lifetime>,
@@ -99,6 +112,8 @@ impl Coordinator {
             locked_at: Timestamp::ZERO,
             checks: BTreeMap::new(),
             ranges: Vec::new(),
+            observed: Observed::default(),
+            has_read_past_snapshot: false,
             writes: BTreeMap::new(),
             lifetimes: BTreeMap::new(),
             savepoints: Vec::new(),
@@ -157,6 +172,11 @@ impl Coordinator {
 
     fn lets_others_write(&self) -> bool {
         matches!(self.isolation, Isolation::ReadCommitted | Isolation::Statements)
+    }
+
+    /// Whether all of its plain reads show one point in time.
+    pub fn has_one_snapshot(&self) -> bool {
+        self.read_only || !self.lets_others_write()
     }
 
     /// The next statement reads at `at`.
@@ -225,6 +245,10 @@ impl Coordinator {
         self.isolation == Isolation::Serializable && !self.read_only
     }
 
+    fn tracks_snapshot_reads(&self) -> bool {
+        self.isolation == Isolation::Snapshot && !self.read_only
+    }
+
     fn count_read(&mut self, bytes: usize) -> Result<(), Error> {
         self.read_bytes = added(self.read_bytes, bytes, self.bounds)?;
         Ok(())
@@ -252,7 +276,23 @@ impl Coordinator {
     /// # Errors
     /// `too_large` beyond its [`Bounds`].
     pub fn saw(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
-        if self.checks_reads() { self.check(key, at) } else { Ok(()) }
+        if self.checks_reads() {
+            return self.check(key, at);
+        }
+        if self.tracks_snapshot_reads() && at <= self.read_at {
+            self.observed.add_key(key);
+        }
+        Ok(())
+    }
+
+    /// The time at which a get reads a key, given the time `at` of its statement. A serializable transaction reads a locked key as of its
+    /// first observation, so a get after a lock returns the value that the lock protects.
+    pub fn get_at(&self, key: &EncodedKey, at: Timestamp) -> Timestamp {
+        if !self.checks_reads() || is_planted(Planted::LockWeakensChecks) {
+            return at;
+        }
+        let check = self.check_of(key);
+        check.read.filter(|_| check.holds_value()).unwrap_or(at)
     }
 
     /// A key was read as of `at`, and must not have changed since, whatever the level.
@@ -261,7 +301,11 @@ impl Coordinator {
     /// As of [`Self::saw`].
     pub fn check(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
         if !self.read_only {
-            self.check_mut(key)?.read.get_or_insert(at);
+            self.has_read_past_snapshot |= at > self.read_at;
+            let check = self.check_mut(key)?;
+            if check.read.is_none() || !is_planted(Planted::LockWeakensChecks) {
+                check.observe(at);
+            }
         }
         Ok(())
     }
@@ -287,13 +331,20 @@ impl Coordinator {
     /// # Errors
     /// As of [`Self::saw`].
     pub fn locked(&mut self, key: &EncodedKey, mode: LockMode, at: Timestamp) -> Result<(), Error> {
+        self.has_read_past_snapshot = true;
+        // A write that preceded the lock is checked from the snapshot on.
+        let keeps_snapshot = !self.lets_others_write()
+            && self.writes.contains_key(key)
+            && !is_planted(Planted::LockWeakensChecks);
         let check = self.check_mut(key)?;
         check.lock = check.lock.max(Some(mode));
         if mode == LockMode::KeyShare {
             check.is_referred_to = true;
-        } else if check.read.is_none() {
-            // An earlier check stays: otherwise the key could be read twice, differently.
-            check.read = Some(*check.since.get_or_insert(at));
+            return Ok(());
+        }
+        check.observe(at);
+        if !keeps_snapshot {
+            check.since.get_or_insert(at);
         }
         Ok(())
     }
@@ -349,12 +400,12 @@ impl Coordinator {
     pub fn condition_at(&self, key: &EncodedKey) -> Timestamp {
         let check = self.check_of(key);
         match check.since {
-            Some(at) if check.holds_value() && self.lets_others_write() => at.max(self.read_at),
+            Some(at) if check.holds_value() => at.max(self.read_at),
             _ => self.checks_at(),
         }
     }
 
-    /// A key was looked at for a write's condition.
+    /// A write's condition held at `at`. The caller has reported the read to [`Self::saw`].
     ///
     /// # Errors
     /// As of [`Self::saw`].
@@ -362,7 +413,7 @@ impl Coordinator {
         if self.lets_others_write() {
             self.check_mut(key)?.since.get_or_insert(at);
         }
-        self.saw(key, at)
+        Ok(())
     }
 
     /// A range was read.
@@ -370,7 +421,16 @@ impl Coordinator {
     /// # Errors
     /// As of [`Self::saw`].
     pub fn saw_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
-        if !self.checks_reads() || end <= start { Ok(()) } else { self.remember_range(start, end, at) }
+        if end <= start {
+            return Ok(());
+        }
+        if self.checks_reads() {
+            return self.remember_range(start, end, at);
+        }
+        if self.tracks_snapshot_reads() {
+            self.observed.add_range(start, end);
+        }
+        Ok(())
     }
 
     /// Closes a keyspace when the transaction commits, if the transaction has read and checked all of it. A write that waited for the commit is
@@ -409,6 +469,7 @@ impl Coordinator {
         if self.read_only {
             return Err(Error::invalid("the transaction is read only"));
         }
+        Self::check_size(&key, value.as_ref())?;
         self.save(&key)?;
         let place = self.writes.entry(key);
         let before = match &place {
@@ -427,6 +488,19 @@ impl Coordinator {
         }
         place.insert_entry(value);
         Ok(())
+    }
+
+    /// Checks that a write fits a log entry.
+    ///
+    /// # Errors
+    /// `too_large` if it does not.
+    pub fn check_size(key: &EncodedKey, value: Option<&Bytes>) -> Result<(), Error> {
+        match write_bytes(key, value) {
+            0..=WRITE_BYTES_MAX => Ok(()),
+            bytes => Err(Error::too_large(format!(
+                "the value and its key have {bytes} bytes, the limit is {WRITE_BYTES_MAX}"
+            ))),
+        }
     }
 
     fn unwrite(&mut self, key: &EncodedKey) {

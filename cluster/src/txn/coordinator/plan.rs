@@ -2,6 +2,7 @@
 
 use super::{Check, Coordinator};
 use crate::compression;
+use crate::fault::{Planted, is_planted};
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
@@ -12,9 +13,9 @@ use std::collections::BTreeMap;
 /// How a transaction is to be committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Plan {
-    /// It wrote nothing: it is done as of its snapshot.
+    /// It wrote nothing and observed only its snapshot: it is done as of that snapshot.
     Nothing,
-    /// It wrote.
+    /// It has writes to install, or reads to validate.
     Commit {
         /// Where it is decided: the first of the partitions that it writes in, so that of two that meet in the same two
         /// partitions one comes first in both.
@@ -26,14 +27,47 @@ pub enum Plan {
     },
 }
 
+impl Plan {
+    /// The same commit, decided by another partition. That partition need not hold any of the transaction's keys.
+    #[must_use]
+    pub fn with_anchor(self, new_anchor: PartitionId) -> Self {
+        let Self::Commit { anchor, mut prepares, last } = self else { return self };
+        prepares.entry(anchor).or_default().push(last);
+        Self::anchored(new_anchor, prepares)
+    }
+
+    fn anchored(anchor: PartitionId, mut prepares: BTreeMap<PartitionId, Vec<Effects>>) -> Self {
+        let last = prepares.get_mut(&anchor).and_then(Vec::pop).unwrap_or_default();
+        prepares.retain(|_, parts| !parts.is_empty());
+        Self::Commit { anchor, prepares, last }
+    }
+}
+
 impl Coordinator {
+    /// Whether it writes to more than one keyspace.
+    pub fn writes_several_keyspaces(&self) -> bool {
+        let mut keyspaces = self.writes.keys().map(EncodedKey::keyspace);
+        keyspaces.next().zip(keyspaces.next_back()).is_some_and(|(first, last)| first != last)
+    }
+
+    /// Whether the commit has anything to do. A serializable transaction that has only read its snapshot is serialized at that snapshot.
+    fn needs_commit(&self) -> bool {
+        if self.has_written() || is_planted(Planted::LockWeakensChecks) {
+            return self.has_written();
+        }
+        if !self.checks_reads() {
+            return self.checks.values().any(|check| check.read.is_some()) || !self.ranges.is_empty();
+        }
+        self.has_read_past_snapshot
+    }
+
     /// How to commit. `partition_of` says where a key lives, `partitions_in` where those from one on and before another may.
     pub fn plan(
         &self,
         partition_of: impl Fn(&EncodedKey) -> Option<PartitionId>,
         partitions_in: impl Fn(&EncodedKey, &EncodedKey) -> Vec<PartitionId>,
     ) -> Option<Plan> {
-        if self.writes.is_empty() {
+        if !self.needs_commit() {
             return Some(Plan::Nothing);
         }
         let mut effects: BTreeMap<PartitionId, Effects> = BTreeMap::new();
@@ -47,10 +81,9 @@ impl Coordinator {
                 effects.entry(partition).or_default().ranges.push(range.clone());
             }
         }
-        let level = if self.lets_others_write() { Timestamp::MAX } else { self.read_at };
         for (key, value) in &self.writes {
             let check = self.check_of(key);
-            let since = check.since.unwrap_or(level);
+            let since = self.write_since(key, &check);
             // SQL writes index entries under the lock of their row.
             let is_locked =
                 check.lock.is_some() || self.isolation == Isolation::Statements && check.since.is_none();
@@ -60,15 +93,17 @@ impl Coordinator {
             effects.entry(partition_of(key)?).or_default().writes.push(write);
         }
         let writes = effects.iter().find(|(_, effects)| !effects.writes.is_empty());
-        let anchor = *writes.expect("there is a write").0;
-        let mut prepares: BTreeMap<PartitionId, Vec<Effects>> =
-            effects.into_iter().map(|(partition, effects)| (partition, cut(effects))).collect();
-        let parts = prepares.get_mut(&anchor)?;
-        let last = parts.pop()?;
-        if parts.is_empty() {
-            prepares.remove(&anchor);
-        }
-        Some(Plan::Commit { anchor, prepares, last })
+        let anchor = *writes.or(effects.first_key_value())?.0;
+        let parts = effects.into_iter().map(|(partition, effects)| (partition, cut(effects)));
+        Some(Plan::anchored(anchor, parts.collect()))
+    }
+
+    /// The time since which a written key must not have changed.
+    fn write_since(&self, key: &EncodedKey, check: &Check) -> Timestamp {
+        let level = if self.lets_others_write() { Timestamp::MAX } else { self.read_at };
+        let is_observed = || self.observed.contains(key) && !is_planted(Planted::LockWeakensChecks);
+        let since = check.since.filter(|_| !is_observed()).unwrap_or(level);
+        check.read.map_or(since, |read| read.min(since))
     }
 
     /// What a key's partition checks besides the write.
@@ -82,7 +117,7 @@ impl Coordinator {
             is_locked: reference.is_some() || check.holds_value(),
         };
         // A write checks its key as well, and holds it against more than a read does.
-        let is_checked_by_write = is_written && check.holds_value() && check.since == check.read;
+        let is_checked_by_write = is_written && check.holds_value();
         let reads = [
             check.read.filter(|_| !is_checked_by_write).map(|since| read(since, None)),
             (check.is_referred_to && !is_written).then(|| read(self.read_at, Some(Reference::Added))),

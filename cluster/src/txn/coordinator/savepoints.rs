@@ -79,6 +79,7 @@ impl Coordinator {
         let mut locks = Vec::new();
         for (key, saved) in std::mem::take(&mut last.keys) {
             self.read_bytes -= saved.bytes(&key);
+            let was_written = self.writes.contains_key(&key);
             self.unwrite(&key);
             if let Some(value) = saved.write {
                 self.write_bytes += write_bytes(&key, value.as_ref());
@@ -87,7 +88,10 @@ impl Coordinator {
             }
             let mut check = saved.check;
             if let Some(undone) = self.uncheck(&key) {
-                check.read = check.read.or(undone.read.filter(|_| keeps_reads));
+                if keeps_reads {
+                    undone.read.into_iter().for_each(|at| check.observe(at));
+                    check.is_referred_to |= undone.is_referred_to && !was_written;
+                }
                 locks.push((key.clone(), check.lock));
             }
             if check != Check::default() {

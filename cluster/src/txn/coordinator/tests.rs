@@ -56,6 +56,35 @@ fn what_wrote_nothing_needs_no_commit() {
 }
 
 #[test]
+fn a_lock_without_writes_is_validated_at_every_level() {
+    for isolation in [Isolation::ReadCommitted, Isolation::Snapshot, Isolation::Serializable] {
+        let mut txn = open(isolation);
+        txn.locked(&key("a"), LockMode::Exclusive, Timestamp(11)).expect("within bounds");
+        let (_, last) = planned(&txn);
+        assert_eq!((last.reads[0].since, last.writes.len()), (Timestamp(11), 0), "{isolation:?}");
+    }
+}
+
+#[test]
+fn a_commit_can_be_anchored_where_it_has_no_keys() {
+    let mut txn = open(Isolation::Snapshot);
+    txn.write(key("a"), None, None).expect("within bounds");
+    let (_, part) = planned(&txn);
+    let plan = txn.plan(by_parity, everywhere).expect("is planned").with_anchor(PartitionId(9));
+    let prepares = [(by_parity(&key("a")).expect("has a home"), vec![part])].into();
+    assert_eq!(plan, Plan::Commit { anchor: PartitionId(9), prepares, last: Effects::default() });
+}
+
+#[test]
+fn a_write_must_fit_a_log_entry() {
+    let value = |more| Some(vec![0; WRITE_BYTES_MAX - key("a").as_bytes().len() + more].into());
+    let mut txn = open(Isolation::Snapshot);
+    txn.write(key("a"), value(1), None).expect_err("is over the limit");
+    txn.write(key("a"), value(0), None).expect("is at the limit");
+    assert!(crate::wire::encode(&planned(&txn).1).len() < crate::limits::ENTRY_BYTES_MAX - 8192);
+}
+
+#[test]
 fn levels_differ_in_what_is_checked() {
     for (isolation, since, reads) in [
         (Isolation::ReadCommitted, Timestamp::MAX, 0),

@@ -1,0 +1,111 @@
+//! Scans within a transaction: committed keys merged with the transaction's own writes.
+//!
+//! A page is empty only at the end of its range, and has the same bounds as any other page.
+
+use super::storage::Storage;
+use crate::database::Range;
+use bytes::Bytes;
+use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
+use trandb_cluster::txn::{Coordinator, OWN_VERSION};
+use trandb_cluster::wire::{Entry, Page, ScanRequest};
+use trandb_cluster::{EncodedKey, Error, Timestamp};
+
+/// How a scan reads.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Reading {
+    /// At the snapshot.
+    Snapshot,
+    /// At [`Coordinator::checks_at`].
+    Current,
+    /// The same, and the commit checks the range whatever the isolation level.
+    Checked,
+}
+
+/// Returns a page of a scan as the transaction sees it.
+pub(super) async fn page(
+    storage: &mut impl Storage,
+    core: &mut Coordinator,
+    scan: ScanRequest,
+    reading: Reading,
+) -> Result<Page, Error> {
+    let keyspace = storage.keyspace(scan.keyspace.as_deref())?;
+    let mut range = Range::of(&scan, keyspace)?;
+    let at = read_time(core, range.at, reading)?;
+    let limit = match scan.limit as usize {
+        0 => SCAN_PAGE_ENTRIES_DEFAULT,
+        limit => limit.min(SCAN_PAGE_ENTRIES_MAX),
+    };
+
+    let (start, mut fetch) = (range.start.clone(), limit);
+    let (entries, has_more) = loop {
+        let found = storage.scan(&range, fetch, at, scan.keys_only).await?;
+        let last = found.entries.last().filter(|_| found.cursor.is_some());
+        let covered = last.map(|last| EncodedKey::after(keyspace, &last.key));
+        let own = core.own_in(&range.start, covered.as_ref().unwrap_or(&range.end));
+        let (entries, is_full) = merge(found.entries, own, limit, scan.keys_only);
+        match covered {
+            // The transaction has deleted all of these keys, and perhaps many more.
+            Some(covered) if entries.is_empty() => {
+                range.start = covered;
+                fetch = (4 * fetch).min(SCAN_PAGE_ENTRIES_MAX);
+            }
+            covered => break (entries, is_full || covered.is_some()),
+        }
+    };
+
+    let last = entries.last().filter(|_| has_more).map(|last| &last.key);
+    let end = last.map_or(range.end, |last| EncodedKey::after(keyspace, last));
+    match reading {
+        Reading::Checked => core.check_range(start, end, at)?,
+        Reading::Current | Reading::Snapshot => core.saw_range(start, end, at)?,
+    }
+    Ok(Page { cursor: last.map(|last| Range::cursor(keyspace, at, last)), entries, at })
+}
+
+/// The time at which a page is read. A cursor carries that of its first page, which must have been a time of this transaction.
+fn read_time(core: &Coordinator, cursor: Option<Timestamp>, reading: Reading) -> Result<Timestamp, Error> {
+    match cursor {
+        None if reading == Reading::Snapshot => Ok(core.read_at()),
+        None => Ok(core.checks_at()),
+        Some(at) if at == core.read_at() || !core.has_one_snapshot() && at <= core.checks_at() => Ok(at),
+        Some(_) => Err(Error::invalid("the cursor belongs to another point in time")),
+    }
+}
+
+/// Merges committed entries with the transaction's writes, both in key order. Also returns whether the page's bounds cut the result.
+fn merge<'a>(
+    committed: Vec<Entry>,
+    own: impl Iterator<Item = (&'a EncodedKey, &'a Option<Bytes>)>,
+    limit: usize,
+    keys_only: bool,
+) -> (Vec<Entry>, bool) {
+    let mut own = own.map(|(key, value)| (key.user_key(), value)).peekable();
+    if own.peek().is_none() && committed.len() <= limit {
+        return (committed, false);
+    }
+
+    let mut committed = committed.into_iter().peekable();
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    loop {
+        let entry = match own.next_if(|(key, _)| committed.peek().is_none_or(|next| *key <= next.key)) {
+            Some((key, value)) => {
+                committed.next_if(|replaced| replaced.key == key);
+                let Some(value) = value else { continue };
+                Entry {
+                    key,
+                    value: if keys_only { Bytes::new() } else { value.clone() },
+                    version: OWN_VERSION,
+                }
+            }
+            None => match committed.next() {
+                Some(entry) => entry,
+                None => return (entries, false),
+            },
+        };
+        bytes += entry.key.len() + entry.value.len() + 32;
+        if entries.len() == limit || bytes > SCAN_PAGE_BYTES_MAX && !entries.is_empty() {
+            return (entries, true);
+        }
+        entries.push(entry);
+    }
+}

@@ -1,0 +1,155 @@
+//! The database as the operations of a transaction use it. Tests run the same operations on partitions in memory.
+
+use crate::database::{Database, Range, RequestContext};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_cluster::table::RoutingTable;
+use trandb_cluster::times::Lifetime;
+use trandb_cluster::txn::{Coordinator, LockMode};
+use trandb_cluster::wire::{KeyOp, KeyResult, Page, Versioned};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
+
+/// Committed data, timestamps and locks.
+pub(super) trait Storage {
+    /// Resolves a keyspace's name. None is `default`.
+    fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error>;
+
+    /// Whether a value of this size may be buffered for the key.
+    fn admit(&self, key: &EncodedKey, bytes: usize) -> Result<(), Error>;
+
+    /// The default TTL of the key's keyspace.
+    fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime>;
+
+    /// A timestamp above all that were issued before.
+    async fn timestamp(&mut self) -> Result<Timestamp, Error>;
+
+    /// Reads each key at its own timestamp.
+    async fn read(&mut self, keys: Vec<(EncodedKey, Timestamp)>) -> Result<Vec<Option<Versioned>>, Error>;
+
+    /// Reads the first page of a range.
+    async fn scan(
+        &mut self,
+        range: &Range,
+        limit: usize,
+        at: Timestamp,
+        keys_only: bool,
+    ) -> Result<Page, Error>;
+
+    /// See [`Database::lock_keys`].
+    async fn lock(
+        &mut self,
+        txn: TxnId,
+        keys: &[EncodedKey],
+        mode: LockMode,
+        wait: Option<Duration>,
+    ) -> Result<bool, Error>;
+
+    /// See [`Database::lower_locks`].
+    async fn lower_locks(&mut self, txn: TxnId, keys: Vec<(EncodedKey, Option<LockMode>)>);
+}
+
+/// The keyspaces of a transaction's snapshot. A keyspace that was dropped and created again has the same name but other contents, so
+/// the transaction must not read it.
+pub(super) struct SnapshotKeyspaces {
+    /// The routing table at the start of the transaction. None if the transaction has no single snapshot.
+    at_begin: Option<Arc<RoutingTable>>,
+    /// Keyspaces that were created since, as they were first resolved.
+    later: BTreeMap<String, KeyspaceId>,
+}
+
+impl SnapshotKeyspaces {
+    pub(super) fn new(database: &Database, core: &Coordinator) -> Self {
+        let at_begin = core.has_one_snapshot().then(|| database.routes.borrow().table.clone());
+        Self { at_begin, later: BTreeMap::new() }
+    }
+
+    fn check(&mut self, name: &str, current: KeyspaceId) -> Result<(), Error> {
+        let Some(at_begin) = &self.at_begin else { return Ok(()) };
+        let first = match self.later.get(name) {
+            Some(&first) => first,
+            None => at_begin.keyspace(Some(name)).unwrap_or_else(|_| {
+                self.later.insert(name.to_owned(), current);
+                current
+            }),
+        };
+        if first != current {
+            return Err(Error::conflict(format!(
+                "the keyspace {name} was dropped after the transaction began"
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// The cluster's storage, for the duration of one request.
+pub(super) struct ClusterStorage<'a> {
+    pub(super) database: &'a Database,
+    pub(super) request: &'a RequestContext,
+    pub(super) keyspaces: &'a mut SnapshotKeyspaces,
+}
+
+/// Counts an error that ends the transaction before its commit.
+fn count_conflict(cause: &'static str, error: &Error) {
+    if error.code == ErrorCode::Conflict {
+        metrics::counter!("trandb_txn_aborts_total", "cause" => cause).increment(1);
+    }
+}
+
+impl Storage for ClusterStorage<'_> {
+    fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error> {
+        let current = self.database.keyspace(name)?;
+        if let Some(name) = name {
+            self.keyspaces.check(name, current).inspect_err(|error| count_conflict("dropped", error))?;
+        }
+        Ok(current)
+    }
+
+    fn admit(&self, key: &EncodedKey, bytes: usize) -> Result<(), Error> {
+        self.database.admit(key, bytes)
+    }
+
+    fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime> {
+        self.database.lifetime(key)
+    }
+
+    async fn timestamp(&mut self) -> Result<Timestamp, Error> {
+        self.database.timestamp(self.request).await
+    }
+
+    async fn read(&mut self, keys: Vec<(EncodedKey, Timestamp)>) -> Result<Vec<Option<Versioned>>, Error> {
+        let gets = keys.into_iter().map(|(key, at)| KeyOp::Get { key, at: Some(at) }).collect();
+        let replies = self.database.execute_settled(gets, self.request).await.into_iter();
+        let values = replies.map(|reply| match reply.result? {
+            KeyResult::Value(value) => Ok(value),
+            other => Err(Error::internal(format!("a read was answered with {other:?}"))),
+        });
+        values.collect::<Result<_, _>>().inspect_err(|error| count_conflict("too_old", error))
+    }
+
+    async fn scan(
+        &mut self,
+        range: &Range,
+        limit: usize,
+        at: Timestamp,
+        keys_only: bool,
+    ) -> Result<Page, Error> {
+        let page = self.database.scan_range(range, limit, at, keys_only, self.request).await;
+        page.inspect_err(|error| count_conflict("too_old", error))
+    }
+
+    async fn lock(
+        &mut self,
+        txn: TxnId,
+        keys: &[EncodedKey],
+        mode: LockMode,
+        wait: Option<Duration>,
+    ) -> Result<bool, Error> {
+        let locked = self.database.lock_keys(txn, keys, mode, wait, self.request).await;
+        locked.inspect_err(|error| count_conflict("deadlock", error))
+    }
+
+    async fn lower_locks(&mut self, txn: TxnId, keys: Vec<(EncodedKey, Option<LockMode>)>) {
+        self.database.lower_locks(txn, keys, self.request).await;
+    }
+}

@@ -1,0 +1,70 @@
+//! The keys that a transaction at the level `snapshot` has read at its snapshot.
+//!
+//! A write of such a key may depend on the old value, so a lock taken later must not excuse a concurrent update.
+
+use crate::key::EncodedKey;
+use std::collections::BTreeSet;
+
+/// Keys that are tracked. Beyond it, every key counts as observed, which can only cause more conflicts.
+const KEYS_MAX: usize = 4096;
+
+/// The same for ranges.
+const RANGES_MAX: usize = 64;
+
+/// See the [module](self).
+#[derive(Debug, Clone, Default)]
+pub(super) struct Observed {
+    keys: BTreeSet<EncodedKey>,
+    ranges: Vec<(EncodedKey, EncodedKey)>,
+    has_overflowed: bool,
+}
+
+impl Observed {
+    pub(super) fn add_key(&mut self, key: &EncodedKey) {
+        if self.keys.len() < KEYS_MAX {
+            self.keys.insert(key.clone());
+        } else {
+            self.has_overflowed = true;
+        }
+    }
+
+    pub(super) fn add_range(&mut self, start: EncodedKey, end: EncodedKey) {
+        let is_full = self.ranges.len() == RANGES_MAX;
+        match self.ranges.last_mut() {
+            // The pages of a scan follow each other.
+            Some(last) if last.0 <= start && start <= last.1 => last.1 = end.max(last.1.clone()),
+            _ if is_full => self.has_overflowed = true,
+            _ => self.ranges.push((start, end)),
+        }
+    }
+
+    pub(super) fn contains(&self, key: &EncodedKey) -> bool {
+        self.has_overflowed
+            || self.keys.contains(key)
+            || self.ranges.iter().any(|(start, end)| start <= key && key < end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::KeyspaceId;
+
+    fn key(number: usize) -> EncodedKey {
+        EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes())
+    }
+
+    #[test]
+    fn every_key_counts_as_observed_beyond_the_limits() {
+        let (mut keys, mut ranges) = (Observed::default(), Observed::default());
+        (0..KEYS_MAX).for_each(|number| keys.add_key(&key(2 * number)));
+        (0..RANGES_MAX).for_each(|number| ranges.add_range(key(2 * number), key(2 * number + 1)));
+        for observed in [&keys, &ranges] {
+            assert!(observed.contains(&key(2)) && !observed.contains(&key(3)));
+        }
+
+        keys.add_key(&key(1 << 20));
+        ranges.add_range(key(1 << 20), key(1 << 21));
+        assert!(keys.contains(&key(3)) && ranges.contains(&key(3)));
+    }
+}
