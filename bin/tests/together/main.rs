@@ -12,6 +12,7 @@ use harness::PATIENT as TIMING;
 mod anew;
 mod browser;
 mod changes;
+mod differential;
 mod divergence;
 mod drivers;
 mod encrypted;

@@ -58,7 +58,10 @@ fn cat(args: &[Value]) -> Result<Value> {
         [(length, _), rest @ ..] if *rest == dimensions[1..] => *length,
         all if *all == dimensions[1..] => 1,
         _ => {
-            return Err(SqlError::new(state::ARRAY_SUBSCRIPT_ERROR, "cannot concatenate incompatible arrays"));
+            return Err(SqlError::new(
+                state::ARRAY_SUBSCRIPT_ERROR,
+                "cannot concatenate incompatible arrays",
+            ));
         }
     };
     let elements = left.elements.iter().chain(&right.elements).cloned().collect();

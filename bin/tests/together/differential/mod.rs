@@ -1,0 +1,151 @@
+//! Random transactions against TranDB and a real PostgreSQL 15. Every outcome must agree, and so must all tables after each transaction.
+//!
+//! A run consists of rounds with consecutive seeds. Each round creates its own tables, so its seed alone replays it.
+//!
+//! | variable | meaning | default |
+//! |---|---|---|
+//! | `DIFFERENTIAL_SEED` | the seed of the first round | 1 |
+//! | `DIFFERENTIAL_TRANSACTIONS` | how many to run | 200 |
+//! | `DIFFERENTIAL_NODES` | the size of the cluster; transactions go through all its nodes | 1 |
+//! | `TRANDB_BIN_DIR` | a directory with another `trandb-node` | |
+//! | `POSTGRES_BIN_DIR` | the directory of `initdb` and `postgres` | Debian's |
+
+mod pair;
+pub(crate) mod reference;
+mod templates;
+mod workload;
+
+use crate::harness::Cluster;
+use crate::sql::connect;
+use pair::{History, Pair};
+use reference::Postgres;
+use templates::Generator;
+use workload::{ALONE, CREATE, DDL, DML, FILL, INDEXES, QUERIES, TABLES, foreign_key_options};
+
+/// The table sizes of consecutive rounds. The largest exceeds the 4,096 rows of a scan's page and of a batch of locks, and a transaction
+/// that fills it exceeds the 10,000 new keys that are locked.
+const SIZES: [i64; 10] = [150, 150, 30, 300, 150, 4400, 150, 30, 1200, 150];
+
+/// Up to this size, foreign keys may lack an index.
+const UNINDEXED_SIZE_MAX: i64 = 150;
+
+const ROUND_TRANSACTIONS: u64 = 20;
+
+const TRANSACTION_STEPS_MAX: usize = 8;
+
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name)
+        .map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text}")))
+}
+
+struct Round<'a> {
+    pair: &'a mut Pair,
+    generator: Generator,
+    history: History,
+}
+
+impl<'a> Round<'a> {
+    /// Creates and fills the tables.
+    fn start(pair: &'a mut Pair, seed: u64) -> Self {
+        let size = SIZES[(seed % SIZES.len() as u64) as usize];
+        let mut round = Self { pair, generator: Generator::new(seed, size), history: History::new(seed) };
+        let indexes = INDEXES.iter().filter(|_| size > UNINDEXED_SIZE_MAX || round.generator.below(4) > 0);
+        let indexes: Vec<&str> = indexes.copied().collect();
+        for template in [&["BEGIN"], CREATE, &indexes, &["COMMIT", "BEGIN"], FILL, &["COMMIT"]].concat() {
+            assert!(round.run_one_of(&[template]), "seed {seed}: {template} failed on both servers");
+        }
+        round
+    }
+
+    fn run(&mut self, statement: &str) -> bool {
+        self.pair.run(statement, &mut self.history)
+    }
+
+    fn run_one_of(&mut self, templates: &[&str]) -> bool {
+        let template =
+            templates[self.generator.below(templates.len())].replace("{options}", &foreign_key_options());
+        let statement = self.generator.expand(&template);
+        self.run(&statement)
+    }
+
+    /// Returns whether it committed.
+    fn transaction(&mut self) -> bool {
+        match self.generator.below(10) {
+            0 => return self.run_one_of(DML),
+            1 if self.generator.below(2) == 0 => return self.run_one_of(ALONE),
+            _ => self.run_one_of(&["BEGIN {||ISOLATION LEVEL REPEATABLE READ|ISOLATION LEVEL SERIALIZABLE}"]),
+        };
+
+        let mut savepoints = 0;
+        for _ in 0..=self.generator.below(TRANSACTION_STEPS_MAX) {
+            if self.generator.below(2) == 0 {
+                self.run(&format!("SAVEPOINT s{savepoints}"));
+                savepoints += 1;
+            }
+            let templates = [DML, DML, DML, DML, QUERIES, QUERIES, DDL, DDL][self.generator.below(8)];
+            let succeeded = self.run_one_of(templates);
+            if savepoints == 0 {
+                if succeeded {
+                    continue;
+                }
+                self.run("ROLLBACK");
+                return false;
+            }
+
+            let earlier = self.generator.below(savepoints);
+            match self.generator.below(10) {
+                0 => {
+                    self.run(&format!("ROLLBACK TO s{earlier}"));
+                    savepoints = earlier + 1;
+                }
+                _ if !succeeded => drop(self.run(&format!("ROLLBACK TO s{}", savepoints - 1))),
+                1 => {
+                    self.run(&format!("RELEASE s{earlier}"));
+                    savepoints = earlier;
+                }
+                _ => {}
+            }
+        }
+        let commits = self.generator.below(8) > 0;
+        self.run(if commits { "COMMIT" } else { "ROLLBACK" }) && commits
+    }
+
+    fn compare_tables(&mut self) {
+        for table in TABLES {
+            assert!(self.pair.compare(&format!("SELECT * FROM {table}"), &self.history));
+        }
+    }
+
+    /// Moves on to the next node.
+    fn rotate(&mut self) {
+        let nodes = self.pair.sessions.len();
+        self.pair.node = (self.pair.node + 1) % nodes;
+        if nodes > 1 {
+            self.history.comment(&format!("node {}", self.pair.node));
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 15: .ci/run differential"]
+fn transactions_agree_with_postgresql() {
+    let (first, count) = (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_TRANSACTIONS", 200));
+    let postgres = Postgres::start();
+    let cluster = Cluster::start(setting("DIFFERENTIAL_NODES", 1) as usize, &[]);
+    let sessions = cluster.nodes.iter().map(|node| connect(&node.ports.postgres)).collect();
+    let mut pair = Pair { reference: postgres.connect("ada"), sessions, node: 0 };
+
+    let mut commits = 0;
+    for (seed, done) in (first..).zip((0..count).step_by(ROUND_TRANSACTIONS as usize)) {
+        println!("seed {seed}: {done} transactions so far, {commits} committed");
+        pair.node = 0;
+        let mut round = Round::start(&mut pair, seed);
+        for _ in 0..ROUND_TRANSACTIONS.min(count - done) {
+            commits += u64::from(round.transaction());
+            round.rotate();
+            round.compare_tables();
+        }
+    }
+    println!("{count} transactions agree, {commits} committed");
+    assert!(commits >= count / 4, "too few transactions commit for the comparison to mean much");
+}

@@ -1,0 +1,120 @@
+//! Sends the same statements to PostgreSQL and TranDB, and compares the outcomes.
+
+use postgres::{Client, SimpleQueryMessage};
+use std::collections::BTreeSet;
+
+/// Differing rows that a failure shows of each side.
+const SHOWN_MAX: usize = 8;
+
+#[derive(Debug, PartialEq)]
+enum Outcome {
+    /// The rows in sorted order, and the count in the last command tag.
+    Done(Vec<String>, u64),
+    /// The SQLSTATE.
+    Failed(String),
+}
+
+fn execute(client: &mut Client, statement: &str) -> (Outcome, String) {
+    let messages = match client.simple_query(statement) {
+        Ok(messages) => messages,
+        Err(error) => {
+            let error = error.as_db_error().unwrap_or_else(|| panic!("{statement}: {error:?}"));
+            return (Outcome::Failed(error.code().code().to_owned()), error.to_string());
+        }
+    };
+    let (mut rows, mut count) = (Vec::new(), 0);
+    for message in messages {
+        match message {
+            SimpleQueryMessage::Row(row) => {
+                rows.push(
+                    (0..row.len()).map(|at| row.get(at).unwrap_or("NULL")).collect::<Vec<_>>().join("|"),
+                );
+            }
+            SimpleQueryMessage::CommandComplete(affected) => count = affected,
+            _ => {}
+        }
+    }
+    rows.sort_unstable();
+    (Outcome::Done(rows, count), String::new())
+}
+
+/// An error caused by the data of a row. If several rows are at fault, either server may report any of them.
+fn is_row_error(state: &str) -> bool {
+    ["21", "22", "23"].contains(&&state[..2])
+}
+
+fn describe((outcome, message): &(Outcome, String), other: &Outcome) -> String {
+    match (outcome, other) {
+        (Outcome::Failed(state), _) => format!("{state} {message}"),
+        (Outcome::Done(_, count), Outcome::Failed(_)) => format!("count {count}"),
+        (Outcome::Done(rows, count), Outcome::Done(others, _)) => {
+            let others = BTreeSet::from_iter(others);
+            let own: Vec<_> = rows.iter().filter(|row| !others.contains(row)).take(SHOWN_MAX).collect();
+            format!("count {count}; rows only here: {own:?}")
+        }
+    }
+}
+
+/// The statements since the tables were created: a script that reproduces a difference.
+pub(super) struct History {
+    seed: u64,
+    statements: Vec<String>,
+}
+
+impl History {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { seed, statements: Vec::new() }
+    }
+
+    pub(super) fn comment(&mut self, text: &str) {
+        self.statements.push(format!("-- {text}"));
+    }
+}
+
+/// One user's sessions.
+pub(super) struct Pair {
+    pub(super) reference: Client,
+    /// One for each node.
+    pub(super) sessions: Vec<Client>,
+    /// The node that gets the next statement.
+    pub(super) node: usize,
+}
+
+impl Pair {
+    /// Runs a statement and records it. Returns whether it succeeded.
+    pub(super) fn run(&mut self, statement: &str, history: &mut History) -> bool {
+        let succeeded = self.compare(statement, history);
+        history.statements.push(format!("{statement};"));
+        succeeded
+    }
+
+    /// The same without recording it.
+    ///
+    /// # Panics
+    /// With the history, if the outcomes differ.
+    pub(super) fn compare(&mut self, statement: &str, history: &History) -> bool {
+        let session = &mut self.sessions[self.node];
+        let expected = execute(&mut self.reference, statement);
+        // Only PostgreSQL refuses DDL on a table with pending deferred checks. Both transactions must fail all the same.
+        if matches!(&expected.0, Outcome::Failed(state) if state == "55006") {
+            session.batch_execute("SELECT 1 / 0").expect_err("divides by zero");
+            return false;
+        }
+
+        let found = execute(session, statement);
+        let agree = match (&expected.0, &found.0) {
+            (Outcome::Failed(left), Outcome::Failed(right)) if is_row_error(left) => is_row_error(right),
+            (left, right) => left == right,
+        };
+        assert!(
+            agree,
+            "{}\n\nseed {}, node {}: {statement}\nPostgreSQL: {}\nTranDB:     {}",
+            history.statements.join("\n"),
+            history.seed,
+            self.node,
+            describe(&expected, &found.0),
+            describe(&found, &expected.0),
+        );
+        matches!(expected.0, Outcome::Done(..))
+    }
+}

@@ -1,0 +1,73 @@
+//! Expands statement templates with a seeded random generator.
+//!
+//! `{a|b|c}` becomes one of its alternatives, and braces nest. Without `|`, braces hold one of the names in [`Generator::named`].
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+/// Every multiple of this is missing from the initial keys. So a range that starts at one can be shifted down.
+const GAP: i64 = 25;
+
+/// Stands for `||`, written `{cat}`, until all braces are expanded.
+const CONCATENATE: &str = "\0";
+
+pub(super) struct Generator {
+    random: StdRng,
+    /// The initial keys go up to this.
+    size: i64,
+}
+
+impl Generator {
+    pub(super) fn new(seed: u64, size: i64) -> Self {
+        Self { random: StdRng::seed_from_u64(seed), size }
+    }
+
+    pub(super) fn below(&mut self, limit: usize) -> usize {
+        self.random.random_range(0..limit)
+    }
+
+    pub(super) fn expand(&mut self, template: &str) -> String {
+        let mut text = template.to_owned();
+        while let Some(end) = text.find('}') {
+            let start = text[..end].rfind('{').expect("braces are balanced");
+            let choices: Vec<&str> = text[start + 1..end].split('|').collect();
+            let chosen = match choices[..] {
+                [name] => self.named(name),
+                _ => choices[self.below(choices.len())].to_owned(),
+            };
+            text.replace_range(start..=end, &chosen);
+        }
+        text.replace(CONCATENATE, "||")
+    }
+
+    fn named(&mut self, name: &str) -> String {
+        match name {
+            "size" => self.size.to_string(),
+            "gap" => GAP.to_string(),
+            "digit" => self.below(10).to_string(),
+            "key" => self.random.random_range(0..=self.size).to_string(),
+            "range" | "series" => {
+                let (first, last) = self.range();
+                if name == "range" {
+                    format!("BETWEEN {first} AND {last}")
+                } else {
+                    format!("generate_series({first}, {last})")
+                }
+            }
+            "table" => "{parent|child|item}".to_owned(),
+            "cat" => CONCATENATE.to_owned(),
+            other => panic!("no template is called {other}"),
+        }
+    }
+
+    /// Ranges of every magnitude. Many start at the first key or at a gap.
+    fn range(&mut self) -> (i64, i64) {
+        let first = match self.below(4) {
+            0 => 0,
+            1 => self.random.random_range(0..=self.size),
+            _ => self.random.random_range(0..=self.size / GAP) * GAP,
+        };
+        let longest = [3, GAP, 4 * GAP, self.size][self.below(4)];
+        (first, first + self.random.random_range(0..=longest))
+    }
+}
