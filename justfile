@@ -64,6 +64,13 @@ histories *ARGS:
 power-cuts *ARGS:
     TRANDB_POWER_CUTS=1000 TRANDB_POWER_CUT_MS=12000 cargo test -p trandb --test power_cuts -- --nocapture --include-ignored --test-threads=1 no_cut {{ARGS}}
 
+# A rolling upgrade under load from an earlier commit, which is built in target/previous, then back and forward again
+upgrade-test FROM="7e9e899":
+    rm -rf target/previous/source && mkdir -p target/previous/source
+    git archive {{FROM}} | tar -xm -C target/previous/source
+    cd target/previous/source && cargo build --locked --bin trandb-node --target-dir ..
+    TRANDB_PREVIOUS_NODE="$PWD/target/previous/debug/trandb-node" cargo test -p trandb --test alone rolling_upgrade -- --ignored
+
 # Whether the dependencies' licences, sources and versions are as deny.toml says
 deny:
     .ci/deny
