@@ -48,9 +48,9 @@ async fn nodes_of_this_and_an_earlier_release_understand_each_other() {
         assert!(!new.hub.all_support(version));
         new.hub.require(version);
         new.sees(old, |state| !state.is_up()).await;
-        let refused = new.hub.ask(&old.addr, crate::peer::Ask::Discover).await.expect_err("is refused");
+        let refused = new.hub.ask(&old.addr, Ask::Discover).await.expect_err("is refused");
         assert!(refused.to_string().contains("the cluster's upgrade is finalized"), "{refused}");
-        assert!(old.hub.ask(&new.addr, crate::peer::Ask::Discover).await.is_err());
+        assert!(old.hub.ask(&new.addr, Ask::Discover).await.is_err());
         a.stop().await;
         b.stop().await;
     }
@@ -61,9 +61,9 @@ async fn nodes_of_the_release_with_another_raft_library_are_refused() {
     let [a, b] = fresh_ids();
     let (new, old) =
         (start(a, Setup::default()).await, start(b, Setup { version: 4, ..Setup::default() }).await);
-    let refused = new.hub.ask(&old.addr, crate::peer::Ask::Discover).await.expect_err("is refused");
+    let refused = new.hub.ask(&old.addr, Ask::Discover).await.expect_err("is refused");
     assert!(refused.to_string().contains("too old for a rolling upgrade"), "{refused}");
-    assert!(old.hub.ask(&new.addr, crate::peer::Ask::Discover).await.is_err());
+    assert!(old.hub.ask(&new.addr, Ask::Discover).await.is_err());
     new.stop().await;
     old.stop().await;
 }
