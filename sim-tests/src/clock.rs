@@ -1,7 +1,9 @@
 //! The wall clock's door: simulated time since a fixed day, and how wrong a machine has it.
 
+use crate::plan::Plan;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
 use trandb_runtime::clock::Clock;
 
 /// Where every simulation begins, in milliseconds since the Unix epoch: a round number, the same for all runs.
@@ -30,4 +32,23 @@ impl Clock for SimClock {
         let elapsed = turmoil::sim_elapsed().unwrap_or_default();
         (BEGIN_MS + elapsed.as_millis() as u64).saturating_add_signed(self.ahead_ms.load(Ordering::Relaxed))
     }
+}
+
+/// How far the plan's clocks can mislead a correct cluster about elapsed time. None if a wrong clock need not be in the minority.
+pub fn error_max(plan: &Plan) -> Option<Duration> {
+    let spread = plan.clocks_ms.iter().max()? - plan.clocks_ms.iter().min()?;
+    let mut error = Duration::from_millis(spread.unsigned_abs());
+    let keeps_majority = plan.founders() >= 3 && plan.loss.is_none() && plan.removal.is_none();
+    for planned in &plan.faults {
+        let lasts = planned.strike.lasts;
+        match planned.fault.name {
+            "clock-jump" | "clock-step" if !keeps_majority => return None,
+            "clock-drift" => error += lasts / 16,
+            // A simulated pause moves the node's monotonic clock ahead for good, by a little more than a lease at least.
+            "pause" => error += lasts.max(Duration::from_secs(2)),
+            _ => {}
+        }
+    }
+    // The faults of a scenario file are not analysed.
+    plan.steps.is_empty().then_some(error)
 }

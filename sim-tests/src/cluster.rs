@@ -1,5 +1,6 @@
 //! The hosts of a simulation, and the orders that only someone outside of it can carry out.
 
+use crate::clock;
 use crate::host::{Host, NATIVE_PORT, PeerDoors};
 use crate::net::Tunnel;
 use crate::park;
@@ -30,6 +31,8 @@ enum Order {
     Bounce(usize),
     /// See [`Cluster::lose_disk`].
     Replace(usize, bool),
+    /// See [`Cluster::corrupt_disk`].
+    Corrupt(usize),
     /// Messages to and from the node take up to this long.
     Slow(usize, Duration),
 }
@@ -48,6 +51,7 @@ pub struct Cluster {
     /// The keyspace of all clients; none: `default`.
     keyspace: Option<Rc<NewKeyspace>>,
     latency_max: Duration,
+    clock_error: Option<Duration>,
     weather: Weather,
     orders: Orders,
 }
@@ -83,6 +87,7 @@ impl Cluster {
             patience: plan.patience,
             keyspace: plan.keyspace.clone().map(Rc::new),
             latency_max: plan.latency_max,
+            clock_error: clock::error_max(plan),
             weather,
             orders: Rc::default(),
         };
@@ -107,6 +112,11 @@ impl Cluster {
     /// What goes wrong all the while.
     pub fn weather(&self) -> &Weather {
         &self.weather
+    }
+
+    /// See [`clock::error_max`].
+    pub fn clock_error(&self) -> Option<Duration> {
+        self.clock_error
     }
 
     /// The machine of a node.
@@ -276,6 +286,11 @@ impl Cluster {
         self.order(Order::Replace(node, repaired)).await;
     }
 
+    /// Cuts a node's power and flips a bit in its log. It must not start again until [`Cluster::lose_disk`].
+    pub async fn corrupt_disk(&self, node: usize) {
+        self.order(Order::Corrupt(node)).await;
+    }
+
     /// Boots a crashed node with what its disk kept.
     pub async fn bounce(&self, node: usize) {
         tracing::info!(node = self.names[node], "power on");
@@ -341,6 +356,11 @@ impl Crew {
                     Order::Replace(node, repaired) => {
                         sim.crash(self.hosts[node].name());
                         self.hosts[node].replace_disk(repaired);
+                    }
+                    Order::Corrupt(node) => {
+                        sim.crash(self.hosts[node].name());
+                        self.hosts[node].lose_power();
+                        self.hosts[node].corrupt_log()?;
                     }
                     Order::Bounce(node) => sim.bounce(self.hosts[node].name()),
                     Order::Slow(node, latency) => {

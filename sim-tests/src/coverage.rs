@@ -4,7 +4,7 @@
 //! It stands where Prometheus does in a real node and receives the same metrics. All nodes of a simulation share
 //! a metric, since its labels do not name the node.
 
-use crate::observe::Observer;
+use crate::observe::{MEMBERSHIP_CHANGED, Observer};
 use crate::trace::Trace;
 use metrics::{
     Counter, CounterFn, Gauge, GaugeFn, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder,
@@ -65,6 +65,18 @@ const PATHS: &[Path] = &[
     ("actors restarted", Source::Metric("trandb_actor_restarts_total")),
     ("nodes failed", Source::Line("the node failed, as it must")),
     ("disks replaced", Source::Line("power off, and the disk is replaced")),
+    ("corrupt logs refused", Source::Line("the node refuses its corrupt log")),
+    ("quiet periods", Source::Line("clients rest")),
+    ("membership changes", Source::Line(MEMBERSHIP_CHANGED)),
+    ("crashes after membership changes", Source::Line("a crash follows a membership change")),
+    ("nodes removed", Source::Line("a member was removed")),
+    ("outages with service", Source::Line("the cluster serves during an outage")),
+    ("keyspaces dropped", Source::Line("a keyspace was dropped beside another")),
+    ("programs committed", Source::Line("a program has committed")),
+    ("expiries timed", Source::Line("an expiry was timed")),
+    ("SQL transfers", Source::Line("an SQL transfer has committed")),
+    ("SQL schema changes", Source::Line("an SQL schema change has committed")),
+    ("SQL audits", Source::Line("an SQL audit is complete")),
     ("boots", Source::Line("booted")),
 ];
 

@@ -66,10 +66,10 @@ impl Entries {
         self.seen().decided.len()
     }
 
-    /// A transaction that holds something of a group, as the newest entry that was about it left it.
-    pub fn held(&self) -> Option<String> {
+    /// A transaction that holds something of a group that `exists`, as the newest entry that was about it left it.
+    pub fn held(&self, exists: impl Fn(u64) -> bool) -> Option<String> {
         let seen = self.seen();
-        let held = seen.held.iter().find(|(_, (_, held))| *held);
+        let held = seen.held.iter().find(|((group, _), (_, held))| *held && exists(*group));
         held.map(|((group, (begin, node)), (index, _))| {
             format!("{begin}-{node} at p{group} since entry {index}")
         })

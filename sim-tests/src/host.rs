@@ -1,10 +1,13 @@
 //! A simulated machine: what of a node outlives a crash of it, and how it boots.
 
 use crate::clock::SimClock;
+use crate::corruption;
 use crate::net::SimNet;
 use crate::plan::Plan;
 use crate::settings::Settings;
 use crate::weather::Weather;
+use crate::workload::SQL;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,6 +27,8 @@ use trandb_runtime::random::Random;
 pub const NATIVE_PORT: u16 = 7400;
 /// Where a node's HTTP door is.
 const HTTP_PORT: u16 = 7402;
+/// Where a node listens for SQL, if the plan has a workload for it.
+pub const POSTGRES_PORT: u16 = 7405;
 /// Where its peer door is in the beginning. It may move up from there.
 const PEER_PORT: u16 = 7410;
 
@@ -78,12 +83,15 @@ struct Media {
     disk: SimDisk,
     engine: MemoryEngine,
     identity: Arc<Mutex<Identity>>,
+    /// Whether a bit of the log was flipped.
+    is_corrupt: bool,
 }
 
 impl Media {
     /// Empty, but for who the node is.
     fn blank(identity: Identity) -> Self {
-        Self { disk: SimDisk::new(), engine: MemoryEngine::new(), identity: Arc::new(Mutex::new(identity)) }
+        let identity = Arc::new(Mutex::new(identity));
+        Self { disk: SimDisk::new(), engine: MemoryEngine::new(), identity, is_corrupt: false }
     }
 
     fn identity(&self) -> Identity {
@@ -127,6 +135,7 @@ pub struct Host {
     /// See [`Plan::keeps_seeds`].
     keeps_seeds: bool,
     may_move: bool,
+    serves_sql: bool,
     /// Whether its node is started with the cluster's token.
     invited: AtomicBool,
     /// Tells the clocks that move by themselves how far; each is of the boot that listens.
@@ -160,6 +169,7 @@ impl Host {
             boots: AtomicU64::new(0),
             keeps_seeds: plan.keeps_seeds,
             may_move: plan.may_move(index),
+            serves_sql: plan.kinds().any(|kind| kind.name == SQL),
             media: Mutex::new(Media::blank(Identity::fresh(InstanceId(seed | 1)))),
             memory: SimMemory::default(),
             panics: AtomicU64::new(0),
@@ -196,12 +206,22 @@ impl Host {
         *media = Media::blank(aside.unwrap_or(Identity::fresh(instance)));
     }
 
+    /// Flips a bit in the log of the machine, which is off.
+    ///
+    /// # Errors
+    /// When the log cannot be read.
+    pub fn corrupt_log(&self) -> io::Result<()> {
+        let mut media = self.media();
+        media.is_corrupt = corruption::flip_log_bit(&media.disk, self.seed)?;
+        Ok(())
+    }
+
     /// What is on the machine's disk now, be it that its node runs.
     pub fn copy_disk(&self) -> DiskCopy {
         let media = self.media();
         let disk = media.disk.copy(self.seed.rotate_left(23));
         let identity = Arc::new(Mutex::new(media.identity()));
-        DiskCopy(Media { disk, engine: media.engine.copy(), identity })
+        DiskCopy(Media { disk, engine: media.engine.copy(), identity, is_corrupt: media.is_corrupt })
     }
 
     /// Puts a disk with this on it in the place of the machine's, which is off.
@@ -290,6 +310,11 @@ impl Host {
         self.there.send_replace(true);
     }
 
+    /// From its next boot on, the machine starts no node.
+    pub fn depart(&self) {
+        self.there.send_replace(false);
+    }
+
     /// Boots the node and runs it until it fails.
     ///
     /// # Errors
@@ -301,6 +326,13 @@ impl Host {
         // The sender is this host's.
         let _ = self.there.subscribe().wait_for(|there| *there).await;
         let why = match node::start(self.options(boot)).await {
+            Ok(_) if self.media().is_corrupt => {
+                return Err(format!("{} started with a corrupt log", self.name).into());
+            }
+            Err(error) if self.media().is_corrupt => {
+                tracing::info!(host = self.name, %error, "the node refuses its corrupt log");
+                return std::future::pending().await;
+            }
             Ok(node) => {
                 tracing::info!(host = self.name, boot, node = %node.node(), "booted");
                 node.failed().await.message
@@ -324,7 +356,7 @@ impl Host {
     }
 
     fn options(&self, boot: u64) -> NodeOptions {
-        let Media { disk, engine, identity } = self.media().clone();
+        let Media { disk, engine, identity, .. } = self.media().clone();
         NodeOptions {
             config: self.config(boot),
             net: Arc::new(SimNet { weather: self.weather.clone() }),
@@ -365,7 +397,8 @@ impl Host {
         config.native.addr = format!("{}:{NATIVE_PORT}", self.name);
         config.peer.addr = self.doors.of(self.index);
         config.http.addr = format!("{}:{HTTP_PORT}", self.name);
-        config.postgres.addr = "off".to_owned();
+        config.postgres.addr =
+            if self.serves_sql { format!("{}:{POSTGRES_PORT}", self.name) } else { "off".to_owned() };
         config.node.replication = self.replication;
         self.settings[(self.index + boot as usize) % self.settings.len()].apply(&mut config);
         config

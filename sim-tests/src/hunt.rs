@@ -1,5 +1,6 @@
 //! Plants one fault after the other and lets many seeds look for each: what a simulation is worth.
 
+use crate::scenario::STORM;
 use crate::sweep::Sweep;
 use std::ops::Range;
 use std::process::ExitCode;
@@ -24,26 +25,46 @@ const SCENARIOS: [(Planted, &str); 15] = [
     (Planted::OldMapTaken, "old_map"),
 ];
 
-/// Prints for every fault that can be planted how many seeds of the sweep's scenario, or of that which looks for it, it takes
-/// to find it. Success when all were found.
-pub fn run(sweep: &Sweep, seeds: &Range<u64>) -> ExitCode {
-    let mut all = true;
-    // No simulated node has an engine on disk: power cuts look for that one.
-    for (name, fault) in PLANTED.iter().filter(|(_, fault)| *fault != Planted::EngineWithoutSync) {
-        let sweep = Sweep { scenario: scenario(*fault, &sweep.scenario), ..sweep.clone() };
-        let found = match sweep.hunt(name, seeds.clone()) {
-            Ok(found) => found,
-            Err(code) => return code,
-        };
-        all &= !found.is_empty();
-        println!("planted    {name}, {}: {}", sweep.scenario, told(&found, seeds));
-    }
-    ExitCode::from(u8::from(!all))
+/// Whether the simulation runs the code in which this fault is planted. No simulated node has an engine on disk.
+pub fn is_simulated(fault: Planted) -> bool {
+    fault != Planted::EngineWithoutSync
 }
 
-fn scenario(fault: Planted, otherwise: &str) -> String {
-    let own = SCENARIOS.iter().find(|(of, _)| *of == fault);
-    own.map_or(otherwise, |(_, scenario)| scenario).to_owned()
+/// The faults that can be planted: the one of this name, or all.
+///
+/// # Errors
+/// In a release build, and for a name that is unknown or has no effect in a simulation.
+pub fn plantable(only: Option<&str>) -> Result<Vec<(&'static str, Planted)>, String> {
+    if !cfg!(debug_assertions) {
+        return Err("a release build cannot plant faults; use a debug build (just simulate)".to_owned());
+    }
+    let is_wanted = |name| only.is_none_or(|only| only == name);
+    let faults: Vec<_> =
+        PLANTED.iter().copied().filter(|&(name, fault)| is_simulated(fault) && is_wanted(name)).collect();
+    match only {
+        Some(name) if faults.is_empty() => Err(format!("no such planted fault: {name} (see --list)")),
+        _ => Ok(faults),
+    }
+}
+
+/// Plants each fault, or `only` this one, and prints how many seeds violate an invariant. Succeeds if all faults were found.
+///
+/// # Errors
+/// Those of [`plantable`], and when a run does not start.
+pub fn run(sweep: &Sweep, only: Option<&str>, seeds: &Range<u64>) -> Result<ExitCode, String> {
+    let mut all = true;
+    for (name, fault) in plantable(only)? {
+        let scenario = scenario(fault);
+        let arguments = vec![format!("--scenario={scenario}"), format!("--plant={name}")];
+        let (found, tried) = Sweep { arguments, ..sweep.clone() }.violating(seeds.clone())?;
+        all &= !found.is_empty();
+        println!("planted    {name}, {scenario}: {}", told(&found, &(seeds.start..seeds.start + tried)));
+    }
+    Ok(ExitCode::from(u8::from(!all)))
+}
+
+fn scenario(fault: Planted) -> &'static str {
+    SCENARIOS.iter().find(|(of, _)| *of == fault).map_or(STORM, |(_, scenario)| scenario)
 }
 
 fn told(found: &[u64], seeds: &Range<u64>) -> String {

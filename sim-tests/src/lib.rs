@@ -18,7 +18,9 @@
 
 pub mod clock;
 pub mod cluster;
+pub mod corruption;
 pub mod coverage;
+pub mod draw;
 pub mod entries;
 pub mod fault;
 pub mod history;
@@ -27,13 +29,16 @@ pub mod hunt;
 pub mod invariant;
 pub mod listen;
 pub mod liveness;
+pub mod membership;
 pub mod net;
 pub mod observe;
+pub mod outage;
 pub mod park;
 pub mod plan;
 pub mod run;
 pub mod scenario;
 pub mod settings;
+pub mod steps;
 pub mod sweep;
 pub mod trace;
 pub mod watchdog;

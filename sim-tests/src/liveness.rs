@@ -7,7 +7,7 @@ use crate::workload::{Board, REGISTERS, register};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use trandb_client::{Client, ClusterView, Condition, Error, NodeView};
+use trandb_client::{Client, ClusterView, Condition, Error, ErrorCode, NodeView};
 
 /// How long a cluster may take to form, or to be whole again after a fault.
 const WHOLE_MAX: Duration = Duration::from_secs(20);
@@ -21,10 +21,15 @@ const TAKE_OVER_MAX: Duration = Duration::from_secs(5);
 /// How long transactions may hold something after their clients have ended and all is well: a lease, and whoever then looks.
 const HELD_MAX: Duration = Duration::from_secs(10);
 
+/// How long a node that was cut off may take to know that it is: its leases and its peers' heartbeats end first.
+pub const CUT_OFF_KNOWN: Duration = Duration::from_millis(1_500);
+
 /// Asks nodes whether all is well.
 pub struct Liveness {
     /// One per node that is to be a member.
     clients: Vec<Client>,
+    /// How many of these nodes are members at the end.
+    members: usize,
     partitions: usize,
     board: Board,
 }
@@ -37,7 +42,7 @@ impl Liveness {
     pub fn new(cluster: &Cluster, plan: &Plan, board: Board) -> Result<Self, Error> {
         let client = |node| cluster.client(node, plan.seed.wrapping_add(100 + node as u64));
         let clients = (0..cluster.nodes() - plan.strangers).map(client).collect::<Result<_, _>>()?;
-        Ok(Self { clients, partitions: plan.partitions as usize, board })
+        Ok(Self { clients, members: plan.members(), partitions: plan.partitions as usize, board })
     }
 
     /// Waits until every node sees every other and a leader of every partition, and all replicas are identical.
@@ -45,7 +50,7 @@ impl Liveness {
     /// # Errors
     /// What is still missing after `WHOLE_MAX`.
     pub async fn whole(&self, when: &str) -> turmoil::Result {
-        self.whole_of(self.clients.len(), when).await
+        self.whole_of(self.members, when).await
     }
 
     /// The same of a cluster that has so many nodes yet.
@@ -134,6 +139,14 @@ impl Liveness {
         }
     }
 
+    /// The cluster as this node sees it.
+    ///
+    /// # Errors
+    /// The client's.
+    pub async fn view(&self, node: usize) -> Result<ClusterView, Error> {
+        self.clients[node].cluster_status().await
+    }
+
     /// Ends all workloads. After that the cluster is whole, holds nothing, serves through every node, and is whole with that, too.
     ///
     /// # Errors
@@ -142,7 +155,7 @@ impl Liveness {
         self.board.stop();
         self.whole("at the end").await?;
         self.releases("at the end").await?;
-        self.serves((0..self.clients.len()).collect(), "at the end").await?;
+        self.serves((0..self.members).collect(), "at the end").await?;
         self.whole("after the last writes").await
     }
 
@@ -152,13 +165,19 @@ impl Liveness {
     /// What still does after `HELD_MAX`.
     pub async fn releases(&self, when: &str) -> turmoil::Result {
         let deadline = Instant::now() + HELD_MAX;
-        while let Some(held) = self.board.entries.held() {
+        loop {
+            // The partitions of a dropped keyspace are gone, with whatever they held.
+            let view = self.view(0).await;
+            let exists = |group| match &view {
+                Ok(view) => view.partitions.iter().any(|partition| u64::from(partition.id.0) == group),
+                Err(_) => true,
+            };
+            let Some(held) = self.board.entries.held(exists) else { return Ok(()) };
             if Instant::now() >= deadline {
                 return Err(format!("held for {HELD_MAX:?} {when}: {held}").into());
             }
             sleep(Duration::from_millis(50)).await;
         }
-        Ok(())
     }
 
     /// Every one of these nodes writes and reads every register.
@@ -166,17 +185,54 @@ impl Liveness {
     /// # Errors
     /// What it did not, after `TAKE_OVER_MAX`.
     pub async fn serves(&self, nodes: Vec<usize>, when: &str) -> turmoil::Result {
-        let deadline = Instant::now() + TAKE_OVER_MAX;
+        self.serves_since(Instant::now(), nodes, when).await
+    }
+
+    /// The same, with the time counted from the `failure`.
+    ///
+    /// # Errors
+    /// As [`Liveness::serves`].
+    pub async fn serves_since(&self, failure: Instant, nodes: Vec<usize>, when: &str) -> turmoil::Result {
+        let deadline = failure + TAKE_OVER_MAX;
         for node in nodes {
             for key in (0..REGISTERS).map(register) {
-                let mut attempts = 0;
+                let (mut attempts, mut began) = (0, Instant::now());
                 while let Err(error) = self.write_and_read(node, &key, when, attempts).await {
-                    if Instant::now() >= deadline {
+                    if began >= deadline {
                         let why = format!("n{} does not serve {key} {when}: {error}", node + 1);
                         return Err(why.into());
                     }
-                    attempts += 1;
+                    sleep(Duration::from_millis(10)).await;
+                    (attempts, began) = (attempts + 1, Instant::now());
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// This node neither writes nor reads any register, and says that it surely did not.
+    ///
+    /// # Errors
+    /// What it answered instead.
+    pub async fn refuses(&self, node: usize) -> turmoil::Result {
+        let (client, board) = (&self.clients[node], &self.board);
+        // One at a time would take long: each is refused only after a while.
+        let probes = (0..REGISTERS).map(register).map(|key| async move {
+            let value = bytes::Bytes::from(format!("refused by n{}", node + 1));
+            let wrote = board.put(client, &key, value, Condition::Any).await.map(drop);
+            let read = board.get(client, &key).await.map(drop);
+            (key, [("write", wrote), ("read", read)])
+        });
+        for (key, answers) in futures_util::future::join_all(probes).await {
+            for (what, answer) in answers {
+                let how = match answer {
+                    Err(error) if error.code == ErrorCode::Unavailable => continue,
+                    Err(error) => format!("failed with {error}"),
+                    Ok(()) => "succeeded".to_owned(),
+                };
+                return Err(
+                    format!("n{} should be unavailable, but a {what} of {key} {how}", node + 1).into()
+                );
             }
         }
         Ok(())

@@ -7,6 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tracing::Event;
 use tracing::field::{Field, Visit};
 
+/// What a leader logs when it has changed the members of its group.
+pub const MEMBERSHIP_CHANGED: &str = "membership changed";
+
 /// Lines kept for a run that stands still.
 const LAST_LINES: usize = 20;
 

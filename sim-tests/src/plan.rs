@@ -1,20 +1,17 @@
 //! What a seed decides before the simulation starts.
 
-use crate::fault::{FAULTS, Fault, Lane, Strike};
-use crate::host::GROUP;
-use crate::settings::{Settings, pick};
+use crate::fault::{Fault, Lane, Strike};
+use crate::settings::Settings;
+use crate::steps::Step;
 use crate::weather::Climate;
 use crate::workload::{Kind, WORKLOADS};
-use bytes::Bytes;
+use clap::ValueEnum;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
-use trandb_client::{Compression, KeyKind, KeyspaceSettings, NewKeyspace, Placement};
-
-/// The workload of most plans: it reads most often from leaders, and a stale read shows nowhere else as soon.
-const REGISTER: &str = "register";
+use trandb_client::NewKeyspace;
 
 /// Nodes of a cluster at the most.
 pub const NODES_MAX: usize = 7;
@@ -57,6 +54,18 @@ pub struct Plan {
     pub strangers: usize,
     /// A machine that loses its disk for good meanwhile, if any.
     pub loss: Option<Loss>,
+    /// Whether the storm lasts until the nodes that joined are voters.
+    pub awaits_votes: bool,
+    /// How long after the last join the last node is shut off and removed, if it is.
+    pub removal: Option<Duration>,
+    /// Whether a node crashes soon after the membership of a group has changed.
+    pub crashes_after_changes: bool,
+    /// Periods in which clients send nothing.
+    pub quiet: Option<Quiet>,
+    /// A single failure after the faults, during which the cluster must serve.
+    pub outage: Option<Outage>,
+    /// The steps of a scenario file.
+    pub steps: Vec<Step>,
     /// Whether nodes are started with the seeds of the first day for ever, wherever those are meanwhile.
     pub keeps_seeds: bool,
     /// What goes wrong all the while.
@@ -76,8 +85,63 @@ pub struct Loss {
     pub after: Duration,
     /// How long the machine is off.
     pub lasts: Duration,
-    /// Whether the new disk knows the node's cluster, as one does after `trandb-node --repair`.
-    pub repaired: bool,
+    /// How the disk is lost.
+    pub fate: DiskFate,
+}
+
+/// How a disk is lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DiskFate {
+    /// An empty disk takes its place.
+    Replaced,
+    /// It is emptied as by `trandb-node --repair`, which keeps the identity of the cluster.
+    Repaired,
+    /// A bit of its log flips. The node must refuse to start, and is then repaired.
+    Corrupted,
+}
+
+/// Clients alternate between work and rest. Constant load hides faults in state that is saved only along with writes.
+#[derive(Debug, Clone, Copy)]
+pub struct Quiet {
+    /// How long they work.
+    pub busy: Duration,
+    /// How long they rest.
+    pub idle: Duration,
+}
+
+/// A single failure that leaves every group a majority.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    /// The link between two nodes is cut.
+    Link,
+    /// The same in one direction.
+    OneWayLink,
+    /// A node is cut off from all others.
+    Isolation,
+    /// A node loses its power.
+    Crash,
+}
+
+/// A part of a storm that can be left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Part {
+    /// Periods in which clients send nothing.
+    Quiet,
+    /// The wait until new nodes are voters.
+    Votes,
+    /// The removal of a node.
+    Removal,
+    /// Crashes after membership changes.
+    CrashesAfterChanges,
+    /// The final failure during which service is checked.
+    Outage,
+}
+
+impl Part {
+    /// The command-line flag that leaves it out.
+    pub fn flag(self) -> String {
+        format!("--without={}", self.to_possible_value().expect("no part is hidden").get_name())
+    }
 }
 
 /// A fault of a plan.
@@ -114,75 +178,17 @@ impl Plan {
             joins: Vec::new(),
             strangers: 0,
             loss: None,
+            awaits_votes: false,
+            removal: None,
+            crashes_after_changes: false,
+            quiet: None,
+            outage: None,
+            steps: Vec::new(),
             keeps_seeds: false,
             climate: Climate::default(),
             faults: Vec::new(),
             limit: Duration::from_secs(90),
         }
-    }
-
-    /// The seed's plan: everything in it is drawn.
-    pub fn draw(seed: u64) -> Self {
-        let mut random = StdRng::seed_from_u64(seed);
-        let latency_max = Duration::from_millis(random.random_range(2..=8));
-        let partitions = random.random_range(2..=5);
-        // Three is what most people run, and the smallest that survives anything.
-        let nodes = pick(&mut random, &[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
-        // As far apart as clocks that are looked after, or as those that are not.
-        let apart_ms = pick(&mut random, &[300, 4_000]);
-        let workloads = loop {
-            let share = |place: usize| if WORKLOADS[place].name == REGISTER { 0.75 } else { 0.3 };
-            let drawn = (0..WORKLOADS.len()).filter(|&place| random.random_bool(share(place)));
-            let drawn: Vec<usize> = drawn.collect();
-            if !drawn.is_empty() {
-                break drawn;
-            }
-        };
-        let mut plan = Self {
-            seed,
-            nodes,
-            partitions,
-            replication: pick(&mut random, &[1, 3, 3, 3, 5]),
-            settings: vec![Settings::draw(&mut random)],
-            latency_min: Duration::from_millis(1),
-            latency_max,
-            clocks_ms: (0..nodes).map(|_| random.random_range(-apart_ms..=apart_ms)).collect(),
-            workloads,
-            keyspace: None,
-            // Clients of one node alone never see what another one says.
-            clients: pick(&mut random, &[1, 2, 3, 3, 3]).min(nodes),
-            patience: Duration::from_millis(pick(&mut random, &[200, 500, 2_000])),
-            joins: Vec::new(),
-            strangers: 0,
-            loss: None,
-            keeps_seeds: false,
-            climate: Climate::default(),
-            faults: draw_faults(&mut random, nodes),
-            limit: Duration::from_secs(150),
-            // None, a good disk and a bad one.
-            sync_max: Duration::from_millis(pick(&mut random, &[0, 4, 4, 20])),
-        };
-        let joining = pick(&mut random, &[0, 0, 1, 2, nodes]).min(nodes - 1);
-        plan.joins = (0..joining).map(|_| Duration::from_millis(random.random_range(50..2_500))).collect();
-        // Whoever is there from the beginning.
-        plan.clients = plan.clients.min(plan.founders());
-        // Fewer replicas do not outlive one of their disks, nor do fewer founders know that there is a cluster.
-        if plan.founders() >= 3 && plan.replication >= 3 && random.random_bool(0.4) {
-            plan.loss = Some(Loss {
-                node: random.random_range(0..plan.founders()),
-                after: Duration::from_millis(random.random_range(50..6_000)),
-                lasts: Duration::from_millis(random.random_range(5..2_500)),
-                repaired: random.random_bool(0.3),
-            });
-        }
-        if random.random_bool(0.2) {
-            let more = random.random_range(1..=2);
-            plan.settings.extend((0..more).map(|_| Settings::draw(&mut random)));
-        }
-        plan.keeps_seeds = random.random_bool(0.5);
-        plan.climate = Climate::draw(&mut random);
-        plan.keyspace = draw_keyspace(&mut random);
-        plan
     }
 
     /// Leaves out the faults in these places, as a shorter plan that may fail as well.
@@ -194,13 +200,25 @@ impl Plan {
         });
     }
 
-    /// Has all faults of the plan be this one; none where the cluster is too small for it.
-    pub fn only_fault(&mut self, fault: Fault) {
-        if self.nodes < fault.nodes_min {
-            self.faults.clear();
+    /// Leaves out a part.
+    pub fn without(&mut self, part: Part) {
+        match part {
+            Part::Quiet => self.quiet = None,
+            Part::Votes => self.awaits_votes = false,
+            Part::Removal => self.removal = None,
+            Part::CrashesAfterChanges => self.crashes_after_changes = false,
+            Part::Outage => self.outage = None,
         }
-        for planned in &mut self.faults {
-            planned.fault = fault;
+    }
+
+    /// Whether the plan has a part.
+    pub fn has(&self, part: Part) -> bool {
+        match part {
+            Part::Quiet => self.quiet.is_some(),
+            Part::Votes => self.awaits_votes,
+            Part::Removal => self.removal.is_some(),
+            Part::CrashesAfterChanges => self.crashes_after_changes,
+            Part::Outage => self.outage.is_some(),
         }
     }
 
@@ -222,6 +240,11 @@ impl Plan {
         self.nodes - self.joins.len() - self.strangers
     }
 
+    /// Nodes that are members at the end: the first ones.
+    pub fn members(&self) -> usize {
+        self.nodes - self.strangers - usize::from(self.removal.is_some())
+    }
+
     /// The plan's workloads.
     pub fn kinds(&self) -> impl Iterator<Item = &'static Kind> {
         self.workloads.iter().map(|&place| &WORKLOADS[place])
@@ -231,56 +254,6 @@ impl Plan {
     pub fn lane(&self, lane: Lane) -> Vec<Planned> {
         self.faults.iter().filter(|planned| planned.fault.lane == lane).cloned().collect()
     }
-}
-
-/// The keyspace that everybody has in half of the plans; in the others one that is placed in some other way.
-fn draw_keyspace(random: &mut StdRng) -> Option<NewKeyspace> {
-    let range = Placement::Range;
-    let mut directory = BTreeMap::new();
-    let (placement, bounds, replicas): (_, &[&str], _) = match random.random_range(0..10) {
-        0 => (Placement::Hash, &[], None),
-        1 => (Placement::Hash, &[], Some(3)),
-        // Workloads name their keys like this: each then lies in one partition.
-        2 => (Placement::Prefix(b'-'), &[], None),
-        3 => (range, &[], None),
-        4 => (range, &["d", "register-3", "s"], None),
-        5 => {
-            directory.insert("register-".to_owned(), GROUP.to_owned());
-            (Placement::Directory, &["s"], None)
-        }
-        _ => return None,
-    };
-    // Those that have partitions of their own, and one that has not.
-    let is_compressed = replicas.is_some() || bounds.len() > 1 || placement == Placement::Prefix(b'-');
-    Some(NewKeyspace {
-        name: "storm".to_owned(),
-        placement,
-        keys: KeyKind::Text,
-        compression: if is_compressed { Compression::Lz4 } else { Compression::None },
-        bounds: bounds.iter().map(|bound| Bytes::from_static(bound.as_bytes())).collect(),
-        settings: KeyspaceSettings { replicas, directory, ..KeyspaceSettings::default() },
-    })
-}
-
-/// Any faults in one half of the plans; in the other one or two kinds of them, again and again. Some bugs want the same
-/// thing several times, and are hidden where everything else goes wrong as well (Groce et al., Swarm Testing, 2012).
-fn draw_faults(random: &mut StdRng, nodes: usize) -> Vec<Planned> {
-    let mut possible: Vec<Fault> = FAULTS.iter().copied().filter(|fault| fault.nodes_min <= nodes).collect();
-    let kinds = pick(random, &[possible.len(), possible.len(), 2, 1]);
-    while possible.len() > kinds {
-        possible.swap_remove(random.random_range(0..possible.len()));
-    }
-    (0..random.random_range(1..=5))
-        .map(|_| Planned {
-            fault: pick(random, &possible),
-            strike: Strike {
-                node: random.random_range(0..nodes),
-                lasts: Duration::from_millis(random.random_range(100..3_500)),
-                random: random.random(),
-            },
-            after: Duration::from_millis(random.random_range(100..1_500)),
-        })
-        .collect()
 }
 
 impl fmt::Display for Plan {
@@ -325,9 +298,24 @@ impl fmt::Display for Plan {
         if self.keeps_seeds {
             write!(f, "\nseeds      are those of the first day")?;
         }
-        if let Some(Loss { node, after, lasts, repaired }) = self.loss {
-            let how = if repaired { "repaired" } else { "replaced" };
+        if let Some(Loss { node, after, lasts, fate }) = self.loss {
+            let how = format!("{fate:?}").to_lowercase();
             write!(f, "\ndisk       of n{} is {how} after {after:?}, within {lasts:?}", node + 1)?;
+        }
+        if self.awaits_votes {
+            write!(f, "\nvotes      of new nodes are waited for")?;
+        }
+        if let Some(after) = self.removal {
+            write!(f, "\nremoval    of n{} after {after:?}", self.nodes)?;
+        }
+        if self.crashes_after_changes {
+            write!(f, "\ncrashes    follow membership changes")?;
+        }
+        if let Some(Quiet { busy, idle }) = self.quiet {
+            write!(f, "\nquiet      for {idle:?} after each {busy:?}")?;
+        }
+        if let Some(outage) = self.outage {
+            write!(f, "\noutage     {outage:?}, at the end")?;
         }
         if self.climate != Climate::default() {
             write!(f, "\nweather    {}", self.climate)?;

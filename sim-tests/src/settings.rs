@@ -7,7 +7,7 @@ use std::fmt;
 use trandb_runtime::config::Config;
 
 /// Settings that a seed draws.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     checkpoint_interval_ms: u64,
     checkpoint_log_bytes: u64,
@@ -44,6 +44,16 @@ impl Default for Settings {
 }
 
 impl Settings {
+    /// The defaults of a real node.
+    pub fn shipped() -> Self {
+        let storage = Config::default().storage;
+        Self {
+            checkpoint_interval_ms: storage.checkpoint_interval_ms,
+            wal_segment_bytes: storage.wal_segment_bytes,
+            ..Self::default()
+        }
+    }
+
     /// The default ones, but for heartbeats and elections: shortest and longest timeout.
     pub fn with_raft(raft_ms: (u64, u64, u64)) -> Self {
         Self { raft_ms, ..Self::default() }

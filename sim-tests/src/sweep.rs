@@ -1,5 +1,6 @@
 //! Many seeds, each in a process of its own, and the shortest plan of one that fails.
 
+use clap::ValueEnum;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
 use std::ops::Range;
@@ -7,7 +8,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use crate::coverage::FAULT;
-use crate::plan::Plan;
+use crate::plan::{Part, Plan};
 use crate::weather::Climate;
 
 /// Between two looks at the processes that run.
@@ -16,34 +17,65 @@ const LOOK: Duration = Duration::from_millis(10);
 /// What a run prints before the number of times that it took a rare path.
 pub const COVERED: &str = "covered    ";
 
+/// Exit code of a run that found a violation.
+pub const VIOLATED: u8 = 1;
+
+/// Exit code for a wrong command line, scenario file or environment.
+pub const USAGE: u8 = 2;
+
 /// What to run, but for the seed.
 #[derive(Debug, Clone)]
 pub struct Sweep {
-    /// The scenario.
-    pub scenario: String,
     /// Processes at a time.
     pub jobs: usize,
     /// Start no other seed after one that failed.
     pub fail_fast: bool,
-    /// Further arguments for each.
+    /// The arguments of each run.
     pub arguments: Vec<String>,
+}
+
+/// How a run ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    /// Every check passed.
+    Held,
+    /// An invariant was violated.
+    Violated,
+    /// The simulation did not start.
+    Refused,
+    /// The simulation hung or was killed before it could judge.
+    Aborted,
+}
+
+impl Verdict {
+    fn of(exit_code: Option<i32>) -> Self {
+        match exit_code.and_then(|code| u8::try_from(code).ok()) {
+            Some(0) => Self::Held,
+            Some(VIOLATED) => Self::Violated,
+            Some(USAGE) => Self::Refused,
+            _ => Self::Aborted,
+        }
+    }
 }
 
 /// One seed's end.
 struct Ended {
     seed: u64,
-    ok: bool,
+    verdict: Verdict,
     output: String,
 }
 
 impl Sweep {
     /// Runs all these seeds, shows what failed and what was covered. Success when none failed.
-    pub fn run(&self, seeds: Range<u64>) -> ExitCode {
+    ///
+    /// # Errors
+    /// When a run does not start.
+    pub fn run(&self, seeds: Range<u64>) -> Result<ExitCode, String> {
         let began = uptime();
         let total = seeds.end - seeds.start;
         let (mut done, mut failed) = (0u64, Vec::new());
         let (mut covered, mut simulated) = (BTreeMap::<String, (u64, u64)>::new(), 0f64);
-        let started = self.each(seeds, |ended| {
+        self.each(seeds, |ended| {
             done += 1;
             simulated += seconds(&ended.output);
             for (path, count) in paths(&ended.output) {
@@ -51,7 +83,7 @@ impl Sweep {
                 *times += count;
                 *runs += u64::from(count > 0);
             }
-            if !ended.ok {
+            if ended.verdict != Verdict::Held {
                 println!("\nseed {} failed:\n{}", ended.seed, ended.output);
                 failed.push(ended.seed);
             }
@@ -60,10 +92,7 @@ impl Sweep {
                 let _ = std::io::stderr().flush();
             }
             failed.is_empty() || !self.fail_fast
-        });
-        if let Err(code) = started {
-            return code;
-        }
+        })?;
         let wall = (uptime() - began).max(f64::EPSILON);
         println!(
             "\n{done} seeds, {} failed, {simulated:.0} simulated seconds in {wall:.0} s: {:.1} times as fast",
@@ -81,98 +110,116 @@ impl Sweep {
             let rate = *times as f64 / wall;
             println!("{COVERED}{path}: {times} times, {rate:.1} a second, in {runs} runs");
         }
-        for seed in &failed {
-            let more = self.arguments.join(" ");
-            println!("again with: trandb-sim --scenario {} --seed {seed} {more}", self.scenario);
+        for &seed in &failed {
+            println!("again with: {}", self.command(seed));
         }
-        ExitCode::from(u8::from(!failed.is_empty()))
+        Ok(ExitCode::from(u8::from(!failed.is_empty())))
     }
 
-    /// Plants this fault and runs all these seeds; answers those that found it, in order.
+    /// The command line that runs one seed.
+    pub fn command(&self, seed: u64) -> String {
+        format!("trandb-sim --seed {seed} {}", self.arguments.join(" "))
+    }
+
+    /// Runs these seeds. Returns those that violated an invariant, in order, and how many were run.
     ///
     /// # Errors
-    /// The exit code when a run cannot be started.
-    pub fn hunt(&self, planted: &str, seeds: Range<u64>) -> Result<Vec<u64>, ExitCode> {
-        let mut sweep = self.clone();
-        sweep.arguments.push(format!("--plant={planted}"));
-        let mut found = Vec::new();
-        sweep.each(seeds, |ended| {
-            found.extend((!ended.ok).then_some(ended.seed));
-            true
+    /// When a run does not start.
+    pub fn violating(&self, seeds: Range<u64>) -> Result<(Vec<u64>, u64), String> {
+        let (mut found, mut tried) = (Vec::new(), 0);
+        self.each(seeds, |ended| {
+            tried += 1;
+            match ended.verdict {
+                Verdict::Violated => found.push(ended.seed),
+                Verdict::Aborted => eprintln!("warning: no verdict from {}", self.command(ended.seed)),
+                Verdict::Held | Verdict::Refused => {}
+            }
+            found.is_empty() || !self.fail_fast
         })?;
         found.sort_unstable();
-        Ok(found)
+        Ok((found, tried))
     }
 
-    /// Runs all these seeds and hands on how each ended, which says whether to start more.
+    /// Runs these seeds and passes each result to `ended`, which returns whether to start more.
     #[allow(clippy::disallowed_methods, reason = "waits for processes, outside of any simulation")]
-    fn each(&self, seeds: Range<u64>, mut ended: impl FnMut(Ended) -> bool) -> Result<(), ExitCode> {
-        let (mut next, mut end) = (seeds.start, seeds.end);
+    fn each(
+        &self,
+        seeds: impl IntoIterator<Item = u64>,
+        mut ended: impl FnMut(Ended) -> bool,
+    ) -> Result<(), String> {
         let mut running: Vec<(u64, Child, std::fs::File)> = Vec::new();
-        while next < end || !running.is_empty() {
-            while running.len() < self.jobs.max(1) && next < end {
-                match self.start(next, &[]) {
-                    Ok((child, output)) => running.push((next, child, output)),
-                    Err(error) => {
-                        eprintln!("error: cannot start a run: {error}");
-                        return Err(ExitCode::from(2));
-                    }
+        let (mut seeds, mut goes_on, mut error) = (seeds.into_iter(), true, None);
+        loop {
+            while goes_on
+                && error.is_none()
+                && running.len() < self.jobs
+                && let Some(seed) = seeds.next()
+            {
+                match self.start(seed) {
+                    Ok((child, output)) => running.push((seed, child, output)),
+                    Err(why) => error = Some(format!("cannot start a run: {why}")),
                 }
-                next += 1;
+            }
+            if running.is_empty() {
+                return error.map_or(Ok(()), Err);
             }
             match take_ended(&mut running) {
-                Some(one) => end = if ended(one) { end } else { next },
+                Some(Ended { seed, verdict: Verdict::Refused, output }) => {
+                    error = Some(format!("{} did not start: {}", self.command(seed), output.trim()));
+                }
+                Some(one) => goes_on &= ended(one),
                 None => std::thread::sleep(LOOK),
             }
         }
-        Ok(())
     }
 
     /// Leaves out of a failing seed's plan what it fails without.
     ///
     /// One fault or workload after the other is left out for good if the rest still fails. Leaving one out changes
     /// all that comes after it, so what remains may fail in another way; but it fails.
-    pub fn minimise(&self, seed: u64, plan: &Plan) -> ExitCode {
-        let mut without = Vec::new();
-        let Some(mut last) = self.fails(seed, &without) else {
+    ///
+    /// # Errors
+    /// When a run does not start.
+    pub fn minimise(&self, plan: &Plan, is_storm: bool) -> Result<ExitCode, String> {
+        let seed = plan.seed;
+        let Some(mut last) = self.fails(seed)? else {
             println!("seed {seed} does not fail");
-            return ExitCode::SUCCESS;
+            return Ok(ExitCode::SUCCESS);
         };
-        for part in parts(plan) {
-            without.push(part);
-            match self.fails(seed, &without) {
+
+        let mut shortest = self.clone();
+        let mut parts = if is_storm { storm_parts(plan) } else { Vec::new() };
+        parts.extend(plan.kinds().map(|kind| format!("--without-workload={}", kind.name)));
+        for part in parts {
+            shortest.arguments.push(part);
+            match shortest.fails(seed)? {
                 Some(output) => last = output,
-                None => drop(without.pop()),
+                None => drop(shortest.arguments.pop()),
             }
         }
         print!("{last}");
-        println!("shortest   trandb-sim --scenario {} --seed {seed} {}", self.scenario, without.join(" "));
-        ExitCode::FAILURE
+        println!("shortest   {}", shortest.command(seed));
+        Ok(ExitCode::from(VIOLATED))
     }
 
     /// What a run printed, if it failed.
-    #[allow(clippy::disallowed_methods, reason = "waits for a process, outside of any simulation")]
-    fn fails(&self, seed: u64, without: &[String]) -> Option<String> {
-        let (child, output) = self.start(seed, without).ok()?;
-        let mut running = vec![(seed, child, output)];
-        loop {
-            match take_ended(&mut running) {
-                Some(ended) => return (!ended.ok).then_some(ended.output),
-                None => std::thread::sleep(LOOK),
-            }
-        }
+    fn fails(&self, seed: u64) -> Result<Option<String>, String> {
+        let mut output = None;
+        self.each([seed], |ended| {
+            output = (ended.verdict != Verdict::Held).then_some(ended.output);
+            true
+        })?;
+        Ok(output)
     }
 
-    /// Starts a run that leaves out these parts of its plan.
-    fn start(&self, seed: u64, without: &[String]) -> std::io::Result<(Child, std::fs::File)> {
+    fn start(&self, seed: u64) -> std::io::Result<(Child, std::fs::File)> {
         // A file takes any amount of output; a pipe would have to be read meanwhile.
         let path = std::env::temp_dir().join(format!("trandb-sim-{}-{seed}", std::process::id()));
         let output = std::fs::File::create_new(&path)?;
         let reader = std::fs::File::open(&path)?;
         std::fs::remove_file(&path)?;
         let child = Command::new(std::env::current_exe()?)
-            .args(["--scenario", &self.scenario, "--seed", &seed.to_string()])
-            .args(without)
+            .args(["--seed", &seed.to_string()])
             .args(&self.arguments)
             .stdout(Stdio::from(output.try_clone()?))
             .stderr(Stdio::from(output))
@@ -181,14 +228,14 @@ impl Sweep {
     }
 }
 
-/// What can be left out of a plan, as the arguments that do it.
-fn parts(plan: &Plan) -> Vec<String> {
+/// What can be left out of a storm besides workloads, as the arguments that do it.
+fn storm_parts(plan: &Plan) -> Vec<String> {
     let faults = (0..plan.faults.len()).rev().map(|place| format!("--without-fault={place}"));
     let joins = (!plan.joins.is_empty()).then(|| "--without-joins".to_owned());
     let loss = plan.loss.is_some().then(|| "--without-disk-loss".to_owned());
     let weather = (plan.climate != Climate::default()).then(|| "--without-weather".to_owned());
-    let workloads = plan.kinds().map(|kind| format!("--without-workload={}", kind.name));
-    faults.chain(joins).chain(loss).chain(weather).chain(workloads).collect()
+    let others = Part::value_variants().iter().filter(|&&part| plan.has(part)).map(|part| part.flag());
+    faults.chain(others).chain(joins).chain(loss).chain(weather).collect()
 }
 
 /// A run that has ended, and is not among those that run any more.
@@ -199,7 +246,7 @@ fn take_ended(running: &mut Vec<(u64, Child, std::fs::File)>) -> Option<Ended> {
             let mut text = Vec::new();
             let _ = std::io::Read::read_to_end(&mut output, &mut text);
             let output = String::from_utf8_lossy(&text).into_owned();
-            return Some(Ended { seed, ok: status.success(), output });
+            return Some(Ended { seed, verdict: Verdict::of(status.code()), output });
         }
     }
     None
@@ -225,4 +272,20 @@ fn uptime() -> f64 {
 fn seconds(output: &str) -> f64 {
     let line = output.lines().find_map(|line| line.strip_prefix("elapsed    "));
     line.and_then(|line| line.split(' ').next()?.parse().ok()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::watchdog::HUNG;
+
+    #[test]
+    fn only_exit_code_one_is_a_violation() {
+        assert_eq!(Verdict::of(Some(0)), Verdict::Held);
+        assert_eq!(Verdict::of(Some(1)), Verdict::Violated);
+        assert_eq!(Verdict::of(Some(2)), Verdict::Refused);
+        for code in [Some(HUNG), Some(101), None] {
+            assert_eq!(Verdict::of(code), Verdict::Aborted);
+        }
+    }
 }

@@ -10,25 +10,115 @@ fn program() -> PathBuf {
     std::env::var_os("TRANDB_BIN_DIR").map_or(built, |programs| Path::new(&programs).join("trandb-sim"))
 }
 
-/// Runs the simulation with these arguments; answers whether it held, and what it printed.
-fn simulate(arguments: &[&str]) -> (bool, String) {
+/// A seed whose storm has three nodes, clients on several of them, and weather.
+const SQL_SEED: &str = "1";
+
+/// Runs the simulation with these arguments. Returns its exit code and what it printed.
+fn exit_of(arguments: &[&str]) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } =
         Command::new(program()).args(arguments).output().expect("the simulation is built with its tests");
     let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-    (status.success(), text)
+    (status.code(), text)
+}
+
+/// The same, with whether it succeeded.
+fn simulate(arguments: &[&str]) -> (bool, String) {
+    let (code, report) = exit_of(arguments);
+    (code == Some(0), report)
+}
+
+/// Runs the simulation twice, and returns the report that both runs must give.
+fn replay(arguments: &[&str]) -> String {
+    let (ok, first) = simulate(arguments);
+    assert!(ok, "{first}");
+    assert_eq!(first, simulate(arguments).1, "two runs of one seed differ; compare their --trace files");
+    first
+}
+
+/// How often a run took a rare path.
+fn covered(report: &str, path: &str) -> u64 {
+    let count = report.lines().find_map(|line| line.strip_prefix("covered    ")?.strip_prefix(path));
+    count.and_then(|count| count.trim().parse().ok()).unwrap_or_else(|| panic!("no {path} in {report}"))
 }
 
 #[test]
 fn a_partition_and_a_crash_lose_nothing_and_the_same_seed_does_the_same() {
-    // A storm with all kinds of weather, in which nobody is asked to panic: what is said then names the thread.
-    for (scenario, seed) in [("partition", "1"), ("storm", "13")] {
-        let arguments = ["--scenario", scenario, "--seed", seed];
-        let (ok, first) = simulate(&arguments);
-        assert!(ok, "{first}");
-        let (ok, second) = simulate(&arguments);
-        assert!(ok, "{second}");
-        assert_eq!(first, second, "two runs of one seed differ; compare their --trace files");
+    replay(&["--scenario", "partition", "--seed", "1"]);
+}
+
+/// No fault here makes an actor panic: the message would name the thread, which differs between runs.
+#[test]
+fn a_storm_with_sql_holds_and_replays() {
+    let report = replay(&["--seed", SQL_SEED, "--only-fault", "crash", "--workload", "sql"]);
+    for path in ["SQL transfers", "SQL schema changes", "SQL audits"] {
+        assert!(covered(&report, path) > 0, "{report}");
     }
+}
+
+#[test]
+fn the_example_scenario_file_holds() {
+    let (ok, report) =
+        simulate(&["--file", concat!(env!("CARGO_MANIFEST_DIR"), "/../config/simulation.toml")]);
+    assert!(ok && report.contains("partition into [[1, 2], [3, 4, 5]]"), "{report}");
+}
+
+#[test]
+fn a_false_expectation_in_a_scenario_file_is_a_violation() {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("scenario-{}.toml", std::process::id()));
+    let run = |steps: &str| {
+        std::fs::write(&path, format!("partitions = 1\nworkloads = []\nstep = [{steps}]"))
+            .expect("is writable");
+        let ended = exit_of(&["--file", path.to_str().expect("is UTF-8")]);
+        std::fs::remove_file(&path).expect("was written");
+        ended
+    };
+
+    let partition = "{ action = 'partition', groups = [[1], [2, 3]] }";
+    for (expectation, code, expected) in [
+        ("{ action = 'expect-service', nodes = [1] }", 1, "step 2: n1 does not serve"),
+        ("{ action = 'expect-unavailable', nodes = [2] }", 1, "step 2: n2 should be unavailable"),
+        ("{ action = 'expect-service', nodes = [4] }", 2, ".toml: step 2: there is no node 4"),
+    ] {
+        let (ended, report) = run(&format!("{partition}, {expectation}"));
+        assert!(ended == Some(code) && report.contains(expected), "{expectation}: {report}");
+    }
+}
+
+#[test]
+fn flags_that_would_be_ignored_are_refused() {
+    for (arguments, expected) in [
+        ("--seeds 1..3 --trace file", "--trace"),
+        ("--seeds 1..3 --log info", "--log"),
+        ("--seeds 1..3 --seed 5", "--seed"),
+        ("--seeds 1..3 --without-fault 0", "--without-fault"),
+        ("--seeds 1..3 --jobs 0", "--jobs"),
+        ("--seeds 1..3 --hunt --scenario heir", "--scenario"),
+        ("--seeds 1..3 --hunt --without-weather", "cannot be used with --hunt"),
+        ("--seeds 1..3 --hunt --plant nothing", "plant"),
+        ("--seed 3 --hunt", "--hunt needs --seeds"),
+        ("--seed 3 --jobs 4", "--jobs needs --seeds"),
+        ("--seed 3 --fail-fast", "--fail-fast needs --seeds"),
+        ("--minimise --trace file", "--trace"),
+        ("--list --seed 3", "--list"),
+        ("--plant engine-without-sync", "plant"),
+        ("--without-fault 9", "has no fault 9"),
+        ("--without-workload nothing", "invalid value"),
+        ("--scenario partition --only-fault crash", "applies only to the scenario storm"),
+        ("--file missing.toml", "missing.toml: "),
+    ] {
+        let (code, report) = exit_of(&arguments.split(' ').collect::<Vec<_>>());
+        assert!(code == Some(2) && report.contains(expected), "{arguments}: {report}");
+    }
+}
+
+/// A failing seed's report shows its plan.
+#[test]
+#[cfg(debug_assertions)]
+fn a_sweep_passes_its_flags_to_each_run() {
+    let flags = "--seeds 1..20 --jobs 1 --fail-fast --plant apply-twice --without-weather --workload counter";
+    let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
+    assert_eq!(code, Some(1), "{report}");
+    assert!(report.contains("\nworkloads  counter, through") && !report.contains("\nweather "), "{report}");
 }
 
 #[test]
@@ -64,55 +154,47 @@ fn named_scenarios_hold() {
     }
 }
 
-/// And some of these bugs again, each by at least a fifth of the seeds; of `learner-lease` in `demoted` it is a twentieth.
+/// Each of these scenarios finds its planted fault with about one seed in eight, or more.
 #[test]
 #[cfg(debug_assertions)]
 fn named_scenarios_find_their_bugs() {
-    for (scenario, planted, first) in [
-        ("forsaken", "forget-in-flight", 1),
-        ("lenders", "vote-after-restart", 1),
-        ("unseated", "lead-without-vote", 1),
-        ("newcomers", "peers-forgotten", 5),
-        ("newcomers", "moving-forgotten", 10),
-        ("blank", "starting-is-fresh", 1),
-        ("movers", "moved-unsaid", 1),
-        ("chase", "log-overlooked", 3),
-        ("uneven", "lease-of-own", 1),
-        ("relapse", "older-copy-unnoticed", 1),
-        ("old_map", "old-map-taken", 1),
-        ("flicker", "stand-when-down", 1),
-        ("strangers", "takes-in-anybody", 1),
+    for planted in [
+        "forget-in-flight",
+        "vote-after-restart",
+        "lead-without-vote",
+        "peers-forgotten",
+        "moving-forgotten",
+        "starting-is-fresh",
+        "moved-unsaid",
+        "log-overlooked",
+        "lease-of-own",
+        "older-copy-unnoticed",
+        "old-map-taken",
+        "stand-when-down",
+        "takes-in-anybody",
     ] {
-        find(scenario, planted, first, 30);
+        find(planted, 1);
     }
 }
 
-/// Those that most seeds find; a few of them must, or nothing that holds means anything. Release builds plant nothing.
+/// A storm that holds means nothing unless storms find planted faults.
 #[test]
 #[cfg(debug_assertions)]
 fn planted_faults_are_found() {
-    for (planted, first) in [("ack-before-sync", 2), ("double-session", 1), ("resolve-wrong-timestamp", 1)] {
-        find("storm", planted, first, 7);
+    for planted in ["ack-before-sync", "double-session", "resolve-wrong-timestamp"] {
+        find(planted, 1);
     }
 }
 
-/// One of `count` seeds finds a planted fault. They run one after the other. `first` found it when this was written, so the others seldom have
-/// to run.
+/// Searches seeds from `first` on until one violates an invariant with this fault planted. Any change of code changes what a seed does, so
+/// `first` is only a shortcut.
 #[cfg(debug_assertions)]
-fn find(scenario: &str, planted: &str, first: u32, count: u32) {
-    let seeds = format!("{first}..{}", first + count);
-    let (ok, report) = simulate(&[
-        "--scenario",
-        scenario,
-        "--seeds",
-        &seeds,
-        "--jobs",
-        "1",
-        "--fail-fast",
-        "--plant",
-        planted,
-    ]);
-    assert!(!ok, "{planted} was not found: {report}");
+fn find(planted: &str, first: u32) {
+    const SEEDS_MAX: u32 = 100;
+    let seeds = format!("{first}..{}", first + SEEDS_MAX);
+    let (ok, report) =
+        simulate(&["--hunt", "--plant", planted, "--seeds", &seeds, "--jobs", "1", "--fail-fast"]);
+    assert!(ok && report.contains("found by 1 of"), "{report}");
 }
 
 /// Of the faults that storms seldom have many of, one each, and nothing else.

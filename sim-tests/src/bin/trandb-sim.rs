@@ -1,166 +1,224 @@
-//! Runs simulations and says what came of them.
+//! Runs simulations and reports their results.
 
 use clap::Parser;
+use clap::builder::{PossibleValuesParser, RangedU64ValueParser};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, plant_named};
 use trandb_sim::coverage::Coverage;
 use trandb_sim::entries::Entries;
-use trandb_sim::fault::FAULTS;
+use trandb_sim::fault::{self, FAULTS};
 use trandb_sim::listen::Listeners;
 use trandb_sim::observe::Observer;
-use trandb_sim::park;
-use trandb_sim::plan::{NODES_MAX, Plan};
+use trandb_sim::plan::{NODES_MAX, Part, Plan};
 use trandb_sim::run::{Witnesses, run};
-use trandb_sim::scenario::{SCENARIOS, Scenario, find};
-use trandb_sim::sweep::{COVERED, Sweep};
+use trandb_sim::scenario::{SCENARIOS, STORM, Scenario, file, find};
+use trandb_sim::sweep::{COVERED, Sweep, USAGE, VIOLATED};
 use trandb_sim::trace::Trace;
-use trandb_sim::watchdog;
 use trandb_sim::weather::Climate;
-use trandb_sim::workload::WORKLOADS;
+use trandb_sim::workload::{WORKLOADS, places};
+use trandb_sim::{draw, hunt, park, watchdog};
 
 /// Faster than the system's, for many small things that live shortly. The server's (jemalloc) does not run under a simulated
 /// clock.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Simulates a whole cluster, its network, clocks and disks, as a seed decides. The same seed does the same.
+/// Simulates a whole cluster with its network, clocks and disks. The same seed gives the same run.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Arguments {
-    /// Decides everything.
-    #[arg(long, default_value_t = 1)]
+    /// The seed of every random choice.
+    #[arg(long, default_value_t = 1, conflicts_with = "seeds")]
     seed: u64,
-    /// Run all these seeds instead, each in a process of its own: FROM..TO, without TO itself.
+    /// Run these seeds, each in its own process. TO is excluded.
     #[arg(long, value_name = "FROM..TO", value_parser = seeds, conflicts_with = "minimise")]
     seeds: Option<Range<u64>>,
-    /// Processes at a time for `--seeds`.
-    #[arg(long, default_value_t = 2)]
-    jobs: usize,
-    /// Start no other seed after one that failed.
-    #[arg(long, requires = "seeds", conflicts_with = "hunt")]
+    /// Processes at a time for `--seeds` [default: 2].
+    #[arg(long, value_parser = RangedU64ValueParser::<usize>::new().range(1..=1024))]
+    jobs: Option<usize>,
+    /// Stop after the first seed that fails; with `--hunt`, after the first that finds each fault.
+    #[arg(long)]
     fail_fast: bool,
-    /// Look for what of its plan the failing seed fails without.
+    /// Find the smallest part of the seed's plan that still fails.
     #[arg(long)]
     minimise: bool,
-    /// What happens.
-    #[arg(long, default_value = SCENARIOS[0].name)]
+    /// A built-in scenario. `--list` names them.
+    #[arg(long, default_value = STORM)]
     scenario: String,
-    /// Leave this fault of the plan out, by its number.
-    #[arg(long, value_name = "NUMBER")]
-    without_fault: Vec<usize>,
-    /// Have every fault of the plan be this one.
+    /// Run the scenario in this TOML file. config/simulation.toml is an example.
+    #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
+    file: Option<PathBuf>,
+    /// Run this workload instead of the plan's. May be repeated.
+    #[arg(long, value_name = "NAME", value_parser = workload_names())]
+    workload: Vec<String>,
+    /// Leave out this workload.
+    #[arg(long, value_name = "NAME", value_parser = workload_names())]
+    without_workload: Vec<String>,
+    /// Replace every fault of a storm by this one.
     #[arg(long, value_name = "NAME")]
     only_fault: Option<String>,
-    /// Leave this workload of the plan out.
-    #[arg(long, value_name = "NAME")]
-    without_workload: Vec<String>,
-    /// Have all nodes of the plan be there from the beginning.
+    /// Leave out the storm's fault with this number.
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["seeds", "minimise"])]
+    without_fault: Vec<usize>,
+    /// Start all nodes of a storm together.
     #[arg(long)]
     without_joins: bool,
-    /// Have no machine of the plan lose its disk.
+    /// Lose or corrupt no disk in a storm.
     #[arg(long)]
     without_disk_loss: bool,
-    /// Have nothing go wrong but the faults of the plan.
+    /// Leave out a storm's small disturbances: lost segments, slow syncs and late messages.
     #[arg(long)]
     without_weather: bool,
-    /// Plant a fault in the nodes, to see it found; debug builds only. `--list` names them.
+    /// Leave out another part of a storm.
+    #[arg(long, value_name = "PART")]
+    without: Vec<Part>,
+    /// Plant a known fault in the nodes (debug builds only). `--list` names them.
     #[arg(long, value_name = "NAME")]
     plant: Option<String>,
-    /// Plant one fault after the other and say how many of `--seeds` find each; debug builds only.
-    #[arg(long, requires = "seeds", conflicts_with = "plant")]
+    /// Plant each known fault in turn, or the one of `--plant`, and count the seeds that find it (debug builds only).
+    #[arg(long, conflicts_with_all = ["scenario", "file", "workload", "without_workload"])]
     hunt: bool,
-    /// List the scenarios, faults and workloads.
-    #[arg(long)]
+    /// List the scenarios, workloads, faults and planted faults.
+    #[arg(long, exclusive = true)]
     list: bool,
-    /// Write every event to this file; two files of a seed that differ show where.
-    #[arg(long, value_name = "FILE")]
+    /// Write every event to this file.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "minimise"])]
     trace: Option<PathBuf>,
-    /// Show what nodes log, from this level on: error, warn, info, debug.
-    #[arg(long, value_name = "LEVEL")]
+    /// Show the nodes' logs from this level on: error, warn, info, debug.
+    #[arg(long, value_name = "LEVEL", conflicts_with_all = ["seeds", "minimise"])]
     log: Option<tracing::Level>,
 }
 
-/// Exit code of a run that found a violation.
-const VIOLATED: u8 = 1;
-/// Exit code of a wrong command line or environment.
-const USAGE: u8 = 2;
+impl Arguments {
+    /// The given flags that change a storm's plan.
+    fn storm_flags(&self) -> Vec<String> {
+        let switches = [
+            ("--without-joins", self.without_joins),
+            ("--without-disk-loss", self.without_disk_loss),
+            ("--without-weather", self.without_weather),
+        ];
+        let switches = switches.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());
+        switches
+            .chain(self.only_fault.iter().map(|name| format!("--only-fault={name}")))
+            .chain(self.without_fault.iter().map(|number| format!("--without-fault={number}")))
+            .chain(self.without.iter().map(|part| part.flag()))
+            .collect()
+    }
 
-fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    if arguments.list {
-        list();
-        return ExitCode::SUCCESS;
+    /// The sweep whose runs get the same scenario, plan and planted fault.
+    fn sweep(&self) -> Sweep {
+        let mut arguments = vec![match &self.file {
+            Some(path) => format!("--file={}", path.display()),
+            None => format!("--scenario={}", self.scenario),
+        }];
+        arguments.extend(self.plant.iter().map(|name| format!("--plant={name}")));
+        arguments.extend(self.workload.iter().map(|name| format!("--workload={name}")));
+        arguments.extend(self.without_workload.iter().map(|name| format!("--without-workload={name}")));
+        arguments.extend(self.storm_flags());
+        Sweep { jobs: self.jobs.unwrap_or(2), fail_fast: self.fail_fast, arguments }
     }
-    let Some(scenario) = find(&arguments.scenario) else {
-        eprintln!("error: no such scenario: {}", arguments.scenario);
-        return ExitCode::from(USAGE);
-    };
-    if let Some(name) = &arguments.plant
-        && !plant_named(name)
-    {
-        eprintln!("error: nothing of that name can be planted in this build: {name}");
-        return ExitCode::from(USAGE);
+
+    /// Refuses flags that would have no effect.
+    fn check(&self) -> Result<(), String> {
+        let need_seeds =
+            [("--jobs", self.jobs.is_some()), ("--fail-fast", self.fail_fast), ("--hunt", self.hunt)];
+        if let Some((flag, _)) = need_seeds.iter().find(|(_, is_set)| *is_set && self.seeds.is_none()) {
+            return Err(format!("{flag} needs --seeds"));
+        }
+
+        match self.storm_flags().first() {
+            Some(flag) if self.hunt => Err(format!("{flag} cannot be used with --hunt")),
+            Some(flag) if self.file.is_some() || self.scenario != STORM => {
+                Err(format!("{flag} applies only to the scenario {STORM}"))
+            }
+            _ => Ok(()),
+        }
     }
-    let mut plan = (scenario.plan)(arguments.seed);
-    if let Some(name) = &arguments.only_fault {
-        let Some(fault) = FAULTS.iter().find(|fault| fault.name == name) else {
-            eprintln!("error: no such fault: {name}");
-            return ExitCode::from(USAGE);
+
+    fn plan(&self) -> Result<(Scenario, Plan), String> {
+        let (scenario, mut plan) = match &self.file {
+            Some(path) => (file::SCENARIO, file::load(path, self.seed)?),
+            None => {
+                let unknown = || format!("no such scenario: {} (see --list)", self.scenario);
+                let scenario = find(&self.scenario).ok_or_else(unknown)?;
+                match &self.only_fault {
+                    Some(name) => (scenario, draw::storm_of(self.seed, fault::find(name)?)),
+                    None => (scenario, (scenario.plan)(self.seed)),
+                }
+            }
         };
-        plan.only_fault(*fault);
-    }
-    plan.without_faults(&arguments.without_fault.iter().copied().collect());
-    plan.without_workloads(&arguments.without_workload.iter().cloned().collect());
-    if arguments.without_joins {
-        plan.joins.clear();
-    }
-    if arguments.without_disk_loss {
-        plan.loss = None;
-    }
-    if arguments.without_weather {
-        plan.climate = Climate::default();
-    }
-    let planted = arguments.plant.iter().map(|name| format!("--plant={name}"));
-    let only = arguments.only_fault.iter().map(|name| format!("--only-fault={name}"));
-    let sweep = Sweep {
-        scenario: scenario.name.to_owned(),
-        jobs: arguments.jobs,
-        fail_fast: arguments.fail_fast,
-        arguments: planted.chain(only).collect(),
-    };
-    match &arguments.seeds {
-        Some(seeds) if arguments.hunt => trandb_sim::hunt::run(&sweep, seeds),
-        Some(seeds) => sweep.run(seeds.clone()),
-        None if arguments.minimise => sweep.minimise(arguments.seed, &plan),
-        None => one(&arguments, scenario, &plan),
+
+        if let Some(number) = self.without_fault.iter().find(|&&number| number >= plan.faults.len()) {
+            return Err(format!("the plan of seed {} has no fault {number}", self.seed));
+        }
+        plan.without_faults(&self.without_fault.iter().copied().collect());
+        if !self.workload.is_empty() {
+            plan.workloads = places(&self.workload);
+        }
+        plan.without_workloads(&self.without_workload.iter().cloned().collect());
+        if self.without_joins {
+            plan.joins.clear();
+        }
+        if self.without_disk_loss {
+            plan.loss = None;
+        }
+        if self.without_weather {
+            plan.climate = Climate::default();
+        }
+        self.without.iter().for_each(|&part| plan.without(part));
+        Ok((scenario, plan))
     }
 }
 
-fn one(arguments: &Arguments, scenario: Scenario, plan: &Plan) -> ExitCode {
+fn main() -> ExitCode {
+    simulate(&Arguments::parse()).unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        ExitCode::from(USAGE)
+    })
+}
+
+fn simulate(arguments: &Arguments) -> Result<ExitCode, String> {
+    if arguments.list {
+        list();
+        return Ok(ExitCode::SUCCESS);
+    }
+
+    arguments.check()?;
+    let sweep = arguments.sweep();
+    if let Some(seeds) = arguments.seeds.as_ref().filter(|_| arguments.hunt) {
+        return hunt::run(&sweep, arguments.plant.as_deref(), seeds);
+    }
+    if let Some(name) = &arguments.plant {
+        hunt::plantable(Some(name))?;
+        assert!(plant_named(name), "a plantable fault can be planted");
+    }
+
+    let (scenario, plan) = arguments.plan()?;
+    match &arguments.seeds {
+        Some(seeds) => sweep.run(seeds.clone()),
+        None if arguments.minimise => sweep.minimise(&plan, scenario.name == STORM),
+        None => one(arguments, &sweep, scenario, &plan),
+    }
+}
+
+fn one(arguments: &Arguments, sweep: &Sweep, scenario: Scenario, plan: &Plan) -> Result<ExitCode, String> {
     // The allocator asks for huge pages, and the kernel clears them whole, which takes what the allocator saves. A kernel
     // that cannot do without is slower.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
-    let Some(park) = park::address() else {
-        eprintln!("error: no {NODES_MAX} free ports in a row on the loopback");
-        return ExitCode::from(USAGE);
-    };
+    let park = park::address().ok_or(format!("no {NODES_MAX} free ports in a row on the loopback"))?;
     let witnesses = Witnesses {
         observer: Observer::default(),
         entries: Entries::default(),
         coverage: Coverage::install(),
     };
     let (observer, entries) = (witnesses.observer.clone(), witnesses.entries.clone());
-    let trace = match Trace::new(arguments.trace.as_deref()) {
-        Ok(trace) => trace,
-        Err(error) => {
-            eprintln!("error: cannot write the trace: {error}");
-            return ExitCode::from(USAGE);
-        }
-    };
+    let trace =
+        Trace::new(arguments.trace.as_deref()).map_err(|error| format!("cannot write the trace: {error}"))?;
     let listeners = Listeners { trace: trace.clone(), observer, entries, shown: arguments.log };
     listeners.start().expect("a simulation is the only thing in its process");
+
     println!("seed       {}", plan.seed);
     println!("scenario   {}", scenario.name);
     println!("{plan}");
@@ -169,6 +227,7 @@ fn one(arguments: &Arguments, scenario: Scenario, plan: &Plan) -> ExitCode {
     if let Err(error) = trace.flush() {
         eprintln!("warning: the trace is incomplete: {error}");
     }
+
     let counts = outcome.counts;
     println!(
         "operations {} reads, {} writes, {} of unknown outcome, {} refused",
@@ -184,12 +243,10 @@ fn one(arguments: &Arguments, scenario: Scenario, plan: &Plan) -> ExitCode {
     }
     if outcome.violations.is_empty() {
         println!("verdict    ok");
-        return ExitCode::SUCCESS;
+        return Ok(ExitCode::SUCCESS);
     }
-    let again: Vec<String> =
-        std::env::args().skip(1).filter(|argument| !argument.starts_with("--trace")).collect();
-    println!("verdict    violated; again with: trandb-sim {}", again.join(" "));
-    ExitCode::from(VIOLATED)
+    println!("verdict    violated; again with: {}", sweep.command(plan.seed));
+    Ok(ExitCode::from(VIOLATED))
 }
 
 fn list() {
@@ -199,12 +256,16 @@ fn list() {
     for kind in WORKLOADS {
         println!("workload {:14} {}", kind.name, kind.about);
     }
-    for (name, _) in PLANTED {
+    for (name, _) in PLANTED.iter().filter(|(_, fault)| hunt::is_simulated(*fault)) {
         println!("planted  {name}");
     }
     for fault in FAULTS {
         println!("fault    {:14} {}", fault.name, fault.about);
     }
+}
+
+fn workload_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(WORKLOADS.iter().map(|kind| kind.name))
 }
 
 fn seeds(text: &str) -> Result<Range<u64>, String> {

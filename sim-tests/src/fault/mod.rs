@@ -7,9 +7,11 @@ mod behead;
 mod blackout;
 mod clock_drift;
 mod clock_jump;
+mod clock_step;
 mod coordinator;
 mod crash;
 mod crash_some;
+mod cut_link;
 mod flap;
 mod full_disk;
 mod full_memory;
@@ -73,6 +75,7 @@ pub const FAULTS: &[Fault] = &[
     isolate::FAULT,
     split::FAULT,
     one_way::FAULT,
+    cut_link::FAULT,
     flap::FAULT,
     behead::FAULT,
     amnesia::FAULT,
@@ -88,6 +91,7 @@ pub const FAULTS: &[Fault] = &[
     full_disk::FAULT,
     io_error::FAULT,
     clock_jump::FAULT,
+    clock_step::FAULT,
     clock_drift::FAULT,
     slow_actor::FAULT,
     actor_panic::FAULT,
@@ -95,3 +99,18 @@ pub const FAULTS: &[Fault] = &[
     full_memory::FAULT,
     relocate::FAULT,
 ];
+
+/// Faults that work through hooks which only debug builds have.
+const HOOKED: [&str; 3] = [slow_actor::FAULT.name, actor_panic::FAULT.name, coordinator::FAULT.name];
+
+/// The fault of this name.
+///
+/// # Errors
+/// When there is none, or it would have no effect in this build.
+pub fn find(name: &str) -> Result<Fault, String> {
+    if !cfg!(debug_assertions) && HOOKED.contains(&name) {
+        return Err(format!("the fault {name} needs a debug build"));
+    }
+    let found = FAULTS.iter().copied().find(|fault| fault.name == name);
+    found.ok_or_else(|| format!("no such fault: {name} (see --list)"))
+}

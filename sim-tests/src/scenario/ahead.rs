@@ -1,5 +1,5 @@
-//! The clock of the node that gives out timestamps jumps ahead; a moment later it loses its power, with transactions under way.
-//! The next one's clock is far behind the timestamps that it has to go on from.
+//! All clocks jump ahead. A moment later they are corrected, and the node that issues timestamps loses its power, with transactions
+//! under way. Its successor's clock is far behind the timestamps that it has to go on from.
 //!
 //! A storm with clocks seven seconds apart found so that timestamps stood still until the clock had caught up,
 //! and with them the leases of transactions whose coordinators were dead; and that partitions compared those leases with
@@ -42,10 +42,10 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     liveness.whole("after forming").await?;
     sleep(CALM).await;
     let oracle = cluster.leader_of(0).await.unwrap_or_default();
-    cluster.host(oracle).clock().jump(JUMP_MS);
+    (0..NODES).for_each(|node| cluster.host(node).clock().jump(JUMP_MS));
     sleep(CALM).await;
     cluster.crash(oracle).await;
-    cluster.host(oracle).clock().jump(-JUMP_MS);
+    (0..NODES).for_each(|node| cluster.host(node).clock().jump(-JUMP_MS));
     sleep(CALM).await;
     board.stop();
     cluster.bounce(oracle).await;

@@ -9,6 +9,7 @@
 //! without a lease, and nobody stands for election.
 
 use super::{Scenario, Script, storm};
+use crate::draw;
 use crate::plan::{NODES_MAX as NODES, Plan};
 use crate::weather::Climate;
 use crate::workload::places;
@@ -24,7 +25,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
 
 /// Whatever the seed draws, but for the shape. Clients of every node read and write while the cluster is founded.
 fn plan(seed: u64) -> Plan {
-    let drawn = Plan::draw(seed);
+    let drawn = draw::storm(seed);
     let ahead = |node: i64| if node % 2 == 0 { 2_000 } else { -2_000 };
     Plan {
         nodes: NODES,
@@ -34,6 +35,11 @@ fn plan(seed: u64) -> Plan {
         clients: NODES,
         patience: Duration::from_secs(2),
         joins: Vec::new(),
+        awaits_votes: false,
+        removal: None,
+        crashes_after_changes: false,
+        quiet: None,
+        outage: None,
         climate: Climate::default(),
         faults: Vec::new(),
         ..drawn

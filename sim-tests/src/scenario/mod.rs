@@ -4,6 +4,7 @@ mod ahead;
 mod blank;
 mod chase;
 mod demoted;
+pub mod file;
 mod flicker;
 mod forsaken;
 mod heir;
@@ -42,7 +43,10 @@ pub struct Scenario {
     pub script: fn(Cluster, Plan, Board) -> Script,
 }
 
-/// All scenarios; the first is the default.
+/// The name of the default scenario.
+pub const STORM: &str = storm::SCENARIO.name;
+
+/// All built-in scenarios.
 pub const SCENARIOS: &[Scenario] = &[
     storm::SCENARIO,
     partition::SCENARIO,

@@ -8,14 +8,13 @@
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
-use crate::liveness::Liveness;
+use crate::liveness::{CUT_OFF_KNOWN, Liveness};
 use crate::plan::Plan;
-use crate::workload::{Board, REGISTERS, register};
+use crate::workload::Board;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use trandb_client::{Client, Condition, ErrorCode};
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -24,9 +23,6 @@ pub(super) const SCENARIO: Scenario = Scenario {
     plan: |seed| Plan::calm(seed, NODES),
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
-
-/// How long a node that was cut off may take to know that it is: its leases and its peers' heartbeats end first.
-const CUT_OFF_KNOWN: Duration = Duration::from_millis(1_500);
 
 /// How long the workload runs undisturbed before and between faults.
 const CALM: Duration = Duration::from_secs(1);
@@ -51,7 +47,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let cut = Instant::now();
     run.serves(others(isolated).collect(), "cut off from the third").await?;
     tokio::time::sleep_until(cut + CUT_OFF_KNOWN).await;
-    refuses(&cluster.client(isolated, plan.seed)?, isolated, &board).await?;
+    run.refuses(isolated).await?;
     tokio::time::sleep_until(cut + isolated_for).await;
     tracing::info!(node = cluster.names()[isolated], "healed");
     cluster.heal(isolated);
@@ -70,24 +66,4 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     board.stop();
     run.serves((0..NODES).collect(), "at the end").await?;
     run.whole("at the end").await
-}
-
-/// This node neither writes nor reads any register, and says that it surely did not.
-async fn refuses(client: &Client, node: usize, board: &Board) -> turmoil::Result {
-    // One at a time would take longer than the partition: each is refused only after a while.
-    let probes = (0..REGISTERS).map(|index| async move {
-        let key = register(index);
-        let value = bytes::Bytes::from(format!("refused by n{}", node + 1));
-        let wrote = board.put(client, &key, value, Condition::Any).await;
-        let read = board.get(client, &key).await;
-        (key, wrote.map(|written| written.version), read.map(|found| found.map(|found| found.version)))
-    });
-    for (key, wrote, read) in futures_util::future::join_all(probes).await {
-        let codes = (wrote.as_ref().err().map(|e| e.code), read.as_ref().err().map(|e| e.code));
-        if codes != (Some(ErrorCode::Unavailable), Some(ErrorCode::Unavailable)) {
-            let why = format!("n{} is cut off but not unavailable: {key}: {wrote:?}, {read:?}", node + 1);
-            return Err(why.into());
-        }
-    }
-    Ok(())
 }

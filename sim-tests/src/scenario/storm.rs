@@ -5,8 +5,11 @@ use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::fault::Lane;
 use crate::liveness::Liveness;
-use crate::plan::{Loss, Plan};
+use crate::membership::{self, Crashes};
+use crate::plan::{Plan, Quiet};
 use crate::workload::Board;
+use crate::{draw, outage};
+use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -14,7 +17,7 @@ use tokio::time::sleep;
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "storm",
     about: "cluster, settings, workloads and faults as the seed wants",
-    plan: Plan::draw,
+    plan: draw::storm,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
 
@@ -22,16 +25,21 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const CALM: Duration = Duration::from_secs(1);
 
 pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
-    let liveness = Liveness::new(&cluster, &plan, board)?;
+    let liveness = Liveness::new(&cluster, &plan, board.clone())?;
     form(&cluster, &plan, &liveness).await?;
-    let (joined, (), (), ()) = futures_util::join!(
-        join(&cluster, &plan, &liveness),
-        lose_disk(&cluster, &plan),
-        strike(&cluster, &plan, Lane::Network),
-        strike(&cluster, &plan, Lane::Machine)
-    );
-    cluster.weather().rage(false);
-    joined?;
+    tokio::select! {
+        biased;
+        disturbed = disturb(&cluster, &plan, &liveness, &board) => disturbed?,
+        never = pace(&plan, &board) => match never {},
+    }
+
+    if let Some(outage) = plan.outage {
+        board.rest(true);
+        liveness.whole("before the outage").await?;
+        board.rest(false);
+        outage::check_service(outage, &cluster, &plan, &liveness).await?;
+    }
+    board.rest(false);
     sleep(CALM).await;
     liveness.ends_well().await
 }
@@ -52,24 +60,38 @@ async fn form(cluster: &Cluster, plan: &Plan, liveness: &Liveness) -> turmoil::R
     Ok(())
 }
 
-/// One node after the other that was not there from the beginning. Members' ids are their places then.
-async fn join(cluster: &Cluster, plan: &Plan, liveness: &Liveness) -> turmoil::Result {
-    for (node, &after) in (plan.founders()..).zip(&plan.joins) {
-        sleep(after).await;
-        tracing::info!(node = node + 1, "a node joins");
-        cluster.host(node).arrive();
-        liveness.has_members(node + 1).await?;
-    }
-    Ok(())
+/// Everything that changes or disturbs the cluster.
+async fn disturb(cluster: &Cluster, plan: &Plan, liveness: &Liveness, board: &Board) -> turmoil::Result {
+    let crashes = Crashes::new(cluster, plan, board);
+    let changes = async {
+        let (changed, (), (), ()) = futures_util::join!(
+            membership::join_and_remove(cluster, plan, liveness),
+            membership::lose_disk(cluster, plan),
+            strike(cluster, plan, Lane::Network),
+            strike(cluster, plan, Lane::Machine)
+        );
+        // A node gets a vote only after its links have been up without a break.
+        cluster.weather().rage(false);
+        changed?;
+        if plan.awaits_votes {
+            crashes.renew();
+            membership::await_votes(plan, liveness).await?;
+        }
+        Ok(())
+    };
+    crashes.during(changes).await
 }
 
-/// The machine that is to lose its disk does, and comes back with an empty one.
-async fn lose_disk(cluster: &Cluster, plan: &Plan) {
-    let Some(Loss { node, after, lasts, repaired }) = plan.loss else { return };
-    sleep(after).await;
-    cluster.lose_disk(node, repaired).await;
-    sleep(lasts).await;
-    cluster.bounce(node).await;
+/// Lets clients work and rest in turn, for ever.
+async fn pace(plan: &Plan, board: &Board) -> Infallible {
+    let Some(Quiet { busy, idle }) = plan.quiet else { return std::future::pending().await };
+    loop {
+        sleep(busy).await;
+        tracing::info!("clients rest");
+        board.rest(true);
+        sleep(idle).await;
+        board.rest(false);
+    }
 }
 
 /// One fault of a lane after the other.

@@ -6,13 +6,17 @@ mod counter;
 mod cycle;
 mod ends;
 mod fork;
+mod keyspaces;
 mod large;
+mod lifetimes;
 mod lists;
 mod locks;
 mod mirrors;
+mod programs;
 mod register;
 mod scans;
 mod skew;
+mod sql;
 mod steps;
 mod sums;
 mod txns;
@@ -20,6 +24,7 @@ mod txns;
 use crate::cluster::Cluster;
 use crate::entries::Entries;
 use crate::history::{History, now};
+use crate::observe::Observer;
 use bytes::Bytes;
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -27,9 +32,16 @@ use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
+use tokio::sync::watch;
 use trandb_client::{Client, Condition, Error, Versioned, Written};
 
 pub use register::{REGISTERS, register};
+
+/// The name of the workload that needs nodes to listen for SQL.
+pub const SQL: &str = sql::KIND.name;
+
+/// How long after [`Board::stop`] a client may need for its last checks: the cluster becomes whole, and transactions are resolved.
+const LAST_CHECKS_MAX: Duration = Duration::from_secs(30);
 
 /// A client at work; it ends after [`Board::stop`].
 pub type Work = Pin<Box<dyn Future<Output = turmoil::Result>>>;
@@ -68,15 +80,26 @@ pub const WORKLOADS: &[Kind] = &[
     locks::KIND,
     sums::KIND,
     ends::KIND,
+    lifetimes::KIND,
+    programs::KIND,
+    keyspaces::KIND,
+    sql::KIND,
 ];
 
 /// Where the workloads of these names are in [`WORKLOADS`].
 ///
 /// # Panics
 /// When one is not.
-pub fn places(names: &[&str]) -> Vec<usize> {
-    let place = |name| WORKLOADS.iter().position(|kind| kind.name == name).expect("is one of them");
-    names.iter().map(|&name| place(name)).collect()
+pub fn places(names: &[impl AsRef<str>]) -> Vec<usize> {
+    let place = |name: &str| WORKLOADS.iter().position(|kind| kind.name == name).expect("is one of them");
+    let mut places = Vec::new();
+    for place in names.iter().map(|name| place(name.as_ref())) {
+        // Two instances of a workload would use the same keys.
+        if !places.contains(&place) {
+            places.push(place);
+        }
+    }
+    places
 }
 
 /// What the clients and the scenario share. Clones are the same.
@@ -86,24 +109,49 @@ pub struct Board {
     pub history: Rc<RefCell<History>>,
     /// What replicas go through meanwhile.
     pub entries: Entries,
-    stop: Rc<Cell<bool>>,
+    /// What nodes log meanwhile.
+    pub observer: Observer,
+    stopped_at: Rc<Cell<Option<Duration>>>,
+    is_resting: watch::Sender<bool>,
 }
 
 impl Board {
     /// With nothing on it.
-    pub fn new(entries: Entries) -> Self {
-        Self { history: Rc::default(), entries, stop: Rc::default() }
+    pub fn new(entries: Entries, observer: Observer) -> Self {
+        Self { entries, observer, ..Self::default() }
     }
 
     /// Ends the clients after the operation that each is at.
     pub fn stop(&self) {
-        self.stop.set(true);
+        self.stopped_at.set(Some(now()));
+        self.rest(false);
     }
 
-    /// Whether clients go on, after a rest of up to 30 ms.
+    /// Makes clients wait before their next operation, or lets them continue.
+    pub fn rest(&self, is_resting: bool) {
+        self.is_resting.send_replace(is_resting);
+    }
+
+    /// Repeats an operation that must succeed once the faults are over.
+    ///
+    /// # Errors
+    /// Its last error, if it still fails long after [`Board::stop`].
+    pub async fn eventually<T, E>(&self, mut attempt: impl AsyncFnMut() -> Result<T, E>) -> Result<T, E> {
+        loop {
+            let result = attempt().await;
+            if result.is_ok() || self.stopped_at.get().is_some_and(|at| now() > at + LAST_CHECKS_MAX) {
+                return result;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Whether clients go on, after up to 30 ms and any quiet period.
     pub async fn goes_on(&self, random: &mut StdRng) -> bool {
         tokio::time::sleep(Duration::from_millis(random.random_range(1..30))).await;
-        !self.stop.get()
+        // The sender is our own.
+        let _ = self.is_resting.subscribe().wait_for(|is_resting| !is_resting).await;
+        self.stopped_at.get().is_none()
     }
 
     /// Writes, and notes what came of it.

@@ -1,0 +1,196 @@
+//! Draws a storm's plan from its seed.
+
+use crate::fault::{FAULTS, Fault, Strike};
+use crate::host::GROUP;
+use crate::plan::{DiskFate, Loss, Outage, Plan, Planned, Quiet};
+use crate::settings::{Settings, pick};
+use crate::weather::Climate;
+use crate::workload::WORKLOADS;
+use bytes::Bytes;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+use trandb_client::{Compression, KeyKind, KeyspaceSettings, NewKeyspace, Placement};
+
+/// The seed's storm.
+pub fn storm(seed: u64) -> Plan {
+    with_nodes(seed, 1)
+}
+
+/// A storm whose faults are all of one kind, on a cluster that is large enough for it.
+pub fn storm_of(seed: u64, fault: Fault) -> Plan {
+    let mut plan = with_nodes(seed, fault.nodes_min);
+    plan.faults.iter_mut().for_each(|planned| planned.fault = fault);
+    plan
+}
+
+fn with_nodes(seed: u64, nodes_min: usize) -> Plan {
+    let random = &mut StdRng::seed_from_u64(seed);
+    // Three is what most people run, and the smallest that survives anything.
+    let nodes = pick(random, &[1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 7]).max(nodes_min);
+    // Synchronized clocks, or clocks that nobody maintains.
+    let apart_ms = pick(random, &[20, 300, 4_000]);
+    let mut plan = Plan {
+        partitions: random.random_range(2..=5),
+        replication: pick(random, &[1, 3, 3, 3, 5]),
+        settings: settings(random),
+        latency_max: millis(random, 2..9),
+        // No delay, a good disk and a bad one.
+        sync_max: Duration::from_millis(pick(random, &[0, 4, 4, 20])),
+        clocks_ms: (0..nodes).map(|_| random.random_range(-apart_ms..=apart_ms)).collect(),
+        workloads: workloads(random),
+        keyspace: keyspace(random),
+        patience: Duration::from_millis(pick(random, &[200, 500, 2_000])),
+        keeps_seeds: random.random_bool(0.5),
+        climate: Climate::draw(random),
+        faults: faults(random, nodes),
+        limit: Duration::from_secs(240),
+        ..Plan::calm(seed, nodes)
+    };
+    membership(random, &mut plan);
+
+    // Clients of a single node never see what another one says. They use founders that stay.
+    plan.clients = pick(random, &[1, 2, 3, 3, 3]).min(plan.founders()).min(plan.members());
+
+    // Waiting for votes takes long, which is affordable only while clients mostly rest.
+    if plan.awaits_votes {
+        plan.quiet = Some(Quiet { busy: millis(random, 300..1_200), idle: millis(random, 2_000..6_000) });
+    } else if random.random_bool(0.35) {
+        plan.quiet = Some(Quiet { busy: millis(random, 500..2_500), idle: millis(random, 500..3_000) });
+    }
+
+    // Every group must have three voters throughout.
+    let is_redundant = plan.founders() >= 3 && plan.replication >= 3;
+    if is_redundant && plan.loss.is_none() && plan.removal.is_none() && random.random_bool(0.7) {
+        plan.outage =
+            Some(pick(random, &[Outage::Link, Outage::OneWayLink, Outage::Isolation, Outage::Crash]));
+    }
+    plan
+}
+
+/// Joins, a removal or a lost disk, and crashes that follow them.
+fn membership(random: &mut StdRng, plan: &mut Plan) {
+    let nodes = plan.nodes;
+    let joining = pick(random, &[0, 0, 0, 1, 2, nodes]).min(nodes - 1);
+    plan.joins = (0..joining).map(|_| millis(random, 50..2_000)).collect();
+    // A second node alone gets no vote.
+    plan.awaits_votes = joining > 0 && nodes >= 3 && random.random_bool(0.4);
+
+    // Fewer replicas do not outlive one of their disks, nor do fewer founders know that there is a cluster.
+    if plan.replication >= 3 && plan.founders() >= 3 && random.random_bool(0.35) {
+        plan.loss = Some(Loss {
+            node: random.random_range(0..plan.founders()),
+            after: millis(random, 50..6_000),
+            lasts: millis(random, 5..2_500),
+            fate: pick(
+                random,
+                &[DiskFate::Replaced, DiskFate::Replaced, DiskFate::Repaired, DiskFate::Corrupted],
+            ),
+        });
+    } else if plan.replication >= 3 && nodes >= 3 && random.random_bool(0.2) {
+        plan.removal = Some(millis(random, 50..4_000));
+    }
+
+    let changes = joining > 0 || plan.loss.is_some() || plan.removal.is_some();
+    plan.crashes_after_changes = plan.awaits_votes || changes && random.random_bool(0.4);
+}
+
+/// The shipped defaults, or drawn settings, which sometimes differ between nodes.
+fn settings(random: &mut StdRng) -> Vec<Settings> {
+    match random.random_range(0..10) {
+        0..3 => vec![Settings::shipped()],
+        3..8 => vec![Settings::draw(random)],
+        _ => (0..random.random_range(2..=3)).map(|_| Settings::draw(random)).collect(),
+    }
+}
+
+fn workloads(random: &mut StdRng) -> Vec<usize> {
+    // `register` reads most often from leaders, so a stale read shows there first.
+    let share = |place: usize| if WORKLOADS[place].name == "register" { 0.75 } else { 0.2 };
+    loop {
+        let drawn: Vec<usize> =
+            (0..WORKLOADS.len()).filter(|&place| random.random_bool(share(place))).collect();
+        if !drawn.is_empty() {
+            return drawn;
+        }
+    }
+}
+
+fn millis(random: &mut StdRng, range: Range<u64>) -> Duration {
+    Duration::from_millis(random.random_range(range))
+}
+
+/// The keyspace that everybody has in half of the plans; in the others one that is placed in some other way.
+fn keyspace(random: &mut StdRng) -> Option<NewKeyspace> {
+    let range = Placement::Range;
+    let mut directory = BTreeMap::new();
+    let (placement, bounds, replicas): (_, &[&str], _) = match random.random_range(0..10) {
+        0 => (Placement::Hash, &[], None),
+        1 => (Placement::Hash, &[], Some(3)),
+        // Workloads name their keys like this: each then lies in one partition.
+        2 => (Placement::Prefix(b'-'), &[], None),
+        3 => (range, &[], None),
+        4 => (range, &["d", "register-3", "s"], None),
+        5 => {
+            directory.insert("register-".to_owned(), GROUP.to_owned());
+            (Placement::Directory, &["s"], None)
+        }
+        _ => return None,
+    };
+    // Those that have partitions of their own, and one that has not.
+    let is_compressed = replicas.is_some() || bounds.len() > 1 || placement == Placement::Prefix(b'-');
+    Some(NewKeyspace {
+        name: "storm".to_owned(),
+        placement,
+        keys: KeyKind::Text,
+        compression: if is_compressed { Compression::Lz4 } else { Compression::None },
+        bounds: bounds.iter().map(|bound| Bytes::from_static(bound.as_bytes())).collect(),
+        settings: KeyspaceSettings { replicas, directory, ..KeyspaceSettings::default() },
+    })
+}
+
+/// Any faults in one half of the plans; in the other one or two kinds of them, again and again. Some bugs want the same
+/// thing several times, and are hidden where everything else goes wrong as well (Groce et al., Swarm Testing, 2012).
+fn faults(random: &mut StdRng, nodes: usize) -> Vec<Planned> {
+    let mut possible: Vec<Fault> = FAULTS.iter().copied().filter(|fault| fault.nodes_min <= nodes).collect();
+    let kinds = pick(random, &[possible.len(), possible.len(), 2, 1]);
+    while possible.len() > kinds {
+        possible.swap_remove(random.random_range(0..possible.len()));
+    }
+    (0..random.random_range(1..=5))
+        .map(|_| Planned {
+            fault: pick(random, &possible),
+            strike: Strike {
+                node: random.random_range(0..nodes),
+                lasts: Duration::from_millis(random.random_range(100..3_500)),
+                random: random.random(),
+            },
+            after: Duration::from_millis(random.random_range(100..1_500)),
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn storms_grow_one_node_to_three_voters_with_default_settings() {
+        let grows = |plan: &Plan| plan.founders() == 1 && plan.members() >= 3 && plan.awaits_votes;
+        let growing: Vec<Plan> = (1..=200).map(storm).filter(grows).collect();
+        assert!(growing.len() >= 10, "{}", growing.len());
+        assert!(growing.iter().all(|plan| plan.quiet.is_some() && plan.crashes_after_changes));
+        assert!(growing.iter().any(|plan| plan.settings == [Settings::shipped()]));
+    }
+
+    #[test]
+    fn a_storm_of_one_fault_has_the_nodes_for_it() {
+        for (seed, fault) in (1..).zip(FAULTS.iter().cycle().take(500)) {
+            let plan = storm_of(seed, *fault);
+            assert!(plan.nodes >= fault.nodes_min && !plan.faults.is_empty());
+            assert!(plan.faults.iter().all(|planned| planned.fault.name == fault.name));
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! The membership changes of a storm: joins, promotions to voter, a removal, a lost disk, and the crashes that follow them.
+
+use crate::cluster::Cluster;
+use crate::liveness::Liveness;
+use crate::observe::MEMBERSHIP_CHANGED;
+use crate::plan::{DiskFate, Loss, Plan};
+use crate::settings::pick;
+use crate::workload::Board;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use std::cell::Cell;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use trandb_cluster::placement::{STAY_MS, SYSTEM_VOTERS_MAX};
+
+/// How long a removal may be refused: as long as all faults of a plan, and more.
+const REMOVED_MAX: Duration = Duration::from_secs(60);
+
+/// How long new nodes may take to become voters. Each crash meanwhile can restart their probation.
+const VOTES_MAX: Duration = Duration::from_millis(6 * STAY_MS);
+
+/// Between two attempts or polls.
+const RETRY: Duration = Duration::from_millis(200);
+
+/// How long a node gets to notice that its log is corrupt.
+const REFUSED_WITHIN: Duration = Duration::from_millis(200);
+
+/// Crashes that follow membership changes, while faults strike and again while votes are awaited.
+const CRASHES_MAX: u32 = 2;
+
+/// Starts the nodes that join, one after the other, so that their ids follow their positions. Then removes the last node, if the plan says so.
+///
+/// # Errors
+/// When a node is not admitted or not removed in time.
+pub async fn join_and_remove(cluster: &Cluster, plan: &Plan, liveness: &Liveness) -> turmoil::Result {
+    for (node, &after) in (plan.founders()..).zip(&plan.joins) {
+        sleep(after).await;
+        tracing::info!(node = node + 1, "a node joins");
+        cluster.host(node).arrive();
+        liveness.has_members(node + 1).await?;
+    }
+
+    let Some(after) = plan.removal else { return Ok(()) };
+    sleep(after).await;
+    remove(cluster, plan.nodes - 1, plan.seed).await
+}
+
+/// Shuts a node off for good and removes it from the cluster.
+async fn remove(cluster: &Cluster, node: usize, seed: u64) -> turmoil::Result {
+    let deadline = Instant::now() + REMOVED_MAX;
+    let id = loop {
+        match cluster.host(node).member() {
+            Some(id) => break id,
+            None if Instant::now() >= deadline => return Err(format!("n{} has no id", node + 1).into()),
+            None => sleep(RETRY).await,
+        }
+    };
+    cluster.host(node).depart();
+    cluster.crash(node).await;
+
+    let operator = cluster.client(0, seed)?;
+    while let Err(error) = operator.remove_node(id).await {
+        if Instant::now() >= deadline {
+            return Err(format!("{id} is not removed after {REMOVED_MAX:?}: {error}").into());
+        }
+        sleep(RETRY).await;
+    }
+    Ok(())
+}
+
+/// Loses the disk that the plan names, if any. Its node comes back with an empty one.
+pub async fn lose_disk(cluster: &Cluster, plan: &Plan) {
+    let Some(Loss { node, after, lasts, fate }) = plan.loss else { return };
+    sleep(after).await;
+    if fate == DiskFate::Corrupted {
+        cluster.corrupt_disk(node).await;
+        cluster.bounce(node).await;
+        sleep(REFUSED_WITHIN).await;
+    }
+    cluster.lose_disk(node, fate != DiskFate::Replaced).await;
+    sleep(lasts).await;
+    cluster.bounce(node).await;
+}
+
+/// Waits until the system group has the largest odd number of voters that its members allow.
+///
+/// # Errors
+/// When it has fewer after `VOTES_MAX`.
+pub async fn await_votes(plan: &Plan, liveness: &Liveness) -> turmoil::Result {
+    let wanted = (plan.members().min(SYSTEM_VOTERS_MAX) - 1) | 1;
+    let deadline = Instant::now() + VOTES_MAX;
+    for node in (0..plan.members()).cycle() {
+        let view = liveness.view(node).await;
+        let voters = view.map(|view| view.partitions.first().map_or(0, |system| system.voters.len()));
+        if voters.as_ref().is_ok_and(|&voters| voters >= wanted) {
+            break;
+        }
+        if Instant::now() >= deadline {
+            return Err(format!("after {VOTES_MAX:?}, the voters are {voters:?}, not {wanted}").into());
+        }
+        sleep(RETRY).await;
+    }
+    Ok(())
+}
+
+/// Crashes a node soon after a group's membership has changed, before a checkpoint is likely to record the change.
+pub struct Crashes<'a> {
+    cluster: &'a Cluster,
+    plan: &'a Plan,
+    board: &'a Board,
+    /// How many more crashes may follow.
+    left: Cell<u32>,
+    /// How many changes have been handled.
+    seen: Cell<u64>,
+}
+
+impl<'a> Crashes<'a> {
+    /// For the changes from now on, if the plan wants such crashes.
+    pub fn new(cluster: &'a Cluster, plan: &'a Plan, board: &'a Board) -> Self {
+        let crashes = Self { cluster, plan, board, left: Cell::new(0), seen: Cell::new(0) };
+        crashes.seen.set(crashes.changes());
+        crashes.renew();
+        crashes
+    }
+
+    /// Allows further crashes, for the next phase of the storm.
+    pub fn renew(&self) {
+        self.left.set(if self.plan.crashes_after_changes { CRASHES_MAX } else { 0 });
+    }
+
+    /// Runs `changes`, and the crashes that follow them. Every crashed node is running again when this returns.
+    pub async fn during<T>(&self, changes: impl Future<Output = T>) -> T {
+        let is_over = Cell::new(false);
+        let changes = async {
+            let result = changes.await;
+            is_over.set(true);
+            result
+        };
+        let crashes = async {
+            let mut random = StdRng::seed_from_u64(self.plan.seed.rotate_left(7));
+            loop {
+                let is_last = is_over.get();
+                sleep(Duration::from_millis(5)).await;
+                if self.seen.replace(self.changes()) < self.changes() && self.left.get() > 0 {
+                    self.left.set(self.left.get() - 1);
+                    self.crash(&mut random).await;
+                }
+                if is_last {
+                    break;
+                }
+            }
+        };
+        futures_util::join!(changes, crashes).0
+    }
+
+    fn changes(&self) -> u64 {
+        self.board.observer.count(MEMBERSHIP_CHANGED)
+    }
+
+    async fn crash(&self, random: &mut StdRng) {
+        let within_ms = pick(random, &[10, 300, 2_000]);
+        sleep(Duration::from_millis(random.random_range(0..within_ms))).await;
+        // Founders know the most past memberships.
+        let among = pick(random, &[self.plan.founders(), self.plan.nodes]);
+        let node = random.random_range(0..among);
+        tracing::info!(node = node + 1, "a crash follows a membership change");
+        self.cluster.crash(node).await;
+        sleep(Duration::from_millis(random.random_range(100..3_000))).await;
+        self.cluster.bounce(node).await;
+    }
+}

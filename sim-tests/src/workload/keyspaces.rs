@@ -1,0 +1,169 @@
+//! Keyspaces with their own partitions are created, written together with their predecessor, and dropped.
+//!
+//! Each client has a chain of them. It creates the next one, commits transactions that write to both, and drops the older one, in which
+//! those transactions were decided. The newer one must keep the writes, their outcome must stay true, and a reused name must start empty.
+
+use super::{Board, Kind, Work, Workload};
+use crate::cluster::Cluster;
+use crate::history::History;
+use rand::RngExt;
+use rand::rngs::StdRng;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+use trandb_client::{
+    Client, Compression, Error, ErrorCode, KeyKind, KeyspaceRequest, KeyspaceSettings, NewKeyspace,
+    Placement, TxnId, TxnOutcome,
+};
+
+/// The kind.
+pub(super) const KIND: Kind = Kind {
+    name: "keyspaces",
+    about: "keyspaces are dropped and created again while transactions span them",
+    make: |board| Rc::new(Keyspaces { board, names: Cell::new(0) }),
+};
+
+/// The only key of each keyspace.
+const KEY: &str = "latest";
+
+/// The most transactions between two drops.
+const TRANSACTIONS_MAX: u32 = 12;
+
+struct Keyspaces {
+    board: Board,
+    /// How many names have been used.
+    names: Cell<u32>,
+}
+
+/// A keyspace that exists.
+struct Keyspace {
+    name: String,
+    /// False if a request for it failed, and so may still take effect on a successor of the same name.
+    is_reusable: bool,
+}
+
+/// What is known of the transactions that wrote to two keyspaces.
+#[derive(Default)]
+struct Writes {
+    /// The last acknowledged one, and its value.
+    committed: Option<(TxnId, String)>,
+    /// The value of a later one with an unknown outcome.
+    unknown: Option<String>,
+}
+
+impl Workload for Keyspaces {
+    fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
+        Box::pin(async move {
+            // Creating a keyspace waits for an election, which takes longer than most plans' clients wait.
+            let operator = cluster.client(node, random.random())?;
+            let user = cluster.user(node, random.random()).await?;
+            let (mut older, mut free_name) = (self.create(&operator, None).await?, None);
+            while self.board.goes_on(&mut random).await {
+                let newer = self.create(&operator, free_name).await?;
+                let writes = self.write(&user, [&older.name, &newer.name], &mut random).await;
+                free_name = self.remove(&operator, older).await?;
+                self.check(&operator, &newer.name, writes).await?;
+                tracing::debug!("a keyspace was dropped beside another");
+                older = newer;
+            }
+            Ok(())
+        })
+    }
+
+    fn violations(&self, _: &History) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+impl Keyspaces {
+    /// Creates a keyspace under this name or a new one, and checks that it is empty.
+    async fn create(&self, operator: &Client, name: Option<String>) -> Result<Keyspace, String> {
+        let name = name.unwrap_or_else(|| format!("chain-{}", self.names.replace(self.names.get() + 1)));
+        let request = KeyspaceRequest::Make(NewKeyspace {
+            name: name.clone(),
+            placement: Placement::Range,
+            keys: KeyKind::Text,
+            compression: Compression::None,
+            bounds: Vec::new(),
+            settings: KeyspaceSettings::default(),
+        });
+        let mut attempts = 0;
+        let created = self.board.eventually(async || {
+            attempts += 1;
+            operator.keyspaces(request.clone()).await
+        });
+        created.await.map_err(|error| format!("keyspace {name} cannot be created: {error}"))?;
+
+        match self.read(operator, &name).await? {
+            Some(value) => Err(format!("the new keyspace {name} holds {value}")),
+            None => Ok(Keyspace { name, is_reusable: attempts == 1 }),
+        }
+    }
+
+    /// Drops a keyspace. Returns its name if that can be used again.
+    async fn remove(&self, operator: &Client, keyspace: Keyspace) -> Result<Option<String>, String> {
+        let Keyspace { name, is_reusable } = keyspace;
+        let mut attempts = 0;
+        let dropped = self.board.eventually(async || {
+            attempts += 1;
+            match operator.keyspaces(KeyspaceRequest::Drop { name: name.clone() }).await {
+                // An attempt whose answer was lost has dropped it.
+                Err(error) if error.code == ErrorCode::NotFound => Ok(false),
+                answer => answer.map(|_| true),
+            }
+        });
+        let is_answered =
+            dropped.await.map_err(|error| format!("keyspace {name} cannot be dropped: {error}"))?;
+        Ok((is_reusable && is_answered && attempts == 1).then_some(name))
+    }
+
+    /// Commits some transactions that write to both keyspaces. Stops at the first failure, so that the drop meets the same fault.
+    async fn write(&self, user: &Client, names: [&str; 2], random: &mut StdRng) -> Writes {
+        let mut writes = Writes::default();
+        for _ in 0..random.random_range(1..=TRANSACTIONS_MAX) {
+            let value = format!("{:x}", random.random::<u64>());
+            let prepare = async {
+                let txn = user.begin().await?;
+                for name in names {
+                    txn.with_keyspace(name).put(KEY, value.clone()).await?;
+                }
+                Ok::<_, Error>(txn)
+            };
+            let Ok(txn) = prepare.await else { break };
+            let id = txn.id();
+            match txn.commit().await {
+                Ok(_) => writes.committed = Some((id, value)),
+                Err(error) => {
+                    let is_unknown = matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal);
+                    writes.unknown = is_unknown.then_some(value);
+                    break;
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(random.random_range(0..30))).await;
+        }
+        writes
+    }
+
+    /// Checks the remaining keyspace after the other one was dropped.
+    async fn check(&self, operator: &Client, name: &str, writes: Writes) -> Result<(), String> {
+        let (txn, committed) = writes.committed.unzip();
+        let found = self.read(operator, name).await?;
+        if found != committed && (found.is_none() || found != writes.unknown) {
+            return Err(format!("keyspace {name} holds {found:?} after a drop, not {committed:?}"));
+        }
+
+        if let Some(txn) = txn
+            && let Ok(TxnOutcome::Aborted(why)) = operator.outcome(txn).await
+        {
+            return Err(format!("{txn} committed, but is reported as aborted after a drop: {why}"));
+        }
+        Ok(())
+    }
+
+    async fn read(&self, operator: &Client, name: &str) -> Result<Option<String>, String> {
+        let client = operator.with_keyspace(name);
+        let found = self.board.eventually(async || client.get(KEY).await).await;
+        let found = found.map_err(|error| format!("keyspace {name} stays unreadable: {error}"))?;
+        Ok(found.map(|found| String::from_utf8_lossy(&found.value).into_owned()))
+    }
+}

@@ -1,0 +1,120 @@
+//! A PostgreSQL client on the simulated network, which reconnects after a failure.
+
+use crate::cluster::Cluster;
+use crate::host::POSTGRES_PORT;
+use crate::net::SimNet;
+use std::fmt;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
+use trandb_runtime::net::Net;
+
+/// How long a statement may take before its connection is given up. Schema changes wait for all nodes.
+const STATEMENT_MAX: Duration = Duration::from_secs(8);
+
+/// Why a statement failed.
+#[derive(Debug)]
+pub(super) struct Failure {
+    /// The server's SQLSTATE; none if there was no answer.
+    pub(super) state: Option<SqlState>,
+    message: String,
+}
+
+impl Failure {
+    fn unanswered(why: impl fmt::Display) -> Self {
+        Self { state: None, message: why.to_string() }
+    }
+
+    /// Whether the statement surely had no effect.
+    pub(super) fn is_definite(&self) -> bool {
+        let unknown = [SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN, SqlState::TRANSACTION_RESOLUTION_UNKNOWN];
+        self.state.as_ref().is_some_and(|state| !unknown.contains(state))
+    }
+}
+
+impl From<tokio_postgres::Error> for Failure {
+    fn from(error: tokio_postgres::Error) -> Self {
+        match error.as_db_error() {
+            Some(error) => Self { state: Some(error.code().clone()), message: error.message().to_owned() },
+            None => Self::unanswered(error),
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.message, self.state.as_ref().map_or("no answer", SqlState::code))
+    }
+}
+
+/// A connection and the task that drives it.
+struct Connection {
+    client: Client,
+    task: JoinHandle<Result<(), tokio_postgres::Error>>,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// A session with one node. After a failed statement it is outside any transaction.
+pub(super) struct Session {
+    address: String,
+    net: SimNet,
+    connection: Option<Connection>,
+}
+
+impl Session {
+    pub(super) fn new(cluster: &Cluster, node: usize) -> Self {
+        let address = format!("{}:{POSTGRES_PORT}", cluster.names()[node]);
+        Self { address, net: SimNet { weather: cluster.weather().clone() }, connection: None }
+    }
+
+    /// Runs statements, and returns their rows as text. NULL is the empty string.
+    pub(super) async fn query(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Failure> {
+        let result = self.timed(sql).await;
+        if let Err(failure) = &result {
+            tracing::debug!(sql, %failure, "an SQL statement failed");
+            if failure.state.is_none() || self.timed("ROLLBACK").await.is_err() {
+                self.connection = None;
+            }
+        }
+        result
+    }
+
+    /// The same for rows of `N` integers.
+    pub(super) async fn integers<const N: usize>(&mut self, sql: &str) -> Result<Vec<[i64; N]>, Failure> {
+        // Anything but an integer becomes a value that fails the audit.
+        let integer = |text: Option<&String>| text.and_then(|text| text.parse().ok()).unwrap_or(-1_000_000);
+        let rows = self.query(sql).await?;
+        Ok(rows.iter().map(|row| std::array::from_fn(|column| integer(row.get(column)))).collect())
+    }
+
+    async fn timed(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Failure> {
+        tokio::time::timeout(STATEMENT_MAX, self.send(sql)).await.map_err(Failure::unanswered)?
+    }
+
+    async fn send(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Failure> {
+        let connection = match &mut self.connection {
+            Some(connection) => connection,
+            none => {
+                let stream = self.net.dial(&self.address).await.map_err(Failure::unanswered)?;
+                let mut config = Config::new();
+                let (client, driver) =
+                    config.user("trandb").dbname("trandb").connect_raw(stream, NoTls).await?;
+                none.insert(Connection { client, task: tokio::task::spawn_local(driver) })
+            }
+        };
+        let rows =
+            connection.client.simple_query(sql).await?.into_iter().filter_map(|message| match message {
+                SimpleQueryMessage::Row(row) => Some(
+                    (0..row.len()).map(|column| row.get(column).unwrap_or_default().to_owned()).collect(),
+                ),
+                _ => None,
+            });
+        Ok(rows.collect())
+    }
+}
