@@ -84,6 +84,7 @@ fn a_file_that_fails_leaves_nothing_or_says_what_it_left() {
     failed(database.file("INSERT INTO t VALUES (1); BEGIN; SELECT 1/0; COMMIT", &[]), "rolled back");
     assert_eq!(database.query("SELECT count(*) FROM t"), "count\n0\n");
 
+    failed(database.file("CREATE ROLE halfway;\nCOPY missing FROM STDIN;\n", &[]), "42P01");
     database.query("CREATE ROLE halfway");
     failed(database.file("\nDROP ROLE halfway;\nSELECT 1/0;", &[]), "were not undone: line 2");
     let mixed = "INSERT INTO t VALUES (1);\nCREATE ROLE later;\n";

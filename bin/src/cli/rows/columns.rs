@@ -236,7 +236,7 @@ fn default_key(names: &[String]) -> Result<usize, String> {
     let is_digit = |character: char| character.is_ascii_digit();
     if first.starts_with(is_digit) || (first.contains(is_digit) && first.contains(['/', ':'])) {
         return Err(format!(
-            "`{first}` looks like a key, not like the name of a column: give --no-header, or --key-column if this is the header"
+            "`{first}` looks like a key, not like the name of a column: give --no-header, --skip-lines, or --key-column if this is the header"
         ));
     }
     if first.eq_ignore_ascii_case("value") {

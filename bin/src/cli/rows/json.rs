@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Value};
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -136,14 +136,20 @@ impl JsonRows {
         }
     }
 
+    /// Reads up to the next LF or CR, neither of which can be part of a JSON string.
     fn read_line(&mut self) -> Result<(), Fault> {
-        let read = self.input.by_ref().take(ROW_BYTES_MAX).read_until(b'\n', &mut self.buffer);
-        self.bytes += read.map_err(|error| self.fault(Some(IO), error.to_string()))? as u64;
-        self.line_ends += 1;
+        while self.peek()?.is_some_and(|byte| !is_line_end(&byte)) {
+            let buffered = self.input.buffer();
+            let length = buffered.iter().position(is_line_end).unwrap_or(buffered.len());
+            self.buffer.extend_from_slice(&buffered[..length]);
+            self.input.consume(length);
+            self.bytes += length as u64;
+            self.check_size()?;
+        }
         if self.buffer.trim_ascii() == b"{" {
             return self.read_to_close(1);
         }
-        self.check_size()
+        Ok(())
     }
 
     /// Reads on until all braces are closed, of which `depth` are open already.
@@ -199,6 +205,10 @@ impl ReadRows for JsonRows {
     fn bytes(&self) -> u64 {
         self.bytes
     }
+}
+
+fn is_line_end(byte: &u8) -> bool {
+    matches!(byte, b'\n' | b'\r')
 }
 
 fn parse(text: &[u8]) -> Result<Row, String> {

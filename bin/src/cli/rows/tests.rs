@@ -210,6 +210,7 @@ fn json_arrays_and_indented_objects_are_read() {
 ]
 "#;
     assert_eq!(json(scanned), [r#"a=\"}"#, r"b=\xff\x00", r"\xff=c"]);
+    assert_eq!(json("{\"key\":\"a\",\"value\":1}\r{\"key\":\"b\",\"value\":2}\r"), ["a=1", "b=2"]);
     assert_eq!(json("[]\n"), [""; 0]);
     assert_eq!(
         json("{\n  \"key\": \"a\",\n  \"value\": \"1\"\n}\n{\"key\":\"b\"}"),

@@ -50,7 +50,10 @@ pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     }
 
     let (client, tls) = connect(global, args.pg.as_deref(), &args.database)?;
-    let mut session = Session::new(client, global.output, args.autocommit);
+    let (again, pg, database) = (global.clone(), args.pg.clone(), args.database.clone());
+    let reconnect =
+        Box::new(move || connect(&again, pg.as_deref(), &database).ok().map(|(client, _)| client));
+    let mut session = Session::new(client, reconnect, global.output, args.autocommit);
     if files.is_empty() && args.command.is_empty() {
         return prompt::run(session, tls, args.history);
     }
@@ -58,7 +61,7 @@ pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     let mut out = io::stdout().lock();
     let mut run_all = || {
         for text in &args.command {
-            session.run(text.as_bytes(), Origin::Typed, &mut out)?;
+            session.run(text.as_bytes(), Origin::Argument, &mut out)?;
         }
         files.iter_mut().try_for_each(|(name, file)| session.run(file, Origin::File(name), &mut out))
     };

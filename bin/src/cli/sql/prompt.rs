@@ -179,7 +179,7 @@ pub(super) fn run(mut session: Session, tls: Tls, history: Option<PathBuf>) -> R
         };
         for text in texts {
             let began = Instant::now();
-            match session.run(text.as_bytes(), Origin::Typed, &mut std::io::stdout()) {
+            match session.run(text.as_bytes(), Origin::Prompt, &mut std::io::stdout()) {
                 Ok(()) if shows_time => eprintln!("{:.3} ms", began.elapsed().as_secs_f64() * 1000.0),
                 Ok(()) => {}
                 Err(failure) => {

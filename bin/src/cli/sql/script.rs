@@ -82,6 +82,9 @@ impl<R: BufRead> Script<R> {
         let Some(line) = line else { return Ok(None) };
         let text = String::from_utf8(std::mem::take(&mut self.text))
             .map_err(|_| invalid("the statement is not UTF-8: save the file as UTF-8"))?;
+        if text.contains('\0') {
+            return Err(invalid("the statement contains a zero byte"));
+        }
         Ok(Some(Statement { text, line, words }))
     }
 
@@ -98,13 +101,13 @@ impl<R: BufRead> Script<R> {
         if !(self.text.trim_ascii().is_empty() || self.text.trim_ascii().starts_with(b"--")) {
             return Err(invalid("nothing may follow COPY ... FROM STDIN on its line"));
         }
-        self.take(b'\r')?;
-        self.take(b'\n')?;
+        let (has_return, has_feed) = (self.take(b'\r')?, self.take(b'\n')?);
+        let line_end = if has_return && !has_feed { b'\r' } else { b'\n' };
         loop {
             self.text.clear();
-            self.input.by_ref().take(STATEMENT_BYTES_MAX as u64).read_until(b'\n', &mut self.text)?;
-            self.line += u64::from(self.text.ends_with(b"\n"));
-            if matches!(&self.text[..], b"" | b"\\." | b"\\.\n" | b"\\.\r\n") {
+            self.input.by_ref().take(STATEMENT_BYTES_MAX as u64).read_until(line_end, &mut self.text)?;
+            self.line += u64::from(self.text.last() == Some(&line_end));
+            if self.text.is_empty() || self.text.trim_ascii_end() == b"\\." {
                 return Ok(());
             }
             out.write_all(&self.text)?;
@@ -235,12 +238,15 @@ mod tests {
 
     #[test]
     fn the_rows_of_a_copy_are_not_statements() {
-        let mut script = Script::new(&b"copy \"T\" (a, b) from stdin;\r\nit's;\r\n\\.\r\nSELECT 1"[..]);
-        let copy = script.next().expect("is text").expect("is there");
-        assert_eq!(copy.words, ["COPY", "\"T\"", "FROM", "STDIN"]);
-        let mut rows = Vec::new();
-        script.copy_rows(&mut rows).expect("memory");
-        assert_eq!(rows, b"it's;\r\n");
-        assert_eq!(script.next().expect("is text").map(|next| next.line), Some(4));
+        for end in ["\n", "\r\n", "\r"] {
+            let text = ["copy \"T\" (a, b) from stdin;", "it's;", "\\.", "SELECT 1"].join(end);
+            let mut script = Script::new(text.as_bytes());
+            let copy = script.next().expect("is text").expect("is there");
+            assert_eq!(copy.words, ["COPY", "\"T\"", "FROM", "STDIN"]);
+            let mut rows = Vec::new();
+            script.copy_rows(&mut rows).expect("memory");
+            assert_eq!(rows, format!("it's;{end}").as_bytes());
+            assert_eq!(script.next().expect("is text").map(|next| next.line), Some(4));
+        }
     }
 }

@@ -18,8 +18,10 @@ use std::io::{self, BufRead, IsTerminal, Write};
 pub(super) enum Origin<'a> {
     /// A file or a pipe, by name. The rows of a `COPY` follow the statement.
     File(&'a str),
-    /// The command line or the prompt. The rows of a `COPY` come from standard input.
-    Typed,
+    /// The command line. The rows of a `COPY` come from standard input.
+    Argument,
+    /// The prompt, which takes no rows.
+    Prompt,
 }
 
 /// What a statement means for the client.
@@ -71,9 +73,13 @@ enum Transaction {
     Failed,
 }
 
+/// Opens another connection like the first.
+pub(super) type Reconnect = Box<dyn Fn() -> Option<Client>>;
+
 /// A connection, and the state of its transaction.
 pub(super) struct Session {
     pub(super) client: Client,
+    reconnect: Reconnect,
     format: Format,
     autocommit: bool,
     transaction: Transaction,
@@ -89,9 +95,9 @@ struct Irreversible {
 }
 
 impl Session {
-    pub(super) fn new(client: Client, format: Format, autocommit: bool) -> Self {
+    pub(super) fn new(client: Client, reconnect: Reconnect, format: Format, autocommit: bool) -> Self {
         let (transaction, irreversible) = (Transaction::None, Vec::new());
-        Self { client, format, autocommit, transaction, has_changes: false, irreversible }
+        Self { client, reconnect, format, autocommit, transaction, has_changes: false, irreversible }
     }
 
     /// Runs a script up to its first error, and prints the results.
@@ -103,13 +109,12 @@ impl Session {
     ) -> Result<(), Failure> {
         self.irreversible.clear();
         let Err(mut failure) = self.run_all(&mut Script::new(input), origin, out) else { return Ok(()) };
-        self.transaction = match self.transaction {
-            Transaction::Explicit | Transaction::Failed => Transaction::Failed,
-            Transaction::Implicit | Transaction::None => {
-                self.roll_back(&mut failure);
-                Transaction::None
-            }
-        };
+        match self.transaction {
+            // The server has not seen a statement that the client refused.
+            Transaction::Explicit if failure.exit == FAILED => self.transaction = Transaction::Failed,
+            Transaction::Explicit | Transaction::Failed => {}
+            Transaction::Implicit | Transaction::None => self.roll_back(&mut failure),
+        }
         Err(failure)
     }
 
@@ -153,10 +158,8 @@ impl Session {
     ) -> Result<(), Failure> {
         let located = |failure: Failure, line: u64| match origin {
             Origin::File(name) => Failure::new(failure.exit, format!("{name}:{line}: {}", failure.message)),
-            Origin::Typed if line > 1 => {
-                Failure::new(failure.exit, format!("line {line}: {}", failure.message))
-            }
-            Origin::Typed => failure,
+            _ if line > 1 => Failure::new(failure.exit, format!("line {line}: {}", failure.message)),
+            _ => failure,
         };
         let mut out = Output(out);
         while let Some(statement) =
@@ -197,6 +200,10 @@ impl Session {
         }
 
         let kind = Kind::of(statement);
+        if kind == Kind::CopyIn && matches!(origin, Origin::Prompt) {
+            let why = "the prompt takes no rows: run trandb sql -c 'COPY ... FROM STDIN' < FILE";
+            return Err((Failure::new(USAGE, why), 0));
+        }
         let needs_transaction = match kind {
             Kind::CopyIn if matches!(origin, Origin::File(_)) => true,
             // The last statement is atomic by itself, and the server then retries it after a conflict.
@@ -219,13 +226,7 @@ impl Session {
                 self.end_transaction(statement, kind).map_err(|failure| (failure, 0))
             }
             Kind::CopyIn => {
-                let mut rows = self.client.copy_in(&statement.text).map_err(in_server)?;
-                match origin {
-                    Origin::File(_) => script.copy_rows(&mut rows),
-                    Origin::Typed => copy_stdin(&mut rows),
-                }
-                .map_err(in_client)?;
-                let count = rows.finish().map_err(in_server)?;
+                let count = self.copy_in(statement, script, origin).map_err(|failure| (failure, 0))?;
                 self.print(vec![SimpleQueryMessage::CommandComplete(count)], out).map_err(in_client)
             }
             Kind::CopyOut => {
@@ -245,6 +246,34 @@ impl Session {
                 self.print(answers, out).map_err(in_client)
             }
         }
+    }
+
+    fn copy_in(
+        &mut self,
+        copy: &Statement,
+        script: &mut Script<impl BufRead>,
+        origin: Origin<'_>,
+    ) -> Result<u64, Failure> {
+        let refused = match self.client.copy_in(&copy.text) {
+            Ok(mut rows) => {
+                let sent = match origin {
+                    Origin::File(_) => script.copy_rows(&mut rows),
+                    Origin::Argument | Origin::Prompt => copy_stdin(&mut rows),
+                };
+                sent.map_err(io_failure)?;
+                return rows.finish().map_err(|error| failure(&error));
+            }
+            Err(error) => failure(&error),
+        };
+        // After a refused COPY the driver sends one Sync too many, and from then on assigns responses to the wrong requests.
+        if let Some(client) = (self.reconnect)() {
+            self.client = client;
+            // For the rollback that follows every failure.
+            if self.transaction != Transaction::None {
+                let _ = self.client.batch_execute("BEGIN");
+            }
+        }
+        Err(refused)
     }
 
     /// As in PostgreSQL, a `BEGIN` takes the statements before it into its transaction.
