@@ -73,6 +73,13 @@ impl Breaker {
         self.state = State::Closed { failures: 0 };
     }
 
+    /// Opens a closed breaker at once, for a failure that further calls would only repeat.
+    pub(crate) fn trip(&mut self, now: Instant) {
+        if self.is_closed() {
+            self.state = State::Open { until: now + self.options.open, pause: self.options.open };
+        }
+    }
+
     pub(crate) fn failed(&mut self, now: Instant) {
         self.state = match self.state {
             State::Closed { failures } if failures + 1 < self.options.failures => {

@@ -5,17 +5,23 @@
 //! written ([`CallError::NotSent`], safe to send again) or it may have been received ([`CallError::Lost`]). The
 //! task knows, because it counts the bytes that the system took, and because a node that ends the connection in
 //! order says so after its last answer: then nothing that is left was begun.
+//!
+//! A request may wait long for a lock, so a missing answer does not prove a dead connection. The task therefore pings
+//! the node. If that gets no answer either, the channel is *silent*: the pool replaces it, while requests in flight
+//! keep waiting until their deadlines.
 
 use crate::connection::{Connection, ConnectionError};
 use bytes::Bytes;
 use futures_util::future::poll_fn;
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, Sleep, sleep, timeout_at};
+use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::{self, Request, RequestFrame, Response, ServerFrame, TraceContext};
 use trandb_cluster::{Error, NodeId};
 
@@ -30,6 +36,16 @@ const OUTBOX_BYTES: usize = 256 << 10;
 /// A connection on which requests wait and nothing at all arrives for this long is probably stopped or cut off: it gets
 /// no further requests as long as there are others. Wrong suspicion only costs a detour.
 const STALL: Duration = Duration::from_millis(500);
+
+/// A connection on which nothing arrives for this long, not even the answer to the ping that is sent after [`STALL`], is
+/// replaced.
+const SILENCE: Duration = Duration::from_millis(1500);
+
+/// How often a connection with requests in flight is checked for silence.
+const WATCH: Duration = Duration::from_millis(250);
+
+/// The id of the task's own ping. Those of callers start at one.
+const PING_ID: u64 = 0;
 
 /// The node is told a little less than the whole remaining time, so that its own, more exact error arrives before
 /// the caller stops waiting: a tenth, but no more than this.
@@ -51,6 +67,8 @@ pub(crate) enum CallError {
     Lost(ConnectionError),
     /// No room among the requests in flight before the deadline: surely not done.
     Full,
+    /// The request has so many bytes, more than a frame holds. It was not sent.
+    TooLarge(usize),
     /// The request left or was about to; nothing came before the deadline.
     Late {
         /// Nothing at all came from the node meanwhile.
@@ -73,6 +91,8 @@ struct Shared {
     waiting_since_ms: AtomicU64,
     /// The node asked for no further requests.
     draining: AtomicBool,
+    /// Nothing has arrived for [`SILENCE`].
+    silent: AtomicBool,
 }
 
 const NOTHING_DUE: u64 = u64::MAX;
@@ -104,6 +124,7 @@ impl Channel {
             opened: Instant::now(),
             waiting_since_ms: AtomicU64::new(NOTHING_DUE),
             draining: AtomicBool::new(false),
+            silent: AtomicBool::new(false),
         });
         let node = connection.welcome().node;
         let driver = Driver {
@@ -114,6 +135,10 @@ impl Channel {
             permits: permits.clone(),
             shared: shared.clone(),
             refusal: None,
+            watch: Box::pin(sleep(WATCH)),
+            heard_ms: 0,
+            partial_bytes: 0,
+            ping: None,
         };
         tokio::spawn(driver.run());
         Self { node, queue, permits, permits_max, next_id: AtomicU64::new(1), shared }
@@ -133,6 +158,11 @@ impl Channel {
     pub(crate) fn is_stalled(&self) -> bool {
         let since_ms = self.shared.waiting_since_ms.load(Ordering::Relaxed);
         since_ms != NOTHING_DUE && self.shared.now_ms().saturating_sub(since_ms) > STALL.as_millis() as u64
+    }
+
+    /// Whether the connection is presumed dead. It recovers if something arrives after all.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.shared.silent.load(Ordering::Relaxed)
     }
 
     /// Requests sent or queued that have no answer yet.
@@ -160,7 +190,10 @@ impl Channel {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         // Zero would mean the node's default.
         let deadline_ms = u32::try_from(deadline_ms).unwrap_or(u32::MAX).max(1);
-        let frame = wire::encode(&RequestFrame { id, deadline_ms, trace, body }).into();
+        let frame = Bytes::from(wire::encode(&RequestFrame { id, deadline_ms, trace, body }));
+        if frame.len() > CLIENT_FRAME_BYTES_MAX {
+            return Err(CallError::TooLarge(frame.len()));
+        }
         let (reply, answer) = oneshot::channel();
         if self.queue.try_send(Outgoing { id, frame, reply, permit }).is_err() {
             return Err(CallError::NotSent(gone()));
@@ -194,6 +227,14 @@ struct Driver {
     shared: Arc<Shared>,
     /// The node said that it is about to close, and why. What it has received it may still answer.
     refusal: Option<Error>,
+    /// The next check for silence.
+    watch: Pin<Box<Sleep>>,
+    /// As [`Shared::waiting_since_ms`], but answers to pings and parts of frames count too.
+    heard_ms: u64,
+    /// The size of the incomplete frame at the last check.
+    partial_bytes: usize,
+    /// Held while the task's own ping is in flight.
+    ping: Option<OwnedSemaphorePermit>,
 }
 
 impl Driver {
@@ -240,11 +281,58 @@ impl Driver {
                 continue;
             }
             let finished = self.incoming_ended || self.refusal.is_some();
-            if finished && self.pending.is_empty() {
+            if finished && (self.pending.is_empty() || self.is_abandoned()) {
                 return Poll::Ready(gone());
             }
-            return Poll::Pending;
+            if self.pending.is_empty() || self.watch.as_mut().poll(cx).is_pending() {
+                return Poll::Pending;
+            }
+            self.watch.as_mut().reset(Instant::now() + WATCH);
+            if let Err(error) = self.check_silence() {
+                return Poll::Ready(error);
+            }
         }
+    }
+
+    /// Whether the connection is silent and no caller waits on it any more.
+    fn is_abandoned(&self) -> bool {
+        self.shared.silent.load(Ordering::Relaxed)
+            && self.pending.values().all(|pending| pending.reply.is_closed())
+    }
+
+    /// Pings a node that has been quiet for a while, and marks the connection as silent if it stays so.
+    fn check_silence(&mut self) -> Result<(), ConnectionError> {
+        let partial_bytes = self.connection.partial_bytes();
+        if std::mem::replace(&mut self.partial_bytes, partial_bytes) < partial_bytes {
+            self.heard();
+        }
+
+        let quiet = Duration::from_millis(self.shared.now_ms().saturating_sub(self.heard_ms));
+        if quiet >= STALL && self.ping.is_none() && self.refusal.is_none() {
+            // Without a permit the node would not read it.
+            self.ping = self.permits.clone().try_acquire_owned().ok();
+            if self.ping.is_some() {
+                let deadline_ms = SILENCE.as_millis() as u32;
+                self.connection.queue(&RequestFrame {
+                    id: PING_ID,
+                    deadline_ms,
+                    trace: None,
+                    body: Request::Ping,
+                })?;
+                return Ok(());
+            }
+        }
+        // Without a ping, only a request that has outlived its caller proves silence.
+        let is_overdue = || self.pending.values().any(|pending| pending.reply.is_closed());
+        if quiet >= SILENCE && (self.ping.is_some() || is_overdue()) {
+            self.shared.silent.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    fn heard(&mut self) {
+        self.heard_ms = self.shared.now_ms();
+        self.shared.silent.store(false, Ordering::Relaxed);
     }
 
     /// Moves queued requests to the connection while there is room.
@@ -267,11 +355,12 @@ impl Driver {
             return;
         }
         if self.pending.is_empty() {
-            self.shared.waiting_since_ms.store(self.shared.now_ms(), Ordering::Relaxed);
+            self.heard_ms = self.shared.now_ms();
+            self.shared.waiting_since_ms.store(self.heard_ms, Ordering::Relaxed);
         }
         let offset = self.connection.queued_bytes();
         if let Err(error) = self.connection.queue_encoded(frame) {
-            // Only this request is at fault: it is over the frame limit, and nothing of it was queued.
+            // Nothing of it was queued, so only this request is affected.
             let _ = reply.send(Err(CallError::NotSent(error)));
             return;
         }
@@ -279,7 +368,9 @@ impl Driver {
     }
 
     fn accept(&mut self, frame: ServerFrame) -> Result<(), ConnectionError> {
+        self.heard();
         match frame {
+            ServerFrame::Response { id: PING_ID, .. } if self.ping.is_some() => self.ping = None,
             ServerFrame::Response { id, forwarded, result } => {
                 let Some(pending) = self.pending.remove(&id) else {
                     return Err(ConnectionError::Garbled {
@@ -288,7 +379,7 @@ impl Driver {
                     });
                 };
                 let _ = pending.reply.send(Ok(Answer { result, forwarded }));
-                let since_ms = if self.pending.is_empty() { NOTHING_DUE } else { self.shared.now_ms() };
+                let since_ms = if self.pending.is_empty() { NOTHING_DUE } else { self.heard_ms };
                 self.shared.waiting_since_ms.store(since_ms, Ordering::Relaxed);
             }
             ServerFrame::Refused(error) => {

@@ -1,7 +1,7 @@
 //! The client: what applications call.
 
 use crate::dispatch::{Dispatch, Task, mismatch};
-use crate::options::{Addresses, Builder, Options};
+use crate::options::{Addresses, Builder, DURATION_MAX, Options};
 use crate::routing::Target;
 use crate::scan::{Pages, Source};
 use bytes::Bytes;
@@ -79,7 +79,7 @@ impl Client {
     /// Connects to a cluster by one or more of its nodes' native addresses; the others are found.
     ///
     /// # Errors
-    /// `invalid` when `addrs` names no address, `unavailable` when none could be reached.
+    /// As [`Builder::connect`].
     pub async fn connect(addrs: impl Addresses) -> Result<Self, Error> {
         Self::builder().connect(addrs).await
     }
@@ -104,7 +104,7 @@ impl Client {
     /// The same client with another time limit for each call, retries included.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { timeout, ..self.clone() }
+        Self { timeout: timeout.min(DURATION_MAX), ..self.clone() }
     }
 
     /// The same client in another keyspace.

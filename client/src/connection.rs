@@ -206,6 +206,11 @@ impl Connection {
         self.outbox.len()
     }
 
+    /// Bytes received of a frame that is not complete yet.
+    pub(crate) fn partial_bytes(&self) -> usize {
+        self.inbox.len()
+    }
+
     /// The next frame, decoded. Writes what is queued meanwhile. Cancelling it loses nothing.
     ///
     /// # Errors

@@ -6,6 +6,7 @@
 //! twice or may have ended it: writes, commits, batches. What becomes of those is decided above (`txn`).
 
 use crate::channel::{Answer, CallError};
+use crate::join::Membership;
 use crate::node::{Node, lock};
 use crate::options::Options;
 use crate::retry::{Bucket, Jitter, pause};
@@ -15,6 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::txn::{TxnBatch, TxnOp, TxnRequest};
 use trandb_cluster::wire::{Request, Response, Topology, TraceContext};
 use trandb_cluster::{Error, ErrorCode, NodeId};
@@ -35,7 +37,7 @@ const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(1);
 /// What a client's clones share.
 pub(crate) struct Dispatch {
     pub(crate) options: Options,
-    seeds: Vec<String>,
+    membership: Membership,
     routes: Mutex<Arc<Routes>>,
     refresh: Mutex<Refresh>,
     jitter: Jitter,
@@ -80,7 +82,7 @@ impl Dispatch {
             conflicts: Mutex::new(Bucket::new(options.conflict_budget, Instant::now())),
             names: Names::default(),
             turn: AtomicUsize::new(0),
-            seeds,
+            membership: Membership::default(),
             options,
         })
     }
@@ -100,25 +102,29 @@ impl Dispatch {
         task: Task,
         sent_to: &mut NodeId,
     ) -> Result<Response, Error> {
-        self.refresh_if_old();
         let mut failed_at: Option<Arc<Node>> = None;
         for attempt in 1.. {
-            let routes = self.routes();
-            let node = self.pick(&routes, task.target, failed_at.as_ref());
+            let joined = self.join(task.deadline).await;
+            if joined.is_ok() {
+                self.refresh_if_old();
+            }
+            let node = joined.and_then(|()| {
+                self.pick(&self.routes(), task.target, failed_at.as_ref()).ok_or_else(all_failing)
+            });
             let failure = match &node {
-                Some(node) => match self.attempt(node, &task, sent_to).await {
+                Ok(node) => match self.attempt(node, &task, sent_to).await {
                     Ok(response) => {
                         lock(&self.bucket).succeeded();
                         return Ok(response);
                     }
                     Err(failure) => failure,
                 },
-                None => Failure { error: Error::unavailable("every node is failing"), again: true },
+                Err(error) => Failure { error: error.clone(), again: error.is_retryable() },
             };
             if !failure.again {
                 return Err(failure.error);
             }
-            failed_at = node;
+            failed_at = node.ok();
             let now = Instant::now();
             let remaining = task.deadline.saturating_duration_since(now);
             let backoff =
@@ -126,10 +132,28 @@ impl Dispatch {
             let wait = lock(&self.bucket).take(now, remaining).map(|turn| turn.max(backoff));
             match wait {
                 Some(wait) if wait + ATTEMPT_MIN < remaining => tokio::time::sleep(wait).await,
-                _ => return Err(failure.error),
+                _ => return Err(self.with_refusals(failure.error)),
             }
         }
         unreachable!("the loop ends only by returning")
+    }
+
+    /// Chooses the client's cluster, unless that is done.
+    async fn join(&self, deadline: Instant) -> Result<(), Error> {
+        if self.membership.cluster().is_some() {
+            return Ok(());
+        }
+        Box::pin(self.membership.join(self.routes().seeds(), &self.options, deadline)).await
+    }
+
+    /// Names the nodes that are refused as members of another cluster: they may be why a call found no node.
+    fn with_refusals(&self, mut error: Error) -> Error {
+        if error.code == ErrorCode::Unavailable {
+            for refusal in self.routes().nodes().iter().filter_map(|node| node.refusal(&self.membership)) {
+                error.message = format!("{}; {refusal}", error.message);
+            }
+        }
+        error
     }
 
     /// How long to wait before the `attempt`-th run of a transaction is followed by another; none when that is not
@@ -154,7 +178,7 @@ impl Dispatch {
         task: &Task,
         sent_to: &mut NodeId,
     ) -> Result<Response, Failure> {
-        let channel = match node.channel(&self.options, task.deadline).await {
+        let channel = match node.channel(&self.options, &self.membership, task.deadline).await {
             Ok(channel) => channel,
             Err(error) => {
                 self.failed(node);
@@ -216,6 +240,12 @@ impl Dispatch {
                 error: Error::overloaded(format!("no room among the requests in flight to {}", node.addr())),
                 again: true,
             },
+            CallError::TooLarge(bytes) => Failure {
+                error: Error::too_large(format!(
+                    "the request has {bytes} bytes, the limit is {CLIENT_FRAME_BYTES_MAX}"
+                )),
+                again: false,
+            },
             CallError::Late { silent } => {
                 if silent {
                     self.failed(node);
@@ -246,18 +276,19 @@ impl Dispatch {
         if self.options.leader_hints
             && let Some(node) = routes.find(target)
             && !failed(node)
-            && node.is_healthy()
         {
             return Some(node.clone());
         }
         let nodes = routes.nodes();
         let first = self.turn.fetch_add(1, Ordering::Relaxed);
         let in_turn = || (0..nodes.len()).map(|i| &nodes[(first + i) % nodes.len()]);
-        if let Some(node) = in_turn().find(|node| !failed(node) && node.is_healthy()) {
+        if let Some(node) =
+            in_turn().find(|node| !failed(node) && node.is_healthy() && !routes.is_standby(node))
+        {
             self.probe_due(nodes);
             return Some(node.clone());
         }
-        if let Some(node) = in_turn().find(|node| node.is_healthy()) {
+        if let Some(node) = in_turn().find(|node| node.is_healthy() && !routes.is_standby(node)) {
             return Some(node.clone());
         }
         let now = Instant::now();
@@ -269,15 +300,20 @@ impl Dispatch {
     fn probe_due(self: &Arc<Self>, nodes: &[Arc<Node>]) {
         for node in nodes {
             let now = Instant::now();
+            let is_silent = node.is_silent();
             let due = {
                 let mut breaker = node.breaker();
+                if is_silent {
+                    // Its probe opens a new connection.
+                    breaker.trip(now);
+                }
                 !breaker.is_closed() && breaker.admit(now)
             };
             if due {
                 let (this, node) = (self.clone(), node.clone());
                 tokio::spawn(async move {
                     let deadline = now + BACKGROUND_TIMEOUT;
-                    let answered = match node.channel(&this.options, deadline).await {
+                    let answered = match node.channel(&this.options, &this.membership, deadline).await {
                         Ok(channel) => channel.call(Request::Ping, None, deadline).await.is_ok(),
                         Err(_) => false,
                     };
@@ -317,17 +353,18 @@ impl Dispatch {
 
     /// Fetches the partition map from some node that is well.
     pub(crate) async fn refresh(self: &Arc<Self>) -> Result<(), Error> {
-        let routes = self.routes();
-        let Some(node) = self.pick(&routes, Target::Any, None) else {
-            return Err(Error::unavailable("every node is failing"));
-        };
+        let node = self.pick(&self.routes(), Target::Any, None).ok_or_else(all_failing)?;
+        self.refresh_from(&node).await
+    }
+
+    async fn refresh_from(self: &Arc<Self>, node: &Arc<Node>) -> Result<(), Error> {
         let task = Task {
             request: Request::Topology,
             target: Target::Any,
             deadline: Instant::now() + BACKGROUND_TIMEOUT,
             trace: None,
         };
-        match Box::pin(self.attempt(&node, &task, &mut NodeId(0))).await {
+        match Box::pin(self.attempt(node, &task, &mut NodeId(0))).await {
             Ok(Response::Topology(topology)) => {
                 self.install(topology);
                 Ok(())
@@ -339,19 +376,26 @@ impl Dispatch {
 
     pub(crate) fn install(&self, topology: Topology) {
         let mut routes = lock(&self.routes);
-        *routes = Arc::new(routes.updated(topology, &self.seeds, &self.options));
+        *routes = Arc::new(routes.updated(topology, &self.options));
     }
 
-    /// Connects to the addresses given, one after the other, until one lets the client in.
+    /// Joins a cluster, signs in at one of its nodes that have answered, and fetches the partition map there.
     pub(crate) async fn reach(self: &Arc<Self>) -> Result<(), Error> {
         let deadline = Instant::now() + self.options.timeout;
-        let mut last = Error::unavailable("no address to connect to");
-        for node in self.routes().nodes() {
-            match node.channel(&self.options, deadline).await {
+        self.join(deadline).await?;
+
+        let mut last = all_failing();
+        for (index, node) in self.routes().seeds().iter().enumerate() {
+            if !node.has_greeted(self.membership.cluster()) {
+                continue;
+            }
+            match node.channel(&self.options, &self.membership, deadline).await {
                 Ok(_) => {
                     lock(&self.refresh).last = Some(Instant::now());
+                    // This node has had its turn.
+                    self.turn.store(index + 1, Ordering::Relaxed);
                     // A node of a cluster that is still forming has no map; it can be asked later.
-                    let _ = self.refresh().await;
+                    let _ = self.refresh_from(node).await;
                     return Ok(());
                 }
                 Err(error) => last = error.into_error(),
@@ -359,6 +403,10 @@ impl Dispatch {
         }
         Err(last)
     }
+}
+
+fn all_failing() -> Error {
+    Error::unavailable("every node is failing")
 }
 
 /// A response of another kind than the request's.

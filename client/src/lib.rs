@@ -17,6 +17,13 @@
 //!           channel: one task, many callers ──▶ connection: frames ──▶ dial: bytes
 //! ```
 //!
+//! # One cluster
+//!
+//! A client greets all of its addresses at once, joins the cluster that most of them belong to, and refuses nodes of any
+//! other for as long as it lives. `trandb-node --recover-from-minority` gives a cluster a new id, because acknowledged
+//! writes may be missing afterwards. Calls of a client from before then end as [`ErrorCode::Unavailable`], with both ids
+//! in the message: create a new client.
+//!
 //! # Outcomes
 //!
 //! A call ends as done, as surely not done (a retryable code, see [`ErrorCode::row`]), or as
@@ -33,6 +40,7 @@ mod client;
 mod connection;
 mod dial;
 mod dispatch;
+mod join;
 mod node;
 mod options;
 mod retry;

@@ -3,12 +3,13 @@
 use crate::breaker::Breaker;
 use crate::channel::Channel;
 use crate::connection::{Connection, ConnectionError};
+use crate::join::Membership;
 use crate::options::Options;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
-use trandb_cluster::NodeId;
+use trandb_cluster::{ClusterId, NodeId};
 
 /// Requests in flight on a connection from which on a second one is worth its cost: below it, one
 /// connection batches better than two.
@@ -17,6 +18,10 @@ const BUSY_REQUESTS: usize = 64;
 /// A node that has not let the client in for this long is probably cut off: requests that have another node to go to
 /// do not wait for it.
 const SLOW_DIAL: Duration = Duration::from_millis(300);
+
+/// How long the connection of a greeting may wait for its first request. Nothing watches it meanwhile, so an older one
+/// is replaced.
+const GREETED_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// Takes a lock whose holders cannot leave it half changed: they assign whole values.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -35,6 +40,11 @@ struct Slot {
 impl Slot {
     fn open_channel(&self) -> Option<Arc<Channel>> {
         lock(&self.channel).as_ref().filter(|channel| channel.is_open()).cloned()
+    }
+
+    /// The same, unless it has gone silent and is to be replaced.
+    fn usable_channel(&self) -> Option<Arc<Channel>> {
+        self.open_channel().filter(|channel| !channel.is_silent())
     }
 
     fn is_slow_to_dial(&self) -> bool {
@@ -65,6 +75,12 @@ pub(crate) struct Node {
     id: AtomicU64,
     breaker: Mutex<Breaker>,
     slots: Vec<Slot>,
+    /// Greetings that have no answer yet.
+    greetings: AtomicUsize,
+    /// The connection of the last greeting, and when it was opened.
+    greeted: Mutex<Option<(Instant, Connection)>>,
+    /// The other cluster that this address belonged to when it was last dialled.
+    foreign_cluster: Mutex<Option<ClusterId>>,
 }
 
 impl Node {
@@ -74,6 +90,9 @@ impl Node {
             id: AtomicU64::new(id.0),
             breaker: Mutex::new(Breaker::new(options.breaker)),
             slots: (0..options.connections_per_node.max(1)).map(|_| Slot::default()).collect(),
+            greetings: AtomicUsize::new(0),
+            greeted: Mutex::default(),
+            foreign_cluster: Mutex::default(),
         }
     }
 
@@ -95,14 +114,66 @@ impl Node {
 
     /// Whether calls should go here rather than elsewhere.
     pub(crate) fn is_healthy(&self) -> bool {
-        self.breaker().is_closed() && !self.is_stalled()
+        self.breaker().is_closed() && self.greetings.load(Ordering::Relaxed) == 0 && !self.is_stalled()
+    }
+
+    /// Whether it has connections and all have gone silent.
+    pub(crate) fn is_silent(&self) -> bool {
+        let mut open = self.slots.iter().filter_map(Slot::open_channel).peekable();
+        open.peek().is_some() && open.all(|channel| channel.is_silent())
+    }
+
+    /// Whether it has just answered a greeting as a member of that cluster.
+    pub(crate) fn has_greeted(&self, cluster: Option<ClusterId>) -> bool {
+        lock(&self.greeted).as_ref().is_some_and(|(_, connection)| connection.welcome().cluster == cluster)
+    }
+
+    /// Why it is refused, if it belongs to another cluster than the client.
+    pub(crate) fn refusal(&self, membership: &Membership) -> Option<String> {
+        let (theirs, ours) = (*lock(&self.foreign_cluster)).zip(membership.cluster())?;
+        Some(format!("{} belongs to cluster {theirs}, but this client has joined {ours}", self.addr))
+    }
+
+    /// Closes its connections once their requests are answered.
+    pub(crate) fn disconnect(&self) {
+        self.slots.iter().for_each(|slot| *lock(&slot.channel) = None);
+    }
+
+    /// Asks the node for its cluster, without credentials. The connection is kept for the first request.
+    pub(crate) fn greet(
+        self: &Arc<Self>,
+        options: &Options,
+        remaining: Duration,
+    ) -> impl Future<Output = Result<Option<ClusterId>, ConnectionError>> + use<> {
+        let (node, dialer, name) = (self.clone(), options.dialer.clone(), options.name.clone());
+        let (began, timeout) = (Instant::now(), options.connect_timeout.min(remaining));
+        node.greetings.fetch_add(1, Ordering::Relaxed);
+        async move {
+            let answer = match Connection::open(dialer.as_ref(), &node.addr, &name, timeout).await {
+                Ok(connection) => {
+                    let cluster = connection.welcome().cluster;
+                    *lock(&node.greeted) = Some((Instant::now(), connection));
+                    node.breaker().succeeded();
+                    Ok(cluster)
+                }
+                Err(error) => {
+                    // A quick refusal costs the next caller nothing; a timeout would.
+                    if began.elapsed() > SLOW_DIAL {
+                        node.breaker().trip(Instant::now());
+                    }
+                    Err(error)
+                }
+            };
+            node.greetings.fetch_sub(1, Ordering::Relaxed);
+            answer
+        }
     }
 
     /// Whether no open connection is getting answers, or none is open and opening one takes long.
     fn is_stalled(&self) -> bool {
         let mut open = self.slots.iter().filter_map(Slot::open_channel).peekable();
         match open.peek() {
-            Some(_) => open.all(|channel| channel.is_stalled()),
+            Some(_) => open.all(|channel| channel.is_stalled() || channel.is_silent()),
             None => self.slots.iter().any(Slot::is_slow_to_dial),
         }
     }
@@ -111,22 +182,26 @@ impl Node {
     pub(crate) async fn channel(
         &self,
         options: &Options,
+        membership: &Membership,
         deadline: Instant,
     ) -> Result<Arc<Channel>, ConnectionError> {
         let best = self
             .slots
             .iter()
-            .filter_map(Slot::open_channel)
+            .filter_map(Slot::usable_channel)
             .min_by_key(|channel| (channel.is_stalled(), channel.in_flight()));
         if let Some(best) = &best
             && best.in_flight() < BUSY_REQUESTS
         {
             return Ok(best.clone());
         }
-        let Some(empty) = self.slots.iter().find(|slot| slot.open_channel().is_none()) else {
-            return Ok(best.expect("no slot is empty, so one has a connection"));
-        };
-        match (self.dial(empty, options, deadline).await, best) {
+        let empty = self.slots.iter().find(|slot| slot.usable_channel().is_none());
+        if let (None, Some(best)) = (empty, &best) {
+            return Ok(best.clone());
+        }
+        // Without either, another caller has just filled the pool.
+        let slot = empty.unwrap_or(&self.slots[0]);
+        match (self.dial(slot, options, membership, deadline).await, best) {
             (Err(_), Some(best)) => Ok(best),
             (dialled, _) => dialled,
         }
@@ -136,6 +211,7 @@ impl Node {
         &self,
         slot: &Slot,
         options: &Options,
+        membership: &Membership,
         deadline: Instant,
     ) -> Result<Arc<Channel>, ConnectionError> {
         let asked = Instant::now();
@@ -145,7 +221,7 @@ impl Node {
                 reason: "no connection before the deadline".to_owned(),
             });
         };
-        if let Some(channel) = slot.open_channel() {
+        if let Some(channel) = slot.usable_channel() {
             return Ok(channel);
         }
         if let Some((when, error)) = &*last_failure
@@ -156,8 +232,12 @@ impl Node {
         let _dialling = Dialling::start(slot);
         let timeout = options.connect_timeout.min(deadline.saturating_duration_since(asked));
         let open = async {
-            let mut connection =
-                Connection::open(options.dialer.as_ref(), &self.addr, &options.name, timeout).await?;
+            let mut connection = match self.take_greeted() {
+                Some(connection) => connection,
+                None => Connection::open(options.dialer.as_ref(), &self.addr, &options.name, timeout).await?,
+            };
+            // Before credentials are sent.
+            self.check_cluster(&connection, membership)?;
             if let Some(credentials) = &options.credentials {
                 let late = |_| ConnectionError::Broken {
                     addr: self.addr.clone(),
@@ -165,13 +245,15 @@ impl Node {
                 };
                 timeout_at(asked + timeout, connection.sign_in(credentials)).await.map_err(late)??;
             }
-            Ok::<_, ConnectionError>(connection)
+
+            // Again under the lock: the client may have chosen its cluster meanwhile.
+            let mut installed = lock(&slot.channel);
+            self.check_cluster(&connection, membership)?;
+            Ok::<_, ConnectionError>(installed.insert(Arc::new(Channel::start(connection))).clone())
         };
         match open.await {
-            Ok(connection) => {
-                let channel = Arc::new(Channel::start(connection));
+            Ok(channel) => {
                 self.set_id(channel.node());
-                *lock(&slot.channel) = Some(channel.clone());
                 *last_failure = None;
                 Ok(channel)
             }
@@ -180,5 +262,26 @@ impl Node {
                 Err(error)
             }
         }
+    }
+
+    fn take_greeted(&self) -> Option<Connection> {
+        let (opened, connection) = lock(&self.greeted).take()?;
+        (opened.elapsed() < GREETED_AGE_MAX).then_some(connection)
+    }
+
+    /// Refuses a connection to a node outside of the client's cluster.
+    fn check_cluster(&self, connection: &Connection, membership: &Membership) -> Result<(), ConnectionError> {
+        let (theirs, ours) = (connection.welcome().cluster, membership.cluster());
+        *lock(&self.foreign_cluster) = theirs.filter(|_| ours.is_some() && theirs != ours);
+        let reason = match (theirs, ours) {
+            _ if theirs == ours => return Ok(()),
+            (Some(_), Some(_)) => {
+                self.breaker().trip(Instant::now());
+                "it belongs to another cluster"
+            }
+            (None, _) => "it is not a member of a cluster yet",
+            (_, None) => "it has only just joined a cluster",
+        };
+        Err(ConnectionError::Broken { addr: self.addr.clone(), reason: reason.to_owned() })
     }
 }

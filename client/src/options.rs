@@ -9,6 +9,9 @@ use std::time::Duration;
 use trandb_cluster::Error;
 use trandb_cluster::access::{Credentials, Hidden};
 
+/// Longer durations, such as `Duration::MAX`, are shortened to this, so that adding one to an instant cannot overflow.
+pub(crate) const DURATION_MAX: Duration = Duration::from_secs(10 * 365 * 86_400);
+
 /// Everything that a [`Builder`] sets.
 #[derive(Clone)]
 pub(crate) struct Options {
@@ -26,6 +29,22 @@ pub(crate) struct Options {
     pub(crate) dialer: Arc<dyn Dialer>,
     pub(crate) seed: Option<u64>,
     pub(crate) credentials: Option<Credentials>,
+}
+
+impl Options {
+    fn bounded(mut self) -> Self {
+        for duration in [
+            &mut self.timeout,
+            &mut self.attempt_timeout,
+            &mut self.connect_timeout,
+            &mut self.retry_pause_max,
+            &mut self.breaker.open,
+            &mut self.breaker.open_max,
+        ] {
+            *duration = DURATION_MAX.min(*duration);
+        }
+        self
+    }
 }
 
 /// Sets up a [`Client`].
@@ -154,14 +173,15 @@ impl Builder {
     /// # Errors
     /// `invalid` when `addrs` names no address.
     pub fn build(self, addrs: impl Addresses) -> Result<Client, Error> {
-        Client::new(addrs.addresses(), self.options)
+        Client::new(addrs.addresses(), self.options.bounded())
     }
 
-    /// A client that has reached at least one of `addrs` and knows the cluster's partition map if that node
-    /// does.
+    /// A client that has joined the cluster that most of `addrs` belong to, and knows its partition map if the first
+    /// node that it reached does.
     ///
     /// # Errors
-    /// `invalid` when `addrs` names no address, `unavailable` when none could be reached.
+    /// `invalid` when `addrs` names no valid address, or equally many of several clusters; `unavailable` when none
+    /// could be reached.
     pub async fn connect(self, addrs: impl Addresses) -> Result<Client, Error> {
         let client = self.build(addrs)?;
         client.reach().await?;

@@ -26,7 +26,9 @@ pub(crate) struct Routes {
     map: PartitionMap,
     leaders: BTreeMap<PartitionId, NodeId>,
     keyspaces: BTreeMap<String, KeyspaceId>,
+    /// The seeds, then the nodes that were learned.
     nodes: Vec<Arc<Node>>,
+    seed_count: usize,
 }
 
 impl Routes {
@@ -38,19 +40,18 @@ impl Routes {
                 nodes.push(Arc::new(Node::new(addr.clone(), NodeId(0), options)));
             }
         }
-        Self { map: PartitionMap::default(), leaders: BTreeMap::new(), keyspaces: BTreeMap::new(), nodes }
+        let (map, seed_count) = (PartitionMap::default(), nodes.len());
+        Self { map, leaders: BTreeMap::new(), keyspaces: BTreeMap::new(), nodes, seed_count }
     }
 
-    /// Takes in what a node said. Nodes that are known already keep their connections: by address, or by id,
-    /// since a seed address that works (through a tunnel, say) is worth more than one that is advertised. Seeds
-    /// stay for good; other nodes go when the topology no longer names them.
-    pub(crate) fn updated(&self, topology: Topology, seeds: &[String], options: &Options) -> Self {
-        let mut nodes: Vec<Arc<Node>> =
-            self.nodes.iter().filter(|node| seeds.iter().any(|seed| seed == node.addr())).cloned().collect();
+    /// Applies a topology. Known addresses keep their connections. Seeds stay for good; other addresses go when the
+    /// topology no longer names them, unless it names none, as that of a node which has not caught up.
+    pub(crate) fn updated(&self, topology: Topology, options: &Options) -> Self {
+        let mut nodes = if topology.nodes.is_empty() { self.nodes.clone() } else { self.seeds().to_vec() };
         for (id, addr) in &topology.nodes {
             if let Some(known) = nodes.iter().find(|node| node.addr() == addr) {
                 known.set_id(*id);
-            } else if !nodes.iter().any(|node| node.id() == *id) {
+            } else {
                 let known = self.nodes.iter().find(|node| node.addr() == addr).cloned();
                 let node = known.unwrap_or_else(|| Arc::new(Node::new(addr.clone(), *id, options)));
                 node.set_id(*id);
@@ -62,6 +63,7 @@ impl Routes {
             leaders: topology.leaders().collect(),
             keyspaces: topology.keyspaces.into_iter().collect(),
             nodes,
+            seed_count: self.seed_count,
         }
     }
 
@@ -69,14 +71,26 @@ impl Routes {
         &self.nodes
     }
 
-    /// The target's node, by what was last heard.
+    /// The addresses that the client was given.
+    pub(crate) fn seeds(&self) -> &[Arc<Node>] {
+        &self.nodes[..self.seed_count]
+    }
+
+    /// Whether this is the advertised address of a node that a healthy seed leads to. A seed that works (through a
+    /// tunnel, say) is preferred; the advertised address takes over when the seed fails, as after the node has moved.
+    pub(crate) fn is_standby(&self, node: &Arc<Node>) -> bool {
+        !self.seeds().iter().any(|seed| Arc::ptr_eq(seed, node))
+            && self.seeds().iter().any(|seed| seed.id() == node.id() && seed.is_healthy())
+    }
+
+    /// The target's node at its first healthy address, by what was last heard.
     pub(crate) fn find(&self, target: Target) -> Option<&Arc<Node>> {
         let wanted = match target {
             Target::Any => return None,
             Target::Leader(partition) => *self.leaders.get(&partition)?,
             Target::Node(node) => node,
         };
-        self.nodes.iter().find(|node| node.id() == wanted)
+        self.nodes.iter().find(|node| node.id() == wanted && node.is_healthy())
     }
 
     /// Checks a key, as far as is known what keys its keyspace has, and says who is best asked for it.
@@ -133,16 +147,17 @@ mod tests {
         let routes = Routes::from_seeds(&seeds, &options);
         // The tunnel turned out to lead to node 3, whose own address is another.
         routes.nodes()[1].set_id(NodeId(3));
-        let one = routes.updated(topology(&[(1, "seed:1"), (2, "b:2"), (3, "c:3")]), &seeds, &options);
+        let one = routes.updated(topology(&[(1, "seed:1"), (2, "b:2"), (3, "c:3")]), &options);
         let addrs: Vec<_> = one.nodes().iter().map(|node| (node.addr(), node.id().0)).collect();
-        assert_eq!(addrs, [("seed:1", 1), ("tunnel:9", 3), ("b:2", 2)]);
+        assert_eq!(addrs, [("seed:1", 1), ("tunnel:9", 3), ("b:2", 2), ("c:3", 3)]);
+        assert!(one.is_standby(&one.nodes()[3]) && !one.is_standby(&one.nodes()[2]));
         assert!(Arc::ptr_eq(one.find(Target::Leader(PartitionId(3))).expect("known"), &routes.nodes()[1]));
 
-        let two = one.updated(topology(&[(2, "b:2"), (4, "d:4")]), &seeds, &options);
+        let two = one.updated(topology(&[(2, "b:2"), (4, "d:4")]), &options);
         assert!(Arc::ptr_eq(two.find(Target::Node(NodeId(2))).expect("known"), &one.nodes()[2]));
         assert!(two.find(Target::Node(NodeId(9))).is_none() && two.find(Target::Any).is_none());
         assert!(two.nodes().iter().any(|node| Arc::ptr_eq(node, &one.nodes()[2])), "the same node 2");
-        let three = two.updated(topology(&[(4, "d:4")]), &seeds, &options);
+        let three = two.updated(topology(&[(4, "d:4")]), &options);
         let addrs: Vec<_> = three.nodes().iter().map(|node| node.addr()).collect();
         assert_eq!(addrs, ["seed:1", "tunnel:9", "d:4"]);
     }
@@ -155,7 +170,7 @@ mod tests {
         let territory = Territory { keyspace: Some(ordered), ..Territory::default() };
         topology.own_partitions.push((territory, PartitionId(9), Some(NodeId(2))));
         topology.keyspaces.push(("ordered".to_owned(), ordered));
-        let routes = Routes::from_seeds(&[], &options).updated(topology, &[], &options);
+        let routes = Routes::from_seeds(&[], &options).updated(topology, &options);
         let locate = |keyspace, key: &'static [u8]| routes.locate(keyspace, &Bytes::from_static(key));
         assert!(matches!(locate(None, b"k"), Ok(Target::Leader(PartitionId(1..=3)))));
         assert_eq!(locate(Some("default"), b"k"), locate(None, b"k"));

@@ -6,10 +6,10 @@ use crate::{Change, Condition, Error, Page, ScanRequest, Timestamp, TxnId, TxnOp
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Handle, Runtime};
 
-/// A [`Txn`](crate::Txn) whose calls wait. When it is dropped before a commit, it is aborted as soon as the client is
-/// used again, or by its node when it has been idle for long enough.
+/// A [`Txn`](crate::Txn) whose calls wait. When it is dropped before a commit, it is aborted; the drop waits up to a
+/// second for that.
 pub struct Txn {
     /// None once it was taken, to be ended.
     txn: Option<crate::Txn>,
@@ -65,18 +65,16 @@ impl Txn {
     ///
     /// # Errors
     /// As there.
-    pub fn commit(mut self) -> Result<Timestamp, Error> {
-        let txn = self.take();
-        wait(&self.runtime, txn.commit())
+    pub fn commit(self) -> Result<Timestamp, Error> {
+        wait(&self.runtime, self.txn().clone().commit())
     }
 
     /// See [`Txn::abort`](crate::Txn::abort).
     ///
     /// # Errors
     /// As there.
-    pub fn abort(mut self) -> Result<(), Error> {
-        let txn = self.take();
-        wait(&self.runtime, txn.abort())
+    pub fn abort(self) -> Result<(), Error> {
+        wait(&self.runtime, self.txn().clone().abort())
     }
 
     fn txn(&self) -> &crate::Txn {
@@ -90,9 +88,14 @@ impl Txn {
 
 impl Drop for Txn {
     fn drop(&mut self) {
-        // Within the runtime, so that the abort can be queued there.
-        let _entered = self.runtime.enter();
-        drop(self.txn.take());
+        let Some(txn) = self.txn.take().filter(|txn| !txn.is_settled()) else { return };
+        let close = || wait(&self.runtime, txn.close());
+        if Handle::try_current().is_ok() {
+            // On a thread of another runtime, waiting may panic, which a drop must not.
+            std::thread::scope(|scope| drop(scope.spawn(close)));
+        } else {
+            close();
+        }
     }
 }
 
@@ -136,6 +139,7 @@ impl Client {
             let result = run(&txn);
             let txn = txn.take();
             if let Some(result) = wait(&self.runtime, runs.end(txn, result)) {
+                wait(&self.runtime, runs.close());
                 return result;
             }
         }

@@ -122,6 +122,7 @@ impl Client {
     /// was not done. If it was, what it read is [`Lost`](BatchResult::Lost).
     ///
     /// # Errors
+    /// `too_large` at once when its keys and values exceed about 4 MiB together.
     /// `conflict` when it lost against others until then, `condition_failed` when a condition did not hold,
     /// `unavailable` or `overloaded` when it was not done in time: nothing was written. `unknown` only if not even the
     /// outcome could be learned in time; the error names the transaction, of which [`Client::outcome`] tells later.

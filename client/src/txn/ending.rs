@@ -28,8 +28,16 @@ impl Txn {
     /// Commits by `deadline`.
     pub(super) async fn finish(&self, deadline: Instant) -> Result<Timestamp, Error> {
         self.inner.check()?;
+        let result = self.commit_by(deadline).await;
+        // Not before: a commit that is cancelled, or that no node took, leaves the transaction to be aborted.
+        if self.has_ended() {
+            self.inner.settled.store(true, Ordering::Relaxed);
+        }
+        result
+    }
+
+    async fn commit_by(&self, deadline: Instant) -> Result<Timestamp, Error> {
         let txn = self.id();
-        // From here on dropping it must not abort it: that would look like a conflict.
         self.inner.ended.store(true, Ordering::Relaxed);
         // Whether any commit may have been taken, and what was heard last.
         let (mut doubt, mut last) = (false, Error::unavailable("no time was left to commit, so it was not"));

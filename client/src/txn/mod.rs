@@ -12,6 +12,7 @@
 //! | a commit | [`commit`](Txn::commit) asks for the outcome until it knows (`ending`) |
 //! | a batch | it was named before it was sent (`names`), so its outcome is asked for in the same way. One that was aborted is done again; of one that was committed all is known but what it read |
 
+mod abort;
 mod batch;
 mod ending;
 mod names;
@@ -28,11 +29,14 @@ use crate::dispatch::{Dispatch, Task, mismatch};
 use crate::node::lock;
 use crate::routing::Target;
 use crate::scan::{Pages, Source};
+use abort::ABORT_TIMEOUT;
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 use trandb_cluster::change::Change;
 use trandb_cluster::command::Condition;
@@ -41,11 +45,8 @@ use trandb_cluster::txn::{TxnId, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnRespo
 use trandb_cluster::wire::{Page, Request, Response, ScanRequest, TraceContext, Versioned};
 use trandb_cluster::{Error, ErrorCode, Timestamp};
 
-/// How long aborting a transaction that was dropped may take. The node ends it by itself a little later.
-const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// An open transaction. Clones are handles to the same one; when the last is dropped before a commit, it is aborted in
-/// the background.
+/// An open transaction. Clones are handles to the same one; when the last is dropped before a commit has returned, it is
+/// aborted in the background.
 ///
 /// ```no_run
 /// # async fn example(client: trandb_client::Client) -> Result<(), trandb_client::Error> {
@@ -74,6 +75,10 @@ struct Inner {
     doom: Mutex<Option<Error>>,
     /// Its end was asked for, or is known.
     ended: AtomicBool,
+    /// Dropping it need not abort it: its end is known, an abort has started, or a commit has used up its time.
+    settled: AtomicBool,
+    /// A lock for each written key. A change reads and then writes, and no other write of the key may come between.
+    writers: Mutex<BTreeMap<Bytes, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 /// How long its calls may take.
@@ -146,6 +151,8 @@ impl Client {
                     pace,
                     doom: Mutex::default(),
                     ended: AtomicBool::new(false),
+                    settled: AtomicBool::new(false),
+                    writers: Mutex::default(),
                 };
                 Ok(Txn { inner: Arc::new(inner), keyspace: self.keyspace.clone() })
             }
@@ -268,6 +275,7 @@ impl Txn {
     ) -> Result<(), Error> {
         let value = value.into();
         check_value(&value)?;
+        let _turn = self.inner.turn_to_write(key.as_ref()).await;
         self.write(key.as_ref(), Some(value), condition, lifetime).await
     }
 
@@ -284,6 +292,7 @@ impl Txn {
     /// # Errors
     /// As [`put_if`](Self::put_if).
     pub async fn delete_if(&self, key: impl AsRef<[u8]>, condition: Condition) -> Result<(), Error> {
+        let _turn = self.inner.turn_to_write(key.as_ref()).await;
         self.write(key.as_ref(), None, condition, None).await
     }
 
@@ -308,22 +317,26 @@ impl Txn {
     }
 
     /// Makes the key's new value from the one that the transaction sees; the number that came out, or how many bytes the value has now.
+    /// Concurrent changes and writes of one key within the transaction take turns.
     ///
     /// # Errors
     /// Those of [`get`](Self::get) and [`put`](Self::put); `invalid`, `too_large` or `condition_failed` if the change does not fit the
     /// value: the transaction stays open.
     pub async fn change(&self, key: impl AsRef<[u8]>, change: &Change) -> Result<i64, Error> {
+        let _turn = self.inner.turn_to_write(key.as_ref()).await;
         let found = self.get(key.as_ref()).await?;
         let made = change.make(found.as_ref().map(|found| &found.value[..]))?;
         // It ends when it would have ended.
         let lifetime = found.map(|found| found.ends.map_or(Lifetime::Unlimited, Lifetime::Until));
-        self.put_as(key, made.value, Condition::Any, lifetime).await?;
+        check_value(&made.value)?;
+        self.write(key.as_ref(), Some(made.value), Condition::Any, lifetime).await?;
         Ok(made.result)
     }
 
     /// Ends the transaction: all that it has written becomes visible at once, as of the timestamp that is answered.
     ///
     /// When the node's answer is lost, the outcome is asked for, through any node, and the commit repeated if need be.
+    /// A commit that is cancelled ends as committed or aborted; [`Client::outcome`] tells which.
     ///
     /// # Errors
     /// `conflict` if it lost against another one or has ended: nothing was written. `unavailable` or `overloaded` if it
@@ -336,12 +349,14 @@ impl Txn {
     /// Ends the transaction without effect. Dropping it does so in the background.
     ///
     /// # Errors
-    /// `invalid` if it was committed already, through another handle; `unavailable` when no node answered in time: it
-    /// then ends by itself.
+    /// `invalid` if it was committed already, through another handle; `unavailable` when no node answered in time: the
+    /// abort then goes on in the background.
     pub async fn abort(self) -> Result<(), Error> {
         self.inner.ended.store(true, Ordering::Relaxed);
         let deadline = self.inner.pace.deadline(false).max(Instant::now() + ABORT_TIMEOUT);
-        match ending::outcome(self.inner.ask(TxnRequest::Abort { txn: self.id() }, deadline).await?)? {
+        let answer = self.inner.ask(TxnRequest::Abort { txn: self.id() }, deadline).await?;
+        self.inner.settled.store(true, Ordering::Relaxed);
+        match ending::outcome(answer)? {
             TxnOutcome::Committed(at) => {
                 Err(Error::invalid(format!("transaction {} was committed at {at}", self.id())))
             }
@@ -400,24 +415,13 @@ impl Inner {
         lock(&self.doom).clone().map_or(Ok(()), Err)
     }
 
+    async fn turn_to_write(&self, key: &[u8]) -> OwnedMutexGuard<()> {
+        let writer = lock(&self.writers).entry(Bytes::copy_from_slice(key)).or_default().clone();
+        writer.lock_owned().await
+    }
+
     async fn ask(&self, request: TxnRequest, deadline: Instant) -> Result<TxnResponse, Error> {
         ask(&self.dispatch, request, Target::Node(self.id.node), deadline, self.trace).await
-    }
-}
-
-impl Drop for Inner {
-    fn drop(&mut self) {
-        if *self.ended.get_mut() {
-            return;
-        }
-        // Outside of a runtime nothing can be sent; the node ends it when it has been idle for long enough.
-        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
-        let (id, dispatch, trace) = (self.id, self.dispatch.clone(), self.trace);
-        runtime.spawn(async move {
-            let (request, deadline) = (TxnRequest::Abort { txn: id }, Instant::now() + ABORT_TIMEOUT);
-            // In vain or not, nobody is left to be told.
-            let _ = ask(&dispatch, request, Target::Node(id.node), deadline, trace).await;
-        });
     }
 }
 

@@ -1,5 +1,6 @@
 //! Transactions that are run until they come through.
 
+use super::abort::Aborting;
 use super::{Pace, Txn, TxnOptions};
 use crate::client::Client;
 use std::time::Duration;
@@ -73,13 +74,22 @@ pub(crate) struct Runs {
     deadline: Instant,
     again_until: Instant,
     runs: u32,
+    /// The abort of the last run that failed.
+    aborting: Aborting,
 }
 
 impl Runs {
     pub(crate) fn new(client: &Client, options: TxnOptions) -> Self {
         let deadline = Instant::now() + client.timeout;
         let again_until = again_until(deadline, client.timeout);
-        Self { client: client.clone(), options, deadline, again_until, runs: 0 }
+        Self {
+            client: client.clone(),
+            options,
+            deadline,
+            again_until,
+            runs: 0,
+            aborting: Aborting::default(),
+        }
     }
 
     /// Opens the next one.
@@ -88,6 +98,11 @@ impl Runs {
         self.runs += 1;
         let attempt = self.client.dispatch.options.attempt_timeout;
         self.client.open(self.options, run, Pace::Until(self.deadline, attempt)).await
+    }
+
+    /// Waits until the last run has released its locks.
+    pub(crate) async fn close(self) {
+        self.aborting.wait().await;
     }
 
     /// Commits it, if `result` says so. None after the pause when it is to be run again.
@@ -103,8 +118,8 @@ impl Runs {
             },
             Err(error) => error,
         };
-        // Before the pause, so that what it holds is free for others.
-        drop(txn);
+        // Before the pause, and even if the caller has kept a handle, so that its locks are free for others.
+        self.aborting = txn.inner.abandon();
         // Of these each says that nothing was written.
         let again =
             matches!(error.code, ErrorCode::Conflict | ErrorCode::Unavailable | ErrorCode::Overloaded);

@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{SinkExt, StreamExt};
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -56,6 +57,11 @@ pub(crate) struct Net {
     in_flight_max: Option<u32>,
     leave: Arc<Notify>,
     cut_off: Arc<Mutex<Option<String>>>,
+    /// Of addresses outside of the usual cluster.
+    clusters: Arc<Mutex<BTreeMap<String, Option<ClusterId>>>>,
+    delays: Arc<Mutex<BTreeMap<String, Duration>>>,
+    /// Connections of an earlier generation drop all data.
+    generation: Arc<AtomicUsize>,
 }
 
 impl Net {
@@ -80,6 +86,26 @@ impl Net {
     /// Who dials there hears nothing at all, not even a refusal.
     pub(crate) fn cut_off(&self, addr: &str) {
         *self.cut_off.lock().expect("no test thread panics with it") = Some(addr.to_owned());
+    }
+
+    /// Moves a node to another cluster; none: it is forming.
+    pub(crate) fn set_cluster(&self, addr: &str, cluster: Option<ClusterId>) {
+        self.clusters.lock().expect("no test thread panics with it").insert(addr.to_owned(), cluster);
+    }
+
+    fn cluster(&self, addr: &str) -> Option<ClusterId> {
+        let clusters = self.clusters.lock().expect("no test thread panics with it");
+        clusters.get(addr).copied().unwrap_or(Some(ClusterId(1)))
+    }
+
+    /// Dialling there takes so long.
+    pub(crate) fn delay(&self, addr: &str, delay: Duration) {
+        self.delays.lock().expect("no test thread panics with it").insert(addr.to_owned(), delay);
+    }
+
+    /// Open connections drop all data from now on, as behind a NAT that has lost its state. New ones work.
+    pub(crate) fn silence_connections(&self) {
+        self.generation.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Nothing listens there any more.
@@ -114,7 +140,11 @@ impl Net {
         let mut framed = Framed::new(stream, codec);
         let mut held = Vec::new();
         let mut greeted = false;
+        let generation = self.generation.load(Ordering::Relaxed);
         while let Some(Ok(frame)) = framed.next().await {
+            if generation != self.generation.load(Ordering::Relaxed) {
+                continue;
+            }
             // Looked up each time, so that a test can change its mind.
             let (node, script) =
                 self.nodes.lock().expect("no test thread panics with it").get(&addr)?.clone();
@@ -125,7 +155,7 @@ impl Net {
                     Reaction::Answer(_) => ServerFrame::Welcome(Welcome {
                         protocol: PROTOCOL,
                         node,
-                        cluster: None,
+                        cluster: self.cluster(&addr),
                         version: "0".to_owned(),
                         in_flight_max: self.in_flight_max.unwrap_or(128),
                     }),
@@ -145,7 +175,7 @@ impl Net {
                 continue;
             }
             let RequestFrame { id, deadline_ms, body, .. } = wire::decode(&frame).expect("a request");
-            assert!(deadline_ms > 0, "every request has a deadline");
+            assert!(deadline_ms > 0 || matches!(body, Request::SignIn(_)), "every request has a deadline");
             self.log.lock().expect("no test thread panics with it").push((node.0, body.clone()));
             let answer = |id, forwarded, result| ServerFrame::Response { id, forwarded, result };
             match script(Some(&body)) {
@@ -217,6 +247,10 @@ impl Dialer for Net {
         Box::pin(async move {
             if self.cut_off.lock().expect("no test thread panics with it").as_deref() == Some(addr) {
                 std::future::pending::<()>().await;
+            }
+            let delay = self.delays.lock().expect("no test thread panics with it").get(addr).copied();
+            if let Some(delay) = delay {
+                tokio::time::sleep(delay).await;
             }
             if !self.nodes.lock().expect("no test thread panics with it").contains_key(addr) {
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "nothing listens"));

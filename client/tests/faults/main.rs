@@ -1,5 +1,6 @@
 //! The client against nodes that fail in every way a network knows.
 
+mod clusters;
 mod coordinator;
 mod fake;
 mod txn;

@@ -1,5 +1,6 @@
 //! Transactions: what is sent where, and what handles do.
 
+mod abandoned;
 mod batches;
 mod lost;
 mod transact;
@@ -257,11 +258,7 @@ fn the_blocking_client_has_transactions_too() {
     assert_eq!((value.expect("done").expect("its own").value, runs), ("w".into(), 2));
     assert_eq!(coordinator.value("k").expect("visible"), "w");
     drop(client.begin().expect("opened"));
-    assert_eq!(coordinator.open(), 2, "one that was refused, one that was dropped");
-    for _ in 0..3 {
-        client.ping().expect("answered");
-    }
-    assert_eq!(coordinator.open(), 1, "aborted while the client was used; what lost has ended by itself");
+    assert_eq!(coordinator.open(), 1, "only the one whose conflict the script made up");
     let done = client.batch(Batch::new().get("k")).expect("done");
     assert_eq!(client.outcome(done.txn), Ok(TxnOutcome::Committed(done.at)));
 }
