@@ -1,5 +1,6 @@
 //! Errors as PostgreSQL's clients know them: a state of five characters that programs look at, and words for people.
 
+use sqlparser::tokenizer::Span;
 use std::fmt;
 
 /// The states that are used here, by PostgreSQL's names for them.
@@ -108,6 +109,8 @@ pub mod state {
     pub const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
     /// A character cannot be stored.
     pub const CHARACTER_NOT_IN_REPERTOIRE: &str = "22021";
+    /// The client's encoding lacks a character.
+    pub const UNTRANSLATABLE_CHARACTER: &str = "22P05";
     /// A subquery that stands for one value has several rows.
     pub const CARDINALITY_VIOLATION: &str = "21000";
     /// A value is missing.
@@ -191,6 +194,14 @@ pub struct Fields {
     pub hint: Option<String>,
     /// Where in the statement, in characters from one on.
     pub position: Option<usize>,
+    /// The same as line and column, until the statement's text is at hand: see [`SqlError::located_in`].
+    location: Option<(usize, usize)>,
+    /// What was being done.
+    pub context: Option<String>,
+    /// The schema of the table.
+    pub schema: Option<String>,
+    /// Its OID, until the session looks up the name.
+    pub(crate) schema_id: Option<u32>,
     /// The table that it is about.
     pub table: Option<String>,
     /// The column that it is about.
@@ -211,10 +222,33 @@ impl SqlError {
             detail: None,
             hint: None,
             position: None,
+            location: None,
+            context: None,
+            schema: None,
+            schema_id: None,
             table: None,
             column: None,
             constraint: None,
         }))
+    }
+
+    /// A notice or warning, with the state that PostgreSQL gives to that message.
+    pub fn notice(severity: &str, message: &str) -> Self {
+        const EXISTS: &str = "already exists, skipping";
+        // How a message starts and ends.
+        const STATES: [(&str, &str, &str); 7] = [
+            ("there is no transaction in progress", "", state::NO_ACTIVE_SQL_TRANSACTION),
+            ("SET ", "can only be used in transaction blocks", state::NO_ACTIVE_SQL_TRANSACTION),
+            ("there is already a transaction in progress", "", state::ACTIVE_SQL_TRANSACTION),
+            ("relation ", EXISTS, state::DUPLICATE_TABLE),
+            ("schema ", EXISTS, state::DUPLICATE_SCHEMA),
+            ("column ", EXISTS, state::DUPLICATE_COLUMN),
+            ("enum label ", EXISTS, state::DUPLICATE_OBJECT),
+        ];
+        let known =
+            STATES.iter().find(|(start, end, _)| message.starts_with(start) && message.ends_with(end));
+        let generic = if severity == "WARNING" { "01000" } else { "00000" };
+        Self::new(known.map_or(generic, |(.., state)| state), message)
     }
 
     /// The statement was stopped.
@@ -250,6 +284,45 @@ impl SqlError {
     #[must_use]
     pub fn at(mut self, position: Option<usize>) -> Self {
         self.0.position = self.0.position.or(position);
+        self
+    }
+
+    /// Says which part of the parsed statement is wrong, unless an inner part is known.
+    #[must_use]
+    pub fn at_span(mut self, span: Span) -> Self {
+        // Parts that were not parsed from a text are in line zero.
+        let location = (span.start.line as usize, span.start.column as usize);
+        self.0.location = self.0.location.or(Some(location).filter(|(line, _)| *line > 0));
+        self
+    }
+
+    /// Turns the place given to [`Self::at_span`] into a position within the statement's text.
+    #[must_use]
+    pub fn located_in(self, text: &str) -> Self {
+        let position = self.0.location.map(|(line, column)| {
+            text.split('\n').take(line - 1).map(|line| line.chars().count() + 1).sum::<usize>() + column
+        });
+        self.at(position.filter(|position| *position <= text.chars().count()))
+    }
+
+    /// Says what was being done.
+    #[must_use]
+    pub fn context(mut self, context: impl Into<String>) -> Self {
+        self.0.context = Some(context.into());
+        self
+    }
+
+    /// Gives the OID of the table's schema.
+    #[must_use]
+    pub fn in_schema(mut self, id: u32) -> Self {
+        self.0.schema_id = Some(id);
+        self
+    }
+
+    /// Names the table's schema.
+    #[must_use]
+    pub fn schema(mut self, schema: impl Into<String>) -> Self {
+        self.0.schema = Some(schema.into());
         self
     }
 

@@ -1,14 +1,15 @@
-//! One connection: how it begins, and its messages one after the other.
+//! One connection: its messages, one after the other.
 
+use super::Postgres;
+use super::batch::Batch;
+use super::encoding::{decode, decode_copy_data};
 use super::extended::Extended;
 use super::meters::Meters;
 use super::notifications::{next_or_notification, ready};
 use super::output::Output;
-use super::running::execute;
 use super::sending::{Early, send};
-use super::store::User;
+use super::startup::begin;
 use super::watch::Limits;
-use super::{Cancellable, Postgres};
 use crate::backend::Backend;
 use crate::connection::{Closed, Connection, farewell};
 use crate::listen::{BoxedStream, CertifiedUser};
@@ -16,12 +17,8 @@ use bytes::{Buf, BytesMut};
 use futures_util::FutureExt;
 use pgwire::messages::copy::CopyInResponse;
 use pgwire::messages::response::EmptyQueryResponse;
-use pgwire::messages::startup::{
-    Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
-};
-use pgwire::messages::{
-    DecodeContext, PgWireFrontendMessage as Message, SslNegotiationMetaMessage as Negotiation,
-};
+use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Message};
+use std::borrow::Cow;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,12 +27,11 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{broadcast, oneshot};
 use trandb_cluster::Error;
-use trandb_cluster::access::{Credentials, Hidden, SignedIn};
 use trandb_cluster::wire::Announcement;
 use trandb_runtime::strangers::{Door, Opening, Protocol, recognise, turn_away};
 use trandb_sql::effort::{Watch, watched};
 use trandb_sql::session::{Answer, CopyIn, Session, Status};
-use trandb_sql::{DATABASE, Result, SqlError, state};
+use trandb_sql::{Result, SqlError, state};
 
 /// How long a client may take to say who it is.
 const STARTUP_MAX: Duration = Duration::from_secs(30);
@@ -73,15 +69,17 @@ impl From<io::Error> for End {
     }
 }
 
-fn violation(message: impl Into<String>) -> End {
-    End::Fatal(SqlError::new(state::PROTOCOL_VIOLATION, message))
+pub(super) fn violation(message: impl ToString) -> End {
+    End::Fatal(SqlError::new(state::PROTOCOL_VIOLATION, message.to_string()))
 }
 
 /// Messages in both directions.
 pub(super) struct Wire {
     stream: BoxedStream,
     input: BytesMut,
-    context: DecodeContext,
+    pub(super) context: DecodeContext,
+    /// Why the statement text of the last message is invalid in the client's encoding.
+    encoding_error: Option<SqlError>,
     pub(super) output: Output,
     pub(super) meters: Meters,
     close: oneshot::Receiver<Error>,
@@ -119,6 +117,46 @@ impl Wire {
         self.input.first() == Some(&kind)
     }
 
+    /// Whether bytes have arrived that are not decoded yet.
+    pub(super) fn has_input(&self) -> bool {
+        !self.input.is_empty()
+    }
+
+    /// Fails if the statement text of the last message was invalid.
+    pub(super) fn take_encoding_error(&mut self) -> Result<()> {
+        self.encoding_error.take().map_or(Ok(()), Err)
+    }
+
+    /// The statement text in the next message, if that is a complete Query or Parse.
+    fn next_statement_text(&self) -> Option<&[u8]> {
+        // A Parse message begins with the statement's name.
+        let position = match self.input.first()? {
+            b'Q' => 0,
+            b'P' => 1,
+            _ => return None,
+        };
+        let length = self.input.get(1..5)?.get_u32() as usize;
+        self.input.get(5..=length)?.split(|byte| *byte == 0).nth(position)
+    }
+
+    /// Decodes the next message. pgwire takes statement texts for UTF-8 and replaces invalid bytes, so they are
+    /// decoded here first.
+    fn decode(&mut self) -> Result<Option<Message>, End> {
+        let converted = self.next_statement_text().map(|text| match decode(text, self.output.encoding())? {
+            Cow::Borrowed(_) => Ok(None),
+            Cow::Owned(text) => Ok(Some(text)),
+        });
+        let mut message = Message::decode(&mut self.input, &self.context).map_err(violation)?;
+        self.encoding_error = None;
+        match (converted.transpose().map(Option::flatten), &mut message) {
+            (Err(error), _) => self.encoding_error = Some(error),
+            (Ok(Some(text)), Some(Message::Query(query))) => query.query = text,
+            (Ok(Some(text)), Some(Message::Parse(parse))) => parse.query = text,
+            _ => {}
+        }
+        Ok(message)
+    }
+
     fn check_length(&self) -> Result<(), End> {
         let offset = usize::from(!self.context.awaiting_frontend_startup);
         let length = self.input.get(offset..offset + 4).map(|mut length| length.get_u32() as usize);
@@ -148,10 +186,8 @@ impl Wire {
         // What no client of PostgreSQL begins with is looked at before it is taken for a length.
         let is_first =
             self.context.awaiting_frontend_ssl && self.input.first().is_some_and(|first| *first != 0);
-        match if is_first { Ok(None) } else { Message::decode(&mut self.input, &self.context) } {
-            Ok(Some(message)) => return Ok(Some(message)),
-            Ok(None) => {}
-            Err(error) => return Err(violation(error.to_string())),
+        if !is_first && let Some(message) = self.decode()? {
+            return Ok(Some(message));
         }
         if self.context.awaiting_frontend_ssl
             && !matches!(
@@ -206,6 +242,7 @@ pub(super) async fn serve(connection: Connection, postgres: Arc<Postgres>) -> Cl
         stream,
         input: BytesMut::new(),
         context: DecodeContext::default(),
+        encoding_error: None,
         output: Output::default(),
         meters: Meters::default(),
         close,
@@ -256,23 +293,33 @@ async fn run(
 
 /// Answers messages until the client has no more.
 async fn answer(wire: &mut Wire, session: &mut Session) -> Result<(), End> {
-    let mut extended = Extended::default();
+    let (mut extended, mut batch) = (Extended::default(), Batch::default());
     let watch: Arc<dyn Watch> = Arc::new(Limits::of(&wire.backend));
     while let Some(message) = next(wire, session).await? {
         match message {
+            Message::Query(_) if extended.is_skipping() => {}
             Message::Query(query) => {
                 extended.forget_unnamed();
-                watched(watch.clone(), Box::pin(simple(wire, session, &query.query))).await?;
-                look_at_changes(wire, session);
-                ready(wire, session);
+                let run = async {
+                    if let Err(error) = simple(wire, session, &mut batch, &query.query).await? {
+                        Box::pin(batch.fail(wire, session, &error)).await;
+                    }
+                    finish(wire, session, &mut batch).await;
+                    Ok::<_, End>(())
+                };
+                watched(watch.clone(), Box::pin(run)).await?;
             }
             Message::Terminate(_) => break,
             // What comes after a `COPY` has failed.
             Message::CopyData(_) | Message::CopyDone(_) | Message::CopyFail(_) => {}
             message if message.is_extended_query() => {
-                watched(watch.clone(), std::pin::pin!(extended.take(message, wire, session))).await?
+                watched(watch.clone(), std::pin::pin!(extended.take(message, wire, session, &mut batch)))
+                    .await?
             }
             _ => return Err(violation("a message came that has no place here")),
+        }
+        if batch.take_ended() {
+            extended.close_portals();
         }
     }
     Ok(())
@@ -318,148 +365,17 @@ async fn next_in_time(wire: &mut Wire, session: &mut Session) -> Result<Option<M
     }
 }
 
-type Begun = (Session, Cancellable, crate::backend::Place);
-
-/// Finds out who the client is. None if it only wanted to cancel something.
-async fn begin(
-    wire: &mut Wire,
-    from: IpAddr,
-    certified: Option<CertifiedUser>,
-    postgres: &Arc<Postgres>,
-) -> Result<Option<Begun>, End> {
-    let startup = loop {
-        match wire.next().await? {
-            None => return Ok(None),
-            // Under TLS nobody asks for it again; without, the node has none to offer.
-            Some(Message::SslNegotiation(Negotiation::PostgresSsl(_) | Negotiation::PostgresGss(_))) => {
-                if !wire.input.is_empty() {
-                    return Err(violation("bytes came before the answer about encryption"));
-                }
-                wire.output.raw(b'N');
-            }
-            Some(Message::SslNegotiation(_)) => wire.context.awaiting_frontend_ssl = false,
-            Some(Message::CancelRequest(request)) => {
-                postgres.cancel(request.pid, &request.secret_key);
-                return Ok(None);
-            }
-            Some(Message::Startup(startup)) => break startup,
-            Some(_) => return Err(violation("the client did not say who it is")),
-        }
-    };
-    wire.context.awaiting_frontend_startup = false;
-    let signed = sign_in(wire, &startup, from, certified, postgres).await?;
-    let user = startup.parameters.get("user").cloned().unwrap_or_default();
-    let place = match signed {
-        Some(signed) => postgres.backend.enter(signed),
-        None => Ok(Box::new(()) as crate::backend::Place),
-    };
-    let place =
-        place.map_err(|error| End::Fatal(SqlError::new(state::TOO_MANY_CONNECTIONS, error.message)))?;
-    let number = postgres.number();
-    let shared = postgres.shared(User { signed, from });
-    let mut session = Session::new(shared, &user, number);
-    // Who names none gets the one of his name, and the one that is always there if there is none.
-    let database = startup.parameters.get("database").map_or(user.as_str(), String::as_str);
-    if database != DATABASE && database != "postgres" {
-        match session.enter(database).await {
-            Err(error) if error.state() != state::INVALID_CATALOG_NAME || database != user => {
-                return Err(End::Fatal(error));
-            }
-            _ => {}
-        }
-    }
-    for (name, value) in &startup.parameters {
-        match name.as_str() {
-            "user" | "database" => {}
-            "options" => options(&mut session, value).map_err(End::Fatal)?,
-            "replication" => return Err(End::Fatal(SqlError::unsupported("the replication protocol"))),
-            name if name.starts_with("_pq_.") => {}
-            name => session.set(name, value).map_err(End::Fatal)?,
-        }
-    }
-    let cancellable = postgres.register(number, session.is_cancelled.clone());
-    if startup.protocol_number_minor > 0 {
-        let unknown = startup.parameters.keys().filter(|name| name.starts_with("_pq_.")).cloned().collect();
-        wire.output.push(&NegotiateProtocolVersion::new(0, unknown));
-    }
-    wire.output.push(&Authentication::Ok);
-    tell_settings(wire, &session);
-    wire.output.push(&BackendKeyData::new(number, SecretKey::I32(cancellable.secret)));
-    wire.output.ready(session.status());
-    Ok(Some((session, cancellable, place)))
-}
-
-/// Settings as they stand on `psql`'s command line: `-c name=value`, or `--name=value`.
-fn options(session: &mut Session, options: &str) -> Result<()> {
-    let words = options.split_whitespace().filter(|word| *word != "-c");
-    for word in words {
-        let setting = word.trim_start_matches("-c").trim_start_matches("--");
-        let (name, value) =
-            setting.split_once('=').ok_or_else(|| SqlError::unsupported(format!("the option {word}")))?;
-        session.set(name, value)?;
-    }
-    Ok(())
-}
-
-async fn sign_in(
-    wire: &mut Wire,
-    startup: &Startup,
-    from: IpAddr,
-    certified: Option<CertifiedUser>,
-    postgres: &Arc<Postgres>,
-) -> Result<Option<SignedIn>, End> {
-    let Some(user) = startup.parameters.get("user").filter(|user| !user.is_empty()) else {
-        return Err(End::Fatal(SqlError::new(
-            state::INVALID_AUTHORIZATION,
-            "no PostgreSQL user name specified in startup packet",
-        )));
-    };
-    let backend = &postgres.backend;
-    let shown = certified.as_ref().and_then(|certified| certified.get()).filter(|shown| *shown == user);
-    if let Some(signed) = shown.and_then(|shown| backend.by_certificate(shown)) {
-        return Ok(Some(signed));
-    }
-    // As long as there are no users, everybody may do everything.
-    if let Ok(None) = backend.sign_in(None, Some(from)).await {
-        return Ok(None);
-    }
-    wire.output.push(&Authentication::CleartextPassword);
-    let password = match wire.next().await? {
-        None => return Err(End::Closed(Closed::ByClient)),
-        Some(Message::PasswordMessageFamily(message)) => {
-            message.into_password().map_err(|error| violation(error.to_string()))?
-        }
-        Some(_) => return Err(violation("a password was due")),
-    };
-    let credentials = Credentials::Password { user: user.clone(), password: Hidden(password.password) };
-    match backend.sign_in(Some(credentials), Some(from)).await {
-        Ok(signed) => Ok(signed),
-        Err(error) if error.code == trandb_cluster::ErrorCode::Unauthenticated => {
-            let message = format!("password authentication failed for user \"{user}\"");
-            Err(End::Fatal(SqlError::new(state::INVALID_PASSWORD, message)))
-        }
-        Err(error) => Err(End::Fatal(super::store::translated(error))),
-    }
-}
-
-pub(super) fn tell_settings(wire: &mut Wire, session: &Session) {
-    for (name, value) in session.settings().told() {
-        wire.output.parameter(name, value);
-    }
-}
-
-/// What people and programs are told after a statement.
+/// Sends the notices of a statement.
 pub(super) fn tell_news(wire: &mut Wire, session: &mut Session) {
     for (severity, message) in session.take_notices() {
-        wire.output.notice(severity, &message);
-    }
-    if session.takes_new_settings() {
-        tell_settings(wire, session);
+        if session.settings().shows_messages_of(severity) {
+            wire.output.notice(severity, &message);
+        }
     }
 }
 
 /// Has somebody look at a table beside, if much of it has changed.
-pub(super) fn look_at_changes(wire: &Wire, session: &Session) {
+fn look_at_changes(wire: &Wire, session: &Session) {
     if let Some(building) = session.abandoned_builds() {
         let building = Limits::of(&wire.backend).run(Box::pin(building));
         tokio::spawn(async move {
@@ -478,19 +394,19 @@ pub(super) fn look_at_changes(wire: &Wire, session: &Session) {
     }
 }
 
-/// Runs statements that stand in one text.
-async fn simple(wire: &mut Wire, session: &mut Session, text: &str) -> Result<(), End> {
-    let statements = match session.parse(text) {
+/// Runs the statements of a query message, up to the first error.
+async fn simple(
+    wire: &mut Wire,
+    session: &mut Session,
+    batch: &mut Batch,
+    text: &str,
+) -> Result<Result<()>, End> {
+    let statements = match wire.take_encoding_error().and_then(|()| session.parse(text)) {
         Ok(statements) => statements,
-        Err(error) => {
-            session.fail().await;
-            wire.output.error(&error);
-            return Ok(());
-        }
+        Err(error) => return Ok(Err(error)),
     };
     if statements.is_empty() {
         wire.output.push(&EmptyQueryResponse::new());
-        return Ok(());
     }
     let is_alone = statements.len() == 1;
     for statement in statements {
@@ -501,24 +417,30 @@ async fn simple(wire: &mut Wire, session: &mut Session, text: &str) -> Result<()
             Ok(prepared) => {
                 let prepared = if is_alone { prepared.of_text(text) } else { prepared };
                 let early = Early { formats: &[], with_columns: true };
-                execute(wire, session, &prepared, &[], is_alone, Some(early)).await?
+                batch.execute(wire, session, &prepared, &[], is_alone, Some(early)).await?
             }
+            Err(error) => Err(error.located_in(text)),
+        };
+        let sent = match result {
+            Ok(answer) => send(wire, answer, &[]).await?,
             Err(error) => Err(error),
         };
-        match result {
-            Ok(answer) => send(wire, answer, &[]).await?,
-            Err(error) => {
-                session.fail().await;
-                wire.output.error(&error);
-                return Ok(());
-            }
+        if sent.is_err() {
+            return Ok(sent);
         }
     }
-    if let Err(error) = session.end_implicit().await {
-        wire.output.error(&error);
-    }
+    Ok(Ok(()))
+}
+
+/// Ends a query message, or the messages up to a `Sync`.
+pub(super) async fn finish(wire: &mut Wire, session: &mut Session, batch: &mut Batch) {
+    batch.finish(wire, session).await;
     tell_news(wire, session);
-    Ok(())
+    look_at_changes(wire, session);
+    if session.takes_new_settings() {
+        wire.output.report_settings(session.settings());
+    }
+    ready(wire, session);
 }
 
 /// Takes the rows of a `COPY`.
@@ -534,7 +456,13 @@ pub(super) async fn copy_in(
     loop {
         let result = match next_copied(wire, session).await? {
             None => return Err(End::Closed(Closed::ByClient)),
-            Some(Message::CopyData(data)) => session.copy_data(&mut copy, &data.data, false, is_alone).await,
+            Some(Message::CopyData(data)) if copy.is_binary() => {
+                session.copy_data(&mut copy, &data.data, false, is_alone).await
+            }
+            Some(Message::CopyData(data)) => match decode_copy_data(data.data, wire.output.encoding()) {
+                Ok(data) => session.copy_data(&mut copy, &data, false, is_alone).await,
+                Err(error) => Err(error),
+            },
             Some(Message::CopyDone(_)) => session.copy_data(&mut copy, &[], true, is_alone).await,
             Some(Message::CopyFail(fail)) => {
                 Err(SqlError::new(state::QUERY_CANCELED, format!("COPY from stdin failed: {}", fail.message)))

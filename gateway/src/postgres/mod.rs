@@ -5,7 +5,11 @@
 //! has its answer. Passwords are asked for as plain text, so they are safe only under TLS.
 
 mod alone;
+mod authentication;
+mod batch;
+mod cancel;
 mod connection;
+mod encoding;
 mod errands;
 mod extended;
 mod meters;
@@ -14,6 +18,7 @@ mod output;
 mod running;
 mod scratch;
 mod sending;
+mod startup;
 mod store;
 mod transaction;
 mod watch;
@@ -26,10 +31,9 @@ use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
 use super::options::GatewayOptions;
 use futures_util::future::BoxFuture;
-use pgwire::messages::startup::SecretKey;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use store::{Source, User};
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
@@ -66,19 +70,6 @@ struct Postgres {
     running: Mutex<BTreeMap<i32, (i32, Arc<AtomicBool>)>>,
 }
 
-/// A connection's place among those whose statements can be cancelled; free again when dropped.
-struct Cancellable {
-    postgres: Arc<Postgres>,
-    number: i32,
-    secret: i32,
-}
-
-impl Drop for Cancellable {
-    fn drop(&mut self) {
-        self.postgres.running.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.number);
-    }
-}
-
 impl Postgres {
     /// What sessions of a user share.
     fn shared(&self, user: User) -> Arc<Shared> {
@@ -94,22 +85,6 @@ impl Postgres {
     /// A number for a new connection.
     fn number(&self) -> i32 {
         self.next.fetch_add(1, Ordering::Relaxed).rem_euclid(i32::MAX) + 1
-    }
-
-    fn register(self: &Arc<Self>, number: i32, is_cancelled: Arc<AtomicBool>) -> Cancellable {
-        let secret = self.options.random.next_u64() as i32;
-        self.running.lock().unwrap_or_else(PoisonError::into_inner).insert(number, (secret, is_cancelled));
-        Cancellable { postgres: self.clone(), number, secret }
-    }
-
-    /// Has a statement end, if the secret is right. Nobody is told whether it was.
-    fn cancel(&self, number: i32, secret: &SecretKey) {
-        let running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, is_cancelled)) =
-            running.get(&number).filter(|(known, _)| SecretKey::I32(*known).eq_value(secret))
-        {
-            is_cancelled.store(true, Ordering::Relaxed);
-        }
     }
 }
 

@@ -2,7 +2,6 @@
 
 use super::connection::{End, STAY, Wire};
 use pgwire::messages::PgWireFrontendMessage as Message;
-use pgwire::messages::response::NotificationResponse;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::time::Instant;
 use trandb_cluster::wire::Announcement;
@@ -20,7 +19,7 @@ pub(super) fn follow(wire: &mut Wire, session: &Session) {
 fn tell(wire: &mut Wire, session: &Session, announcement: &Announcement) {
     let Announcement { database, channel, payload, connection } = announcement;
     if session.hears(database.as_deref(), channel) {
-        wire.output.push(&NotificationResponse::new(*connection, channel.clone(), payload.clone()));
+        wire.output.notification(*connection, channel, payload);
     }
 }
 

@@ -1,17 +1,16 @@
 //! What a client is sent.
 
+use super::encoding::{Encoding, encode, encode_binary, encode_lossy};
 use bytes::{BufMut, BytesMut};
-use pgwire::messages::data::{FieldDescription, ParameterDescription, RowDescription};
-use pgwire::messages::response::{
-    CommandComplete, ErrorResponse, NoticeResponse, ReadyForQuery, TransactionStatus,
-};
-use pgwire::messages::{Message, startup};
+use pgwire::messages::Message;
+use pgwire::messages::data::ParameterDescription;
+use pgwire::messages::response::{CommandComplete, ReadyForQuery, TransactionStatus};
 use trandb_sql::bind::Field;
 use trandb_sql::exec::Row;
 use trandb_sql::expr::Environment;
-use trandb_sql::session::{OTHER_COLUMNS, Status, shown};
+use trandb_sql::session::{OTHER_COLUMNS, Settings, Status, shown};
 use trandb_sql::types::Type;
-use trandb_sql::value::{Value, to_binary};
+use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError};
 
 /// Bytes of an error's message and detail: clients take no longer ones.
@@ -19,7 +18,12 @@ const TEXT_BYTES_MAX: usize = 8000;
 
 /// Messages that wait to be sent.
 #[derive(Debug, Default)]
-pub(super) struct Output(BytesMut);
+pub(super) struct Output {
+    buffer: BytesMut,
+    encoding: Encoding,
+    /// The settings as the client was last told them.
+    reported: Option<Settings>,
+}
 
 fn cut(text: &str) -> String {
     let mut end = text.len().min(TEXT_BYTES_MAX);
@@ -31,28 +35,28 @@ fn cut(text: &str) -> String {
 
 impl Output {
     pub(super) fn bytes(&self) -> &[u8] {
-        &self.0
+        &self.buffer
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.buffer.len()
     }
 
     pub(super) fn clear(&mut self) {
-        self.0.clear();
+        self.buffer.clear();
     }
 
     /// Bytes that are no message: the answer to a question about TLS.
     pub(super) fn raw(&mut self, byte: u8) {
-        self.0.put_u8(byte);
+        self.buffer.put_u8(byte);
     }
 
     pub(super) fn push(&mut self, message: &impl Message) {
-        let start = self.0.len();
-        if let Err(error) = message.encode(&mut self.0) {
+        let start = self.buffer.len();
+        if let Err(error) = message.encode(&mut self.buffer) {
             // Only messages that are too long are refused, and texts are cut before.
             tracing::error!(%error, "a message of the PostgreSQL protocol cannot be written");
-            self.0.truncate(start);
+            self.buffer.truncate(start);
         }
     }
 
@@ -67,6 +71,8 @@ impl Output {
         let others = [
             (b'D', &error.detail),
             (b'H', &error.hint),
+            (b'W', &error.context),
+            (b's', &error.schema),
             (b't', &error.table),
             (b'c', &error.column),
             (b'n', &error.constraint),
@@ -80,22 +86,76 @@ impl Output {
         fields
     }
 
+    /// Starts a message that has text in the client's encoding, which pgwire cannot write. Returns where it starts.
+    fn start(&mut self, kind: u8) -> usize {
+        let start = self.buffer.len();
+        self.buffer.put_u8(kind);
+        self.buffer.put_i32(0);
+        start
+    }
+
+    fn end(&mut self, start: usize) {
+        let length = (self.buffer.len() - start - 1) as i32;
+        self.buffer[start + 1..start + 5].copy_from_slice(&length.to_be_bytes());
+    }
+
+    fn string(&mut self, text: &str) {
+        self.buffer.put_slice(&encode_lossy(text, self.encoding));
+        self.buffer.put_u8(0);
+    }
+
+    fn report(&mut self, kind: u8, error: &SqlError, severity: &str) {
+        let start = self.start(kind);
+        for (key, text) in Self::fields(error, severity) {
+            self.buffer.put_u8(key);
+            self.string(&text);
+        }
+        self.buffer.put_u8(0);
+        self.end(start);
+    }
+
     pub(super) fn error(&mut self, error: &SqlError) {
-        self.push(&ErrorResponse::new(Self::fields(error, "ERROR")));
+        self.report(b'E', error, "ERROR");
     }
 
     /// An error after which the connection ends.
     pub(super) fn fatal(&mut self, error: &SqlError) {
-        self.push(&ErrorResponse::new(Self::fields(error, "FATAL")));
+        self.report(b'E', error, "FATAL");
     }
 
     pub(super) fn notice(&mut self, severity: &str, message: &str) {
-        let state = if severity == "WARNING" { "01000" } else { "00000" };
-        self.push(&NoticeResponse::new(Self::fields(&SqlError::new(state, message), severity)));
+        self.report(b'N', &SqlError::notice(severity, message), severity);
     }
 
-    pub(super) fn parameter(&mut self, name: &str, value: &str) {
-        self.push(&startup::ParameterStatus::new(name.to_owned(), value.to_owned()));
+    pub(super) fn notification(&mut self, connection: i32, channel: &str, payload: &str) {
+        let start = self.start(b'A');
+        self.buffer.put_i32(connection);
+        self.string(channel);
+        self.string(payload);
+        self.end(start);
+    }
+
+    /// The client's encoding, in both directions.
+    pub(super) fn encoding(&self) -> Encoding {
+        self.encoding
+    }
+
+    pub(super) fn follow_settings(&mut self, settings: &Settings) {
+        self.encoding = if settings.known().is_latin1 { Encoding::Latin1 } else { Encoding::Utf8 };
+    }
+
+    /// Reports the settings that the client does not know yet.
+    pub(super) fn report_settings(&mut self, settings: &Settings) {
+        self.follow_settings(settings);
+        let reported = self.reported.replace(settings.clone());
+        for (name, value) in settings.told() {
+            if reported.as_ref().and_then(|reported| reported.get(name)) != Some(value) {
+                let start = self.start(b'S');
+                self.string(name);
+                self.string(&cut(value));
+                self.end(start);
+            }
+        }
     }
 
     pub(super) fn ready(&mut self, status: Status) {
@@ -115,19 +175,28 @@ impl Output {
     }
 
     pub(super) fn columns(&mut self, fields: &[Field], formats: &[i16]) {
-        let description = |(at, field): (usize, &Field)| {
+        let start = self.start(b'T');
+        self.buffer.put_i16(fields.len() as i16);
+        for (at, field) in fields.iter().enumerate() {
             let (table, column) = field.source.unwrap_or_default();
-            FieldDescription::new(
-                field.name.clone(),
-                table as i32,
-                column as i16,
-                field.ty.oid(),
-                field.ty.size(),
-                field.modifier.0,
-                format_of(formats, at),
-            )
-        };
-        self.push(&RowDescription::new(fields.iter().enumerate().map(description).collect()));
+            self.string(&field.name);
+            self.buffer.put_i32(table as i32);
+            self.buffer.put_i16(column as i16);
+            self.buffer.put_u32(field.ty.oid());
+            self.buffer.put_i16(field.ty.size());
+            self.buffer.put_i32(field.modifier.0);
+            self.buffer.put_i16(format_of(formats, at));
+        }
+        self.end(start);
+    }
+
+    /// A row of `COPY`.
+    pub(super) fn copy_data(&mut self, row: &[u8]) -> Result<()> {
+        let row = encode(row, self.encoding)?;
+        let start = self.start(b'd');
+        self.buffer.put_slice(&row);
+        self.end(start);
+        Ok(())
     }
 
     /// A row, each column in the format that is asked for.
@@ -138,34 +207,33 @@ impl Output {
         formats: &[i16],
         names: Option<&Environment>,
     ) -> Result<()> {
-        let start = self.0.len();
-        self.0.put_u8(b'D');
-        self.0.put_i32(0);
-        self.0.put_i16(row.len() as i16);
+        let start = self.start(b'D');
+        self.buffer.put_i16(row.len() as i16);
         let mut binary = Vec::new();
         for (at, (value, field)) in row.iter().zip(fields).enumerate() {
-            if value.is_null() {
-                self.0.put_i32(-1);
+            let written = if value.is_null() {
+                self.buffer.put_i32(-1);
+                Ok(())
             } else if format_of(formats, at) == 1 {
-                binary.clear();
-                if let Err(error) = to_binary(value, field.ty, &mut binary) {
-                    self.0.truncate(start);
-                    return Err(error);
-                }
-                self.0.put_i32(binary.len() as i32);
-                self.0.put_slice(&binary);
+                encode_binary(value, field.ty, self.encoding, &mut binary).map(|()| self.column(&binary))
             } else if let Value::Text(text) = value {
-                self.0.put_i32(text.len() as i32);
-                self.0.put_slice(text.as_bytes());
+                self.text_column(text)
             } else {
-                let text = shown(value, field.ty, names);
-                self.0.put_i32(text.len() as i32);
-                self.0.put_slice(text.as_bytes());
-            }
+                self.text_column(&shown(value, field.ty, names))
+            };
+            written.inspect_err(|_| self.buffer.truncate(start))?;
         }
-        let length = (self.0.len() - start - 1) as i32;
-        self.0[start + 1..start + 5].copy_from_slice(&length.to_be_bytes());
+        self.end(start);
         Ok(())
+    }
+
+    fn text_column(&mut self, text: &str) -> Result<()> {
+        encode(text.as_bytes(), self.encoding).map(|bytes| self.column(&bytes))
+    }
+
+    fn column(&mut self, bytes: &[u8]) {
+        self.buffer.put_i32(bytes.len() as i32);
+        self.buffer.put_slice(bytes);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::connection::{End, Wire};
 use futures_util::future::BoxFuture;
-use pgwire::messages::copy::{CopyData, CopyDone, CopyOutResponse};
+use pgwire::messages::copy::{CopyDone, CopyOutResponse};
 use pgwire::messages::response::EmptyQueryResponse;
 use tokio::sync::Mutex;
 use trandb_sql::bind::Field;
@@ -71,7 +71,7 @@ impl Receiver for Sending<'_, '_> {
                 wire.output.push(&copy_out(width, is_binary));
             }
             for row in rows {
-                wire.output.push(&CopyData::new(row.into()));
+                wire.output.copy_data(&row)?;
                 wire.flush_if_full().await.map_err(|end| self.failed(end))?;
             }
             Ok(())
@@ -84,8 +84,8 @@ fn copy_out(width: usize, is_binary: bool) -> CopyOutResponse {
     CopyOutResponse::new(format as i8, width as i16, vec![format; width])
 }
 
-/// Sends an answer with its columns.
-pub(super) async fn send(wire: &mut Wire, answer: Answer, formats: &[i16]) -> Result<(), End> {
+/// Sends an answer with its columns. The inner error is that of a value which cannot be sent.
+pub(super) async fn send(wire: &mut Wire, answer: Answer, formats: &[i16]) -> Result<Result<()>, End> {
     match answer {
         Answer::Rows { fields, rows, tag, names, taken } => {
             if taken == 0 {
@@ -93,8 +93,7 @@ pub(super) async fn send(wire: &mut Wire, answer: Answer, formats: &[i16]) -> Re
             }
             for row in &rows {
                 if let Err(error) = wire.output.row(row, &fields, formats, names.as_deref()) {
-                    wire.output.error(&error);
-                    return Ok(());
+                    return Ok(Err(error));
                 }
                 wire.flush_if_full().await?;
             }
@@ -107,7 +106,9 @@ pub(super) async fn send(wire: &mut Wire, answer: Answer, formats: &[i16]) -> Re
                 wire.output.push(&copy_out(width, is_binary));
             }
             for message in messages {
-                wire.output.push(&CopyData::new(message.into()));
+                if let Err(error) = wire.output.copy_data(&message) {
+                    return Ok(Err(error));
+                }
                 wire.flush_if_full().await?;
             }
             wire.output.push(&CopyDone::new());
@@ -115,5 +116,5 @@ pub(super) async fn send(wire: &mut Wire, answer: Answer, formats: &[i16]) -> Re
         }
         Answer::CopyIn(_) => unreachable!("its rows were taken before"),
     }
-    Ok(())
+    Ok(Ok(()))
 }

@@ -33,6 +33,7 @@ pub(super) async fn complete(
             return Err(SqlError::new(state::NOT_NULL_VIOLATION, message)
                 .detail(format!("Failing row contains ({}).", shown(table, row)))
                 .table(&table.name)
+                .in_schema(table.schema)
                 .column(&column.name));
         }
     }
@@ -43,6 +44,7 @@ pub(super) async fn complete(
             return Err(SqlError::new(state::CHECK_VIOLATION, message)
                 .detail(format!("Failing row contains ({}).", shown(table, row)))
                 .table(&table.name)
+                .in_schema(table.schema)
                 .constraint(name));
         }
     }
@@ -80,6 +82,7 @@ fn duplicate(table: &Table, index: &Index, row: &[Value]) -> SqlError {
     SqlError::new(state::UNIQUE_VIOLATION, message)
         .detail(format!("{} already exists.", key_text(table, index, row)))
         .table(&table.name)
+        .in_schema(table.schema)
         .constraint(&index.name)
 }
 
@@ -190,5 +193,6 @@ pub(super) fn reference_error(message: String, detail: String, table: &Table, co
     SqlError::new(state::FOREIGN_KEY_VIOLATION, message)
         .detail(detail)
         .table(&table.name)
+        .in_schema(table.schema)
         .constraint(constraint)
 }

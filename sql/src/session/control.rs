@@ -1,6 +1,6 @@
 //! Statements about the session itself: its transaction, its settings, and statements with names.
 
-use super::{Answer, Open, PREPARED_MAX, Prepared, Savepoint, Session, Status, text_field};
+use super::{Answer, Open, Prepared, Savepoint, Session, Status, text_field};
 use crate::bind::{Binder, Field, Scope, ident, parts};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, Context, eval};
@@ -113,14 +113,10 @@ impl Session {
             Statement::ShowVariable { variable } => self.show(variable),
             Statement::Reset(reset) => {
                 let result = match &reset.reset {
-                    Reset::ALL => self
-                        .settings
-                        .all()
-                        .keys()
-                        .cloned()
-                        .collect::<Vec<_>>()
-                        .iter()
-                        .try_for_each(|name| self.change_setting(name, None, false)),
+                    Reset::ALL => {
+                        self.reset_settings();
+                        Ok(())
+                    }
                     Reset::ConfigurationParameter(name) => {
                         self.change_setting(&name.to_string(), None, false)
                     }
@@ -144,8 +140,7 @@ impl Session {
                     self.cursors.clear();
                     self.channels.clear();
                     self.locks.give_all_back().await;
-                    self.settings = super::Settings::new(&self.user);
-                    self.has_new_settings = true;
+                    self.reset_settings();
                 }
                 done(&format!("DISCARD {object_type}"))
             }
@@ -153,14 +148,14 @@ impl Session {
                 Box::pin(self.prepare_named(&ident(name), data_types, statement)).await
             }
             Statement::Deallocate { name, .. } => {
-                let name = ident(name);
-                if name == "all" {
+                let (is_keyword, name) = (name.quote_style.is_none(), ident(name));
+                if is_keyword && name == "all" {
                     self.prepared.clear();
                     done("DEALLOCATE ALL")
-                } else if self.prepared.remove(&name).is_some() {
-                    done("DEALLOCATE")
                 } else {
-                    Err(no_statement(&name))
+                    let found = self.statement(&name);
+                    self.close_statement(&name);
+                    found.and_then(|_| done("DEALLOCATE"))
                 }
             }
             Statement::Execute { name: Some(name), parameters, immediate: false, .. } => {
@@ -312,6 +307,15 @@ impl Session {
         }
     }
 
+    /// Restores the session's defaults.
+    fn reset_settings(&mut self) {
+        self.settings.reset_all();
+        self.has_new_settings = true;
+        if let Some(open) = &mut self.open {
+            open.kept_settings.reset_all();
+        }
+    }
+
     fn set_statement(&mut self, set: &Set) -> Result<Answer> {
         let text = |value: &ast::Expr| match value {
             ast::Expr::Value(value) => {
@@ -382,19 +386,11 @@ impl Session {
         types: &[ast::DataType],
         statement: &Statement,
     ) -> Result<Answer> {
-        if self.prepared.contains_key(name) {
-            let message = format!("prepared statement \"{name}\" already exists");
-            return Err(SqlError::new(state::DUPLICATE_PREPARED_STATEMENT, message));
-        }
-        if self.prepared.len() == PREPARED_MAX {
-            let message = format!("a session has at most {PREPARED_MAX} prepared statements");
-            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
-        }
         let environment = self.environment(self.catalog(false).await?);
         let resolve = |ty| Binder::new(&environment, Vec::new()).data_type(ty).map(|(ty, _)| ty);
         let types = types.iter().map(resolve).collect::<Result<_>>()?;
         let prepared = self.prepare_statement(Some(statement.clone()), types).await?;
-        self.prepared.insert(name.to_owned(), prepared.into());
+        self.add_statement(name.to_owned(), prepared)?;
         done("PREPARE")
     }
 
@@ -411,7 +407,7 @@ impl Session {
         arguments: &[ast::Expr],
     ) -> Result<(Arc<Prepared>, Vec<Value>)> {
         let name = parts(name).pop().unwrap_or_default();
-        let prepared = self.prepared.get(&name).cloned().ok_or_else(|| no_statement(&name))?;
+        let prepared = self.statement(&name)?;
         if arguments.len() != prepared.params.len() {
             let message = format!("wrong number of parameters for prepared statement \"{name}\"");
             let detail =
@@ -430,8 +426,4 @@ impl Session {
         }
         Ok((prepared, values))
     }
-}
-
-fn no_statement(name: &str) -> SqlError {
-    SqlError::new(state::INVALID_STATEMENT_NAME, format!("prepared statement \"{name}\" does not exist"))
 }

@@ -1,13 +1,13 @@
 //! Statements that are ready to run, with their plans.
 
-use super::{Answer, Session, control, failed};
+use super::{Answer, PREPARED_MAX, Session, control, failed};
 use crate::bind::{Binder, Field, Query};
 use crate::catalog::Catalog;
 use crate::change::Change;
 use crate::error::{Result, SqlError, state};
 use crate::statistics::{Cost, Text, without_constants};
 use crate::types::Type;
-use sqlparser::ast::Statement;
+use sqlparser::ast::{CopyLegacyOption, CopyOption, Statement};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -65,6 +65,16 @@ impl Prepared {
         self.text.get_or_init(|| without_constants(&text()))
     }
 
+    /// Whether it is a `COPY` whose data is not text in the client's encoding.
+    pub fn is_raw_copy(&self) -> bool {
+        let Some(Statement::Copy { options, legacy_options, .. }) = &self.statement else { return false };
+        legacy_options.contains(&CopyLegacyOption::Binary)
+            || options.iter().any(|option| match option {
+                CopyOption::Format(format) => format.value.eq_ignore_ascii_case("binary"),
+                option => matches!(option, CopyOption::Encoding(_)),
+            })
+    }
+
     /// What kind of statement it is.
     pub fn kind(&self) -> &'static str {
         match &self.statement {
@@ -96,6 +106,60 @@ pub(super) enum Planned {
 }
 
 impl Session {
+    /// The prepared statement of this name. `PREPARE` and the protocol's Parse message share one namespace.
+    ///
+    /// # Errors
+    /// `26000`.
+    pub fn statement(&self, name: &str) -> Result<Arc<Prepared>> {
+        self.prepared.get(name).cloned().ok_or_else(|| {
+            let message = format!("prepared statement \"{name}\" does not exist");
+            SqlError::new(state::INVALID_STATEMENT_NAME, message)
+        })
+    }
+
+    /// Keeps a prepared statement under a name.
+    ///
+    /// # Errors
+    /// `42P05` if the name is taken, `54000` if the session has too many.
+    pub fn add_statement(&mut self, name: String, prepared: Prepared) -> Result<()> {
+        if self.prepared.contains_key(&name) {
+            let message = format!("prepared statement \"{name}\" already exists");
+            return Err(SqlError::new(state::DUPLICATE_PREPARED_STATEMENT, message));
+        }
+        if self.prepared.len() >= PREPARED_MAX {
+            let message = format!("a session has at most {PREPARED_MAX} prepared statements");
+            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        self.prepared.insert(name, Arc::new(prepared));
+        Ok(())
+    }
+
+    /// Drops the prepared statement of this name, if there is one.
+    pub fn close_statement(&mut self, name: &str) {
+        self.prepared.remove(name);
+    }
+
+    /// Refuses a statement in a failed transaction, unless it ends that transaction.
+    ///
+    /// # Errors
+    /// `25P02`.
+    pub fn check_not_failed(&self, prepared: &Prepared) -> Result<()> {
+        match &prepared.statement {
+            None | Some(Statement::Rollback { .. } | Statement::Commit { .. }) => Ok(()),
+            Some(_) if self.is_failed => Err(failed()),
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Adds the name of the schema to an error about a table.
+    pub async fn with_schema_name(&self, error: SqlError) -> SqlError {
+        let Some(id) = error.fields().schema_id else { return error };
+        match self.catalog(false).await.map(|catalog| catalog.schema_name(id)) {
+            Ok(name) if !name.is_empty() => error.schema(name),
+            _ => error,
+        }
+    }
+
     /// Makes a statement ready. Types of parameters that the client does not say are found out.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! Settings of a session: those that clients ask for or set, and whose meaning is known here. Others are refused by name.
 
+use super::Session;
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::names::parse_name;
 use crate::store::Isolation;
@@ -16,10 +17,11 @@ const SETTINGS: &[(&str, &str, bool)] = &[
     ("client_encoding", "UTF8", true),
     ("DateStyle", "ISO, MDY", true),
     ("default_transaction_isolation", "read committed", false),
-    ("default_transaction_read_only", "off", false),
+    ("default_transaction_read_only", "off", true),
     ("extra_float_digits", "1", false),
     ("client_min_messages", "notice", false),
     ("idle_in_transaction_session_timeout", "0", false),
+    ("in_hot_standby", "off", true),
     ("integer_datetimes", "on", true),
     ("IntervalStyle", "postgres", true),
     ("is_superuser", "on", true),
@@ -52,8 +54,8 @@ const SETTINGS: &[(&str, &str, bool)] = &[
 
 /// Settings that cannot have another value here: a client that asks for one is told so.
 const FIXED: &[&str] = &[
-    "client_encoding",
     "DateStyle",
+    "in_hot_standby",
     "integer_datetimes",
     "IntervalStyle",
     "is_superuser",
@@ -78,13 +80,18 @@ const WITHOUT_EFFECT: &[&str] = &[
     "check_function_bodies",
     "xmloption",
     "extra_float_digits",
-    "client_min_messages",
 ];
+
+/// The values of `client_min_messages`, the most verbose first.
+const MESSAGE_LEVELS: [&str; 11] =
+    ["debug5", "debug4", "debug3", "debug2", "debug", "debug1", "log", "info", "notice", "warning", "error"];
 
 /// The module tells more.
 #[derive(Debug, Clone)]
 pub struct Settings {
     all: Arc<BTreeMap<String, String>>,
+    /// The values that `RESET` restores: the built-in ones, and those that the client gave at startup.
+    defaults: Arc<BTreeMap<String, String>>,
     known: Arc<Known>,
     user: Arc<str>,
 }
@@ -106,6 +113,8 @@ pub struct Known {
     pub path: Arc<[String]>,
     /// The time zone's name.
     pub zone: String,
+    /// The client sends and receives text in LATIN1 rather than UTF-8.
+    pub is_latin1: bool,
     /// Transactions see what was there then.
     pub as_of: Option<AsOf>,
 }
@@ -158,6 +167,7 @@ impl Known {
             slow_after: time("log_min_duration_statement"),
             path: names.map(|name| if name.name == "$user" { user.to_owned() } else { name.name }).collect(),
             zone: text("timezone").to_owned(),
+            is_latin1: text("client_encoding") == "LATIN1",
             as_of: Some(text("trandb.as_of")).filter(|text| !text.is_empty()).and_then(AsOf::parse),
         }
     }
@@ -178,7 +188,20 @@ impl Settings {
         let all = SETTINGS.iter().map(|(name, value, _)| (name.to_lowercase(), (*value).to_owned()));
         let mut all: BTreeMap<String, String> = all.collect();
         all.insert("session_authorization".to_owned(), user.to_owned());
-        Self { known: Arc::new(Known::of(&all, user)), all: Arc::new(all), user: user.into() }
+        let (known, all) = (Arc::new(Known::of(&all, user)), Arc::new(all));
+        Self { known, defaults: all.clone(), all, user: user.into() }
+    }
+
+    /// Restores all defaults.
+    pub(super) fn reset_all(&mut self) {
+        let defaults = self.defaults.clone();
+        self.change(|all| all.clone_from(&defaults));
+    }
+
+    /// Whether `client_min_messages` lets notices of this severity through.
+    pub fn shows_messages_of(&self, severity: &str) -> bool {
+        let rank = |name: &str| MESSAGE_LEVELS.iter().position(|level| level.eq_ignore_ascii_case(name));
+        severity == "INFO" || rank(severity) >= self.get("client_min_messages").and_then(rank)
     }
 
     /// What each statement has to know.
@@ -209,11 +232,13 @@ impl Settings {
         self.all.get(&name.to_lowercase()).map(String::as_str)
     }
 
-    /// Gives a setting another value; none: the first one. Answers whether clients are told.
+    /// Gives a setting another value; none: its default. Answers whether clients are told.
     ///
     /// # Errors
     /// `42704` for an unknown name, `22023` for a value that it cannot have.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<bool> {
+        let defaults = self.defaults.clone();
+        let value = value.or_else(|| defaults.get(&name.to_lowercase()).map(String::as_str));
         let Some((name, first, is_told)) = known(name) else {
             // Names with a dot belong to applications.
             if name.contains('.') {
@@ -241,11 +266,19 @@ impl Settings {
                 stored = (*first).to_owned()
             }
             // Drivers write it in many ways.
-            "client_encoding"
-                if ["utf8", "unicode"]
-                    .contains(&&*value.replace(|sign: char| !sign.is_alphanumeric(), "").to_lowercase()) =>
-            {
-                stored = "UTF8".to_owned()
+            "client_encoding" => {
+                stored = match &*value.replace(|sign: char| !sign.is_alphanumeric(), "").to_lowercase() {
+                    "utf8" | "unicode" => "UTF8".to_owned(),
+                    "sqlascii" => "SQL_ASCII".to_owned(),
+                    "latin1" | "iso88591" => "LATIN1".to_owned(),
+                    _ => return invalid("Available values: UTF8, SQL_ASCII, LATIN1."),
+                }
+            }
+            "client_min_messages" => {
+                match MESSAGE_LEVELS.iter().find(|level| level.eq_ignore_ascii_case(value)) {
+                    Some(level) => stored = (*level).to_owned(),
+                    None => return invalid(&format!("Available values: {}.", MESSAGE_LEVELS.join(", "))),
+                }
             }
             name if FIXED.contains(&name) && !same(value, first) => {
                 return invalid(&format!("Only \"{first}\" is supported."));
@@ -306,6 +339,20 @@ impl Settings {
     }
 }
 
+impl Session {
+    /// Makes the current settings those that `RESET` restores.
+    pub fn keep_settings_as_defaults(&mut self) {
+        self.settings.defaults = self.settings.all.clone();
+    }
+
+    /// Restores the settings from before a transaction that was rolled back.
+    pub fn restore_settings(&mut self, settings: Settings) {
+        self.settings = settings;
+        self.has_new_settings = true;
+        self.follow_zone();
+    }
+}
+
 /// A zone as a setting names it. A number alone counts to the east.
 pub(super) fn zone_of(value: &str) -> Option<Zone> {
     match value.trim().parse::<f64>() {
@@ -341,7 +388,7 @@ mod tests {
         assert_eq!(settings.set("timezone", Some("europe/berlin")), Ok(true));
         assert_eq!(settings.get("TimeZone"), Some("Europe/Berlin"));
         assert_eq!(
-            settings.set("client_encoding", Some("LATIN1")).expect_err("unsupported").state(),
+            settings.set("client_encoding", Some("EUC_JP")).expect_err("unsupported").state(),
             "22023"
         );
         assert_eq!(settings.set("client_encoding", Some("'utf-8'")), Ok(true));
