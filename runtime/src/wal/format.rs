@@ -25,6 +25,10 @@ const FORMAT_MIN: u32 = 1;
 
 const SEGMENT_MAGIC: [u8; 8] = *b"trandbwl";
 const BATCH_MAGIC: [u8; 4] = *b"tbat";
+const END_MAGIC: [u8; 4] = *b"tend";
+
+/// Bytes of the mark that ends a segment once its successor exists.
+pub(super) const END_MARK_BYTES: usize = BATCH_ALIGN;
 
 /// What a record says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -121,6 +125,8 @@ pub(super) struct SegmentHeader {
     pub(super) first_batch: u64,
     /// Differs from log to log, unknown to clients.
     pub(super) salt: u64,
+    /// The size that the file was allocated with; zero in segments of earlier releases.
+    pub(super) allocated: u64,
 }
 
 pub(super) enum SegmentHeaderError {
@@ -133,6 +139,16 @@ impl SegmentHeader {
         Seal::new(self.salt, self.sequence)
     }
 
+    /// The mark that follows the segment's last batch once the next segment, which begins with `next_batch`, is durable.
+    pub(super) fn end_mark(self, next_batch: u64) -> [u8; END_MARK_BYTES] {
+        let mut out = [0; END_MARK_BYTES];
+        out[..4].copy_from_slice(&END_MAGIC);
+        out[8..16].copy_from_slice(&next_batch.to_le_bytes());
+        let crc = self.seal().of(&out[8..]);
+        out[4..8].copy_from_slice(&crc.to_le_bytes());
+        out
+    }
+
     pub(super) fn encode(self) -> [u8; SEGMENT_HEADER_BYTES] {
         let mut out = [0; SEGMENT_HEADER_BYTES];
         out[..8].copy_from_slice(&SEGMENT_MAGIC);
@@ -140,6 +156,7 @@ impl SegmentHeader {
         out[16..24].copy_from_slice(&self.sequence.to_le_bytes());
         out[24..32].copy_from_slice(&self.first_batch.to_le_bytes());
         out[32..40].copy_from_slice(&self.salt.to_le_bytes());
+        out[40..48].copy_from_slice(&self.allocated.to_le_bytes());
         let crc = crc32c::crc32c_append(crc32c::crc32c(&out[..12]), &out[16..]);
         out[12..16].copy_from_slice(&crc.to_le_bytes());
         out
@@ -158,6 +175,7 @@ impl SegmentHeader {
                 sequence: u64_at(bytes, 16),
                 first_batch: u64_at(bytes, 24),
                 salt: u64_at(bytes, 32),
+                allocated: u64_at(bytes, 40),
             }),
             other => Err(SegmentHeaderError::Format(other)),
         }

@@ -2,12 +2,12 @@
 
 use super::error::WalError;
 use super::format::{
-    BATCH_BYTES_MAX, Location, RECORD_BYTES_MAX, Record, SEGMENT_HEADER_BYTES, SegmentHeader, batch_bytes,
-    encode_batch,
+    BATCH_BYTES_MAX, END_MARK_BYTES, Location, RECORD_BYTES_MAX, Record, SEGMENT_HEADER_BYTES, SegmentHeader,
+    batch_bytes, encode_batch,
 };
 use super::index::{Index, Pinned};
 use super::reader::{OpenSegments, WalReader};
-use super::recovery::{self, Recovered, Tail};
+use super::recovery::{self, Recovered, Tail, Unmarked};
 use super::segment::{Segment, Segments};
 use crate::disk::Disk;
 use crate::fault::{Planted, is_planted};
@@ -84,6 +84,8 @@ pub struct Wal {
     /// Where the next batch goes.
     offset: u64,
     next_batch: u64,
+    /// The segment before the current one, until its end mark is durable.
+    unmarked: Option<Unmarked>,
     durable: Durable,
     index: Index,
     options: WalOptions,
@@ -106,13 +108,13 @@ impl Wal {
         let open = OpenSegments::default();
         let mut index = Index::default();
         let (tail, recovered) = recovery::replay(&segments, &found, &open, &mut index)?;
-        let Tail { current, offset, next_batch } = match tail {
+        let Tail { current, offset, next_batch, unmarked } = match tail {
             Some(tail) => tail,
             None => {
-                let header = SegmentHeader { sequence: 1, first_batch: 1, salt: options.salt };
+                let header = SegmentHeader { sequence: 1, first_batch: 1, salt: options.salt, allocated: 0 };
                 let current = segments.create(header, 0)?;
                 open.add(current.clone());
-                Tail { current, offset: SEGMENT_HEADER_BYTES as u64, next_batch: 1 }
+                Tail { current, offset: SEGMENT_HEADER_BYTES as u64, next_batch: 1, unmarked: None }
             }
         };
         let durable = Durable::default();
@@ -123,6 +125,7 @@ impl Wal {
             current,
             offset,
             next_batch,
+            unmarked,
             durable,
             index,
             options,
@@ -195,12 +198,13 @@ impl Wal {
     fn write_batch(&mut self, records: &[Record]) -> Result<Vec<Location>, WalError> {
         let mut carry = self.carry_if_empty();
         let mut bytes = batch_bytes(carry.iter().chain(records));
-        if self.offset + bytes > self.current.bytes {
+        if self.offset + bytes + END_MARK_BYTES as u64 > self.current.bytes {
             // The next segment needs the carry, this one's records included, unless it is this one's own.
             carry = self.index.carry();
             bytes = batch_bytes(carry.iter().chain(records));
             self.rotate(bytes)?;
         }
+        self.mark_previous()?;
         let seal = self.current.header.seal();
         let places = encode_batch(seal, self.next_batch, carry.iter().chain(records), &mut self.buffer);
 
@@ -242,11 +246,25 @@ impl Wal {
             sequence: self.current.header.sequence + 1,
             first_batch: self.next_batch,
             salt: self.options.salt,
+            allocated: 0,
         };
-        self.current = self.segments.create(header, SEGMENT_HEADER_BYTES as u64 + batch_bytes)?;
+        let bytes = (SEGMENT_HEADER_BYTES + END_MARK_BYTES) as u64 + batch_bytes;
+        let segment = std::mem::replace(&mut self.current, self.segments.create(header, bytes)?);
+        self.unmarked = Some(Unmarked { segment, offset: self.offset });
         self.open.add(self.current.clone());
         self.offset = SEGMENT_HEADER_BYTES as u64;
         self.publish_stats();
+        Ok(())
+    }
+
+    /// Writes the previous segment's end mark. It must be durable before the current segment holds a batch, so that losing the
+    /// current one is noticed.
+    fn mark_previous(&mut self) -> Result<(), WalError> {
+        let Some(Unmarked { segment, offset }) = &self.unmarked else { return Ok(()) };
+        let mark = segment.header.end_mark(self.current.header.first_batch);
+        segment.file.write_at(&mark, *offset).map_err(WalError::passing("write", &segment.path))?;
+        segment.file.sync_data().map_err(WalError::io("sync", &segment.path))?;
+        self.unmarked = None;
         Ok(())
     }
 

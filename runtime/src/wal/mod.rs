@@ -8,7 +8,7 @@
 //! Segments, named by their sequence number, each preallocated (integers are little-endian):
 //!
 //! ```text
-//! segment  header 64 B │ batch │ batch │ … │ anything (zeros, or what the file held in an earlier life)
+//! segment  header 64 B │ batch │ … │ end mark 64 B │ anything (zeros, or what the file held in an earlier life)
 //! batch    magic u32 │ crc u32 │ number u64 │ bytes u32 │ records u32 │ record … │ padding to 64 B
 //! record   payload bytes u32 │ crc u32 │ kind u8, 3 zeros │ group u32 │ term u64 │ index u64 │ payload
 //! ```
@@ -21,6 +21,10 @@
 //! run of the newest segments is complete by itself. The carry also says which entries live in the segments before
 //! it: those that recovery finds neither there nor purged since were in a segment that is lost. Segments go from the
 //! oldest on, when no group has a live entry in them; one or two are kept to be recycled.
+//!
+//! The newest segment has no successor to vouch for it. So its header holds its size, and the segment before it gets an *end mark*
+//! after the new one is durable and before it holds a batch. A last segment that is too short, or that has an end mark, is damage.
+//! Earlier releases ignore both.
 //!
 //! # A torn tail, or rot?
 //!

@@ -42,6 +42,15 @@ pub(super) struct Tail {
     pub(super) current: Segment,
     pub(super) offset: u64,
     pub(super) next_batch: u64,
+    /// The segment before the current one, if it has no end mark.
+    pub(super) unmarked: Option<Unmarked>,
+}
+
+/// A segment that has a successor and no end mark yet.
+pub(super) struct Unmarked {
+    pub(super) segment: Segment,
+    /// Where its last batch ends.
+    pub(super) offset: u64,
 }
 
 /// Reads all segments in order into `open` and `index`. No tail means that there was no log.
@@ -54,6 +63,7 @@ pub(super) fn replay(
     let mut recovered = Recovered::default();
     let mut tail: Option<Tail> = None;
     let mut oldest = None;
+    let mut unmarked = None;
     for (position, (sequence, path)) in found.iter().enumerate() {
         let (current, bytes) = load(segments, *sequence, path)?;
         let is_last = position + 1 == found.len();
@@ -75,7 +85,14 @@ pub(super) fn replay(
                 Err(bad) => break bad,
             }
         };
+        let is_marked =
+            bytes.get(at.offset..).is_some_and(|rest| rest.starts_with(&current.header.end_mark(at.batch)));
         if is_last {
+            if is_marked {
+                let what = format!("segment {} after it is missing", sequence + 1);
+                return Err(corrupt(path, at.offset as u64, None, what));
+            }
+            check_length(&current, &bad, at)?;
             let begun = bad.begun(&scan, at);
             if let Some(later) = scan.later_batch(at) {
                 let what = format!("{}, though a later batch follows at byte {later}", bad.what);
@@ -88,7 +105,14 @@ pub(super) fn replay(
         }
         oldest.get_or_insert_with(|| path.clone());
         open.add(current.clone());
-        tail = Some(Tail { current, offset: at.offset as u64, next_batch: at.batch });
+        let offset = at.offset as u64;
+        let own = (!is_marked).then(|| Unmarked { segment: current.clone(), offset });
+        tail = Some(Tail {
+            current,
+            offset,
+            next_batch: at.batch,
+            unmarked: std::mem::replace(&mut unmarked, own),
+        });
     }
     if let Some(path) = oldest {
         recovered.whole(&path)?;
@@ -217,6 +241,18 @@ fn follows(before: &Tail, next: &Segment) -> Result<(), WalError> {
             before.next_batch, next.header.first_batch
         );
         return Err(corrupt(&before.current.path, before.offset, None, what));
+    }
+    Ok(())
+}
+
+/// Checks that the last segment has not been shortened. Its size is durable before its name is, so no crash shortens it. Where the
+/// header does not hold the size, a batch that was begun shows it.
+fn check_length(last: &Segment, bad: &BadBatch, at: Position) -> Result<(), WalError> {
+    let batch_end = bad.header.map_or(0, BatchHeader::stride) + at.offset as u64;
+    let had = last.header.allocated.max(batch_end);
+    if last.bytes < had {
+        let what = format!("the segment was shortened: it has {} bytes, and had at least {had}", last.bytes);
+        return Err(corrupt(&last.path, last.bytes, None, what));
     }
     Ok(())
 }

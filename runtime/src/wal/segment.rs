@@ -66,9 +66,14 @@ impl Segments {
                 _ => {}
             }
         }
-        if removed {
-            // Before the name is used again.
+        if removed || !found.is_empty() {
+            // Before a name is used again, or relied on: the last process may have ended between a rename and its sync.
             disk.sync_dir(dir).map_err(WalError::io("sync", dir))?;
+        }
+        // A segment is retired only after its successor is durable.
+        if let (true, Some(retired)) = (found.is_empty(), free.first()) {
+            let what = "this segment was retired, and all that followed it are missing".to_owned();
+            return Err(WalError::Corrupt { file: retired.clone(), offset: 0, group: None, what });
         }
         found.sort();
         Ok((Self { disk, dir: dir.to_owned(), segment_bytes, free }, found))
@@ -84,6 +89,7 @@ impl Segments {
     /// latest.
     pub(super) fn create(&mut self, header: SegmentHeader, bytes_min: u64) -> Result<Segment, WalError> {
         let bytes = self.segment_bytes.max(bytes_min);
+        let header = SegmentHeader { allocated: bytes, ..header };
         let path = self.path(header.sequence, "wal");
         let raw = match self.free.pop() {
             Some(free) if bytes == self.segment_bytes => free,

@@ -232,6 +232,56 @@ fn a_lost_oldest_segment_is_missed_unless_nobody_needs_it() {
 }
 
 #[test]
+fn a_lost_newest_segment_is_refused() {
+    // With purges the segments before it are retired; without them they are kept.
+    for purges in [false, true] {
+        for entries in [35, 60, 100] {
+            let disk = SimDisk::new();
+            let (mut wal, _) = open(&disk).unwrap();
+            let mut newest = 0;
+            for index in 1..=entries {
+                let purged = if purges { index - 1 } else { 0 };
+                newest = wal.write(&[entry(1, index), record(1, RecordKind::PurgedTo, purged, b"")]).unwrap()
+                    [0]
+                .segment;
+            }
+            assert!(newest > 1);
+            disk.crash(entries);
+            disk.remove(&segment(newest)).unwrap();
+            let error = open(&disk).err().expect("acknowledged entries are lost");
+            assert!(error.exit_code() == 65 && error.to_string().contains("missing"), "{error}");
+        }
+    }
+}
+
+#[test]
+fn a_segment_without_an_end_mark_gets_one_before_the_next_write() {
+    let disk = SimDisk::new();
+    let (mut wal, _) = open(&disk).unwrap();
+    let locations: Vec<Location> = (1..40).map(|index| wal.write(&[entry(1, index)]).unwrap()[0]).collect();
+    drop(wal);
+    let last = locations.iter().rfind(|location| location.segment == 1).unwrap();
+    let end = (last.offset + u64::from(last.bytes)).next_multiple_of(64);
+    // As an earlier release, or a crash during the rotation, leaves it.
+    disk.open(&segment(1)).unwrap().write_at(&[0; 64], end).unwrap();
+    assert_eq!(open(&disk).unwrap().0.write(&[entry(1, 40)]).unwrap()[0].segment, 2);
+    disk.remove(&segment(2)).unwrap();
+    let error = open(&disk).err().expect("acknowledged entries are lost");
+    assert!(error.to_string().contains("segment 2 after it is missing"), "{error}");
+}
+
+#[test]
+fn a_shortened_last_segment_is_refused() {
+    let [_, second, third] = three_batches(&SimDisk::new());
+    for bytes in [0, 64, second, second + 10, third, third + 100, 4095] {
+        let disk = SimDisk::new();
+        three_batches(&disk);
+        disk.open(&segment(1)).unwrap().set_len(bytes).unwrap();
+        assert_eq!(open(&disk).err().map(|error| error.exit_code()), Some(65), "cut to {bytes} bytes");
+    }
+}
+
+#[test]
 fn a_damaged_last_batch_is_cut_and_reported() {
     for into in [30, 700] {
         let disk = SimDisk::new();
