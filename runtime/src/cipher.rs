@@ -1,12 +1,12 @@
 //! Encryption of what lies on disk: log entries and checkpoints.
 //!
 //! ```text
-//! storage.key ──▶ opens the data keys in KEYS ──▶ a key for each start of the node, by a random salt ──▶ seals
+//! storage.key ──▶ opens the data keys in KEYS ──▶ a sealing key, by a random salt ──▶ seals
 //! ```
 //!
-//! What is sealed names its data key and salt, so all that was ever written can be read. The n-th thing that is sealed after a start has
-//! the nonce n, so no nonce is used twice with one key. Whoever has the disk but not `storage.key` learns how much there is, which partition
-//! it belongs to, and when it was written.
+//! What is sealed names its data key and salt, so all that was ever written can be read. A new salt is taken at each start, and before
+//! a sealing key reaches the usage limits of AES-GCM. The n-th record under a sealing key has the nonce n, so no nonce is used twice with one
+//! key. Whoever has the disk but not `storage.key` learns how much there is, which partition it belongs to, and when it was written.
 //!
 //! When `storage.key` changes, `storage.old_key` opens the data keys once more. They are wrapped anew, and what is written from then on gets
 //! another one.
@@ -18,7 +18,6 @@ use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fs, io};
 
@@ -33,6 +32,12 @@ type Salt = [u8; 16];
 
 /// Data key, salt and nonce in front of what is sealed.
 const HEAD_BYTES: usize = 1 + 16 + 8;
+
+/// Records under one sealing key. RFC 8446, section 5.5, allows AES-GCM 2^24.5 records of 16 KiB.
+const RECORDS_PER_KEY_MAX: u64 = 1 << 23;
+
+/// Bytes under one sealing key, since records can be far larger than those of TLS.
+const BYTES_PER_KEY_MAX: u64 = RECORDS_PER_KEY_MAX * (16 << 10);
 
 /// Why a directory cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -69,11 +74,27 @@ struct Wrapped {
 pub struct Cipher {
     /// By number, counted from zero.
     keys: Vec<Key>,
+    sealing: Mutex<Sealing>,
+    /// The sealing keys that something was read with, by data key and salt.
+    opening: Mutex<BTreeMap<(usize, Salt), Arc<LessSafeKey>>>,
+}
+
+/// The current sealing key, and how much it was used.
+struct Sealing {
     salt: Salt,
-    sealing: LessSafeKey,
-    sealed: AtomicU64,
-    /// Keys of other starts that something was read of.
-    opening: Mutex<BTreeMap<(u8, Salt), Arc<LessSafeKey>>>,
+    key: Arc<LessSafeKey>,
+    records: u64,
+    bytes: u64,
+}
+
+impl Sealing {
+    fn new(data: &Key, salt: Salt) -> Self {
+        Self { salt, key: sealing_key(data, &salt), records: 0, bytes: 0 }
+    }
+}
+
+fn sealing_key(data: &Key, salt: &Salt) -> Arc<LessSafeKey> {
+    Arc::new(aead(&mac(data, &[b"start", salt])))
 }
 
 fn aead(key: &Key) -> LessSafeKey {
@@ -155,8 +176,21 @@ impl Cipher {
     fn new(keys: Vec<Key>, random: &Random) -> Self {
         let mut salt = [0; 16];
         random.fill(&mut salt);
-        let sealing = aead(&mac(keys.last().expect("there is one"), &[b"start", &salt]));
-        Self { keys, salt, sealing, sealed: AtomicU64::new(0), opening: Mutex::default() }
+        let sealing = Mutex::new(Sealing::new(keys.last().expect("there is one"), salt));
+        Self { keys, sealing, opening: Mutex::default() }
+    }
+
+    /// The key, its salt and an unused nonce for a record of so many bytes.
+    fn next_nonce(&self, bytes: u64) -> (Arc<LessSafeKey>, Salt, u64) {
+        let mut sealing = self.sealing.lock().unwrap_or_else(PoisonError::into_inner);
+        if sealing.records >= RECORDS_PER_KEY_MAX || sealing.bytes + bytes > BYTES_PER_KEY_MAX {
+            let data = self.keys.last().expect("there is one");
+            let salt = mac(data, &[b"next", &sealing.salt]);
+            *sealing = Sealing::new(data, salt[..16].try_into().expect("there are 32"));
+        }
+        sealing.records += 1;
+        sealing.bytes += bytes;
+        (sealing.key.clone(), sealing.salt, sealing.records - 1)
     }
 
     /// With a key that is kept nowhere.
@@ -168,17 +202,17 @@ impl Cipher {
 
     /// Encrypts; `about` is not part of it, but has to be the same when it is opened. `head` stands plainly in front.
     pub fn seal(&self, head: &[u8], about: &[u8], plain: &[u8]) -> Vec<u8> {
-        let number = self.sealed.fetch_add(1, Ordering::Relaxed);
+        let (sealing, salt, number) = self.next_nonce(plain.len() as u64);
+        // Only the low byte of the data key's number is stored.
         let key = (self.keys.len() - 1) as u8;
         let mut sealed = Vec::with_capacity(head.len() + HEAD_BYTES + plain.len() + AES_256_GCM.tag_len());
         sealed.extend_from_slice(head);
         sealed.push(key);
-        sealed.extend_from_slice(&self.salt);
+        sealed.extend_from_slice(&salt);
         sealed.extend_from_slice(&number.to_be_bytes());
         let from = sealed.len();
         sealed.extend_from_slice(plain);
-        let tag =
-            self.sealing.seal_in_place_separate_tag(nonce(number), Aad::from(about), &mut sealed[from..]);
+        let tag = sealing.seal_in_place_separate_tag(nonce(number), Aad::from(about), &mut sealed[from..]);
         sealed.extend_from_slice(tag.expect("nothing is that long").as_ref());
         sealed
     }
@@ -193,16 +227,21 @@ impl Cipher {
         let number = head[0];
         let salt: Salt = head[1..17].try_into().expect("16 bytes");
         let count = u64::from_be_bytes(head[17..].try_into().expect("8 bytes"));
-        let data = self.keys.get(usize::from(number)).ok_or_else(damaged)?;
-        let mut opening = self.opening.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = opening.entry((number, salt));
-        let key = key.or_insert_with(|| Arc::new(aead(&mac(data, &[b"start", &salt])))).clone();
-        drop(opening);
-        let mut plain = rest.to_vec();
-        let length =
-            key.open_in_place(nonce(count), Aad::from(about), &mut plain).map_err(|_| damaged())?.len();
-        plain.truncate(length);
-        Ok(plain)
+
+        // From the 257th data key on, several share a low byte. The authentication tag tells which one it is.
+        for (number, data) in self.keys.iter().enumerate().skip(number.into()).step_by(256).rev() {
+            let mut opening = self.opening.lock().unwrap_or_else(PoisonError::into_inner);
+            let key = opening.entry((number, salt)).or_insert_with(|| sealing_key(data, &salt)).clone();
+            drop(opening);
+            let mut plain = rest.to_vec();
+            if let Ok(length) =
+                key.open_in_place(nonce(count), Aad::from(about), &mut plain).map(|plain| plain.len())
+            {
+                plain.truncate(length);
+                return Ok(plain);
+            }
+        }
+        Err(damaged())
     }
 
     /// A name for something, always the same, that tells nothing about it.
@@ -241,6 +280,34 @@ mod tests {
             assert!(cipher.open(b"here", &sealed[..sealed.len() - 1]).is_err());
         }
         assert_eq!(third.open(b"", &second.seal(b"", b"", b"later")).as_deref(), Ok(&b"later"[..]));
+    }
+
+    #[test]
+    fn data_stays_readable_beyond_256_rotations() {
+        let keys: Vec<Key> = (0..600_u32).map(|number| mac(b"data", &[&number.to_be_bytes()])).collect();
+        let after = |count: usize| Cipher::new(keys[..count].to_vec(), &Random::seeded(7));
+        for count in [1, 2, 256, 257, 258, 513, 600] {
+            let sealed = after(count).seal(b"", b"here", b"a secret");
+            for reader in [after(count), after(600)] {
+                assert_eq!(reader.open(b"here", &sealed).as_deref(), Ok(&b"a secret"[..]), "key {count}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_sealing_key_is_replaced_at_its_usage_limits() {
+        for (records, bytes) in [(RECORDS_PER_KEY_MAX - 1, 0), (0, BYTES_PER_KEY_MAX - 8)] {
+            let cipher = Cipher::temporary(&Random::seeded(7));
+            let mut sealing = cipher.sealing.lock().expect("is free");
+            (sealing.records, sealing.bytes) = (records, bytes);
+            drop(sealing);
+            let sealed = [(); 3].map(|()| cipher.seal(b"", b"", b"a secret"));
+            let [last, first, second] = sealed.each_ref().map(|sealed| &sealed[1..17]);
+            assert!(last != first && first == second, "one new salt");
+            for sealed in &sealed {
+                assert_eq!(cipher.open(b"", sealed).as_deref(), Ok(&b"a secret"[..]));
+            }
+        }
     }
 
     #[test]
