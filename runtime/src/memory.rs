@@ -57,8 +57,8 @@ fn total_of(meminfo: &str) -> Option<u64> {
 struct Group<'a> {
     /// Where groups of that version are shown.
     root: &'static str,
-    /// The file with the limit.
-    file: &'static str,
+    /// The files with limits. Above `memory.high` the kernel throttles the process until it is as good as stopped.
+    files: &'static [&'static str],
     /// The group's path below the root. Within a container it may be one that is not shown there: then the root is what
     /// counts, which is the container's own group.
     path: &'a str,
@@ -70,18 +70,19 @@ impl<'a> Group<'a> {
         let mut fields = line.splitn(3, ':');
         let (hierarchy, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
         if hierarchy == "0" && controllers.is_empty() {
-            return Some(Self { root: "/sys/fs/cgroup", file: "memory.max", path });
+            return Some(Self { root: "/sys/fs/cgroup", files: &["memory.max", "memory.high"], path });
         }
         let memory = controllers.split(',').any(|controller| controller == "memory");
-        memory.then_some(Self { root: "/sys/fs/cgroup/memory", file: "memory.limit_in_bytes", path })
+        memory.then_some(Self { root: "/sys/fs/cgroup/memory", files: &["memory.limit_in_bytes"], path })
     }
 
     /// The least limit of the group and those around it. `max`, and what version 1 says instead, limit nothing: as
     /// much as that no machine has.
     fn limit(&self, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
         let within = Path::new(self.path.trim_start_matches('/'));
-        let limits = within.ancestors().filter_map(|at| read(&Path::new(self.root).join(at).join(self.file)));
-        limits.filter_map(|text| text.trim().parse().ok()).min()
+        let groups = within.ancestors().map(|at| Path::new(self.root).join(at));
+        let files = groups.flat_map(|group| self.files.iter().map(move |file| group.join(file)));
+        files.filter_map(|file| read(&file)).filter_map(|text| text.trim().parse().ok()).min()
     }
 }
 
@@ -118,6 +119,9 @@ mod tests {
         let (own, around) = ("/sys/fs/cgroup/a/b/memory.max", "/sys/fs/cgroup/a/memory.max");
         assert_eq!(available(&[MACHINE, group, (own, "1073741824\n")]), Some(GIB));
         assert_eq!(available(&[MACHINE, group, (own, "max\n"), (around, "2147483648\n")]), Some(2 * GIB));
+        let high = "/sys/fs/cgroup/a/memory.high";
+        assert_eq!(available(&[MACHINE, group, (own, "2147483648\n"), (high, "1073741824\n")]), Some(GIB));
+        assert_eq!(available(&[MACHINE, group, (own, "1073741824\n"), (high, "max\n")]), Some(GIB));
         // A container that sees its own group as the root, whatever it is called outside.
         assert_eq!(available(&[MACHINE, group, ("/sys/fs/cgroup/memory.max", "1073741824\n")]), Some(GIB));
         assert_eq!(available(&[group, (own, "1073741824\n")]), Some(GIB), "the machine says nothing");
