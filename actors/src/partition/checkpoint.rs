@@ -126,6 +126,10 @@ impl Partition {
     }
 
     fn begin_checkpoint(&mut self) -> Option<(u64, Bytes)> {
+        // A snapshot was installed while this one waited for its turn.
+        if !self.checkpoint.running {
+            return None;
+        }
         self.checkpoint.log_bytes = 0;
         let meta = self.core(|core| {
             let header = core.state_mut().begin_checkpoint();
