@@ -10,12 +10,14 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use trandb_cluster::raft::LogId;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, NodeId, PartitionId};
 use trandb_runtime::cipher::Cipher;
 use trandb_runtime::config::Config;
-use trandb_runtime::datadir::{DataDir, Identity};
+use trandb_runtime::datadir::{self, DataDir, DataDirError, Identity};
 use trandb_runtime::disk::{Disk, RealDisk, SimDisk};
 use trandb_runtime::engine::{self, EncryptedEngine, Engine, EngineError, MemoryEngine, Told, Worker};
+use trandb_runtime::migration::{Migration, MigrationError};
 use trandb_runtime::raft::decode_command;
 use trandb_runtime::random::Random;
 use trandb_runtime::wal::{
@@ -108,9 +110,15 @@ impl Storage {
             refuse_without_log(&*disk, wal, cluster)?;
         }
         let options = WalOptions { segment_bytes: config.storage.wal_segment_bytes, salt: random.next_u64() };
-        let (log, recovered) = Wal::open(disk, wal, options)?;
+        let (mut log, mut recovered) = Wal::open(disk.clone(), wal, options)?;
         if let Some((segment, offset)) = recovered.torn_tail {
             tracing::info!(segment, offset, "the log ended in the middle of a write, which was cut off");
+        }
+        if let Keeper::Directory(directory) = &keeper
+            && migrate(directory.path(), &mut log, &recovered.groups, &*engine)?
+        {
+            drop(log);
+            (log, recovered) = Wal::open(disk, wal, options)?;
         }
         refuse_lost_checkpoints(&*engine, &recovered.groups)?;
         let reader = log.reader();
@@ -213,6 +221,35 @@ impl Storage {
         self.identity = identity;
         Ok(())
     }
+}
+
+/// Migrates a directory that was written with openraft. Returns whether it was one.
+fn migrate(
+    directory: &Path,
+    log: &mut Wal,
+    groups: &BTreeMap<PartitionId, RecoveredGroup>,
+    engine: &dyn Engine,
+) -> Result<bool, StartError> {
+    let failed = |error: MigrationError| match error {
+        MigrationError::Log(error) => StartError::Log(error),
+        MigrationError::Engine(error) => StartError::Checkpoint(error.into()),
+        MigrationError::Damaged(..) => {
+            StartError::Checkpoint(io::Error::new(io::ErrorKind::InvalidData, error))
+        }
+        MigrationError::Changing(_) => {
+            DataDirError::NotMigrated { path: directory.into(), why: error.to_string() }.into()
+        }
+    };
+    let Some(migration) = Migration::plan(groups, &log.reader(), engine).map_err(failed)? else {
+        return Ok(false);
+    };
+
+    // Earlier releases would take a migrated directory for a damaged one.
+    datadir::raise_format(directory, ClusterVersion::V2)?;
+    tracing::info!("migrating the data directory of an earlier release");
+    migration.run(log, engine).map_err(failed)?;
+    tracing::info!("the data directory is migrated");
+    Ok(true)
 }
 
 /// A member's log is made before it becomes one, so a directory without one has lost it: votes and entries that

@@ -10,16 +10,16 @@
 use super::load::StoredMeta;
 use bytes::Bytes;
 use std::io;
-use trandb_cluster::limits::PARTITIONS_MAX;
 #[cfg(test)]
 use trandb_cluster::raft::{LogId, MembershipAt};
+use trandb_cluster::system::PARTITION_NUMBER_MAX;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::{Engine, EngineError};
 
 /// Bits of a number in the engine that name the partition.
 const PARTITION_BITS: u32 = 16;
 
-const _: () = assert!(PARTITIONS_MAX < 1 << PARTITION_BITS);
+const _: () = assert!(PARTITION_NUMBER_MAX < 1 << PARTITION_BITS);
 
 /// Where generation `generation` of a partition lies in the engine.
 pub(super) fn slot(partition: PartitionId, generation: u16) -> PartitionId {
@@ -78,8 +78,10 @@ pub(crate) fn checkpoint_index(engine: &dyn Engine, partition: PartitionId) -> i
     let generation = valid_generation(engine, partition)?;
     let Some(meta) = engine.meta(slot(partition, generation))? else { return Ok(None) };
     let undecodable = |error| {
-        let what = "its checkpoint was written by an earlier version, whose data has to be exported with it, or is damaged";
-        io::Error::new(io::ErrorKind::InvalidData, format!("{partition}: {what}: {error}"))
+        io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("the checkpoint of {partition} cannot be read: {error}"),
+        )
     };
     let meta = StoredMeta::read(&meta).map_err(undecodable)?;
     Ok(Some(meta.at.id.index))

@@ -25,6 +25,14 @@ pub enum DataDirError {
         /// What this build reads.
         known: u32,
     },
+    /// An earlier release wrote it, and left it in a state that cannot be migrated.
+    #[error("the data directory {} was written by an earlier release and cannot be migrated yet: {why}", path.display())]
+    NotMigrated {
+        /// The directory.
+        path: PathBuf,
+        /// Why not, and what to do.
+        why: String,
+    },
     /// It has something else in it.
     #[error("{} is no data directory and not empty: it holds {found:?}", path.display())]
     Foreign {
@@ -72,7 +80,10 @@ impl DataDirError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::InUse { .. } => 75,
-            Self::NewerFormat { .. } | Self::Foreign { .. } | Self::OtherCluster { .. } => 78,
+            Self::NewerFormat { .. }
+            | Self::NotMigrated { .. }
+            | Self::Foreign { .. }
+            | Self::OtherCluster { .. } => 78,
             Self::Corrupt { .. } | Self::NoCluster { .. } => 65,
             Self::Io { error, .. } if error.kind() == io::ErrorKind::PermissionDenied => 77,
             Self::Io { .. } => 74,

@@ -24,11 +24,11 @@ pub trait LogSink: Send + Sync + 'static {
 
 /// A vote as it lies in the log.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct StoredVote {
-    pub(super) vote: Vote,
+pub(crate) struct StoredVote {
+    pub(crate) vote: Vote,
     /// After the loss of all other members this node went on alone, with the log as it was up to this index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) alone_since: Option<u64>,
+    pub(crate) alone_since: Option<u64>,
 }
 
 /// What a group's log holds durably.
@@ -42,13 +42,13 @@ pub struct Stored {
 
 impl Stored {
     fn recover(group: PartitionId, recovered: &RecoveredGroup) -> io::Result<Self> {
-        let old = |_| {
-            let what = "the log was written by an earlier version: export the data with that version and import it here";
-            io::Error::new(io::ErrorKind::InvalidData, format!("{group}: {what}"))
+        let damaged = |error: io::Error| {
+            io::Error::new(error.kind(), format!("the log of {group} is damaged: {error}"))
         };
-        let vote = recovered.hard_state.as_ref().map(|bytes| decode(bytes)).transpose().map_err(old)?;
-        let committed = recovered.committed.as_ref().map(|bytes| decode(bytes)).transpose().map_err(old)?;
-        let base = recovered.purged.as_ref().map(|(_, bytes)| decode(bytes)).transpose().map_err(old)?;
+        let vote = recovered.hard_state.as_ref().map(|bytes| decode(bytes)).transpose().map_err(damaged)?;
+        let committed =
+            recovered.committed.as_ref().map(|bytes| decode(bytes)).transpose().map_err(damaged)?;
+        let base = recovered.purged.as_ref().map(|(_, bytes)| decode(bytes)).transpose().map_err(damaged)?;
         Ok(Self {
             vote: vote.unwrap_or_default(),
             committed: committed.unwrap_or_default(),
@@ -148,7 +148,7 @@ impl Journal {
     /// none.
     ///
     /// # Errors
-    /// `InvalidData` when an earlier version wrote it.
+    /// `InvalidData` when its vote, commit index or purge mark cannot be decoded.
     pub fn new(
         group: PartitionId,
         sink: Arc<dyn LogSink>,
