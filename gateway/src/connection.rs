@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::oneshot;
 use trandb_cluster::Error;
+use trandb_runtime::descriptors::Descriptor;
 
 pub(crate) use trandb_runtime::net::farewell;
 
@@ -55,11 +56,12 @@ impl Slots {
 
     /// A place for one more connection, if there is one.
     pub(crate) fn take(self: &Arc<Self>) -> Option<Slot> {
+        let descriptor = Descriptor::for_connection()?;
         self.used
             .fetch_update(Ordering::AcqRel, Ordering::Acquire, |used| (used < self.max).then_some(used + 1))
             .ok()?;
         self.gauge.increment(1.0);
-        Some(Slot(Arc::clone(self)))
+        Some(Slot { slots: Arc::clone(self), _descriptor: descriptor })
     }
 
     pub(crate) fn max(&self) -> usize {
@@ -73,12 +75,15 @@ impl Slots {
 
 /// One connection's place; free again when dropped.
 #[derive(Debug)]
-pub(crate) struct Slot(Arc<Slots>);
+pub(crate) struct Slot {
+    slots: Arc<Slots>,
+    _descriptor: Descriptor,
+}
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.0.used.fetch_sub(1, Ordering::AcqRel);
-        self.0.gauge.decrement(1.0);
+        self.slots.used.fetch_sub(1, Ordering::AcqRel);
+        self.slots.gauge.decrement(1.0);
     }
 }
 

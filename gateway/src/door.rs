@@ -22,6 +22,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
+use trandb_runtime::descriptors::{self, Descriptor};
 
 /// Pause after a failed accept: at the end of the file descriptors it fails at once and for as long as no
 /// connection goes.
@@ -89,6 +90,9 @@ impl Actor for Door {
         arguments: DoorArguments,
     ) -> Result<DoorState, ActorProcessingErr> {
         let DoorArguments { listener, protocol, connections_max, drain_ms, shutdown } = arguments;
+        // Where descriptors are short, clients of one protocol must not lock out health probes and operators.
+        let of_all = descriptors::connections_max();
+        let connections_max = connections_max.min(of_all - (of_all / 8).min(64));
         let slots =
             Slots::new(connections_max, metrics::gauge!("trandb_connections", "door" => protocol.name()));
         let accept =
@@ -183,7 +187,7 @@ async fn accept(
                         return;
                     }
                 }
-                None => refuse(client.0, client.1, &protocol, slots.max(), &refusals),
+                None => refuse(client.0, client.1, &protocol, &slots, &refusals),
             },
             // One client that went too soon says nothing about the next.
             Err(error)
@@ -207,17 +211,21 @@ fn refuse(
     stream: BoxedStream,
     peer: SocketAddr,
     protocol: &Arc<dyn Protocol>,
-    connections_max: usize,
+    slots: &Slots,
     refusals: &Arc<Semaphore>,
 ) {
+    let connections_max =
+        if slots.used() < slots.max() { descriptors::connections_max() } else { slots.max() };
     metrics::counter!("trandb_connections_refused_total", "door" => protocol.name()).increment(1);
     tracing::warn!(door = protocol.name(), %peer, connections_max, "connection over the limit refused");
-    if let Ok(permit) = Arc::clone(refusals).try_acquire_owned() {
+    if let (Ok(permit), Some(descriptor)) =
+        (Arc::clone(refusals).try_acquire_owned(), Descriptor::for_refusal())
+    {
         let error = Error::overloaded(format!("connection limit of {connections_max} reached"));
         let farewell = protocol.refuse(stream, error);
         tokio::spawn(async move {
             farewell.await;
-            drop(permit);
+            drop((permit, descriptor));
         });
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use trandb_runtime::config::Config;
+use trandb_runtime::descriptors;
 
 /// Signals that may wait. The first two decide everything; later ones may be lost.
 const SIGNALS_WAITING: usize = 2;
@@ -13,9 +14,6 @@ const SIGNALS_WAITING: usize = 2;
 /// How long the frame may take to end in order after the second signal. It answers at once unless something
 /// in the node blocks the thread that it runs on.
 const SECOND_SIGNAL_PATIENCE: Duration = Duration::from_secs(1);
-
-/// Descriptors that are not client connections: listeners, peer links, log segments, the engine, the runtime.
-const DESCRIPTORS_RESERVED: u64 = 512;
 
 /// Reports SIGTERM and SIGINT from now on, and ends the process if nobody else does after the second. Needs a
 /// runtime.
@@ -50,18 +48,22 @@ pub(super) fn end_with_parent() {
     }
 }
 
-/// Raises the limit of open files as far as it goes, and says so if the connections that one door may
-/// have would not fit in.
+/// Raises the limit of open files as far as it goes, and limits client connections to what then fits.
 pub(super) fn raise_file_limit(config: &Config) {
-    let wanted = u64::from(config.limits.connections) + DESCRIPTORS_RESERVED;
-    match rlimit::increase_nofile_limit(u64::MAX) {
-        Ok(limit) if limit < wanted => tracing::warn!(
+    let limit = rlimit::increase_nofile_limit(u64::MAX).or_else(|error| {
+        tracing::warn!(%error, "the limit of open files cannot be raised");
+        rlimit::Resource::NOFILE.get_soft()
+    });
+    let Ok(limit) = limit else { return };
+
+    let connections = descriptors::set_limit(limit);
+    if connections < config.limits.connections as usize {
+        tracing::warn!(
             limit,
-            wanted,
+            wanted = u64::from(config.limits.connections) + descriptors::RESERVED,
+            connections,
             "fewer files may be open than limits.connections needs; raise the hard limit (ulimit -Hn)"
-        ),
-        Ok(limit) => tracing::debug!(limit, "limit of open files raised"),
-        Err(error) => tracing::warn!(%error, "the limit of open files cannot be raised"),
+        );
     }
 }
 

@@ -34,7 +34,7 @@ use super::{Engine, EngineError, META_BYTES_MAX};
 use crate::fault::{Planted, is_planted};
 use ::fjall::compaction::Leveled;
 use ::fjall::config::FilterPolicy;
-use ::fjall::{Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode};
+use ::fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode};
 use bytes::Bytes;
 use std::io;
 use std::ops::RangeInclusive;
@@ -75,6 +75,9 @@ const JOURNAL_BYTES_MAX: u64 = 192 << 20;
 /// Threads that turn memory into files and merge those. The first never merges, so that writes need not wait for that: it hands such
 /// work back to the queue, and does so without a pause while nobody else is free. Hence one more than merge at a time.
 const WORKERS: usize = 3;
+
+/// Table files that fjall keeps open. They count against [`crate::descriptors::RESERVED`]; its default alone is 900.
+const OPEN_FILES_MAX: usize = 64;
 
 /// How fjall is set up.
 #[derive(Debug, Clone, Copy)]
@@ -283,6 +286,9 @@ fn open_db(dir: &Path, options: FjallOptions) -> Result<(Database, Keyspace), En
             .cache_size(options.cache_bytes)
             .max_journaling_size(JOURNAL_BYTES_MAX)
             .worker_threads(WORKERS)
+            .max_cached_files(Some(OPEN_FILES_MAX))
+            // `fjall_journal` reads no compressed items, and fjall would write them if any crate turned on its feature `lz4`.
+            .journal_compression(CompressionType::None)
             .open()?;
         // Written down with the keyspace when it is made; one that is there keeps what it has.
         let options = || {
