@@ -24,12 +24,16 @@ const REMOTE_DEADLINE: Duration = Duration::from_millis(500);
 /// How long a request may wait for a system leader before it is refused.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// Round trips by which both deadlines grow: to the leader, for its confirmation, and for two reservations.
+const ROUND_TRIPS: u32 = 4;
+
 /// How long after a failed attempt the next one is made.
 const RETRY: Duration = Duration::from_millis(10);
 
 struct Waiter {
     count: u64,
-    since: Instant,
+    /// The uptime at which the request arrived.
+    since: Duration,
     sink: GrantSink,
 }
 
@@ -43,7 +47,10 @@ pub(crate) struct OracleState {
     waiting: VecDeque<Waiter>,
     /// Waiters whose timestamps the system leader was asked for.
     asked: Vec<Waiter>,
-    reserving: bool,
+    /// When the reservation that is under way was proposed.
+    reserving: Option<Instant>,
+    /// The uptime at which this node last checked whether its leadership needs confirming.
+    confirmed_at: Duration,
     retrying: bool,
 }
 
@@ -62,7 +69,8 @@ impl Actor for OracleActor {
             me,
             waiting: VecDeque::new(),
             asked: Vec::new(),
-            reserving: false,
+            reserving: None,
+            confirmed_at: Duration::ZERO,
             retrying: false,
         })
     }
@@ -87,13 +95,13 @@ impl Actor for OracleActor {
                     ))));
                     return Ok(());
                 }
-                let grant = oracle.context.issue(call.count);
+                let grant = oracle.context.issue(call.count, None);
                 if grant != Grant::NotLeader {
                     reach("grant");
                 }
                 match grant {
                     Grant::Ready { first } => sink(Ok(first)),
-                    Grant::Reserve { .. } => oracle.want(call.count, sink),
+                    Grant::Reserve { .. } | Grant::Wait => oracle.want(call.count, sink),
                     // Only the leader answers a peer; anyone else would lead it in circles.
                     Grant::NotLeader => {
                         sink(Err(Error::unavailable("this node does not lead the system group")))
@@ -103,10 +111,10 @@ impl Actor for OracleActor {
             OracleMessage::Local(LocalOracle::Want { count, sink }) => oracle.want(count, sink),
             OracleMessage::Local(LocalOracle::Answered(count, answer)) => oracle.answered(count, answer),
             OracleMessage::Local(LocalOracle::Reserved(result)) => {
-                oracle.reserving = false;
+                let took = oracle.reserving.take().map_or(Duration::ZERO, |since| since.elapsed());
                 reach("reserved");
                 match result {
-                    Ok((from, until)) => oracle.context.timestamps.reserved(from, until),
+                    Ok((from, until)) => oracle.context.timestamps_reserved(from, until, took),
                     Err(error) => {
                         tracing::debug!(error, "no timestamp window was reserved");
                         // A leader that is handing over refuses at once, for as long as its lease lasts: to try again
@@ -120,6 +128,7 @@ impl Actor for OracleActor {
             OracleMessage::Local(LocalOracle::Retry) => {
                 oracle.retrying = false;
                 oracle.work();
+                oracle.confirm();
             }
             OracleMessage::Local(LocalOracle::Reserve(until)) => oracle.reserve(until),
         }
@@ -133,18 +142,22 @@ impl OracleState {
             sink(Err(Error::overloaded(format!("{WAITING_MAX} requests wait for timestamps, the limit"))));
             return;
         }
-        self.waiting.push_back(Waiter { count, since: Instant::now(), sink });
+        self.waiting.push_back(Waiter { count, since: self.context.now(), sink });
         self.work();
     }
 
     /// Serves who waits: from the window, or by asking the leader.
     fn work(&mut self) {
         while let Some(waiter) = self.waiting.pop_front() {
-            match self.context.issue(waiter.count) {
+            match self.context.issue(waiter.count, Some(waiter.since)) {
                 Grant::Ready { first } => (waiter.sink)(Ok(first)),
                 Grant::Reserve { until } => {
                     self.waiting.push_front(waiter);
                     return self.reserve(until);
+                }
+                Grant::Wait => {
+                    self.waiting.push_front(waiter);
+                    return self.retry_later();
                 }
                 Grant::NotLeader => {
                     self.waiting.push_front(waiter);
@@ -154,10 +167,19 @@ impl OracleState {
         }
     }
 
+    /// Has the leadership confirmed once for all requests that arrived since the last time.
+    fn confirm(&mut self) {
+        if self.waiting.back().is_some_and(|waiter| waiter.since > self.confirmed_at) {
+            self.confirmed_at = self.context.now();
+            self.context.confirm_system_leadership();
+        }
+    }
+
     fn reserve(&mut self, until: Timestamp) {
-        if std::mem::replace(&mut self.reserving, true) {
+        if self.reserving.is_some() {
             return;
         }
+        self.reserving = Some(Instant::now());
         reach("reserving");
         let (context, me) = (self.context.clone(), self.me.clone());
         tokio::spawn(async move {
@@ -219,7 +241,8 @@ impl OracleState {
 
     /// Refuses who has waited too long and tries again soon for the others.
     fn retry_later(&mut self) {
-        while self.waiting.front().is_some_and(|waiter| waiter.since.elapsed() > WAIT_MAX) {
+        let (now, wait_max) = (self.context.now(), WAIT_MAX + self.context.hub.round_trip() * ROUND_TRIPS);
+        while self.waiting.front().is_some_and(|waiter| now > waiter.since + wait_max) {
             let waiter = self.waiting.pop_front().expect("just seen");
             (waiter.sink)(Err(Error::unavailable("the system group has no leader to give timestamps")));
         }
@@ -231,7 +254,7 @@ impl OracleState {
 
 async fn ask(hub: &trandb_runtime::peer::PeerHub, leader: NodeId, count: u64) -> Result<Timestamp, String> {
     let make = |reply| OracleMessage::Grant(GrantCall { count }, reply);
-    match hub.call(leader, "oracle", REMOTE_DEADLINE, 64, make).await {
+    match hub.call(leader, "oracle", REMOTE_DEADLINE + hub.round_trip() * ROUND_TRIPS, 64, make).await {
         Ok(answer) => answer,
         Err(error) => Err(format!("{leader}: {error}")),
     }

@@ -34,11 +34,15 @@ impl ClusterTime {
     /// Corrects the estimate with current readings, at most one for each of the cluster's `members`. Fewer readings than a majority
     /// must all agree before they move the estimate.
     pub fn observe(&mut self, uptime_ms: u64, readings: &[Reading], members: usize) {
-        let Some(rank) = (members.max(readings.len()) / 2 + 1).min(readings.len()).checked_sub(1) else { return };
+        let Some(rank) = (members.max(readings.len()) / 2 + 1).min(readings.len()).checked_sub(1) else {
+            return;
+        };
 
         let sorted = |bound: fn(&Reading) -> u64| {
-            let mut offsets: Vec<i64> =
-                readings.iter().map(|reading| (bound(reading) as i64).saturating_sub_unsigned(uptime_ms)).collect();
+            let mut offsets: Vec<i64> = readings
+                .iter()
+                .map(|reading| (bound(reading) as i64).saturating_sub_unsigned(uptime_ms))
+                .collect();
             offsets.sort_unstable();
             offsets
         };

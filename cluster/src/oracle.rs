@@ -1,29 +1,47 @@
 //! Issuing timestamps: strictly increasing over the whole cluster, whatever clocks and leaders do.
 //!
-//! The leader of the system group reserves a window of future timestamps through Raft before it issues any
-//! of them; a new leader starts where the window ends, since its predecessor may have issued all of it:
+//! The leader of the system group reserves a window of future timestamps through Raft before it issues any of them. A new leader
+//! starts where the window ends, since its predecessor may have issued all of it. It first waits until that time has come: TTLs and
+//! history are measured in timestamps, so skipping ahead would expire them early.
 //!
 //! ```text
-//! leader 1   lead(0)  grant ─▶ Reserve{3000}  reserved  grant ─▶ 1000, 1001, …  dies
-//! log                          ReserveTimestamps{3000}
-//! leader 2                                                         lead(3000)  grant ─▶ Reserve{6000} …
+//! leader 1   lead(0)  grant ─▶ Reserve{1500}  reserved  grant ─▶ 1000, 1001, …  dies
+//! log                          ReserveTimestamps{1500}
+//! leader 2                                                lead(1500)  grant ─▶ Wait … Reserve{2000} …
 //! ```
 //!
-//! Within its window timestamps follow the clock where it is ahead, and run ahead of it where it stands still, goes
-//! back, or where more than 2^18 are wanted in a millisecond. After the idea of TSO in Percolator ("Large-scale
-//! Incremental Processing Using Distributed Transactions and Notifications", 2010, section 2.1).
+//! The window is shorter than a lease, so an election outlasts it and only a planned transfer has to wait. It grows where
+//! reservations are slow. The counter bits of a window's end hold the window's length, which bounds the successor's wait even
+//! if timestamps are far ahead of its clock.
 //!
-//! Ahead of the clock they still go on, at three quarters of its pace, until it has caught up. If they stood still as long
-//! as that, so would leases of transactions, whose holders may be dead: for as long as the clocks of two leaders are apart.
+//! Within its window timestamps follow [cluster time](crate::cluster_time) where that is ahead. Where it is behind, they advance at
+//! three quarters of the monotonic clock's pace until it has caught up. If they stood still, so would the leases of transactions
+//! whose coordinators are dead. After the idea of TSO in Percolator ("Large-scale Incremental Processing Using Distributed
+//! Transactions and Notifications", 2010, section 2.1).
 //!
-//! **Caveat:** a clock that is far in the future drags the cluster's timestamps there; they stay correct, but history and
-//! expiry, which count in their milliseconds, take up to a third longer until clocks have caught up, which takes four
-//! times as long as they are ahead.
+//! **Caveat:** a majority of clocks that is far in the future drags timestamps there. After the clocks are corrected, history and
+//! TTLs last up to a third longer, for four times as long as the clocks were ahead.
 
+use crate::fault::{Planted, is_planted};
 use crate::timestamp::Timestamp;
 
 /// Timestamps that one grant may be asked for: far above any batch of requests, far below a window.
 pub const GRANT_MAX: u64 = 1 << 20;
+
+/// The longest window, and so the longest that a new leader waits.
+pub const WINDOW_MS_MAX: u64 = 4_000;
+
+/// A window lasts this many reservations. The next one is requested when half is left, which leaves twice the usual time for it.
+const RESERVATIONS_PER_WINDOW: u64 = 4;
+
+/// The two clocks that the oracle reads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Time {
+    /// Cluster time in milliseconds since the Unix epoch. It may jump in both directions.
+    pub clock_ms: u64,
+    /// Monotonic milliseconds since the node started.
+    pub uptime_ms: u64,
+}
 
 /// What [`Oracle::grant`] answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +57,8 @@ pub enum Grant {
         /// The end of the window to reserve.
         until: Timestamp,
     },
+    /// This node leads, but cannot issue timestamps yet. Ask again soon.
+    Wait,
     /// This node may not issue timestamps.
     NotLeader,
 }
@@ -46,8 +66,10 @@ pub enum Grant {
 /// The timestamps that this node may issue.
 #[derive(Debug)]
 pub struct Oracle {
-    /// How much is reserved at a time.
-    window_ms: u64,
+    /// The shortest window.
+    window_ms_min: u64,
+    /// How long the last two reservations took.
+    reservations_ms: [u64; 2],
     /// None while another node leads.
     window: Option<Window>,
 }
@@ -61,33 +83,67 @@ struct Window {
     /// Whether it is worth extending ahead of need: something was issued since the last extension, or there
     /// was none yet. An idle cluster writes nothing.
     in_use: bool,
-    /// Where the clock was, when it was looked at last.
-    clock_ms: Option<u64>,
+    /// The uptime before which nothing is issued.
+    opens_ms: u64,
+    /// The uptime up to which `quarters` is counted.
+    counted_ms: u64,
     /// How far timestamps have come at their own pace, in quarters of a millisecond.
     quarters: u64,
 }
 
 impl Window {
-    /// The first timestamp that may be issued when the clock is at `now_ms`.
-    fn first(&mut self, now_ms: u64) -> Timestamp {
-        let passed = self.clock_ms.map_or(0, |before| now_ms.saturating_sub(before));
-        self.clock_ms = Some(now_ms);
+    /// The first timestamp that may be issued now.
+    fn first(&mut self, time: Time) -> Timestamp {
+        let passed = time.uptime_ms.saturating_sub(self.counted_ms);
+        self.counted_ms += passed;
         self.quarters = self.quarters.saturating_add(3 * passed).max(4 * self.next.millis());
-        self.next.max(Timestamp::from_millis(now_ms.max(self.quarters / 4)))
+        self.next.max(Timestamp::from_millis(time.clock_ms.max(self.quarters / 4)))
+    }
+
+    /// Continues at the end of a window that another leader may have used, once the rest of that window has passed.
+    fn skip_to(&mut self, end: Timestamp, time: Time, unknown_length_ms: u64) {
+        let length_ms = match end.0 - Timestamp::from_millis(end.millis()).0 {
+            // Earlier releases do not record it.
+            0 => unknown_length_ms,
+            recorded => recorded.min(WINDOW_MS_MAX + 1),
+        };
+        let wait_ms = end.millis().saturating_sub(time.clock_ms).min(length_ms);
+        self.next = self.next.max(end);
+        self.opens_ms = time.uptime_ms + if is_planted(Planted::SkipWindow) { 0 } else { wait_ms };
+        self.counted_ms = self.opens_ms;
+        self.quarters = 4 * self.next.millis();
     }
 }
 
 impl Oracle {
-    /// An oracle that reserves `window_ms` milliseconds at a time, at least one. It issues nothing until it leads.
+    /// An oracle that reserves at least `window_ms` milliseconds at a time. It issues nothing until it leads.
     pub fn new(window_ms: u64) -> Self {
-        Self { window_ms: window_ms.max(1), window: None }
+        Self { window_ms_min: window_ms.clamp(1, WINDOW_MS_MAX), reservations_ms: [0; 2], window: None }
     }
 
     /// This node now leads the system group and has applied an entry of its own term: `window_end` is what is
     /// reserved in that state, and what another leader may have issued up to.
-    pub fn lead(&mut self, window_end: Timestamp) {
-        self.window =
-            Some(Window { next: window_end, end: window_end, in_use: true, clock_ms: None, quarters: 0 });
+    pub fn lead(&mut self, window_end: Timestamp, time: Time) {
+        let mut window = Window {
+            next: window_end,
+            end: window_end,
+            in_use: true,
+            opens_ms: 0,
+            counted_ms: 0,
+            quarters: 0,
+        };
+        window.skip_to(window_end, time, self.window_ms_min);
+        self.window = Some(window);
+    }
+
+    /// Records how long a reservation took. Two slow ones in a row lengthen the window; a single stall does not.
+    pub fn reservation_took(&mut self, ms: u64) {
+        self.reservations_ms = [self.reservations_ms[1], ms];
+    }
+
+    fn window_ms(&self) -> u64 {
+        let usual_ms = self.reservations_ms[0].min(self.reservations_ms[1]);
+        usual_ms.saturating_mul(RESERVATIONS_PER_WINDOW).clamp(self.window_ms_min, WINDOW_MS_MAX)
     }
 
     /// This node no longer leads the system group.
@@ -95,33 +151,38 @@ impl Oracle {
         self.window = None;
     }
 
-    /// Issues `count` timestamps, at least one: never below the clock's `now_ms`, never below an earlier one.
+    /// Issues `count` timestamps, at least one: never below the clock, never below an earlier one.
     ///
     /// # Panics
     /// When `count` is over [`GRANT_MAX`]: callers check what peers ask for.
-    pub fn grant(&mut self, now_ms: u64, count: u64) -> Grant {
+    pub fn grant(&mut self, time: Time, count: u64) -> Grant {
         assert!(count <= GRANT_MAX, "{count} timestamps at once, the limit is {GRANT_MAX}");
+        let window_ms = self.window_ms();
         let Some(window) = &mut self.window else { return Grant::NotLeader };
-        let first = window.first(now_ms);
+        if time.uptime_ms < window.opens_ms {
+            return Grant::Wait;
+        }
+
+        let first = window.first(time);
         let after = first.plus(count.max(1));
         if after <= window.end {
             window.next = after;
             window.in_use = true;
             Grant::Ready { first }
         } else {
-            Grant::Reserve { until: window_from(after, self.window_ms) }
+            Grant::Reserve { until: window_from(after, window_ms) }
         }
     }
 
     /// A `ReserveTimestamps` that this node proposed was applied, with this answer.
-    pub fn reserved(&mut self, from: Timestamp, until: Timestamp) {
+    pub fn reserved(&mut self, from: Timestamp, until: Timestamp, time: Time) {
         let Some(window) = &mut self.window else { return };
         if until <= window.end {
             return;
         }
         if from > window.end {
             // Somebody else reserved what lies between, and may have issued it.
-            window.next = window.next.max(from);
+            window.skip_to(from, time, self.window_ms_min);
         }
         window.end = until;
         window.in_use = false;
@@ -129,15 +190,18 @@ impl Oracle {
 
     /// The end of a window to reserve in the background, when less than half of this one is left and it is
     /// in use; so a grant rarely has to wait for one.
-    pub fn wants_more(&mut self, now_ms: u64) -> Option<Timestamp> {
-        let window = self.window.as_mut().filter(|window| window.in_use)?;
-        let next = window.first(now_ms);
+    pub fn wants_more(&mut self, time: Time) -> Option<Timestamp> {
+        let window_ms = self.window_ms();
+        let window =
+            self.window.as_mut().filter(|window| window.in_use && window.opens_ms <= time.uptime_ms)?;
+        let next = window.first(time);
         let left = window.end.0.saturating_sub(next.0);
-        (left < Timestamp::from_millis(self.window_ms).0 / 2).then(|| window_from(next, self.window_ms))
+        (left < Timestamp::from_millis(window_ms).0 / 2).then(|| window_from(next, window_ms))
     }
 }
 
-/// The end of a window that starts at `next`, rounded up to a whole millisecond.
+/// The end of a window that starts at `next`, with the window's length in its counter bits.
 fn window_from(next: Timestamp, window_ms: u64) -> Timestamp {
-    Timestamp::from_millis(next.millis() + 1 + window_ms)
+    let length_ms = window_ms + 1;
+    Timestamp::from_millis(next.millis() + length_ms).plus(length_ms)
 }

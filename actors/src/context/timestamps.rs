@@ -1,19 +1,20 @@
 //! The timestamps that this node issues while it leads the system group. Its own actors take them directly. Other nodes ask its oracle's actor,
 //! which also reserves more.
 //!
-//! They are issued only while the lease is valid: a deposed leader that does not know it yet could otherwise stamp a write with a
-//! timestamp below one that its successor has already issued.
+//! A deposed leader that does not know it yet could stamp a write with a timestamp below one that its successor has already issued.
+//! So timestamps are issued only within the lease, or after a majority has confirmed the leadership since the request arrived. The
+//! second way serves networks whose round trip is longer than a lease.
 
 use super::NodeContext;
-use crate::mailboxes::{LocalOracle, OracleMessage};
+use crate::mailboxes::{LocalOracle, OracleMessage, SystemMessage};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use trandb_cluster::Timestamp;
-use trandb_cluster::oracle::{Grant, Oracle};
+use trandb_cluster::oracle::{Grant, Oracle, Time};
 use trandb_runtime::fault::{Planted, is_planted};
 
-/// How far ahead timestamps are reserved. A new leader begins after the window, so this is how far the
-/// timestamps of a cluster may run ahead of its clocks after a failover.
-const WINDOW_MS: u64 = 3_000;
+/// How far ahead timestamps are reserved at the least. A new leader waits for the rest of the window, so it is below the default lease.
+const WINDOW_MS: u64 = 500;
 
 /// See [`Planted::ReuseWindow`]: more than any window.
 const REUSED_MS: u64 = 60_000;
@@ -41,29 +42,37 @@ impl Timestamps {
         self.lock().is_paused = is_paused;
     }
 
-    /// The system group has reserved more.
-    pub(crate) fn reserved(&self, from: Timestamp, until: Timestamp) {
-        let from = if is_planted(Planted::ReuseWindow) { Timestamp(0) } else { from };
-        self.lock().core.reserved(from, until);
-    }
-
     fn lock(&self) -> MutexGuard<'_, Issuing> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl NodeContext {
-    /// Issues `count` timestamps in a row, if this node may.
-    pub(crate) fn issue(&self, count: u64) -> Grant {
+    /// Issues `count` timestamps in a row, if this node may. `asked_at` is the uptime at which a waiting request arrived.
+    pub(crate) fn issue(&self, count: u64, asked_at: Option<Duration>) -> Grant {
         let mut issuing = self.timestamps.lock();
-        if issuing.is_paused || !self.leads_system(&mut issuing) {
+        let (now, lease) = (self.now(), self.granted_lease());
+        let leads = self.system_group.core(|group| {
+            let is_confirmed = || asked_at.is_some() && group.heard_majority(now) >= asked_at;
+            group.leads_with_all().then(|| (group.term(), group.has_lease(now, lease) || is_confirmed()))
+        });
+        let Some((term, may_issue)) = leads.flatten() else {
+            issuing.leading = None;
+            issuing.core.retire();
+            return Grant::NotLeader;
+        };
+        if issuing.is_paused {
             return Grant::NotLeader;
         }
-        // The clock would be ahead of most that was issued before.
-        let now_ms = if is_planted(Planted::ReuseWindow) { 0 } else { self.clock.now_ms() };
-        let grant = issuing.core.grant(now_ms, count);
+        let Some(time) = self.oracle_time(now).filter(|_| may_issue) else { return Grant::Wait };
+
+        if issuing.leading.replace(term) != Some(term) {
+            let reused = if is_planted(Planted::ReuseWindow) { REUSED_MS } else { 0 };
+            issuing.core.lead(self.system().timestamp_window.minus_millis(reused), time);
+        }
+        let grant = issuing.core.grant(time, count);
         if let Grant::Ready { .. } = grant
-            && let Some(until) = issuing.core.wants_more(now_ms)
+            && let Some(until) = issuing.core.wants_more(time)
         {
             // If the message is lost, whoever finds the window empty asks again.
             let _ = self.oracle(OracleMessage::Local(LocalOracle::Reserve(until)));
@@ -73,29 +82,43 @@ impl NodeContext {
 
     /// The first of `count` timestamps in a row, if they can be had without waiting.
     pub(crate) fn timestamps_now(&self, count: u64) -> Option<Timestamp> {
-        match self.issue(count) {
+        match self.issue(count, None) {
             Grant::Ready { first } => Some(first),
-            Grant::Reserve { .. } | Grant::NotLeader => None,
+            Grant::Reserve { .. } | Grant::Wait | Grant::NotLeader => None,
         }
     }
 
-    /// Whether this node leads the system group under a valid lease. Tells the core when that has changed.
-    fn leads_system(&self, issuing: &mut Issuing) -> bool {
-        let (now, lease) = (self.now(), self.granted_lease());
-        let leads = self
-            .system_group
-            .core(|group| (group.leads_with_all() && group.has_lease(now, lease)).then(|| group.term()));
-        let term = leads.flatten();
-        if issuing.leading != term {
-            issuing.leading = term;
-            if term.is_some() {
-                let reused = if is_planted(Planted::ReuseWindow) { REUSED_MS } else { 0 };
-                issuing.core.lead(self.system().timestamp_window.minus_millis(reused));
-            } else {
-                issuing.core.retire();
-            }
+    /// The system group has reserved more timestamps, `took` after the proposal.
+    pub(crate) fn timestamps_reserved(&self, from: Timestamp, until: Timestamp, took: Duration) {
+        let from = if is_planted(Planted::ReuseWindow) { Timestamp(0) } else { from };
+        let mut issuing = self.timestamps.lock();
+        issuing.core.reservation_took(took.as_millis() as u64);
+        if let Some(time) = self.oracle_time(self.now()) {
+            issuing.core.reserved(from, until, time);
         }
-        term.is_some()
+    }
+
+    /// Asks a majority to confirm that this node leads the system group, unless it holds a lease.
+    pub(crate) fn confirm_system_leadership(&self) {
+        let (now, lease) = (self.now(), self.granted_lease());
+        let asked = self.system_group.core(|group| {
+            (group.leads() && !group.has_lease(now, lease)).then(|| group.ask_majority()).is_some()
+        });
+        if let Some(actor) = self.system_group.actor().filter(|_| asked == Some(true)) {
+            // The actor sends what the group has queued. If it has died, its successor does not lead.
+            let _ = actor.cast(SystemMessage::Tick);
+        }
+    }
+
+    /// None until cluster time is known.
+    fn oracle_time(&self, now: Duration) -> Option<Time> {
+        let clock_ms = match () {
+            // The clock would be ahead of most that was issued before.
+            () if is_planted(Planted::ReuseWindow) => 0,
+            () if is_planted(Planted::TrustOwnClock) => self.clock.now_ms(),
+            () => self.cluster_clock.at(now)?,
+        };
+        Some(Time { clock_ms, uptime_ms: now.as_millis() as u64 })
     }
 }
 

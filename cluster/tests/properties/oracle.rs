@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use trandb_cluster::Timestamp;
-use trandb_cluster::oracle::{Grant, Oracle};
+use trandb_cluster::oracle::{Grant, Oracle, Time};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 
 #[derive(Debug, Clone)]
@@ -35,6 +35,12 @@ struct Node {
     answers: std::collections::VecDeque<(Timestamp, Timestamp)>,
 }
 
+impl Node {
+    fn time(&self, uptime_ms: u64) -> Time {
+        Time { clock_ms: self.clock_ms, uptime_ms }
+    }
+}
+
 const WINDOW_MS: u64 = 20;
 
 proptest! {
@@ -55,12 +61,13 @@ proptest! {
         let mut issued = std::collections::BTreeMap::new();
         let mut latest = Timestamp::ZERO;
         let mut index = 0;
-        for op in ops {
+        for (uptime_ms, op) in (0..).step_by(5).zip(ops) {
             match op {
                 Op::Grant(node, moves, count) => {
                     let one = &mut nodes[node];
                     one.clock_ms = one.clock_ms.saturating_add_signed(moves);
-                    match one.oracle.grant(one.clock_ms, count) {
+                    let time = one.time(uptime_ms);
+                    match one.oracle.grant(time, count) {
                         Grant::Ready { first } => {
                             let after = first.plus(count);
                             assert!(first >= Timestamp::from_millis(one.clock_ms));
@@ -78,9 +85,9 @@ proptest! {
                             assert!(until > Timestamp::from_millis(one.clock_ms));
                             one.wanted = Some(until);
                         }
-                        Grant::NotLeader => {}
+                        Grant::Wait | Grant::NotLeader => {}
                     }
-                    one.wanted = one.wanted.or(one.oracle.wants_more(one.clock_ms));
+                    one.wanted = one.wanted.or(one.oracle.wants_more(time));
                 }
                 // What a deposed leader proposes is never applied.
                 Op::Propose(node) if leader == Some(node) => {
@@ -96,14 +103,16 @@ proptest! {
                 }
                 Op::Hear(node) => {
                     if let Some((from, until)) = nodes[node].answers.pop_front() {
-                        nodes[node].oracle.reserved(from, until);
+                        let time = nodes[node].time(uptime_ms);
+                        nodes[node].oracle.reserved(from, until, time);
                     }
                 }
                 Op::Lead(node, notices) => {
                     if let Some(old) = leader.replace(node) && notices && old != node {
                         nodes[old].oracle.retire();
                     }
-                    nodes[node].oracle.lead(state.timestamp_window);
+                    let time = nodes[node].time(uptime_ms);
+                    nodes[node].oracle.lead(state.timestamp_window, time);
                     latest = latest.max(state.timestamp_window);
                 }
                 Op::Crash(node) => {
@@ -121,19 +130,51 @@ proptest! {
     ) {
         let mut oracle = Oracle::new(WINDOW_MS);
         let mut end = Timestamp::ZERO;
-        oracle.lead(end);
-        for (now_ms, count) in grants {
-            if let Grant::Reserve { until } = oracle.grant(now_ms, count) {
+        oracle.lead(end, Time::default());
+        for (clock_ms, count) in grants {
+            let time = Time { clock_ms, uptime_ms: 0 };
+            if let Grant::Reserve { until } = oracle.grant(time, count) {
                 assert!(until > end, "reserves nothing");
-                oracle.reserved(end, until);
+                oracle.reserved(end, until, time);
                 end = until;
-                assert!(matches!(oracle.grant(now_ms, count), Grant::Ready { .. }));
+                assert!(matches!(oracle.grant(time, count), Grant::Ready { .. }));
             }
-            if let Some(until) = oracle.wants_more(now_ms) {
+            if let Some(until) = oracle.wants_more(time) {
                 assert!(until > end, "reserves nothing");
-                oracle.reserved(end, until);
+                oracle.reserved(end, until, time);
                 end = until;
-                assert_eq!(oracle.wants_more(now_ms), None);
+                assert_eq!(oracle.wants_more(time), None);
+            }
+        }
+    }
+
+    /// A TTL is a difference of timestamps. The clock is right, or was once far ahead and has dragged the timestamps along.
+    #[test]
+    fn timestamps_never_advance_faster_than_real_time_whoever_leads(
+        steps in proptest::collection::vec((0..30_u64, any::<bool>(), 0..40_u64), 1..100),
+        was_ahead_ms in prop_oneof![Just(0), Just(86_400_000)],
+    ) {
+        let at = |ms| Time { clock_ms: ms, uptime_ms: ms };
+        let (mut oracle, mut end, mut now_ms) = (Oracle::new(WINDOW_MS), Timestamp::from_millis(was_ahead_ms), 0);
+        oracle.lead(end, at(now_ms));
+        let mut last: Option<(Timestamp, u64)> = None;
+        for (passed_ms, fails_over, reservation_ms) in steps {
+            now_ms += passed_ms;
+            if fails_over {
+                oracle = Oracle::new(WINDOW_MS);
+                oracle.lead(end, at(now_ms));
+            }
+            oracle.reservation_took(reservation_ms);
+            let issued = loop {
+                match oracle.grant(at(now_ms), 1) {
+                    Grant::Ready { first } => break first,
+                    Grant::Reserve { until } => oracle.reserved(std::mem::replace(&mut end, until), until, at(now_ms)),
+                    Grant::Wait => now_ms += 1,
+                    Grant::NotLeader => panic!("it leads"),
+                }
+            };
+            if let Some((before, before_ms)) = last.replace((issued, now_ms)) {
+                assert!(issued.millis() - before.millis() <= now_ms - before_ms, "timestamps leapt at {now_ms}");
             }
         }
     }
