@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, Planted};
 
 /// The scenario that looks for a fault, where storms hardly ever come upon it.
-const SCENARIOS: [(Planted, &str); 15] = [
+const SCENARIOS: [(Planted, &str); 19] = [
     (Planted::VoteAfterRestart, "lenders"),
     (Planted::LearnerLease, "demoted"),
     (Planted::ForgetInFlight, "forsaken"),
@@ -23,6 +23,10 @@ const SCENARIOS: [(Planted, &str); 15] = [
     (Planted::TakesInAnybody, "strangers"),
     (Planted::StandWhenDown, "flicker"),
     (Planted::OldMapTaken, "old_map"),
+    (Planted::TrustOwnClock, "wrong_clock"),
+    (Planted::SkipWindow, "wrong_clock"),
+    (Planted::NeverRelay, "broken_link"),
+    (Planted::FixedTimeouts, "slow_links"),
 ];
 
 /// Whether the simulation runs the code in which this fault is planted. No simulated node has an engine on disk.

@@ -40,6 +40,7 @@ impl Partition {
         let now = self.context.turn_now(self.id);
         let (due, lead, is_cut_off, patience) = loop {
             let (effects, then) = self.core(|core| {
+                core.group_mut().set_round_trip(self.context.hub.round_trip());
                 let effects = core.turn(&now, inputs);
                 let group = core.group();
                 let lead = (group.term(), group.leader(), group.vote());

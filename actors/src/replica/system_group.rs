@@ -160,6 +160,7 @@ impl System {
         loop {
             let now = self.context.now();
             let output = self.group(|group| {
+                group.set_round_trip(self.context.hub.round_trip());
                 if group.next_due() <= now {
                     group.tick(now);
                 }
@@ -249,7 +250,7 @@ impl System {
         // No timestamp is issued between two leaders.
         self.context.timestamps.pause(true);
         self.group(|group| group.hand_over(to));
-        self.hand_over = Some((now + HAND_OVER_MAX, reply));
+        self.hand_over = Some((now + HAND_OVER_MAX + self.context.hub.round_trip() * 2, reply));
     }
 
     fn go_on_handing_over(&mut self) {
@@ -319,6 +320,7 @@ impl System {
     fn tell_gauges(&self) {
         let (term, leads, applied, last) =
             self.group(|group| (group.term(), group.leads(), group.applied().index, group.last().index));
+        let leads = leads && !self.context.is_cut_off(PartitionId::SYSTEM);
         self.context.gauges.raft(PartitionId::SYSTEM, term, leads, applied, last.saturating_sub(applied));
     }
 }

@@ -52,7 +52,14 @@ impl Group {
 
 impl Election {
     pub(super) fn new(now: Duration, spread: Duration, seed: u64) -> Self {
-        let mut election = Self { at: now, free: now, pause: AGAIN, lost: None, round_trip: Duration::ZERO, random: seed | 1 };
+        let mut election = Self {
+            at: now,
+            free: now,
+            pause: AGAIN,
+            lost: None,
+            round_trip: Duration::ZERO,
+            random: seed | 1,
+        };
         election.at = now + election.within(spread);
         election
     }

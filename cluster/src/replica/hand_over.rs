@@ -33,7 +33,12 @@ impl<C: Caller> Replica<C> {
             return;
         }
         self.writes.paused = true;
-        self.hand_over = Some(HandOver { to, until: now.time + HAND_OVER_MAX + self.group.round_trip() * 2, was_asked: false, caller });
+        self.hand_over = Some(HandOver {
+            to,
+            until: now.time + HAND_OVER_MAX + self.group.round_trip() * 2,
+            was_asked: false,
+            caller,
+        });
     }
 
     /// Hands over once nothing is in flight, so that no operation is caught between two leaders.
@@ -53,7 +58,8 @@ impl<C: Caller> Replica<C> {
             })
         } else {
             if !hand_over.was_asked && self.writes.is_settled() {
-                (hand_over.was_asked, hand_over.until) = (true, now.time + HAND_OVER_MAX + self.group.round_trip() * 2);
+                (hand_over.was_asked, hand_over.until) =
+                    (true, now.time + HAND_OVER_MAX + self.group.round_trip() * 2);
                 self.group.hand_over(hand_over.to);
                 effects.more = true;
             }

@@ -170,7 +170,7 @@ impl Default for PeerConfig {
             secret: Secret::default(),
             secret_file: PathBuf::new(),
             heartbeat_ms: 100,
-            heartbeats_missed: 3,
+            heartbeats_missed: 5,
             calls_in_flight: 4096,
             bytes_in_flight: 64 << 20,
         }

@@ -3,6 +3,8 @@
 //!
 //! Counting beats instead of time means that a node which was itself frozen or starved does not suspect
 //! everybody when it wakes: it wakes to one more beat, and to what its peers have sent meanwhile.
+//!
+//! A link may be silent for its measured round trip longer than configured, since delay and jitter grow together.
 
 use super::envelope::Kind;
 use super::handshake::HANDSHAKE_MAX;
@@ -63,6 +65,7 @@ impl Gossip {
 
 fn beat_all(hub: &Hub, gossip: &Gossip) {
     let batch = hub.durable.batch();
+    let mut slowest = std::time::Duration::ZERO;
     for peer in hub.peers() {
         let Some(link) = peer.open_link() else {
             hub.change_state(peer.id, |state| match state {
@@ -71,8 +74,10 @@ fn beat_all(hub: &Hub, gossip: &Gossip) {
             });
             continue;
         };
-        if link.silent.fetch_add(1, Ordering::Relaxed) >= hub.heartbeats_missed {
-            tracing::warn!(peer = %peer.id, missed = hub.heartbeats_missed, "peer missed its heartbeats");
+        let round_trip = link.timing().round_trip();
+        let missed = hub.heartbeats_missed.saturating_add(round_trip.div_duration_f64(hub.heartbeat) as u32);
+        if link.silent.fetch_add(1, Ordering::Relaxed) >= missed {
+            tracing::warn!(peer = %peer.id, missed, "peer missed its heartbeats");
             peer.metrics.up(false);
             hub.change_state(peer.id, |_| PeerState::Suspect { since: Instant::now() });
             link.cut();
@@ -81,6 +86,9 @@ fn beat_all(hub: &Hub, gossip: &Gossip) {
         let fresh = link.gossip_sent.swap(gossip.version, Ordering::Relaxed) != gossip.version
             && gossip.body.len() <= GOSSIP_BYTES_MAX;
         let body: &[u8] = if fresh { &gossip.body } else { &[] };
-        link.beat(&Kind::Beat { gossip: fresh, batch }, body);
+        link.beat(&Kind::Beat { gossip: fresh, batch }, body, hub.timing_for(&link));
+        peer.metrics.path(link.relay.is_some(), round_trip);
+        slowest = slowest.max(round_trip);
     }
+    hub.round_trip_us.store(slowest.as_micros() as u64, Ordering::Relaxed);
 }

@@ -94,6 +94,7 @@ impl Hub {
                     });
                 }
             }
+            Kind::Timing(stamp) => link.timing().receive(stamp),
             Kind::Post { group } => {
                 if let Some(posts) = self.posts.get() {
                     posts(group, peer.id, &body);

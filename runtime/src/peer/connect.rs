@@ -2,28 +2,31 @@
 
 use super::ask::{ASK_BYTES_MAX, Answer, Ask};
 use super::bulk::Lane;
-use super::frame;
 use super::handshake::{self, HANDSHAKE_MAX, HandshakeError, Hello, Purpose, Refusal};
 use super::hub::{Hub, lost};
-use super::link::{Link, Peer};
+use super::link::{Link, Origin, Peer};
 use super::metrics::handshake_failed;
 use super::options::{PeerError, PeerState};
+use super::{frame, relay};
 use crate::net::{BoxedStream, Listener};
 use crate::strangers::{Door, turn_away};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use trandb_cluster::ids::NodeId;
 
 /// Strangers being talked to at a time. At the limit: new connections wait in the kernel's queue until one
 /// is done, which takes at most [`HANDSHAKE_MAX`].
 const HANDSHAKES_MAX: usize = 128;
 
-/// Longest that one attempt to dial may take, handshake included. Well below what a kernel would wait, so
+/// Longest that connecting may take, and then the handshake on a fast network. Well below what a kernel would wait, so
 /// that a peer whose packets were dropped for a while is found soon after.
-const DIAL_MAX: Duration = Duration::from_secs(2);
+pub(super) const DIAL_MAX: Duration = Duration::from_secs(2);
+
+/// Round trips that a handshake may take on top of that.
+const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 /// First and longest wait between two attempts; the real one is drawn from its upper half.
 const BACKOFF_MS: (u64, u64) = (50, 500);
@@ -65,10 +68,11 @@ async fn answer_stranger(
     mut stream: BoxedStream,
     from: SocketAddr,
 ) {
-    let mut claimed = None;
+    let (mut claimed, mut is_relay, mut greeted) = (None, false, Instant::now());
     let done = timeout(HANDSHAKE_MAX, async {
         let greeting = handshake::greet(&mut stream).await?;
         claimed = greeting.hello.me.node;
+        (is_relay, greeted) = (matches!(greeting.hello.purpose, Purpose::Relay { .. }), Instant::now());
         greeting.hello.me.check_version(hub.oldest_version())?;
         let me = hub.me();
         let admit = |hello: &Hello| admit(&hub, hello).map(drop);
@@ -83,8 +87,11 @@ async fn answer_stranger(
     match done {
         Ok(hello) => {
             hub.complaints.settled(&source);
-            welcome(&hub, slot, stream, &hello).await;
+            welcome(&hub, slot, stream, &hello, greeted.elapsed()).await;
         }
+        // Both are routine: the target of a relay is down, or founders dial each other before they all have their ids.
+        Err(HandshakeError::Refused(Refusal::NoLink)) if is_relay => {}
+        Err(HandshakeError::Refused(Refusal::NotMember)) if hub.node().is_none() => {}
         Err(error) => {
             handshake_failed(error.kind());
             if hub.complaints.is_news(&source, error.kind()) {
@@ -110,6 +117,9 @@ fn source(from: SocketAddr, claimed: Option<NodeId>) -> String {
 fn admit(hub: &Hub, hello: &Hello) -> Result<Option<Arc<Peer>>, Refusal> {
     if hello.purpose == Purpose::Ask {
         return Ok(None);
+    }
+    if let Purpose::Relay { to, linked_ms } = hello.purpose {
+        return relay::admit(hub, hello, to, linked_ms).map(|_| None);
     }
     let (Some(us), Some(them)) = (hub.node(), hello.me.node) else { return Err(Refusal::NotMember) };
     if them >= us {
@@ -139,7 +149,13 @@ fn admit(hub: &Hub, hello: &Hello) -> Result<Option<Arc<Peer>>, Refusal> {
 }
 
 /// Does what a proven dialer wants.
-async fn welcome(hub: &Arc<Hub>, slot: OwnedSemaphorePermit, mut stream: BoxedStream, hello: &Hello) {
+async fn welcome(
+    hub: &Arc<Hub>,
+    slot: OwnedSemaphorePermit,
+    mut stream: BoxedStream,
+    hello: &Hello,
+    round_trip: Duration,
+) {
     match (hello.purpose, admit(hub, hello)) {
         (Purpose::Ask, _) => {
             let _ = timeout(HANDSHAKE_MAX, async {
@@ -152,7 +168,23 @@ async fn welcome(hub: &Arc<Hub>, slot: OwnedSemaphorePermit, mut stream: BoxedSt
         }
         (Purpose::Link { link }, Ok(Some(peer))) => {
             drop(slot);
-            hub.attach(Link::new(hub.sender(), peer, link, hello.me, false), stream).await;
+            hub.attach(
+                Link::new(
+                    hub.sender(),
+                    peer,
+                    link,
+                    hello.me,
+                    Origin { dialer: false, relay: None, round_trip },
+                ),
+                stream,
+            )
+            .await;
+        }
+        (Purpose::Relay { to, linked_ms }, _) => {
+            drop(slot);
+            if let Ok(links) = relay::admit(hub, hello, to, linked_ms) {
+                relay::forward(hub, stream, links).await;
+            }
         }
         (Purpose::Bulk { link: wanted }, Ok(Some(peer))) => {
             drop(slot);
@@ -168,26 +200,34 @@ async fn welcome(hub: &Arc<Hub>, slot: OwnedSemaphorePermit, mut stream: BoxedSt
 /// Keeps one link to a peer, as the one that dials.
 pub(super) async fn keep_linked(hub: Arc<Hub>, peer: Arc<Peer>) {
     let mut backoff_ms = BACKOFF_MS.0;
+    let mut outage = Outage::default();
     loop {
-        let (id, addr) = (hub.random.next_u64(), peer.addr());
+        let id = hub.random.next_u64();
         let dialed = tokio::select! {
             biased;
             () = peer.gone.cancelled() => return,
-            dialed = dial(&hub, &addr, Some(peer.id), Purpose::Link { link: id }) => dialed,
+            dialed = reach(&hub, &peer, Purpose::Link { link: id }, &mut outage) => dialed,
         };
         match dialed {
-            Ok((stream, them)) => {
-                let link = Link::new(hub.sender(), peer.clone(), id, them, true);
+            Some((Dialed { stream, them, round_trip }, relay)) => {
+                let link = Link::new(
+                    hub.sender(),
+                    peer.clone(),
+                    id,
+                    them,
+                    Origin { dialer: true, relay, round_trip },
+                );
                 hub.attach(link.clone(), stream).await;
+                if let Some(relay) = relay {
+                    tracing::warn!(peer = %peer.id, %relay, "peer cannot be reached directly; its link is relayed");
+                    tokio::spawn(relay::return_to_direct(hub.clone(), link.clone()));
+                }
                 link.closed.cancelled().await;
                 if link.opened.is_cancelled() {
-                    backoff_ms = BACKOFF_MS.0;
+                    (backoff_ms, outage) = (BACKOFF_MS.0, Outage::default());
                 }
             }
-            Err(error) => {
-                hub.change_state(peer.id, |_| PeerState::Down);
-                complain(&hub, &peer, &error);
-            }
+            None => hub.change_state(peer.id, |_| PeerState::Down),
         }
         let wait = Duration::from_millis(hub.random.between(backoff_ms / 2, backoff_ms));
         backoff_ms = (backoff_ms * 2).min(BACKOFF_MS.1);
@@ -200,19 +240,61 @@ pub(super) async fn keep_linked(hub: Arc<Hub>, peer: Arc<Peer>) {
     }
 }
 
+/// The failed attempts to reach a peer since its last link.
+#[derive(Default)]
+struct Outage {
+    since: Option<Instant>,
+    /// How often a relay was tried; each attempt takes the next one.
+    relays_tried: usize,
+}
+
+/// Connects to a peer directly or, if the network keeps failing, through the relay that is returned as well.
+async fn reach(
+    hub: &Hub,
+    peer: &Peer,
+    purpose: Purpose,
+    outage: &mut Outage,
+) -> Option<(Dialed, Option<NodeId>)> {
+    use HandshakeError::{Closed, Io, Timeout};
+    let began = Instant::now();
+    let error = match dial(hub, &peer.addr(), Some(peer.id), purpose).await {
+        Ok(dialed) => return Some((dialed, None)),
+        Err(error) => error,
+    };
+    complain(hub, peer, &error);
+
+    // A peer that has refused this node would do so through a relay, too.
+    let is_network = matches!(
+        error,
+        PeerError::Dial { .. } | PeerError::Handshake { reason: Closed | Io(_) | Timeout, .. }
+    );
+    if !is_network || outage.since.get_or_insert(began).elapsed() < relay::RELAY_AFTER {
+        return None;
+    }
+    outage.relays_tried += 1;
+    let (dialed, relay) = relay::dial_any(hub, peer, purpose, began.elapsed(), outage.relays_tried).await?;
+    Some((dialed, Some(relay)))
+}
+
 /// Keeps one bulk lane beside a link, as the one that dials, until the link ends.
 pub(super) async fn keep_lane(hub: Arc<Hub>, link: Arc<Link>) {
     let peer = link.peer.clone();
     let mut backoff_ms = BACKOFF_MS.0;
     loop {
         let (addr, purpose) = (peer.addr(), Purpose::Bulk { link: link.id });
+        let dialing = async {
+            match link.relay.and_then(|relay| hub.peer(relay)) {
+                Some(relay) => relay::dial_through(&hub, &relay, &peer, purpose, Duration::ZERO).await,
+                None => dial(&hub, &addr, Some(peer.id), purpose).await,
+            }
+        };
         let dialed = tokio::select! {
             biased;
             () = link.kill.cancelled() => return,
-            dialed = dial(&hub, &addr, Some(peer.id), purpose) => dialed,
+            dialed = dialing => dialed,
         };
         match dialed {
-            Ok((stream, _)) => {
+            Ok(Dialed { stream, .. }) => {
                 let lane = Lane::start(hub.clone(), &link, stream);
                 link.set_lane(Some(lane.clone()));
                 lane.closed.cancelled().await;
@@ -235,14 +317,21 @@ fn complain(hub: &Hub, peer: &Peer, error: &PeerError) {
         _ => "dial",
     };
     handshake_failed(kind);
-    if hub.complaints.is_news(&peer.id.to_string(), kind) {
-        tracing::warn!(peer = %peer.id, %error, "peer cannot be reached");
+    if !hub.complaints.is_news(&peer.id.to_string(), kind) {
+        return;
+    }
+    match error {
+        // It is starting, or has yet to hear of this node.
+        PeerError::Handshake { reason: HandshakeError::RefusedByPeer(Refusal::NotMember), .. } => {
+            tracing::info!(peer = %peer.id, %error, "peer cannot be reached");
+        }
+        _ => tracing::warn!(peer = %peer.id, %error, "peer cannot be reached"),
     }
 }
 
 /// Asks whoever lives at `addr`.
 pub(super) async fn ask(hub: &Hub, addr: &str, ask: &Ask) -> Result<Answer, PeerError> {
-    let (mut stream, _) = dial(hub, addr, None, Purpose::Ask).await?;
+    let mut stream = dial(hub, addr, None, Purpose::Ask).await?.stream;
     let asked = timeout(HANDSHAKE_MAX, async {
         frame::write(&mut stream, &frame::encode(ask)).await?;
         frame::decode(&frame::read(&mut stream, ASK_BYTES_MAX).await?)
@@ -253,15 +342,42 @@ pub(super) async fn ask(hub: &Hub, addr: &str, ask: &Ask) -> Result<Answer, Peer
         .map_err(|reason| PeerError::Handshake { addr: addr.to_owned(), reason })
 }
 
-async fn dial(
+/// A connection whose handshake is done.
+pub(super) struct Dialed {
+    pub(super) stream: BoxedStream,
+    pub(super) them: handshake::Identity,
+    /// The round trip during the handshake.
+    pub(super) round_trip: Duration,
+}
+
+/// Connects to `addr` and shakes hands.
+pub(super) async fn dial(
     hub: &Hub,
     addr: &str,
     to: Option<NodeId>,
     purpose: Purpose,
-) -> Result<(BoxedStream, handshake::Identity), PeerError> {
+) -> Result<Dialed, PeerError> {
     let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
-    let dialed = timeout(DIAL_MAX, async {
-        let mut stream = hub.net.dial(addr).await.map_err(|error| failed(error.kind()))?;
+    let began = Instant::now();
+    let stream = timeout(DIAL_MAX, hub.net.dial(addr))
+        .await
+        .map_err(|_| failed(std::io::ErrorKind::TimedOut))?
+        .map_err(|error| failed(error.kind()))?;
+    introduce(hub, stream, addr, to, purpose, began.elapsed()).await
+}
+
+/// Shakes hands on a connection to `addr` whose round trip is about `expected`.
+pub(super) async fn introduce(
+    hub: &Hub,
+    mut stream: BoxedStream,
+    addr: &str,
+    to: Option<NodeId>,
+    purpose: Purpose,
+    expected: Duration,
+) -> Result<Dialed, PeerError> {
+    let failed = |kind| PeerError::Dial { addr: addr.to_owned(), kind };
+    let began = Instant::now();
+    let dialed = timeout((DIAL_MAX + expected * HANDSHAKE_ROUND_TRIPS).min(HANDSHAKE_MAX), async {
         let knows = to.and_then(|to| hub.knows_of(to));
         let hello =
             Hello::new(purpose, hub.me(), to, hub.nonce()).knowing(knows).requiring(hub.oldest_version());
@@ -275,7 +391,8 @@ async fn dial(
             hub.has_reverted(to, *known);
         }
         match them {
-            Ok(them) => Ok((stream, them)),
+            // A handshake takes two round trips.
+            Ok(them) => Ok(Dialed { stream, them, round_trip: began.elapsed() / 2 }),
             Err(reason) => Err(PeerError::Handshake { addr: addr.to_owned(), reason }),
         }
     });

@@ -6,6 +6,7 @@
 //! ```
 
 use super::hub::Hub;
+use super::timing::Stamp;
 use crate::rpc::RpcError;
 use bytes::{Buf, Bytes};
 use ractor::message::{BoxedDowncastErr, SerializedMessage};
@@ -58,6 +59,8 @@ pub(super) enum Kind {
         /// The last batch of the sender's log that is durable.
         batch: u64,
     },
+    /// Measures the round trip and the sender's clock. It travels with each heartbeat.
+    Timing(Stamp),
 }
 
 /// What became of a call.

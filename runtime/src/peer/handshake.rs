@@ -107,6 +107,13 @@ pub(super) enum Purpose {
     },
     /// One question, one answer.
     Ask,
+    /// The acceptor connects to another member and copies bytes between the two.
+    Relay {
+        /// That member.
+        to: NodeId,
+        /// For how long the acceptor must have had its own link to it.
+        linked_ms: u64,
+    },
 }
 
 /// The dialer's first frame.
@@ -351,7 +358,8 @@ impl Greeting {
         let verdict = match mac(secret, b"dialer", &self.heard, &said).verify_slice(&proof) {
             Err(_) => Err(Refusal::WrongSecret),
             Ok(()) if clusters_differ(me.cluster, self.hello.me.cluster) => Err(Refusal::OtherCluster),
-            Ok(()) if self.hello.to.is_some() && self.hello.to != me.node => Err(Refusal::OtherNode),
+            // A node that has no id yet may still turn out to be the one that is meant.
+            Ok(()) if self.hello.to.zip(me.node).is_some_and(|(to, me)| to != me) => Err(Refusal::OtherNode),
             Ok(()) => admit(&self.hello),
         };
         if let Err(refusal) = verdict {

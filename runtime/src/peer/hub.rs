@@ -3,12 +3,13 @@
 use super::ask::AskHandler;
 use super::calls::Registered;
 use super::complaints::Complaints;
-use super::envelope::{Envelope, Port, port_name};
+use super::envelope::{Envelope, Kind, Port, port_name};
 use super::handshake::{Identity, VERSION_MIN, session_cookie};
 use super::link::{Link, Peer, lock};
 use super::options::{PeerError, PeerOptions, PeerState, Reverted};
 use super::stream::LinkStream;
-use super::{beat, connect};
+use super::{beat, connect, relay, timing};
+use crate::clock::Clock;
 use crate::fault::{Planted, is_planted};
 use crate::net::{BoxedStream, Net};
 use crate::random::Random;
@@ -23,7 +24,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::known_logs::{KnownLogs, LogExtent};
@@ -34,6 +35,9 @@ const SESSION_FRAME_BYTES_MAX: u64 = 1 << 20;
 
 /// How long a session may take from its handshake to being ready, and how long a cut one may take to go.
 const SESSION_STEP_MAX: Duration = Duration::from_secs(2);
+
+/// Round trips that a session may take on top of that.
+const SESSION_ROUND_TRIPS: u32 = 3;
 
 /// What a running node has beyond a mere hub.
 struct Member {
@@ -51,6 +55,11 @@ pub(super) struct Hub {
     pub(super) places: Places,
     pub(super) heartbeat: Duration,
     pub(super) heartbeats_missed: u32,
+    /// The slowest link's round trip in microseconds, as of the last heartbeat.
+    pub(super) round_trip_us: AtomicU64,
+    /// Budget of connections that are relayed for other nodes.
+    pub(super) relay_slots: Semaphore,
+    clock: Arc<dyn Clock>,
     pub(super) complaints: Complaints,
     /// Everything ends when this is cancelled.
     pub(super) stop: CancellationToken,
@@ -109,6 +118,9 @@ impl Hub {
             places: options.places,
             heartbeat: Duration::from_millis(options.heartbeat_ms.max(1)),
             heartbeats_missed: options.heartbeats_missed.max(1),
+            round_trip_us: AtomicU64::new(0),
+            relay_slots: Semaphore::new(relay::RELAYED_MAX),
+            clock: options.clock,
             complaints: Complaints::default(),
             stop: CancellationToken::new(),
             states: watch::Sender::default(),
@@ -223,6 +235,21 @@ impl Hub {
             batch: self.began,
             version: self.version,
         }
+    }
+
+    /// The newest protocol version that this node speaks.
+    pub(super) fn version(&self) -> u16 {
+        self.version
+    }
+
+    /// Whether both ends of the link exchange timing messages.
+    pub(super) fn is_timed(&self, link: &Link) -> bool {
+        link.them.version.min(self.version) >= timing::SINCE_VERSION
+    }
+
+    /// The timing message to send on a link now, if its peer understands one.
+    pub(super) fn timing_for(&self, link: &Link) -> Option<Kind> {
+        self.is_timed(link).then(|| Kind::Timing(link.timing().stamp(self.clock.now_ms())))
     }
 
     pub(super) fn nonce(&self) -> [u8; 32] {
@@ -404,6 +431,11 @@ impl Hub {
         };
         link.open(port);
         link.heard();
+        self.round_trip_us.fetch_max(link.timing().round_trip().as_micros() as u64, Ordering::Relaxed);
+        if let Some(timing) = self.timing_for(&link) {
+            // Timestamps wait for a reading of the clocks, which should not take a heartbeat. A link that has just died needs none.
+            let _ = link.send(&timing, &[]);
+        }
         self.complaints.settled(&link.peer.id.to_string());
         link.peer.metrics.up(true);
         self.change_state(link.peer.id, |_| PeerState::Up);
@@ -468,11 +500,12 @@ async fn flush(hub: Arc<Hub>) {
 
 /// Cuts a link whose session does not get ready, and clears away one whose session does not go.
 async fn watch_session(hub: Arc<Hub>, link: Arc<Link>) {
+    let ready_max = SESSION_STEP_MAX + link.timing().round_trip() * SESSION_ROUND_TRIPS;
     tokio::select! {
         biased;
         () = link.closed.cancelled() => return,
         () = link.opened.cancelled() => {}
-        () = tokio::time::sleep(SESSION_STEP_MAX) => {
+        () = tokio::time::sleep(ready_max) => {
             tracing::warn!(peer = %link.peer.id, "peer session did not get ready in time");
             link.cut();
         }

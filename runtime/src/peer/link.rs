@@ -7,6 +7,7 @@ use super::handshake::Identity;
 use super::hub::Hub;
 use super::metrics::PeerMetrics;
 use super::reassembly::CHUNK_BYTES;
+use super::timing::Timing;
 use crate::net::BoxedStream;
 use crate::rpc::RpcError;
 use bytes::Bytes;
@@ -131,6 +132,9 @@ pub(super) struct Link {
     pub(super) them: Identity,
     /// Whether we dialed.
     pub(super) dialer: bool,
+    /// The node through which we dialed. The acceptor does not know it.
+    pub(super) relay: Option<NodeId>,
+    timing: Mutex<Timing>,
     /// The kill switch: both halves of the stream fail once it is thrown.
     pub(super) kill: CancellationToken,
     /// The session is ready.
@@ -154,6 +158,16 @@ pub(super) struct Link {
     next_call: AtomicU64,
 }
 
+/// How the connection of a link came about.
+pub(super) struct Origin {
+    /// Whether we dialed.
+    pub(super) dialer: bool,
+    /// The node through which we dialed.
+    pub(super) relay: Option<NodeId>,
+    /// The round trip during the handshake.
+    pub(super) round_trip: Duration,
+}
+
 /// Calls that wait for their answer.
 #[derive(Default)]
 struct Pending {
@@ -168,13 +182,15 @@ impl Link {
         peer: Arc<Peer>,
         id: u64,
         them: Identity,
-        dialer: bool,
+        Origin { dialer, relay, round_trip }: Origin,
     ) -> Arc<Self> {
         Arc::new(Self {
             peer,
             id,
             them,
             dialer,
+            relay,
+            timing: Mutex::new(Timing::new(round_trip)),
             kill: CancellationToken::new(),
             opened: CancellationToken::new(),
             closed: CancellationToken::new(),
@@ -194,6 +210,16 @@ impl Link {
     /// How the link is called in ractor_cluster's session events.
     pub(super) fn label(&self) -> String {
         format!("{}/{:016x}", self.peer.id, self.id)
+    }
+
+    /// The measurements of this link.
+    pub(super) fn timing(&self) -> MutexGuard<'_, Timing> {
+        lock(&self.timing)
+    }
+
+    /// How long the link has existed.
+    pub(super) fn age(&self) -> Duration {
+        self.timing().age()
     }
 
     /// Whether messages can be sent.
@@ -229,9 +255,11 @@ impl Link {
     }
 
     /// Sends a heartbeat, through the session.
-    pub(super) fn beat(&self, kind: &Kind, gossip: &[u8]) {
+    pub(super) fn beat(&self, kind: &Kind, gossip: &[u8], timing: Option<Kind>) {
         let mut frame = Vec::new();
-        if envelope::push(&mut frame, kind, gossip).is_ok() {
+        let pushed = envelope::push(&mut frame, kind, gossip)
+            .and_then(|()| timing.map_or(Ok(()), |timing| envelope::push(&mut frame, &timing, &[])));
+        if pushed.is_ok() {
             self.send_by_session(frame);
         }
     }

@@ -15,7 +15,13 @@ fn a_request_may_be_dropped_after_the_runtime_has_ended() {
         batch: 0,
         version: super::super::VERSION,
     };
-    let link = Link::new((NodeId(1), Arc::default()), peer, 1, them, true);
+    let link = Link::new(
+        (NodeId(1), Arc::default()),
+        peer,
+        1,
+        them,
+        Origin { dialer: true, relay: None, round_trip: Duration::ZERO },
+    );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let until = runtime.block_on(async { tokio::time::Instant::now() });
     drop(runtime);

@@ -12,6 +12,8 @@ pub(super) struct PeerMetrics {
     calls: Gauge,
     bytes: Gauge,
     up: Gauge,
+    relayed: Gauge,
+    round_trip: Gauge,
     frames: Counter,
     seconds: Histogram,
 }
@@ -23,6 +25,8 @@ impl PeerMetrics {
             calls: metrics::gauge!("trandb_peer_calls_in_flight", "peer" => peer.clone()),
             bytes: metrics::gauge!("trandb_peer_bytes_in_flight", "peer" => peer.clone()),
             up: metrics::gauge!("trandb_peer_up", "peer" => peer.clone()),
+            relayed: metrics::gauge!("trandb_peer_relayed", "peer" => peer.clone()),
+            round_trip: metrics::gauge!("trandb_peer_round_trip_seconds", "peer" => peer.clone()),
             frames: metrics::counter!("trandb_peer_frames_total", "peer" => peer.clone()),
             seconds: metrics::histogram!("trandb_peer_rpc_seconds", "peer" => peer.clone()),
             peer,
@@ -31,6 +35,14 @@ impl PeerMetrics {
 
     pub(super) fn up(&self, up: bool) {
         self.up.set(f64::from(u8::from(up)));
+        if !up {
+            self.relayed.set(0.0);
+        }
+    }
+
+    pub(super) fn path(&self, is_relayed: bool, round_trip: Duration) {
+        self.relayed.set(u8::from(is_relayed));
+        self.round_trip.set(round_trip);
     }
 
     pub(super) fn sent(&self) {

@@ -17,7 +17,8 @@
 //! is ready and shows the peer's port actor, the peer is `Up`. It goes `Down` at once when the session ends,
 //! and `Suspect` when heartbeats are missed; then the kill switch is thrown, which frees the session's writer
 //! even if the peer is frozen, and calls under way fail at once. The dialer redials with jittered backoff. An
-//! acceptor that still holds the link before cuts it first, so a redial never loses to a zombie.
+//! acceptor that still holds the link before cuts it first, so a redial never loses to a zombie. If the peer stays
+//! unreachable, the dialer connects through a third node (the `relay` module).
 //!
 //! **Life of a call.** [`PeerHub::call`] takes from the peer's budget of calls and bytes or answers
 //! `Overloaded`; encodes; and casts the request to the peer's port actor, with the target's name in the head.
@@ -62,9 +63,11 @@ mod link;
 mod metrics;
 mod options;
 mod reassembly;
+mod relay;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod token;
 
 pub use ask::{Answer, Ask, AskHandler};
@@ -84,6 +87,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use trandb_cluster::cluster_time::Reading;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::version::ClusterVersion;
 
@@ -154,6 +158,27 @@ impl PeerHub {
         self.hub.shortest_lease()
     }
 
+    /// A time that few round trips on the slowest link exceed; zero without links.
+    pub fn round_trip(&self) -> Duration {
+        Duration::from_micros(self.hub.round_trip_us.load(std::sync::atomic::Ordering::Relaxed))
+    }
+
+    /// What the clocks of linked peers read now. A peer of a release that does not report its clock has no reading; one whose first
+    /// report is still to come is omitted.
+    pub fn clocks(&self) -> BTreeMap<NodeId, Option<Reading>> {
+        let links = self.hub.peers().into_iter().filter_map(|peer| peer.open_link());
+        let clocks = links.filter_map(|link| {
+            let reading = link.timing().clock();
+            (reading.is_some() || !self.hub.is_timed(&link)).then_some((link.peer.id, reading))
+        });
+        clocks.collect()
+    }
+
+    /// The peers that this node dials through a relay, each with its relay.
+    pub fn relayed(&self) -> BTreeMap<NodeId, NodeId> {
+        self.hub.peers().iter().filter_map(|peer| Some((peer.id, peer.open_link()?.relay?))).collect()
+    }
+
     /// Lets calls reach an actor of this node by its short name, such as `p3/raft`. An actor of that name from
     /// before is replaced, as after a restart.
     pub fn register<M: WireMessage>(&self, name: &str, actor: ActorRef<M>) {
@@ -218,7 +243,7 @@ impl PeerHub {
         self.hub.reverted.subscribe()
     }
 
-    /// Asks whoever lives at `addr`, over a connection of its own. Takes at most 7 s.
+    /// Asks whoever lives at `addr`, over a connection of its own. Takes at most 12 s.
     ///
     /// Errors: cannot be reached, wrong secret or cluster, too slow.
     pub async fn ask(&self, addr: &str, ask: Ask) -> Result<Answer, PeerError> {

@@ -2,6 +2,7 @@
 
 use super::ask::AskHandler;
 use super::handshake::HandshakeError;
+use crate::clock::Clock;
 use crate::net::{Listener, Net};
 use crate::random::Random;
 use crate::strangers::Places;
@@ -18,6 +19,8 @@ pub struct PeerOptions {
     pub net: Arc<dyn Net>,
     /// Where peers connect to.
     pub listener: Box<dyn Listener>,
+    /// The wall clock, which peers read from heartbeats.
+    pub clock: Arc<dyn Clock>,
     /// Nonces, link names, and the jitter of redials.
     pub random: Random,
     /// This node's id, where it has one already; else [`super::PeerHub::identify`] brings it. Until then
@@ -40,7 +43,7 @@ pub struct PeerOptions {
     pub lease_ms: u64,
     /// Time between two heartbeats, in each direction of each link.
     pub heartbeat_ms: u64,
-    /// Heartbeats missed in a row after which a peer is suspected and its link cut.
+    /// Heartbeats missed in a row after which a peer is suspected and its link cut. A slow link is allowed its round trip on top.
     pub heartbeats_missed: u32,
     /// Calls to one peer under way at a time; one more is `Overloaded`.
     pub calls_in_flight: usize,

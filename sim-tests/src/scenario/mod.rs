@@ -2,6 +2,7 @@
 
 mod ahead;
 mod blank;
+mod broken_link;
 mod chase;
 mod demoted;
 pub mod file;
@@ -17,10 +18,12 @@ mod orphans;
 mod partition;
 mod reborn;
 mod relapse;
+mod slow_links;
 mod storm;
 mod strangers;
 mod uneven;
 mod unseated;
+mod wrong_clock;
 
 use crate::cluster::{Cluster, Group};
 use crate::plan::Plan;
@@ -68,6 +71,9 @@ pub const SCENARIOS: &[Scenario] = &[
     flicker::SCENARIO,
     strangers::SCENARIO,
     old_map::SCENARIO,
+    wrong_clock::SCENARIO,
+    broken_link::SCENARIO,
+    slow_links::SCENARIO,
 ];
 
 /// The scenario of that name.

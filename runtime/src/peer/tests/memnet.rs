@@ -23,6 +23,11 @@ pub(super) struct MemNet {
 }
 
 impl MemNet {
+    /// A network with the same listeners, whose streams freeze separately.
+    pub(super) fn separate_path(&self) -> Self {
+        Self { listeners: self.listeners.clone(), ..Self::default() }
+    }
+
     /// Freezes all streams there are, and those dialed before [`MemNet::thaw`].
     pub(super) fn freeze(&self) {
         self.frozen.lock().expect("no test panics in here").store(true, Ordering::Relaxed);

@@ -3,6 +3,7 @@
 mod calls;
 mod links;
 mod memnet;
+mod relay;
 mod strangers;
 
 use super::{Answer, Ask, AskHandler, PeerHub, PeerOptions, PeerState, Reverted, VERSION};
@@ -174,6 +175,7 @@ fn options(id: Option<NodeId>, listener: Box<dyn Listener>, setup: &Setup) -> Pe
     PeerOptions {
         net: setup.net.clone(),
         listener,
+        clock: Arc::new(crate::clock::SystemClock),
         random: Random::from_entropy(),
         node: id,
         cluster: setup.cluster,
