@@ -269,7 +269,8 @@ impl Controller {
         // The system group costs its leader, this node, as much as another group, and stays.
         leaders.insert(PartitionId::SYSTEM, self.context.node);
         replicas.insert(PartitionId::SYSTEM, vec![self.context.node]);
-        let up = self.up_since.keys().copied().collect();
+        // A partition takes no writes while its next leader fetches what it lacks.
+        let up = self.up_since.keys().copied().filter(|&node| !routes.is_catching_up(node)).collect();
         for (group, from, to) in rebalance_leaders(&leaders, &replicas, &up) {
             self.ask(group, from, ControlCall::Transfer { group, to }, None);
         }

@@ -1,9 +1,10 @@
 //! Whether groups can commit, as this node sees it now.
 
 use crate::context::{NodeContext, Routes};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_cluster::health::Leader;
+use trandb_cluster::system::SystemState;
 use trandb_cluster::{NodeId, PartitionId};
 use trandb_runtime::peer::PeerState;
 
@@ -31,12 +32,43 @@ impl<'a> GroupHealth<'a> {
         let leader = self.routes.leader(group).filter(|&leader| self.is_up(leader))?;
         if leader == self.context.node {
             let takes_writes = self.context.no_room().is_none();
-            return Some(Leader { has_majority: !self.context.is_cut_off(group), takes_writes });
+            let is_stalled = self.context.replica_health.stalled().contains(&group);
+            return Some(Leader { has_majority: !self.context.is_cut_off(group), takes_writes, is_stalled });
         }
         let impaired = self.routes.impaired.get(&leader);
         Some(Leader {
             has_majority: !impaired.is_some_and(|impaired| impaired.cut_off.contains(&group)),
             takes_writes: !impaired.is_some_and(|impaired| impaired.read_only),
+            is_stalled: impaired.is_some_and(|impaired| impaired.stalled.contains(&group)),
         })
+    }
+
+    /// Why a node's replicas do not count now, as a predicate for its name.
+    fn absence(&self, state: &SystemState, node: NodeId) -> Option<&'static str> {
+        if state.nodes.get(&node).is_some_and(|info| info.removed) {
+            Some("was removed")
+        } else if !self.is_up(node) {
+            Some("is down")
+        } else {
+            self.routes.is_catching_up(node).then_some("is catching up")
+        }
+    }
+
+    /// The groups that lack a replica, by its node and the reason.
+    pub(crate) fn missing_replicas(
+        &self,
+        state: &SystemState,
+    ) -> BTreeMap<(NodeId, &'static str), Vec<PartitionId>> {
+        let planned = state.partitions.iter().map(|(&id, info)| (id, info.replicas.as_slice()));
+        let mut missing: BTreeMap<_, Vec<PartitionId>> = BTreeMap::new();
+        for (id, planned) in std::iter::once((PartitionId::SYSTEM, &[][..])).chain(planned) {
+            let voters = self.routes.voters(id).unwrap_or_default();
+            for &node in voters.iter().chain(planned).collect::<BTreeSet<_>>() {
+                if let Some(why) = self.absence(state, node) {
+                    missing.entry((node, why)).or_default().push(id);
+                }
+            }
+        }
+        missing
     }
 }

@@ -54,6 +54,12 @@ pub(crate) struct Gossip {
     /// Keys and bytes of each keyspace with a limit, in the partitions that this node leads.
     #[serde(default)]
     pub usage: Told,
+    /// Those of the groups in `leads` that commit nothing.
+    #[serde(default)]
+    pub stalled: BTreeSet<PartitionId>,
+    /// Its replicas have not caught up since it started.
+    #[serde(default)]
+    pub catching_up: bool,
 }
 
 /// The actor. See the module.
@@ -190,9 +196,10 @@ impl RouterState {
             if let Some(oldest) = gossip.oldest_snapshot {
                 snapshots.insert(node, oldest);
             }
-            if gossip.read_only || !gossip.cut_off.is_empty() {
-                let cut_off = std::mem::take(&mut gossip.cut_off);
-                impaired.insert(node, Impaired { cut_off, read_only: gossip.read_only });
+            let Gossip { cut_off, read_only, stalled, catching_up, .. } = gossip;
+            let impairments = Impaired { cut_off, read_only, stalled, catching_up };
+            if impairments != Impaired::default() {
+                impaired.insert(node, impairments);
             }
             for (group, term, applied, voters) in gossip.leads {
                 let learners = gossip.learners.remove(&group).unwrap_or_default();
@@ -285,6 +292,8 @@ impl RouterState {
             cut_off,
             read_only,
             usage,
+            stalled: (*self.context.replica_health.stalled()).clone(),
+            catching_up: self.context.replica_health.catching_up().is_some(),
         };
         let bytes = Bytes::from(wire::encode(&gossip));
         self.context.hub.gossip().send_if_modified(|current| {

@@ -6,14 +6,18 @@
 
 use crate::ids::PartitionId;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Partitions that are named in an answer; of the others only the count is told. It is asked for each second.
 pub const PARTITIONS_NAMED_MAX: usize = 32;
 
+/// How long a leader may hold entries without applying any before its group counts as stalled. Far above a slow sync or an election.
+pub const STALL_MS: u64 = 5_000;
+
 /// Whether a node can serve, and which partitions it cannot serve in full.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// The node is not stopping, and every partition takes reads and writes through it.
+    /// The node is not stopping, its replicas have caught up since it started, and every partition takes reads and writes through it.
     pub ready: bool,
     /// Why it is not ready; empty if it is.
     pub reasons: Vec<String>,
@@ -55,7 +59,7 @@ pub struct Affected {
 pub enum Lack {
     /// A leader that this node can reach.
     Leader,
-    /// A majority of its replicas.
+    /// A majority of its replicas that accepts entries.
     Majority,
     /// Timestamps for writes: the system group does not serve.
     Timestamps,
@@ -76,6 +80,8 @@ pub struct Leader {
     pub has_majority: bool,
     /// Whether its disk takes writes.
     pub takes_writes: bool,
+    /// Whether it has entries that it has been unable to apply for [`STALL_MS`].
+    pub is_stalled: bool,
 }
 
 /// What a group lacks of itself; nothing if it can commit.
@@ -84,6 +90,7 @@ fn lack(leader: Option<Leader>) -> Option<Lack> {
         None => Some(Lack::Leader),
         Some(Leader { has_majority: false, .. }) => Some(Lack::Majority),
         Some(Leader { takes_writes: false, .. }) => Some(Lack::Disk),
+        Some(Leader { is_stalled: true, .. }) => Some(Lack::Majority),
         Some(_) => None,
     }
 }
@@ -94,44 +101,68 @@ impl PartitionsHealth {
         system: Option<Leader>,
         partitions: impl IntoIterator<Item = (PartitionId, Option<Leader>)>,
     ) -> (Self, Vec<String>) {
-        let system = lack(system);
         let mut health = Self::default();
-        let mut lacking: [Vec<PartitionId>; 3] = Default::default();
-        let mut note = |id, lacks| match lacks {
-            Lack::Leader => lacking[0].push(id),
-            Lack::Majority => lacking[1].push(id),
-            Lack::Disk => lacking[2].push(id),
-            Lack::Timestamps => {}
+        let mut lacking: [Vec<PartitionId>; 4] = Default::default();
+        let mut note = |id, leader: Option<Leader>| match lack(leader) {
+            Some(Lack::Leader) => lacking[0].push(id),
+            Some(Lack::Majority) if leader.is_some_and(|leader| leader.has_majority) => lacking[3].push(id),
+            Some(Lack::Majority) => lacking[1].push(id),
+            Some(Lack::Disk) => lacking[2].push(id),
+            Some(Lack::Timestamps) | None => {}
         };
-        if let Some(lacks) = system {
-            note(PartitionId::SYSTEM, lacks);
-        }
+        note(PartitionId::SYSTEM, system);
+        let system = lack(system);
         for (id, leader) in partitions {
             health.total += 1;
             let Some(lacks) = lack(leader).or(system.map(|_| Lack::Timestamps)) else {
                 health.reads_and_writes += 1;
                 continue;
             };
-            note(id, lacks);
+            note(id, leader);
             let reads = lacks.allows_reads();
             *(if reads { &mut health.reads_only } else { &mut health.nothing }) += 1;
             if health.affected.len() < PARTITIONS_NAMED_MAX {
                 health.affected.push(Affected { id, reads, lacks });
             }
         }
-        let [leaderless, cut_off, full] = lacking.map(|ids| (!ids.is_empty()).then(|| names(&ids)));
+        let [leaderless, cut_off, full, stalled] = lacking.map(|ids| (!ids.is_empty()).then(|| names(&ids)));
         let reasons = [
             leaderless.map(|ids| format!("no leader can be reached of {ids}")),
             cut_off.map(|ids| format!("no majority of the replicas can be reached of {ids}")),
             full.map(|ids| format!("the leader's disk takes no writes of {ids}")),
+            stalled
+                .map(|ids| format!("replication is stalled in {ids}: the leader cannot commit its entries")),
             system.map(|_| "the system group gives out no timestamps, which writes need".to_owned()),
         ];
         (health, reasons.into_iter().flatten().collect())
     }
 }
 
+/// Detects stalled groups from periodic samples of the groups that a node leads.
+#[derive(Debug, Default)]
+pub struct Stalls {
+    /// For each group with unapplied entries: its applied index, and when that index was first seen.
+    waiting: BTreeMap<PartitionId, (u64, u64)>,
+}
+
+impl Stalls {
+    /// Takes the applied index of each group that has unapplied entries, and returns the stalled ones.
+    pub fn observe(
+        &mut self,
+        now_ms: u64,
+        waiting: impl IntoIterator<Item = (PartitionId, u64)>,
+    ) -> BTreeSet<PartitionId> {
+        let before = std::mem::take(&mut self.waiting);
+        for (id, applied) in waiting {
+            let unchanged = before.get(&id).copied().filter(|&(index, _)| index == applied);
+            self.waiting.insert(id, unchanged.unwrap_or((applied, now_ms)));
+        }
+        self.waiting.iter().filter(|(_, (_, since))| now_ms >= since + STALL_MS).map(|(&id, _)| id).collect()
+    }
+}
+
 /// The first few, and how many more.
-pub(crate) fn names(ids: &[PartitionId]) -> String {
+pub fn names(ids: &[PartitionId]) -> String {
     /// As many as a line of a log holds well.
     const NAMES: usize = 8;
     let first: Vec<String> = ids.iter().take(NAMES).map(PartitionId::to_string).collect();
@@ -145,7 +176,7 @@ pub(crate) fn names(ids: &[PartitionId]) -> String {
 mod tests {
     use super::*;
 
-    const LEADER: Leader = Leader { has_majority: true, takes_writes: true };
+    const LEADER: Leader = Leader { has_majority: true, takes_writes: true, is_stalled: false };
 
     fn assess(system: Option<Leader>, leaders: &[Option<Leader>]) -> (PartitionsHealth, Vec<String>) {
         PartitionsHealth::assess(system, (1..).map(PartitionId).zip(leaders.iter().copied()))
@@ -184,6 +215,31 @@ mod tests {
         let (health, reasons) = assess(Some(LEADER), &[Some(LEADER), Some(full)]);
         assert_eq!((health.reads_and_writes, health.reads_only, health.nothing), (1, 1, 0));
         assert_eq!(reasons, ["the leader's disk takes no writes of p2"]);
+    }
+
+    #[test]
+    fn a_stalled_partition_is_reported_apart_from_a_lost_majority() {
+        let stalled = Leader { is_stalled: true, ..LEADER };
+        let cut_off = Leader { has_majority: false, ..stalled };
+        let (health, reasons) = assess(Some(LEADER), &[Some(LEADER), Some(stalled), Some(cut_off)]);
+        assert_eq!((health.reads_and_writes, health.nothing), (1, 2));
+        assert_eq!(
+            reasons,
+            [
+                "no majority of the replicas can be reached of p3",
+                "replication is stalled in p2: the leader cannot commit its entries"
+            ]
+        );
+    }
+
+    #[test]
+    fn only_a_group_that_applies_nothing_for_the_whole_time_is_stalled() {
+        let (stuck, busy, sporadic) = (PartitionId(1), PartitionId(2), PartitionId(3));
+        let mut stalls = Stalls::default();
+        assert!(stalls.observe(0, [(stuck, 7), (busy, 7), (sporadic, 7)]).is_empty());
+        assert!(stalls.observe(STALL_MS - 1, [(stuck, 7), (busy, 8)]).is_empty());
+        assert_eq!(stalls.observe(STALL_MS, [(stuck, 7), (busy, 8), (sporadic, 7)]), [stuck].into());
+        assert!(stalls.observe(STALL_MS + 1, [(stuck, 8)]).is_empty());
     }
 
     #[test]

@@ -67,7 +67,7 @@ mod tests {
     use crate::partition_map::Territory;
     use crate::system::{NodeAddresses, NodeInfo, PartitionInfo};
 
-    const LEADER: Leader = Leader { has_majority: true, takes_writes: true };
+    const LEADER: Leader = Leader { has_majority: true, takes_writes: true, is_stalled: false };
 
     fn nodes(ids: &[u64]) -> Vec<NodeId> {
         ids.iter().copied().map(NodeId).collect()

@@ -27,3 +27,4 @@ pub use native::serve_native;
 pub use options::{GatewayOptions, LARGE_BYTES, REQUEST_TIMEOUT_MAX_MS};
 pub use postgres::{PostgresOptions, run_errand, serve_postgres};
 pub use trandb_sql::STACK_BYTES;
+pub use waiting::Startup;

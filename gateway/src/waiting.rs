@@ -4,6 +4,7 @@ use super::backend::Backend;
 use crate::backend::{OpReply, RequestContext};
 use futures_util::future::{BoxFuture, ready};
 use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_cluster::access::{AccessRequest, AccessResponse, Credentials, SignedIn};
 use trandb_cluster::health::Health;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
@@ -12,15 +13,38 @@ use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{CheckpointReport, ClusterView, KeyOp, Page, ScanRequest, Topology, VerifyReport};
 use trandb_cluster::{ClusterId, Error, KeyspaceId, NodeId, TxnId};
 
-/// A node that waits for something before it starts.
-pub(super) struct Waiting {
-    /// What for.
-    pub(super) why: String,
+/// The progress of a node that does not serve yet. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Startup(Arc<Mutex<Progress>>);
+
+#[derive(Debug)]
+struct Progress {
+    reason: String,
+    allows_monitoring: bool,
 }
 
-impl Waiting {
+impl Startup {
+    /// A node that waits for this reason. Only paths that need no sign-in are answered.
+    pub fn new(reason: String) -> Self {
+        Self(Arc::new(Mutex::new(Progress { reason, allows_monitoring: false })))
+    }
+
+    /// Sets what `/readyz` and refusals say.
+    pub fn set_reason(&self, reason: String) {
+        self.progress().reason = reason;
+    }
+
+    /// Answers `/metrics` and the other status paths without a sign-in from now on.
+    pub fn allow_monitoring(&self) {
+        self.progress().allows_monitoring = true;
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn refusal(&self) -> Error {
-        Error::unavailable(self.why.clone())
+        Error::unavailable(self.progress().reason.clone())
     }
 
     fn refuse<T: Send + 'static>(&self) -> BoxFuture<'static, Result<T, Error>> {
@@ -28,7 +52,7 @@ impl Waiting {
     }
 }
 
-impl Backend for Waiting {
+impl Backend for Startup {
     fn keyspace(&self, _name: Option<&str>) -> Result<KeyspaceId, Error> {
         Err(self.refusal())
     }
@@ -57,8 +81,9 @@ impl Backend for Waiting {
         _credentials: Option<Credentials>,
         _from: Option<IpAddr>,
     ) -> BoxFuture<'static, Result<Option<SignedIn>, Error>> {
-        // Users are not known yet, and nothing is given away.
-        Box::pin(ready(Ok(None)))
+        // Users are not known yet, so nobody can sign in.
+        let allows_monitoring = self.progress().allows_monitoring;
+        if allows_monitoring { Box::pin(ready(Ok(None))) } else { self.refuse() }
     }
 
     fn may_look(&self, _user: Option<SignedIn>) -> Result<(), Error> {
@@ -110,7 +135,7 @@ impl Backend for Waiting {
     }
 
     fn health(&self) -> Health {
-        Health { reasons: vec![self.why.clone()], ..Health::default() }
+        Health { reasons: vec![self.progress().reason.clone()], ..Health::default() }
     }
 
     fn node(&self) -> NodeId {

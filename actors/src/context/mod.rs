@@ -1,6 +1,7 @@
 //! What every actor of a node may use. Nothing in here is global: several nodes live in one process in the
 //! simulation.
 
+mod cluster_clock;
 mod fatal;
 mod granted;
 mod headroom;
@@ -9,6 +10,7 @@ mod load;
 mod memory;
 mod meters;
 mod others;
+mod replica_health;
 mod replica_state;
 mod routes;
 mod sign_ins;
@@ -17,6 +19,7 @@ mod timestamps;
 mod transactions;
 mod version;
 
+pub(crate) use cluster_clock::{ClusterClock, watch_clocks};
 pub use fatal::Fatal;
 pub(crate) use granted::Granted;
 pub(crate) use headroom::Headroom;
@@ -24,6 +27,7 @@ pub(crate) use load::{Load, tell_loads};
 pub(crate) use memory::{Memory, watch_memory};
 pub(crate) use meters::{Held, Meters, Whose};
 pub(crate) use others::Others;
+pub(crate) use replica_health::ReplicaHealth;
 pub(crate) use replica_state::ReplicaState;
 pub(crate) use routes::{Impaired, Routes};
 pub(crate) use sign_ins::SignIns;
@@ -85,8 +89,12 @@ pub(crate) struct NodeContext {
     pub(crate) timestamps: Timestamps,
     /// The newest timestamp that the oracle gave to this node.
     pub(crate) granted: Granted,
-    /// Wall time.
+    /// This machine's wall time.
     pub clock: Arc<dyn Clock>,
+    /// The time on which a majority of the nodes agree.
+    pub(crate) cluster_clock: ClusterClock,
+    /// Replicas that are behind or stalled.
+    pub(crate) replica_health: ReplicaHealth,
     /// Random numbers.
     pub random: Random,
     /// The storage engine, on its own thread.
@@ -99,6 +107,8 @@ pub(crate) struct NodeContext {
     pub log_full: watch::Receiver<Option<WalError>>,
     /// When the process started.
     pub started: Instant,
+    /// The same by [`Clock::since_boot`].
+    pub(crate) started_since_boot: Option<Duration>,
     /// How long after that it votes for nobody, since it may have promised so before.
     pub owed_lease: Duration,
     /// Held by the one checkpoint that is being written.
@@ -157,16 +167,20 @@ impl NodeContext {
         if is_planted(Planted::LeaseOfOwn) { self.lease() } else { self.hub.shortest_lease() }
     }
 
-    /// Time since the node started.
+    /// Time since the node started. It includes time for which the machine was suspended, since leases end meanwhile.
     pub(crate) fn now(&self) -> Duration {
-        self.started.elapsed()
+        match self.clock.since_boot().zip(self.started_since_boot) {
+            Some((now, started)) => now.saturating_sub(started),
+            None => self.started.elapsed(),
+        }
     }
 
     /// The state of this node, as a replica needs it in one turn.
     pub(crate) fn turn_now(&self, partition: PartitionId) -> Now {
+        let time = self.now();
         Now {
-            time: self.now(),
-            clock_ms: self.clock.now_ms(),
+            time,
+            clock_ms: self.cluster_clock.at(time).unwrap_or_else(|| self.clock.now_ms()),
             lease: self.granted_lease(),
             no_room: self.no_room(),
             lacks_memory: self.lacks_memory(partition),
@@ -197,7 +211,7 @@ impl NodeContext {
 
     /// Milliseconds since the node started.
     pub(crate) fn uptime_ms(&self) -> u64 {
-        self.started.elapsed().as_millis() as u64
+        self.now().as_millis() as u64
     }
 
     /// Checks that this node's users and keyspaces are not those from before its start.

@@ -28,19 +28,28 @@ pub(crate) struct Routes {
     pub impaired: Arc<BTreeMap<NodeId, Impaired>>,
 }
 
-/// What a node cannot do with the groups that it leads.
+/// What a node cannot do with its groups.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Impaired {
     /// Groups of which it hears from no majority.
     pub cut_off: BTreeSet<PartitionId>,
     /// Its disk takes no writes.
     pub read_only: bool,
+    /// Groups that it leads and that commit nothing.
+    pub stalled: BTreeSet<PartitionId>,
+    /// Its replicas have not caught up since it started.
+    pub catching_up: bool,
 }
 
 impl Routes {
     /// Who leads a group.
     pub(crate) fn leader(&self, group: PartitionId) -> Option<NodeId> {
         self.leads.get(&group).and_then(|lead| lead.leader)
+    }
+
+    /// Whether another node's replicas have not caught up since it started.
+    pub(crate) fn is_catching_up(&self, node: NodeId) -> bool {
+        self.impaired.get(&node).is_some_and(|impaired| impaired.catching_up)
     }
 
     /// A group's voters, as its leader last said.

@@ -3,7 +3,7 @@
 use super::Database;
 use crate::group_health::GroupHealth;
 use trandb_cluster::PartitionId;
-use trandb_cluster::health::{Health, PartitionsHealth};
+use trandb_cluster::health::{Health, PartitionsHealth, names};
 use trandb_cluster::wire::{ClusterView, NodeView, PartitionView, Topology};
 
 impl Database {
@@ -105,8 +105,8 @@ impl Database {
         }
     }
 
-    /// The health of this node. The node is ready if it is not stopping and clients can read and write every partition
-    /// through it.
+    /// The health of this node. The node is ready if it is not stopping, its replicas have caught up, and clients can read
+    /// and write every partition through it.
     pub fn health(&self) -> Health {
         let mut reasons = Vec::new();
         if self.context.is_stopping() {
@@ -125,13 +125,21 @@ impl Database {
         let partitions = state.partitions.keys().map(|&id| (id, leaders.of(id)));
         let (partitions, lacking) = PartitionsHealth::assess(leaders.of(PartitionId::SYSTEM), partitions);
         reasons.extend(lacking);
-        reasons.extend(self.context.check_caught_up().err().map(|why| why.message));
+        let is_behind = self.context.check_caught_up().err().map(|why| why.message);
+        reasons.extend(is_behind.or_else(|| self.context.replica_health.catching_up()));
         // Others serve in place of wrong replicas.
         let mut details = self.context.alarms.texts();
         // Reads and deletes go on, and no other node would take the values.
         details.extend(self.context.no_memory().map(|why| why.message));
         details
             .extend(leaders.routes.full.iter().map(|node| format!("{node} has no memory for more values")));
+        for ((node, why), ids) in leaders.missing_replicas(&state) {
+            details.push(format!("{node} {why}: a replica is missing of {}", names(&ids)));
+        }
+        for (peer, relay) in self.context.hub.relayed() {
+            details.push(format!("{peer} cannot be reached directly: its link is relayed through {relay}"));
+        }
+        details.extend(self.context.clock_warning());
         Health { ready: reasons.is_empty(), reasons, details, partitions }
     }
 }

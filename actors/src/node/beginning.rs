@@ -2,15 +2,17 @@
 
 use super::forming::{self, Formed, Newcomer, Receptionist};
 use super::parts::Parts;
+use super::probes::Probes;
 use super::root::{self, RootArguments};
 use super::storage::Storage;
 use super::{
-    Addresses, Doors, StartError, catching_up, gateway_options, http_options, members, room, upgrade,
+    Addresses, StartError, catching_up, gateway_options, members, monitor, readiness, room, upgrade,
 };
 use crate::alarms::Alarms;
 use crate::context::{
-    ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, Routes, SignIns, SystemGroup,
-    Timestamps, Transactions, VersionFence, tell_loads, watch_memory,
+    ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,
+    Routes, SignIns, SystemGroup, Timestamps, Transactions, VersionFence, tell_loads, watch_clocks,
+    watch_memory,
 };
 use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
 use crate::gauges::Gauges;
@@ -30,7 +32,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::system::{NodeAddresses, NodeInfo};
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
-use trandb_gateway::{PostgresOptions, serve_http, serve_native, serve_postgres};
+use trandb_gateway::{HttpOptions, PostgresOptions, Startup, serve_http, serve_native, serve_postgres};
 use trandb_runtime::audit::AuditLog;
 use trandb_runtime::clock::Clock;
 use trandb_runtime::config::Config;
@@ -48,6 +50,8 @@ const SCRATCH_FREE_MIN: u64 = 1 << 30;
 /// A node that has taken its resources.
 pub(super) struct Beginning {
     pub(super) started: Instant,
+    pub(super) started_since_boot: Option<Duration>,
+    pub(super) startup: Startup,
     pub(super) config: Arc<Config>,
     pub(super) memory_bytes: Option<u64>,
     pub(super) owed_lease: Duration,
@@ -61,7 +65,7 @@ pub(super) struct Beginning {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) random: Random,
     pub(super) meter: Arc<dyn Meter>,
-    pub(super) doors: Doors,
+    pub(super) http_options: HttpOptions,
 }
 
 /// What it has become, beside its parts.
@@ -77,15 +81,20 @@ pub(super) struct Serving {
 
 impl Beginning {
     /// Finds out which node this is and starts its actors, which are among the `parts` from then on, be it that what comes
-    /// next fails.
-    pub(super) async fn go_on(self, parts: &mut Parts) -> Result<Serving, StartError> {
+    /// next fails. The `probes` are stopped when the node's own HTTP server takes over.
+    pub(super) async fn go_on(
+        self,
+        parts: &mut Parts,
+        probes: &mut Option<Probes>,
+    ) -> Result<Serving, StartError> {
         let Self { started, config, mut storage, addresses, .. } = self;
         let (hub, instance) = (parts.hub.clone(), storage.identity().instance);
         let version_fence = VersionFence::restore(hub.clone(), storage.directory().map(Into::into))?;
         let join = Some(&config.node.join).filter(|join| !join.is_empty());
         let token = join.map(|join| Token::new(join.expose()));
         let own = addresses.as_member(&config.node.group);
-        let place = Place::find(&mut storage, &hub, &self.seeds, token, own.clone()).await?;
+        let place = Place::find(&mut storage, &hub, &self.seeds, token, own.clone(), &self.startup).await?;
+        self.startup.set_reason("the node is loading its replicas".to_owned());
         hub.identify(place.me).await?;
 
         let memory = Memory::new(self.memory_bytes);
@@ -108,12 +117,15 @@ impl Beginning {
             timestamps: Timestamps::default(),
             granted: Granted::default(),
             clock: self.clock,
+            cluster_clock: ClusterClock::default(),
+            replica_health: ReplicaHealth::default(),
             random: self.random,
             engine: storage.engine(),
             turns,
             log_reader: storage.reader(),
             log_full,
             started,
+            started_since_boot: self.started_since_boot,
             owed_lease: self.owed_lease,
             checkpoint_turn: Semaphore::new(1),
             large_writes: LargeWrites::new(large::at_once(config.node.worker_threads())),
@@ -168,6 +180,9 @@ impl Beginning {
             tokio::spawn(room::watch_log(context.clone())),
             tokio::spawn(members::heed_reverted(context.clone())),
             tokio::spawn(upgrade::follow_version(context.clone())),
+            tokio::spawn(watch_clocks(context.clone())),
+            tokio::spawn(readiness::watch(context.clone())),
+            tokio::spawn(monitor::watch(context.clone())),
             tokio::spawn(tell_loads(context.clone())),
             tokio::spawn(members::catch_up(context.clone())),
             tokio::spawn(watch_memory(context.clone(), self.meter)),
@@ -180,6 +195,8 @@ impl Beginning {
         if let Some(nodes) = place.founders {
             parts.chores.push(tokio::spawn(members::found(context.clone(), nodes)));
         }
+        self.startup
+            .set_reason("the node has not caught up with the system group since it started".to_owned());
         let cluster = wait_for_cluster(&context, &failed, storage.identity().cluster).await?;
         storage.remember(place.me, cluster)?;
         hub.set_cluster(cluster);
@@ -203,16 +220,12 @@ impl Beginning {
             };
             tokio::spawn(serve_postgres(listener, backend.clone(), options, closing.clone()))
         });
+        let probes = probes.take().map(Probes::stop);
         let doors = vec![
             tokio::spawn(serve_native(self.native, backend.clone(), gateway, closing.clone())),
-            tokio::spawn(serve_http(
-                self.http,
-                backend,
-                http_options(&config, addresses.places(&config), self.doors),
-                closing.clone(),
-            )),
+            tokio::spawn(serve_http(self.http, backend, self.http_options, closing.clone())),
         ];
-        let doors = doors.into_iter().chain(postgres).collect();
+        let doors = doors.into_iter().chain(postgres).chain(probes).collect();
         tracing::info!(node = %place.me, %cluster, native = addresses.native, http = addresses.http,
             postgres = addresses.postgres, peer = addresses.peer, "the node serves");
         Ok(Serving { context, database, addresses, failed, doors, closing, storage })
@@ -237,15 +250,23 @@ impl Place {
         seeds: &[String],
         token: Option<Token>,
         own: NodeAddresses,
+        startup: &Startup,
     ) -> Result<Self, StartError> {
         let identity = *storage.identity();
         let instance = identity.instance;
+        let expected = match identity.node.and(identity.cluster) {
+            Some(_) => storage.expected_system().await?,
+            None => None,
+        };
+        // Where there are users, metrics need a sign-in, which a starting node cannot check.
+        if expected.as_ref().is_none_or(|expected| expected.state.access.users.is_empty()) {
+            startup.allow_monitoring();
+        }
         if let (Some(me), Some(cluster)) = (identity.node, identity.cluster) {
             forming::check_seeds(hub, seeds, instance, cluster).await?;
             if is_planted(Planted::PeersForgotten) {
                 return Ok(Self { me, peers: BTreeMap::new(), founders: None, expected: None });
             }
-            let expected = storage.expected_system().await?;
             if let Some(expected) = expected.filter(|expected| expected.state.cluster_id.is_some()) {
                 let system = &expected.state;
                 // A recovery from a minority was cut off before it could say this.
@@ -274,7 +295,7 @@ impl Place {
             }
             _ => {
                 let newcomer = Newcomer { instance, belongs_to, was: identity.was, token, addresses: own };
-                forming::form(hub, &newcomer, seeds).await
+                forming::form(hub, &newcomer, seeds, startup).await
             }
         };
         match formed {

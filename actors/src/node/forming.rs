@@ -2,6 +2,7 @@
 
 use super::StartError;
 use crate::context::NodeContext;
+use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -9,6 +10,7 @@ use tokio::time::Instant;
 use trandb_cluster::forming::{Decision, SeedState, decide, decide_again, normalize};
 use trandb_cluster::system::{NodeAddresses, NodeInfo, Shown};
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
+use trandb_gateway::Startup;
 use trandb_runtime::datadir::Identity;
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::peer::{Answer, Ask, HandshakeError, PeerError, PeerHub, Refusal, Token};
@@ -67,12 +69,13 @@ enum Waits {
 
 /// Asks until there is a cluster, the one that the node belongs to if it does. Never gives up: seeds may be started hours
 /// later, and so may the node be invited.
-pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String]) -> Formed {
+pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], startup: &Startup) -> Formed {
     let Newcomer { instance, belongs_to, addresses, .. } = newcomer;
     let seeds = normalize(seeds);
     let mut complained: Option<Instant> = None;
     loop {
-        let answers = futures_util::future::join_all(seeds.iter().map(|seed| discover(hub, seed))).await;
+        let replies = join_all(seeds.iter().map(|seed| hub.ask(seed, Ask::Discover))).await;
+        let answers: Vec<SeedState> = replies.iter().map(seed_state).collect();
         let decision = match belongs_to {
             Some(cluster) => decide_again(*cluster, &seeds, &answers),
             None => decide(*instance, &seeds, &answers),
@@ -96,8 +99,18 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String]) -
                 Ok(formed) => return formed,
                 Err(waits) => waits,
             },
-            Decision::Wait(why) => Waits::Soon(why),
+            Decision::Wait(why) => {
+                let failures = replies.iter().filter_map(|reply| reply.as_ref().err()).map(explain);
+                Waits::Soon(std::iter::once(why).chain(failures).collect::<Vec<_>>().join("; "))
+            }
         };
+        startup.set_reason(match &waits {
+            Waits::Soon(why) => format!("the node is waiting for a cluster: {why}"),
+            // The advice names addresses and the data directory, and /readyz needs no sign-in.
+            Waits::Uninvited(_) => {
+                "the node is waiting for an invitation: its log says how to invite it".to_owned()
+            }
+        });
         let complains = complained.is_none_or(|at| at.elapsed() >= COMPLAIN);
         if complains {
             complained = Some(Instant::now());
@@ -136,7 +149,7 @@ pub(super) async fn check_seeds(
     let deadline = Instant::now() + VOUCH_MAX;
     loop {
         let asked = seeds.iter().map(|seed| seen_at(hub, seed, instance));
-        let seen = futures_util::future::join_all(asked).await;
+        let seen = join_all(asked).await;
         let other = seeds.iter().zip(&seen).find(|(_, seen)| **seen == Seen::OtherCluster);
         let Some((seed, _)) = other.filter(|_| !seen.contains(&Seen::SameCluster)) else { return Ok(()) };
         if Instant::now() >= deadline {
@@ -175,25 +188,63 @@ async fn seen_at(hub: &PeerHub, seed: &str, me: InstanceId) -> Seen {
     }
 }
 
-async fn discover(hub: &PeerHub, seed: &str) -> SeedState {
-    match hub.ask(seed, Ask::Discover).await {
-        Ok(Answer::Discovered { cluster: Some(cluster), .. }) => SeedState::Member { cluster },
-        Ok(Answer::Discovered { rejoins: Some(cluster), .. }) => SeedState::Rejoins { cluster },
-        Ok(Answer::Discovered { instance, seeds, .. }) => SeedState::Fresh { instance, seeds },
+fn seed_state(reply: &Result<Answer, PeerError>) -> SeedState {
+    match reply {
+        &Ok(Answer::Discovered { cluster: Some(cluster), .. }) => SeedState::Member { cluster },
+        &Ok(Answer::Discovered { rejoins: Some(cluster), .. }) => SeedState::Rejoins { cluster },
+        Ok(Answer::Discovered { instance, seeds, .. }) => {
+            SeedState::Fresh { instance: *instance, seeds: seeds.clone() }
+        }
         Ok(_) | Err(_) => SeedState::Silent,
     }
+}
+
+/// Why a seed gave no answer.
+fn explain(error: &PeerError) -> String {
+    use HandshakeError::{Closed, FrameTooLarge, Io, Malformed};
+    match error {
+        PeerError::Handshake { addr, reason: Closed | FrameTooLarge { .. } | Io(_) | Malformed } => {
+            format!(
+                "{addr} does not speak the peer protocol: --seeds takes peer ports, not native or HTTP ports"
+            )
+        }
+        other => other.to_string(),
+    }
+}
+
+/// The spelling under which the cluster lists this node's peer address, if it differs from the advertised one.
+///
+/// Admission compares addresses as text, since applying an entry cannot resolve names. Under another spelling this node would be
+/// added beside the founder or lost member that it is meant to be, which would remain a voter. So it contacts the members'
+/// addresses to see whether one of them leads back to it. It reports its advertised address once it is a member.
+async fn listed_address(hub: &PeerHub, seed: &str, newcomer: &Newcomer) -> Result<Option<String>, Waits> {
+    let reply = hub.ask(seed, Ask::Discover).await.map_err(|error| Waits::Soon(error.to_string()))?;
+    let Answer::Discovered { members, .. } = reply else { return Ok(None) };
+    let listed: Vec<String> = members.into_values().map(|addresses| addresses.peer).collect();
+    if listed.contains(&newcomer.addresses.peer) {
+        return Ok(None);
+    }
+
+    let replies = join_all(listed.iter().map(|address| hub.ask(address, Ask::Discover))).await;
+    let is_this_node = |reply: &Result<Answer, PeerError>| matches!(reply, Ok(Answer::Discovered { instance, .. }) if *instance == newcomer.instance);
+    Ok(listed.into_iter().zip(&replies).find(|(_, reply)| is_this_node(reply)).map(|(address, _)| address))
 }
 
 /// Asks to be taken in, led on from node to node until the leader of the system group answers.
 async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed, Waits> {
     /// Nodes that may send us on before we begin anew: a leader may move while we look for it.
     const HOPS_MAX: usize = 4;
+    let mut addresses = newcomer.addresses.clone();
+    if let Some(listed) = listed_address(hub, &seed, newcomer).await? {
+        addresses.peer = listed;
+    }
+
     let mut at = seed;
     for _ in 0..HOPS_MAX {
         let ask = Ask::Join {
             instance: newcomer.instance,
             node: NodeId(0),
-            addresses: newcomer.addresses.clone(),
+            addresses: addresses.clone(),
             token: newcomer.token.clone(),
             was: newcomer.was,
         };

@@ -92,7 +92,16 @@ fn how_to_invite(context: &NodeContext, system: &SystemState, instance: Instance
     if system.nodes.values().any(|info| info.instance == instance) {
         return format!("{why}. A node with an empty data directory can be invited: {invite}");
     }
-    format!("{why}. To let it in: {invite} {instance}")
+    let advice = format!("{why}. To let it in: {invite} {instance}");
+    // An invitation adds a member, so the founder would remain a voter that never votes.
+    match system.members().find(|(_, info)| info.instance == InstanceId::default()) {
+        Some((founder, NodeInfo { addresses: NodeAddresses { peer, .. }, .. })) => format!(
+            "{why}. The founder {founder} has never started. If this node is meant to be {founder}, start it so that {peer} \
+            reaches it, and do not invite it. If {founder} will never start: trandb --addr {native} cluster remove {founder}. \
+            To add this node as a further member: {invite} {instance}"
+        ),
+        None => advice,
+    }
 }
 
 /// Proposes the cluster's first command for as long as it has no name. Every founder does; the first wins.

@@ -7,8 +7,8 @@
 //!                                                             └ seeds: ask them, found or join
 //! ```
 //!
-//! Every resource is taken before anything is promised: a port or directory in use is refused with its own
-//! exit code, and nothing is left behind.
+//! HTTP probes are answered from the moment the port is bound. Every resource is taken before anything is promised: a port or
+//! directory in use is refused with its own exit code, and nothing is left behind.
 
 mod beginning;
 mod catching_up;
@@ -18,10 +18,13 @@ mod handover;
 #[cfg(test)]
 mod leftover_tests;
 mod members;
+mod monitor;
 mod options;
 mod parts;
+mod probes;
 #[cfg(test)]
 mod read_only_tests;
+mod readiness;
 mod recovery;
 mod room;
 #[cfg(test)]
@@ -46,6 +49,7 @@ use beginning::{Beginning, Serving};
 use forming::Receptionist;
 use futures_util::future::BoxFuture;
 use parts::Parts;
+use probes::Probes;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Storage;
@@ -56,7 +60,7 @@ use tokio_util::sync::CancellationToken;
 use trandb_cluster::NodeId;
 use trandb_cluster::forming::normalize;
 use trandb_cluster::system::{LEVEL, NodeAddresses};
-use trandb_gateway::{Admission, GatewayOptions, HttpOptions};
+use trandb_gateway::{Admission, GatewayOptions, HttpOptions, Startup};
 use trandb_runtime::config::Config;
 use trandb_runtime::net::Listener;
 use trandb_runtime::peer::{PeerHub, PeerOptions};
@@ -124,7 +128,7 @@ pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<RunningNode, Sta
 }
 
 async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
-    let started = Instant::now();
+    let (started, started_since_boot) = (Instant::now(), options.clock.since_boot());
     let config = Arc::new(options.config);
     let memory_bytes = config.memory.limit.of(options.memory_bytes);
     let mut storage =
@@ -153,6 +157,7 @@ async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
         PeerHub::start(PeerOptions {
             net: nets.peers,
             listener: peer,
+            clock: options.clock.clone(),
             random: options.random.clone(),
             node: None,
             cluster: storage.identity().cluster,
@@ -175,8 +180,14 @@ async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
         .await?
     };
     let mut parts = Parts::new(hub, storage.engine());
+    let startup = Startup::new("the node is starting".to_owned());
+    let http_options = http_options(&config, addresses.places(&config), options.doors);
+    let (probes, http) = Probes::start(http, startup.clone(), http_options.clone());
+    let mut probes = Some(probes);
     let beginning = Beginning {
         started,
+        started_since_boot,
+        startup,
         config,
         memory_bytes,
         owed_lease,
@@ -190,9 +201,9 @@ async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
         clock: options.clock,
         random: options.random,
         meter: options.meter,
-        doors: options.doors,
+        http_options,
     };
-    match beginning.go_on(&mut parts).await {
+    match beginning.go_on(&mut parts, &mut probes).await {
         Ok(Serving { context, database, addresses, failed, doors, closing, storage }) => {
             // Once for a cluster: to its first node, when its directory is new.
             if identity.cluster.is_none() && context.node == NodeId(1) && context.config.tls.is_on() {
@@ -207,6 +218,10 @@ async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
         }
         Err(error) => {
             parts.end().await;
+            if let Some(probes) = probes {
+                // The next attempt needs the port. A server that panicked has released it.
+                let _ = probes.stop().await;
+            }
             Err(error)
         }
     }

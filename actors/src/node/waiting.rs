@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use trandb_gateway::{HttpOptions, serve_waiting};
+use trandb_gateway::{HttpOptions, Startup, serve_waiting};
 use trandb_runtime::datadir::is_read_only;
 use trandb_runtime::disk::{has_room, lacks_room};
 use trandb_runtime::net::Net;
@@ -94,7 +94,9 @@ impl Lobby {
         let closing = CancellationToken::new();
         // Also when this is dropped.
         let close = closing.clone().drop_guard();
-        let door = tokio::spawn(serve_waiting(listener, why, self.http.clone(), closing));
+        let startup = Startup::new(why);
+        startup.allow_monitoring();
+        let door = tokio::spawn(serve_waiting(listener, startup, self.http.clone(), closing));
         while !self.takes_writes() {
             tokio::time::sleep(LOOK).await;
         }

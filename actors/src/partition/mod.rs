@@ -283,7 +283,8 @@ impl Partition {
             let group = core.group();
             let applied = group.applied().index;
             let lag = group.last().index.saturating_sub(applied);
-            gauges.raft(id, group.term(), group.leads(), applied, lag);
+            let leads = group.leads() && !group.is_cut_off(self.context.now());
+            gauges.raft(id, group.term(), leads, applied, lag);
             let load = (state.live_keys(), state.live_bytes(), state.log_measure());
             (load, state.usage().clone(), applied)
         });

@@ -305,7 +305,7 @@ impl Replicas {
         replica.journal.drop_group().await?;
         self.context.engine.run(move |engine| crate::partition::forget(engine, id)).await?;
         self.context.alarms.end_all(id, |_| true);
-        self.context.gauges.partition(id, 0, 0, 0, 0);
+        self.context.gauges.retire(id);
         let routes = self.context.routes.borrow();
         let (node, leader, voters) = (self.context.node, routes.leader(id), routes.voters(id));
         tracing::info!(partition = %id, %node, ?leader, ?voters, "the replica has left this node");

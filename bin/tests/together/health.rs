@@ -1,6 +1,6 @@
 //! What nodes say of their health, beside what they really do.
 
-use crate::harness::{Cluster, Node, eventually, trandb};
+use crate::harness::{Cluster, Node, Ports, eventually, request, trandb};
 use trandb_cluster::health::Health;
 
 /// Waits until the node says that it is not ready, and for this reason.
@@ -14,6 +14,13 @@ fn wait_unready(node: &Node, why: &str) -> Health {
             false => Err(answer.text()),
         }
     })
+}
+
+fn wait_metric(node: &Node, name: &str, value: f64) {
+    eventually(name, || match node.metric(name, &[]) {
+        found if found == value && !node.samples(name).is_empty() => Ok(()),
+        found => Err(found),
+    });
 }
 
 fn stop(node: &mut Node) {
@@ -41,6 +48,11 @@ fn the_last_node_of_three_that_were_stopped_in_order_is_not_ready() {
     assert_eq!(code, 69, "{out}{error}");
     assert!(out.starts_with("unhealthy\n") && out.contains("nothing: p1 p2 p3 p4\n"), "{out}");
     assert!(error.contains("no majority of the replicas"), "{error}");
+    for (name, value) in
+        [("trandb_ready", 0.0), ("trandb_partitions_unavailable", 4.0), ("trandb_raft_is_leader", 0.0)]
+    {
+        wait_metric(last, name, value);
+    }
 
     cluster.nodes[1].restart();
     eventually("a majority that is healthy", || match trandb(&cluster.nodes[0].ports.native, &["health"]) {
@@ -70,4 +82,95 @@ fn partitions_that_keep_their_majority_answer_reads_without_the_system_group() {
     let read = answers("GET", b"");
     assert!(read > 0 && read < KEYS, "{read} of {KEYS} keys were read");
     assert_eq!(answers("PUT", b"w"), 0, "of {KEYS} keys");
+}
+
+#[test]
+fn a_missing_node_is_reported_and_is_ready_again_only_with_all_that_it_missed() {
+    let mut cluster = Cluster::start(3, &["--partitions", "2"]);
+    let id = cluster.nodes[2].view().answered_by;
+    stop(&mut cluster.nodes[2]);
+    let first = &cluster.nodes[0];
+    wait_metric(first, "trandb_partitions_under_replicated", 3.0);
+    let health = first.http("GET", "/readyz", &[], b"");
+    assert_eq!(health.status, 200);
+    assert_eq!(health.json()["details"][0], format!("{id} is down: a replica is missing of p0, p1, p2"));
+
+    let value = vec![7; 1 << 20];
+    for key in 0..24 {
+        assert_eq!(first.http("PUT", &format!("/keys/k{key}"), &[], &value).status, 200);
+    }
+    cluster.nodes[2].restart();
+    // The other replicas cannot help any more, so whatever the node holds from now on, it held when it was ready.
+    cluster.nodes[0].kill9();
+    cluster.nodes[1].kill9();
+    wait_metric(&cluster.nodes[2], "trandb_partition_keys", 24.0);
+}
+
+#[test]
+fn a_node_that_replaces_a_lost_one_is_ready_only_when_it_votes() {
+    let mut cluster = Cluster::start(3, &["--partitions", "4"]);
+    let invitation = cluster.invite();
+    let node = &mut cluster.nodes[2];
+    node.kill9();
+    node.wipe();
+    // The cluster lists its address under another spelling.
+    node.restart_with(&[&invitation[0], &invitation[1], "--advertise", "LocalHost"]);
+    node.wait_ready();
+    let view = node.view();
+    assert_eq!(view.nodes.iter().filter(|node| node.state != "removed").count(), 3, "{view:?}");
+    assert!(view.partitions.iter().all(|group| group.voters.contains(&view.answered_by)), "{view:?}");
+}
+
+#[test]
+fn founders_answer_probes_while_they_wait_and_are_recognized_under_another_spelling() {
+    let (folder, ports) = (tempfile::tempdir().expect("a folder"), Ports::free(3));
+    let seeds: Vec<String> = ports.iter().map(|ports| ports.peer.replace("127.0.0.1", "localhost")).collect();
+    let arguments = ["--seeds".to_owned(), seeds.join(",")];
+    let mut ports = ports.into_iter();
+    let mut start = |name| Node::start(&folder.path().join(name), ports.next().expect("three"), &arguments);
+
+    let mut first = start("first");
+    eventually("an open port", || request(&first.ports.http, "GET", "/healthz", &[], b""));
+    let health = wait_unready(&first, "the node is waiting for a cluster: 1 of 3 seeds");
+    assert!(health.reasons[0].contains(&format!("cannot connect to {}", seeds[2])), "{health:?}");
+    assert_eq!(first.http_once("GET", "/healthz", &[], b"").status, 200);
+    assert_eq!(first.metric("trandb_build_info", &[]), 1.0);
+
+    let mut second = start("second");
+    first.wait_ready();
+    second.wait_ready();
+    let mut late = start("late");
+    late.wait_ready();
+    let view = late.view();
+    assert_eq!(view.nodes.len(), 3, "{view:?}");
+    assert!(view.partitions.iter().all(|group| group.voters.contains(&view.answered_by)), "{view:?}");
+    for node in [&first, &second, &late] {
+        assert!(!node.log().contains("another node lives"), "{}", node.log());
+    }
+}
+
+#[test]
+fn a_seed_that_is_a_client_port_is_named_as_such() {
+    let cluster = Cluster::start(1, &[]);
+    let (folder, other) = (tempfile::tempdir().expect("a folder"), &cluster.nodes[0].ports);
+    let arguments = ["--seeds".to_owned(), format!("{},{}", other.native, other.http)];
+    let node = Node::start(folder.path(), Ports::free(1).remove(0), &arguments);
+    for seed in [&other.native, &other.http] {
+        node.wait_logged(&format!("{seed} does not speak the peer protocol"));
+    }
+}
+
+#[test]
+fn the_metrics_of_a_dropped_partition_are_no_longer_exported() {
+    let cluster = Cluster::start(1, &["--partitions", "2"]);
+    let node = &cluster.nodes[0];
+    let (code, _, error) = trandb(&node.ports.native, &["keyspace", "create", "own", "--replicas", "1"]);
+    assert_eq!(code, 0, "{error}");
+    eventually("more groups", || match node.samples("trandb_raft_term").len() {
+        4.. => Ok(()),
+        groups => Err(groups),
+    });
+    assert_eq!(trandb(&node.ports.native, &["keyspace", "drop", "own", "--yes"]).0, 0);
+    wait_metric(node, "trandb_raft_is_leader", 3.0);
+    assert_eq!(node.samples("trandb_partition_keys").len(), 2);
 }

@@ -39,7 +39,7 @@ use super::listen::{BoxedStream, Listener};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
 use super::rules;
-use super::waiting::Waiting;
+use super::waiting::Startup;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -198,14 +198,14 @@ pub fn serve_http(
     Box::pin(serve(listener, backend, options, shutdown))
 }
 
-/// The same while there is no database: `/readyz` and all that is asked of keys say `why`.
+/// The same while there is no database: `/readyz` and all that is asked of keys say why.
 pub fn serve_waiting(
     listener: Box<dyn Listener>,
-    why: String,
+    startup: Startup,
     options: HttpOptions,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(serve(listener, Arc::new(Waiting { why }), options, shutdown))
+    Box::pin(serve(listener, Arc::new(startup), options, shutdown))
 }
 
 async fn serve(

@@ -135,9 +135,37 @@ pub const METRICS: &[Metric] = &[
         "Keys of the keyspace in the partitions that this node leads.",
     ),
     row("trandb_keyspace_bytes", Gauge, &["keyspace"], "Bytes of these and of their values."),
+    // Health, as `/readyz` reports it.
+    row("trandb_ready", Gauge, &[], "1 while the node is ready."),
+    row("trandb_partitions_unavailable", Gauge, &[], "Partitions that serve nothing through this node."),
+    row(
+        "trandb_partitions_read_only",
+        Gauge,
+        &[],
+        "Partitions that serve only reads of single keys through this node.",
+    ),
+    row(
+        "trandb_partitions_stalled",
+        Gauge,
+        &[],
+        "Groups whose leader hears from a majority but commits nothing.",
+    ),
+    row(
+        "trandb_partitions_under_replicated",
+        Gauge,
+        &[],
+        "Groups with a replica on a node that is down, removed or catching up.",
+    ),
+    row(
+        "trandb_clock_offset_seconds",
+        Gauge,
+        &[],
+        "How far this node's clock is ahead of the cluster's time.",
+    ),
     // Consensus, per group with a replica here.
+    row("trandb_replica_hosted", Gauge, &["partition"], "1 for each group with a replica on this node."),
     row("trandb_raft_term", Gauge, &["partition"], "Current term."),
-    row("trandb_raft_is_leader", Gauge, &["partition"], "1 where this node leads."),
+    row("trandb_raft_is_leader", Gauge, &["partition"], "1 where this node leads and hears from a majority."),
     row("trandb_raft_applied_index", Gauge, &["partition"], "Last log index applied."),
     row("trandb_raft_lag_entries", Gauge, &["partition"], "Log entries known and not yet applied here."),
     row("trandb_raft_elections_total", Counter, &["partition"], "Elections that this node stood for."),
@@ -270,6 +298,13 @@ pub const METRICS: &[Metric] = &[
         &["peer"],
         "Frames sent to the peer; one carries all that gathers within a moment.",
     ),
+    row("trandb_peer_relayed", Gauge, &["peer"], "1 while this node dials the peer through a third node."),
+    row(
+        "trandb_peer_round_trip_seconds",
+        Gauge,
+        &["peer"],
+        "A time that few round trips to the peer exceed.",
+    ),
     row("trandb_peer_calls_in_flight", Gauge, &["peer"], "Calls waiting for the peer's answer."),
     row("trandb_peer_bytes_in_flight", Gauge, &["peer"], "Bytes of calls waiting for the peer's answer."),
     row("trandb_peer_rpc_seconds", SECONDS, &["peer"], "Time of a call to the peer."),
@@ -356,7 +391,8 @@ impl Metrics {
             metrics::gauge!("trandb_process_max_fds").set(usage.max_fds as f64);
             metrics::gauge!("trandb_process_threads").set(usage.threads as f64);
         }
-        self.handle.render() + &usage.map(|usage| usage.render()).unwrap_or_default()
+        super::retired::without_retired(self.handle.render())
+            + &usage.map(|usage| usage.render()).unwrap_or_default()
     }
 
     /// Folds observations into buckets again and again; without it they pile up until somebody renders. Never

@@ -1,0 +1,61 @@
+//! Detects stalled groups, and exports what `/readyz` reports as gauges.
+
+use crate::context::NodeContext;
+use crate::database::Database;
+use crate::group_health::GroupHealth;
+use crate::mailboxes::RouterMessage;
+use metrics::gauge;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_cluster::PartitionId;
+use trandb_cluster::health::{Stalls, names};
+
+/// Between two samples.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Runs until the node stops.
+pub(super) async fn watch(context: Arc<NodeContext>) {
+    let database = Database::new(context.clone());
+    let mut stalls = Stalls::default();
+    loop {
+        let stalled = stalls.observe(context.uptime_ms(), waiting_groups(&context));
+        let ids: Vec<PartitionId> = stalled.iter().copied().collect();
+        if context.replica_health.set_stalled(stalled) {
+            context.tell_router(RouterMessage::Publish);
+            if !ids.is_empty() {
+                tracing::warn!(partitions = names(&ids), "replication is stalled");
+            }
+        }
+        export(&context, &database);
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// The applied index of each group that this node leads, hears a majority of, and has unapplied entries for.
+fn waiting_groups(context: &NodeContext) -> Vec<(PartitionId, u64)> {
+    let local = context.local.load_full();
+    let waiting = |id| {
+        let applied = context.with_group(id, |group| {
+            let applied = group.applied().index;
+            (group.leads() && !group.is_cut_off(context.now()) && group.last().index > applied)
+                .then_some(applied)
+        });
+        Some((id, applied??))
+    };
+    std::iter::once(PartitionId::SYSTEM).chain(local.keys().copied()).filter_map(waiting).collect()
+}
+
+fn export(context: &NodeContext, database: &Database) {
+    let health = database.health();
+    gauge!("trandb_ready").set(u8::from(health.ready));
+    gauge!("trandb_partitions_unavailable").set(health.partitions.nothing);
+    gauge!("trandb_partitions_read_only").set(health.partitions.reads_only);
+
+    let (groups, state) = (GroupHealth::now(context), context.system());
+    let all = std::iter::once(PartitionId::SYSTEM).chain(state.partitions.keys().copied());
+    let stalled = all.filter(|&id| groups.of(id).is_some_and(|leader| leader.is_stalled)).count();
+    gauge!("trandb_partitions_stalled").set(stalled as f64);
+    let incomplete: BTreeSet<PartitionId> = groups.missing_replicas(&state).into_values().flatten().collect();
+    gauge!("trandb_partitions_under_replicated").set(incomplete.len() as f64);
+}
