@@ -5,9 +5,8 @@ use crate::config::JwtConfig;
 use crate::fetch::fetch;
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// How often the file is looked at, while anybody signs in.
@@ -15,6 +14,12 @@ const LOOK: Duration = Duration::from_secs(1);
 
 /// After this time keys are fetched again: the issuer may have withdrawn one.
 const OLD: Duration = Duration::from_secs(15 * 60);
+
+/// How long a token waits for keys that are merely old to be fetched again. Then it is checked against the old ones.
+const REFRESH_WAIT: Duration = Duration::from_millis(500);
+
+/// How long fetched keys are trusted while the issuer cannot be reached. Then all of its tokens are refused.
+const TRUSTED: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Pause between two fetches, however many tokens are shown that no known key has signed.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -40,8 +45,9 @@ enum Source {
 /// See the [module](self).
 pub(super) struct Keys {
     source: Source,
-    // Held while keys are fetched: whoever needs them waits for the same answer.
     state: Mutex<State>,
+    /// Held during a fetch, so that tokens of unknown keys wait for the same answer.
+    fetching: tokio::sync::Mutex<()>,
 }
 
 struct State {
@@ -92,55 +98,86 @@ impl Keys {
             state.keys = read(&config.keys_file).map_err(|error| format!("jwt.keys_file: {error}"))?;
             Source::File(config.keys_file.clone())
         };
-        Ok(Self { source, state: Mutex::new(state) })
+        Ok(Self { source, state: Mutex::new(state), fetching: tokio::sync::Mutex::new(()) })
     }
 
-    /// The keys as they are now, and why there are no newer ones, if there should be.
-    pub(super) async fn now(&self) -> (Arc<[Key]>, Option<String>) {
-        self.not_older_than(OLD).await
+    /// The current keys, and the error of the last fetch if it failed.
+    pub(super) async fn now(self: &Arc<Self>) -> (Arc<[Key]>, Option<String>) {
+        if let Source::File(path) = &self.source {
+            self.reload(path);
+        } else if is_past(self.fetched(), OLD) {
+            let keys = self.clone();
+            let refresh = tokio::spawn(async move { keys.fetch_if_older_than(OLD).await });
+            // The fetch goes on after the timeout.
+            let _ = tokio::time::timeout(REFRESH_WAIT, refresh).await;
+        }
+        self.trusted()
     }
 
     /// The same, after a token that none of them has signed: there may be a new one.
     pub(super) async fn again(&self) -> (Arc<[Key]>, Option<String>) {
-        self.not_older_than(PAUSE).await
+        self.fetch_if_older_than(PAUSE).await;
+        self.trusted()
     }
 
-    async fn not_older_than(&self, age: Duration) -> (Arc<[Key]>, Option<String>) {
-        let mut state = self.state.lock().await;
-        let is_past =
-            |time: Option<Instant>, pause: Duration| time.is_none_or(|time| time.elapsed() >= pause);
-        match &self.source {
-            Source::File(path) if is_past(state.asked, LOOK) => {
-                state.asked = Some(Instant::now());
-                let written = written(path);
-                if written != state.written {
-                    match read(path) {
-                        Ok(keys) => (state.keys, state.written) = (keys, written),
-                        Err(error) => {
-                            tracing::warn!(error, "jwt.keys_file cannot be used; the old keys are kept");
-                        }
-                    }
-                }
-            }
-            Source::Issuer(issuer) if is_past(state.got, age) && is_past(state.asked, PAUSE) => {
-                // Said before the answer is there, so that whoever gives up meanwhile does not make others ask at once.
-                state.asked = Some(Instant::now());
-                match ask(issuer).await {
-                    Ok(keys) => {
-                        (state.keys, state.got, state.problem) = (keys, Some(Instant::now()), None);
-                    }
-                    Err(error) => {
-                        tracing::warn!(
-                            issuer,
-                            error,
-                            "the issuer's keys cannot be fetched; old ones are kept"
-                        );
-                        state.problem = Some(error);
-                    }
-                }
-            }
-            _ => {}
-        }
-        (state.keys.clone(), state.problem.clone())
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    fn fetched(&self) -> Option<Instant> {
+        self.state().got
+    }
+
+    fn trusted(&self) -> (Arc<[Key]>, Option<String>) {
+        let state = self.state();
+        let has_expired = matches!(self.source, Source::Issuer(_)) && is_past(state.got, TRUSTED);
+        (if has_expired { Arc::new([]) } else { state.keys.clone() }, state.problem.clone())
+    }
+
+    fn reload(&self, path: &Path) {
+        let mut state = self.state();
+        if !is_past(state.asked, LOOK) {
+            return;
+        }
+        state.asked = Some(Instant::now());
+
+        let written = written(path);
+        if written != state.written {
+            match read(path) {
+                Ok(keys) => (state.keys, state.written) = (keys, written),
+                Err(error) => tracing::warn!(error, "jwt.keys_file cannot be used; the old keys are kept"),
+            }
+        }
+    }
+
+    async fn fetch_if_older_than(&self, age: Duration) {
+        let Source::Issuer(issuer) = &self.source else { return };
+        let _turn = self.fetching.lock().await;
+        {
+            let mut state = self.state();
+            if !is_past(state.got, age) || !is_past(state.asked, PAUSE) {
+                return;
+            }
+            // Set first, so that a caller who gives up does not make the next one ask at once.
+            state.asked = Some(Instant::now());
+        }
+
+        let answer = ask(issuer).await;
+        let mut state = self.state();
+        match answer {
+            Ok(keys) => (state.keys, state.got, state.problem) = (keys, Some(Instant::now()), None),
+            Err(error) => {
+                tracing::warn!(
+                    issuer,
+                    error,
+                    "the issuer's keys cannot be fetched; old ones are kept for a day"
+                );
+                state.problem = Some(error);
+            }
+        }
+    }
+}
+
+fn is_past(time: Option<Instant>, pause: Duration) -> bool {
+    time.is_none_or(|time| time.elapsed() >= pause)
 }

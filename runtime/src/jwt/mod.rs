@@ -107,7 +107,12 @@ impl Issuer {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(format!("it has {} bytes, the limit is {TOKEN_BYTES_MAX}", token.len()));
         }
+        let fields: Map<String, Value> = parse(header).ok_or("its header cannot be read")?;
         let header: Header = parse(header).ok_or("its header cannot be read")?;
+        // RFC 7515, 4.1.11: extensions that are listed there must be understood, and none is.
+        if fields.contains_key("crit") {
+            return Err("its header has critical extensions, which are not supported".to_owned());
+        }
         let signature = decode(signature).ok_or("its signature cannot be read")?;
         let is_signed =
             |keys: &[Key]| keys.iter().any(|key| key.has_signed(&header, text.as_bytes(), &signature));

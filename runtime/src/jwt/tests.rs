@@ -89,6 +89,7 @@ async fn tokens_of_the_issuer_say_who_it_is() {
     }
     for header in [
         json!({ "alg": "none" }),
+        json!({ "alg": "ES256", "kid": "two", "crit": ["exp"], "exp": 1 }),
         json!({ "alg": "HS256", "kid": "three" }),
         json!({ "alg": "RS256", "kid": "two" }),
         json!({ "alg": "ES256", "kid": "one" }),
@@ -161,11 +162,7 @@ async fn keys_are_fetched_from_the_issuer() {
         let discovery = json!({ "issuer": issuer, "jwks_uri": format!("{address}/keys") });
         json!({ "/login/.well-known/openid-configuration": discovery, "/login/keys": keys })
     };
-    let later = async || {
-        tokio::time::pause();
-        tokio::time::advance(Duration::from_secs(10)).await;
-        tokio::time::resume();
-    };
+    let later = async || advance(Duration::from_secs(10)).await;
     pages.send_replace(described("https://other.example.org", &set));
     assert!(
         issuer.check(&token, 0).await.is_err_and(|why| why.contains("404")),
@@ -181,6 +178,49 @@ async fn keys_are_fetched_from_the_issuer() {
     pages.send_replace(described(&address, &set));
     later().await;
     assert_eq!(issuer.check(&token, 0).await.expect("signed").user, "bob");
+
+    // While fetches fail, the keys are trusted for a day.
+    pages.send_replace(json!({}));
+    advance(Duration::from_secs(23 * 3600)).await;
+    assert!(issuer.check(&token, 0).await.is_ok());
+    advance(Duration::from_secs(3600)).await;
+    assert!(issuer.check(&token, 0).await.is_err_and(|why| why.contains("cannot be fetched")));
+}
+
+async fn advance(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
+#[tokio::test]
+async fn a_hanging_issuer_does_not_delay_tokens_of_known_keys() {
+    use futures_util::FutureExt;
+    let folder = tempfile::tempdir().expect("a folder");
+    let (_, sign) = issuer(folder.path());
+    let set: Value =
+        serde_json::from_slice(&std::fs::read(folder.path().join("keys.json")).expect("keys")).expect("JSON");
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    listener.set_nonblocking(true).expect("is set");
+    let address = format!("http://{}", listener.local_addr().expect("bound"));
+    let discovery = json!({ "issuer": address, "jwks_uri": format!("{address}/keys") });
+    let (_pages, current) =
+        watch::channel(json!({ "/.well-known/openid-configuration": discovery, "/keys": set }));
+    let accepting = TcpListener::from_std(listener.try_clone().expect("a copy")).expect("a listener");
+    let server = tokio::spawn(serve(accepting, current));
+
+    let config = JwtConfig { issuer: address.clone(), audience: "trandb".to_owned(), ..JwtConfig::default() };
+    let issuer = Issuer::open(&config).expect("opens").expect("configured");
+    let claims = json!({ "iss": address, "aud": "trandb", "sub": "bob", "exp": 100 });
+    let [known, unknown] = ["two", "new"].map(|kid| sign(&json!({ "alg": "ES256", "kid": kid }), &claims));
+    assert!(issuer.check(&known, 0).await.is_ok());
+
+    // The port stays open, and nobody answers.
+    server.abort();
+    advance(Duration::from_secs(10)).await;
+    let mut waiting = std::pin::pin!(issuer.check(&unknown, 0));
+    assert!(waiting.as_mut().now_or_never().is_none(), "it asks the issuer");
+    assert!(issuer.check(&known, 0).now_or_never().is_some_and(|checked| checked.is_ok()));
 }
 
 #[tokio::test]
