@@ -51,7 +51,7 @@ pub(crate) struct UserSettings {
     /// issuer that the nodes know (jwt.issuer).
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     external: Option<bool>,
-    /// Operations that it may ask of one node in a second; 0 for no limit. If one limit is given, those that are not are lifted.
+    /// Operations that it may ask of one node in a second; 0 lifts this limit, as it does the others.
     #[arg(long, value_name = "N")]
     requests_per_second: Option<u64>,
     /// Bytes of keys and values, written and read, at one node in a second: 10MiB, or bytes.
@@ -132,17 +132,20 @@ pub(super) fn read_secret(path: &std::path::Path) -> Result<String, Failure> {
 }
 
 impl UserSettings {
-    fn into_request(self, name: String) -> Result<AccessRequest, Failure> {
+    fn into_request(self, name: String, old: UserLimits) -> Result<AccessRequest, Failure> {
         let password = self.new_password_file.map(|path| read_secret(&path).map(Hidden)).transpose()?;
         let are_given = self.requests_per_second.is_some()
             || self.bytes_per_second.is_some()
             || self.connections.is_some()
             || self.memory.is_some();
         let limits = are_given.then(|| UserLimits {
-            requests_per_second: self.requests_per_second.filter(|&limit| limit > 0),
-            bytes_per_second: self.bytes_per_second.filter(|&limit| limit > 0),
-            connections: self.connections.filter(|&limit| limit > 0),
-            memory_bytes: self.memory.filter(|&limit| limit > 0),
+            requests_per_second: self
+                .requests_per_second
+                .or(old.requests_per_second)
+                .filter(|&limit| limit > 0),
+            bytes_per_second: self.bytes_per_second.or(old.bytes_per_second).filter(|&limit| limit > 0),
+            connections: self.connections.or(old.connections).filter(|&limit| limit > 0),
+            memory_bytes: self.memory.or(old.memory_bytes).filter(|&limit| limit > 0),
         });
         Ok(AccessRequest::PutUser { name, password, roles: self.roles, external: self.external, limits })
     }
@@ -211,13 +214,13 @@ pub(crate) async fn user(
                     format!("there is a user {name}: `trandb user alter` changes it"),
                 ));
             }
-            settings.into_request(name)?
+            settings.into_request(name, UserLimits::default())?
         }
         UserCommand::Alter { name, settings } => {
-            if all(client).await?.users.iter().all(|user| user.name != name) {
+            let Some(user) = all(client).await?.users.into_iter().find(|user| user.name == name) else {
                 return Err(Failure::new(USAGE, format!("there is no user {name}")));
-            }
-            settings.into_request(name)?
+            };
+            settings.into_request(name, user.limits)?
         }
         UserCommand::Drop { name, confirm } => {
             confirm.ask(&format!("Remove the user {name} with all its tokens?"))?;

@@ -2,7 +2,7 @@
 
 use super::args::Global;
 use super::confirm::Confirm;
-use super::failure::{Failure, USAGE};
+use super::failure::{FAILED, Failure, USAGE};
 use super::output::Rows;
 use serde_json::{Value, json};
 use std::io::Write;
@@ -18,12 +18,15 @@ use trandb_runtime::config::MemorySize;
 pub(crate) enum Command {
     /// Make a keyspace. Where its keys lie cannot be changed later.
     Create(Create),
-    /// Give a keyspace other settings.
+    /// Change the named settings of a keyspace, and keep the others. Without any option, all settings but --audit are reset.
     Alter {
         /// Its name.
         name: String,
         #[command(flatten)]
         settings: Settings,
+        /// Settings that return to their defaults, with commas between them.
+        #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
+        reset: Vec<Setting>,
     },
     /// All keyspaces.
     List,
@@ -91,6 +94,50 @@ pub(crate) struct Settings {
     audit: bool,
 }
 
+/// A setting that `--reset` can name.
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Setting {
+    Replicas,
+    History,
+    Ttl,
+    KeysLimit,
+    MemoryLimit,
+    RequestsPerSecond,
+    BytesPerSecond,
+    Audit,
+}
+
+/// A keyspace's settings after `alter`.
+fn altered(mut old: KeyspaceSettings, named: KeyspaceSettings, reset: &[Setting]) -> KeyspaceSettings {
+    if named == KeyspaceSettings::default() && reset.is_empty() {
+        return KeyspaceSettings { audit: old.audit, directory: old.directory, ..named };
+    }
+
+    for setting in reset {
+        match setting {
+            Setting::Replicas => old.replicas = None,
+            Setting::History => old.history_ms = None,
+            Setting::Ttl => old.ttl_ms = None,
+            Setting::KeysLimit => old.keys_max = None,
+            Setting::MemoryLimit => old.bytes_max = None,
+            Setting::RequestsPerSecond => old.requests_per_second = None,
+            Setting::BytesPerSecond => old.bytes_per_second = None,
+            Setting::Audit => old.audit = false,
+        }
+    }
+    KeyspaceSettings {
+        replicas: named.replicas.or(old.replicas),
+        history_ms: named.history_ms.or(old.history_ms),
+        directory: old.directory.into_iter().chain(named.directory).collect(),
+        ttl_ms: named.ttl_ms.or(old.ttl_ms),
+        keys_max: named.keys_max.or(old.keys_max),
+        bytes_max: named.bytes_max.or(old.bytes_max),
+        requests_per_second: named.requests_per_second.or(old.requests_per_second),
+        bytes_per_second: named.bytes_per_second.or(old.bytes_per_second),
+        audit: named.audit || old.audit,
+    }
+}
+
 fn place(text: &str) -> Result<(String, String), String> {
     let (prefix, group) = text.rsplit_once('=').ok_or("a prefix, = and a group of nodes are wanted")?;
     Ok((prefix.to_owned(), group.to_owned()))
@@ -138,7 +185,14 @@ pub(crate) async fn run(
                 settings: settings.settings(),
             })
         }
-        Command::Alter { name, settings } => KeyspaceRequest::Alter { name, settings: settings.settings() },
+        Command::Alter { name, settings, reset } => {
+            let old = match client.keyspaces(KeyspaceRequest::List).await? {
+                KeyspaceResponse::List(all) => all.into_iter().find(|keyspace| keyspace.name == name),
+                _ => return Err(Failure::new(FAILED, "the node did not list its keyspaces")),
+            };
+            let old = old.map(|keyspace| keyspace.settings).unwrap_or_default();
+            KeyspaceRequest::Alter { name, settings: altered(old, settings.settings(), &reset) }
+        }
         Command::List => KeyspaceRequest::List,
         Command::Drop { name, confirm } => {
             confirm.ask(&format!("Remove the keyspace {name} with all its keys?"))?;
