@@ -57,6 +57,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
             crate::database::tell_clients(context, &announcements);
             Ok(ControlAnswer::Done)
         }
+        ControlCall::Sessions(request) => Ok(ControlAnswer::Sessions(context.sql_sessions.serve(request))),
         ControlCall::Errand(call) => {
             Ok(ControlAnswer::Errand(crate::database::serve_errand(context, call).await))
         }

@@ -245,9 +245,6 @@ pub const SQL_PREFIX: &str = "sql-";
 /// The keyspace that says which tables there are.
 pub const SQL_CATALOG: &str = "sql-catalog";
 
-/// What its keys begin with that stand for advisory locks.
-pub const SQL_LOCKS: &[u8] = b"advisory/";
-
 /// What can be changed about a keyspace.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

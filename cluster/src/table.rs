@@ -40,7 +40,10 @@ impl RoutingTable {
             lifetimes: state.lifetimes().collect(),
             limits: state.limits().collect(),
             nodes: state.members().map(|(id, info)| (id, info.clone())).collect(),
-            rules: Arc::new(Rules::new(&state.access, &state.keyspaces, &state.keyspace_settings)),
+            rules: Arc::new(
+                Rules::new(&state.access, &state.keyspaces, &state.keyspace_settings)
+                    .in_version(state.version()),
+            ),
         }
     }
 

@@ -1,13 +1,16 @@
 //! What the doors ask of the database, as a port: they are tested against a map in memory, and the node's database stands behind it
 //! in production. Calls are per batch, so a boxed future costs nothing that would show.
 
+use crate::postgres::{SessionRequest, Sessions};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
-use trandb_cluster::access::{AccessRequest, AccessResponse, Credentials, SignedIn};
+use trandb_cluster::access::{
+    AccessRequest, AccessResponse, AclChange, Credentials, Rules, SignedIn, UserId,
+};
 use trandb_cluster::health::Health;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
@@ -19,6 +22,7 @@ use trandb_cluster::wire::{
     VerifyReport,
 };
 use trandb_cluster::{ClusterId, EncodedKey, Error, KeyspaceId, NodeId, PartitionId, TxnId};
+use trandb_sql::store::Activity;
 
 /// What a request brings along.
 #[derive(Debug, Clone, Copy)]
@@ -119,6 +123,38 @@ pub trait Backend: Send + Sync + 'static {
         request: AccessRequest,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<AccessResponse, Error>>;
+    /// The same database under the internal identity of SQL, which checks privileges itself. A request then needs only a valid user,
+    /// counts against that user's limits, and may change the keyspaces of SQL. None if this database has no such identity.
+    fn for_sql(&self) -> Option<Arc<dyn Backend>> {
+        None
+    }
+    /// The current rules, and the user if its credentials are still valid.
+    fn rules_for(&self, _user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>) {
+        (Arc::default(), None)
+    }
+    /// Grants or revokes privileges on SQL objects.
+    fn change_acls(
+        &self,
+        _changes: Vec<AclChange>,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async { Err(Error::unavailable("the node has not joined its cluster yet")) })
+    }
+    /// Writes an SQL statement to the audit log, with the error if it was refused.
+    fn audit_statement(&self, _statement: &str, _refusal: Option<&Error>, _context: RequestContext) {}
+    /// The list in which this node's SQL sessions register.
+    fn sql_sessions(&self) -> Arc<Sessions> {
+        Arc::default()
+    }
+    /// Asks a node about its SQL sessions.
+    fn ask_sessions(
+        &self,
+        _node: NodeId,
+        _request: SessionRequest,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<Vec<Activity>, Error>> {
+        Box::pin(async { Err(Error::unavailable("the node has not joined its cluster yet")) })
+    }
     /// Tells clients of all nodes what one of them announces. Nodes that cannot be reached are left out.
     fn announce(
         &self,

@@ -25,6 +25,7 @@ pub use backend::{Backend, OpReply, Place, RequestContext};
 pub use http::{Admission, HttpOptions, serve_http, serve_waiting};
 pub use native::serve_native;
 pub use options::{GatewayOptions, LARGE_BYTES, REQUEST_TIMEOUT_MAX_MS};
-pub use postgres::{PostgresOptions, run_errand, serve_postgres};
+pub use postgres::{PostgresOptions, SessionRequest, Sessions, run_errand, serve_postgres};
 pub use trandb_sql::STACK_BYTES;
+pub use trandb_sql::store::Activity;
 pub use waiting::Startup;

@@ -273,6 +273,12 @@ impl SqlError {
         self
     }
 
+    /// The same without its detail, which may show values.
+    pub(crate) fn without_detail(mut self) -> Self {
+        self.0.detail = None;
+        self
+    }
+
     /// Says what to do.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {

@@ -32,6 +32,7 @@ pub mod expr;
 pub mod locks;
 pub mod parse;
 pub mod plan;
+pub mod privileges;
 pub mod schema;
 pub mod sequences;
 pub mod session;

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use trandb_cluster::access::{
-    AccessCommand, AccessRequest, AccessResponse, AccessView, Credentials, Hidden, Need, Proof, Right, Rules,
-    SignedIn, TokenView, UserId, UserView,
+    AccessCommand, AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Hidden, Need, Proof,
+    Right, Rules, SignedIn, TokenView, UserId, UserView, is_sql_keyspace,
 };
-use trandb_cluster::keyspace::KeyspaceRequest;
+use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings, SQL_PREFIX};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
-use trandb_cluster::wire::ScanRequest;
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::wire::{KeyOp, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Key};
 use trandb_gateway::Place;
-use trandb_runtime::audit::Event;
 use trandb_runtime::password;
 use trandb_runtime::peer::Token;
 
@@ -140,7 +140,13 @@ impl Database {
         context: &RequestContext,
         request: &KeyspaceRequest,
     ) -> Result<(), Error> {
+        let is_for_sql = match request {
+            KeyspaceRequest::List => false,
+            KeyspaceRequest::Make(new) => is_sql_keyspace(&new.name),
+            KeyspaceRequest::Alter { name, .. } | KeyspaceRequest::Drop { name } => is_sql_keyspace(name),
+        };
         let need = match request {
+            _ if is_for_sql && self.is_sql => return self.allow(context, &Need::SignedIn),
             KeyspaceRequest::List => Need::SignedIn,
             KeyspaceRequest::Make(_) => Need::Cluster,
             // Of one that is not there, only who operates the cluster is told so.
@@ -148,23 +154,51 @@ impl Database {
                 self.keyspace(Some(name)).map_or(Need::Cluster, Need::Keyspace)
             }
         };
-        self.allow(context, &need)
+        self.allow(context, &need)?;
+        if is_for_sql { self.allow_for_sql_keyspace(request) } else { Ok(()) }
     }
 
-    /// Tells the audit log that somebody did something, or why not.
-    pub(super) fn note(&self, context: &RequestContext, action: &str, on: &str, error: Option<&Error>) {
-        let Some(log) = &self.context.audit else { return };
-        let rules = self.rules();
-        let user = context.user.and_then(|signed| rules.about(signed.user));
-        log.note(&Event {
-            time_ms: self.context.clock.now_ms(),
-            node: self.node().to_string(),
-            from: context.from.map(|from| from.to_string()),
-            user: user.map(|(name, _)| name),
-            action,
-            on: Some(on).filter(|on| !on.is_empty()),
-            result: error.map_or("done", |error| &error.message),
-        });
+    /// An operator may audit and limit a keyspace of SQL. Anything else could lose its data.
+    fn allow_for_sql_keyspace(&self, request: &KeyspaceRequest) -> Result<(), Error> {
+        let KeyspaceRequest::Alter { name, settings } = request else {
+            return Err(Error::denied(
+                "the keyspace name belongs to SQL: only SQL statements create and drop it",
+            ));
+        };
+        let old = self.context.system().settings_of(self.keyspace(Some(name))?);
+        let harmless = KeyspaceSettings {
+            ttl_ms: old.ttl_ms.filter(|_| settings.ttl_ms.is_some()),
+            keys_max: settings.keys_max,
+            bytes_max: settings.bytes_max,
+            requests_per_second: settings.requests_per_second,
+            bytes_per_second: settings.bytes_per_second,
+            audit: settings.audit,
+            ..old
+        };
+        match *settings == harmless {
+            true => Ok(()),
+            false => {
+                Err(Error::denied("the keyspace belongs to SQL: only its limits and auditing can be changed"))
+            }
+        }
+    }
+
+    /// Whether the user may change users, roles or tokens. Through SQL, a user who signed in with a password may replace it.
+    pub(super) fn allow_access(
+        &self,
+        context: &RequestContext,
+        request: &AccessRequest,
+    ) -> Result<(), Error> {
+        let rules = self.current_rules()?;
+        let user = self.user(&rules, context);
+        let is_own_password = self.is_sql
+            && matches!(context.user, Some(SignedIn { proof: Proof::Password(_), .. }))
+            && matches!(
+                request,
+                AccessRequest::PutUser { name, password: Some(_), roles: None, external: None, limits: None }
+                    if user.and_then(|user| rules.about(user)).is_some_and(|(own, _)| own == name)
+            );
+        rules.check(user, if is_own_password { &Need::SignedIn } else { &Need::Users })
     }
 
     /// Does what somebody asks about the cluster, if that is `allowed`, and tells the audit log. A question is worth a line there only if it
@@ -196,6 +230,11 @@ impl Database {
         rules.check(self.user(&rules, context), need)
     }
 
+    /// The same for an operation on a key.
+    pub(super) fn allow_op(&self, rules: &Rules, user: Option<UserId>, op: &KeyOp) -> Result<(), Error> {
+        if self.is_sql { rules.check(user, &Need::SignedIn) } else { rules.check_op(user, op) }
+    }
+
     /// The same for a page of a range.
     pub(super) fn allow_scan(
         &self,
@@ -204,6 +243,9 @@ impl Database {
         scan: &ScanRequest,
     ) -> Result<(), Error> {
         rules.check(user, &Need::SignedIn)?;
+        if self.is_sql {
+            return Ok(());
+        }
         let keyspace = self.keyspace(scan.keyspace.as_deref())?;
         rules.check(user, &Need::Range(keyspace, &scan.prefix))
     }
@@ -217,6 +259,7 @@ impl Database {
     ) -> Result<(), Error> {
         rules.check(user, &Need::SignedIn)?;
         match request {
+            _ if self.is_sql => Ok(()),
             TxnRequest::Op { op, .. } => self.allow_txn_op(rules, user, op),
             TxnRequest::Batch(batch) => {
                 batch.ops.iter().try_for_each(|op| self.allow_txn_op(rules, user, op))
@@ -230,7 +273,7 @@ impl Database {
         }
     }
 
-    fn allow_txn_op(&self, rules: &Rules, user: Option<UserId>, op: &TxnOp) -> Result<(), Error> {
+    pub(super) fn allow_txn_op(&self, rules: &Rules, user: Option<UserId>, op: &TxnOp) -> Result<(), Error> {
         use Right::{Delete, Read, Write};
         let check = |key: &TxnKey, rights: &[Right]| {
             let keyspace = self.keyspace(key.keyspace.as_deref())?;
@@ -249,12 +292,20 @@ impl Database {
             TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
                 self.allow_scan(rules, user, scan)
             }
+            TxnOp::Sql(SqlOp::Discard(keyspace)) => rules.protect_sql(*keyspace),
             TxnOp::Sql(op) => {
                 let rights: &[Right] = if op.blocks_updates() { &[Read, Write] } else { &[Read] };
-                op.keys().iter().try_for_each(|key| check(key, rights))
+                op.keys().iter().try_for_each(|key| {
+                    check(key, rights)?;
+                    rules.protect_sql(self.keyspace(key.keyspace.as_deref())?)
+                })
             }
             TxnOp::Checked(op) => self.allow_txn_op(rules, user, op),
-            TxnOp::Close(name) => rules.check(user, &Need::Keyspace(self.keyspace(Some(name))?)),
+            TxnOp::Close(name) => {
+                let keyspace = self.keyspace(Some(name))?;
+                rules.check(user, &Need::Keyspace(keyspace))?;
+                rules.protect_sql(keyspace)
+            }
             TxnOp::Statement => Ok(()),
         }
     }
@@ -279,9 +330,17 @@ impl Database {
                     None => None,
                 };
                 let roles = roles.map(|roles| roles.into_iter().collect());
-                AccessCommand::PutUser { name, password, roles, external, limits }
+                let any_name = self.context.system().version() >= ClusterVersion::V2;
+                AccessCommand::PutUser { name, password, roles, external, limits, any_name }
             }
-            AccessRequest::DropUser { name } => AccessCommand::DropUser { name },
+            AccessRequest::DropUser { name } => {
+                let has_own_role = has_own_role(&self.context.system(), &name);
+                self.change_access(AccessCommand::DropUser { name: name.clone() }, context).await?;
+                if !has_own_role {
+                    return Ok(AccessResponse::Done);
+                }
+                AccessCommand::DropRole { name }
+            }
             AccessRequest::PutRole { name, grants, was } => AccessCommand::PutRole { name, grants, was },
             AccessRequest::DropRole { name } => AccessCommand::DropRole { name },
             AccessRequest::DropToken { id } => AccessCommand::DropToken { id },
@@ -297,6 +356,18 @@ impl Database {
         Ok(AccessResponse::Done)
     }
 
+    /// Grants or revokes privileges on SQL objects.
+    pub(super) async fn change_acls(
+        &self,
+        changes: Vec<AclChange>,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        if self.context.system().version() < ClusterVersion::V2 {
+            return Err(Error::invalid("privileges on SQL objects need cluster version 2"));
+        }
+        self.change_access(AccessCommand::ChangeAcls(changes), context).await.map(drop)
+    }
+
     /// Answers the index of the log entry.
     async fn change_access(&self, command: AccessCommand, context: &RequestContext) -> Result<u64, Error> {
         match self.change(SystemCommand::Access(command), context).await? {
@@ -309,6 +380,16 @@ impl Database {
             other => Err(Error::internal(format!("the system group answered {other:?}"))),
         }
     }
+}
+
+/// Whether a role exists only to hold a user's SQL privileges of cluster version 1. It is dropped with the user.
+fn has_own_role(system: &SystemState, user: &str) -> bool {
+    let mut members = system.access.users.iter().filter(|(_, known)| known.roles.contains(user));
+    let is_only_member = members.next().is_some_and(|(name, _)| name == user) && members.next().is_none();
+    let is_on_sql = |keyspace: Option<&str>| keyspace.is_some_and(|name| name.starts_with(SQL_PREFIX));
+    let grants = system.access.roles.get(user);
+    is_only_member
+        && grants.is_some_and(|grants| grants.iter().all(|grant| is_on_sql(grant.keyspace.as_deref())))
 }
 
 fn view(system: &SystemState) -> AccessView {

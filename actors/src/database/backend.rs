@@ -1,6 +1,7 @@
 //! The database behind the doors.
 
 use super::access::Asked;
+use super::audit::{describe_access, describe_acls, describe_invitations, describe_keyspaces};
 use super::{Database, OpReply, RequestContext};
 use crate::context::{RunningCommit, wait_for_commits};
 use bytes::Bytes;
@@ -9,7 +10,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
-use trandb_cluster::access::{AccessRequest, AccessResponse, Credentials, Need, SignedIn};
+use trandb_cluster::access::{
+    AccessRequest, AccessResponse, AclChange, Credentials, Need, Rules, SignedIn, UserId,
+};
 use trandb_cluster::health::Health;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
@@ -20,7 +23,7 @@ use trandb_cluster::wire::{
     Announcement, CheckpointReport, ClusterView, KeyOp, Page, ScanRequest, Topology, VerifyReport,
 };
 use trandb_cluster::{ClusterId, EncodedKey, Error, KeyspaceId, NodeId, PartitionId, TxnId};
-use trandb_gateway::{Backend, Place};
+use trandb_gateway::{Activity, Backend, Place, SessionRequest, Sessions};
 
 impl Backend for Database {
     fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
@@ -93,8 +96,11 @@ impl Backend for Database {
         let database = self.clone();
         Box::pin(async move {
             let allowed = database.allow(&context, &Need::Cluster);
-            let asked =
-                Asked { action: "invitations", on: format!("{request:?}"), is_write: request.is_write() };
+            let asked = Asked {
+                action: "invitations",
+                on: describe_invitations(&request),
+                is_write: request.is_write(),
+            };
             let run = Database::invitations(&database, request, &context);
             database.operate(&context, allowed, asked, run).await
         })
@@ -109,7 +115,7 @@ impl Backend for Database {
         Box::pin(async move {
             let allowed = database.allow_keyspaces(&context, &request);
             let asked =
-                Asked { action: "keyspaces", on: format!("{request:?}"), is_write: request.is_write() };
+                Asked { action: "keyspaces", on: describe_keyspaces(&request), is_write: request.is_write() };
             let run = Database::keyspaces(&database, request, &context);
             database.operate(&context, allowed, asked, run).await
         })
@@ -155,10 +161,13 @@ impl Backend for Database {
     ) -> BoxFuture<'static, Result<Option<SignedIn>, Error>> {
         let database = self.clone();
         Box::pin(async move {
+            let user = match &credentials {
+                Some(Credentials::Password { user, .. }) => Some(user.clone()),
+                Some(Credentials::Token(_)) | None => None,
+            };
             let result = Database::sign_in(&database, credentials).await;
             if let Err(error) = &result {
-                let context = RequestContext { from, ..RequestContext::until(Instant::now()) };
-                database.note(&context, "sign in", "", Some(error));
+                database.note_refused_sign_in(user.as_deref(), from, error);
             }
             result
         })
@@ -185,10 +194,59 @@ impl Backend for Database {
     ) -> BoxFuture<'static, Result<AccessResponse, Error>> {
         let database = self.clone();
         Box::pin(async move {
-            let allowed = database.allow(&context, &Need::Users);
-            let asked = Asked { action: "users", on: format!("{request:?}"), is_write: request.is_write() };
+            let allowed = database.allow_access(&context, &request);
+            let asked =
+                Asked { action: "users", on: describe_access(&request), is_write: request.is_write() };
             let run = Database::access(&database, request, &context);
             database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    fn for_sql(&self) -> Option<Arc<dyn Backend>> {
+        Some(Arc::new(Self { is_sql: true, ..self.clone() }))
+    }
+
+    /// Needs no right: SQL decides what it shows of them.
+    fn rules_for(&self, user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>) {
+        let rules = self.rules();
+        let user = user.and_then(|signed| rules.user(signed, self.context.clock.now_ms()));
+        (rules, user)
+    }
+
+    fn change_acls(
+        &self,
+        changes: Vec<AclChange>,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow(&context, &Need::Users);
+            let asked = Asked { action: "users", on: describe_acls(&changes), is_write: true };
+            let run = Database::change_acls(&database, changes, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    /// Needs no right: it only logs.
+    fn audit_statement(&self, statement: &str, refusal: Option<&Error>, context: RequestContext) {
+        self.note(&context, "sql", statement, refusal);
+    }
+
+    /// Needs no right: only the PostgreSQL listener calls it.
+    fn sql_sessions(&self) -> Arc<Sessions> {
+        self.context.sql_sessions.clone()
+    }
+
+    fn ask_sessions(
+        &self,
+        node: NodeId,
+        request: SessionRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<Vec<Activity>, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            database.allow(&context, if database.is_sql { &Need::SignedIn } else { &Need::Cluster })?;
+            Database::ask_sessions(&database, node, request, &context).await
         })
     }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
 use trandb_gateway::run_errand;
 
@@ -15,7 +16,9 @@ pub(crate) async fn serve_errand(context: &Arc<NodeContext>, call: ErrandCall) -
     let ErrandCall { errand, within_ms, user, from } = call;
     let until = Instant::now() + Duration::from_millis(within_ms);
     let asked = RequestContext { user, from, ..RequestContext::until(until) };
-    run_errand(Arc::new(Database::new(context.clone())), &errand, asked).await
+    // A node of version 1 relies on this one to check the user's rights.
+    let is_sql = context.system().version() >= ClusterVersion::V2;
+    run_errand(Arc::new(Database { is_sql, ..Database::new(context.clone()) }), &errand, asked).await
 }
 
 impl Database {

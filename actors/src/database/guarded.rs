@@ -3,9 +3,11 @@
 use super::{Database, OpReply, RequestContext, refuse_all};
 use crate::context::Whose;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
 use trandb_cluster::access::{Rules, UserId};
+use trandb_cluster::limits::KEYSPACE_BYTES_MAX;
+use trandb_cluster::system::DEFAULT_KEYSPACE;
 use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId};
@@ -32,6 +34,11 @@ impl Asked {
     }
 }
 
+/// A keyspace as a request names it, cut to the length of a valid name.
+fn keyspace_named(name: Option<&str>) -> String {
+    name.unwrap_or(DEFAULT_KEYSPACE).chars().take(KEYSPACE_BYTES_MAX).collect()
+}
+
 fn page_bytes(page: &Page) -> usize {
     page.entries.iter().map(|entry| entry.key.len() + entry.value.len()).sum()
 }
@@ -52,7 +59,7 @@ impl Database {
             Ok(rules) => rules,
             Err(error) => return refuse_all(&ops, &error),
         };
-        if rules.are_silent() {
+        if rules.are_silent() && ops.iter().all(|op| self.allow_op(&rules, None, op).is_ok()) {
             return self.execute(ops, context).await;
         }
         let user = self.user(&rules, context);
@@ -61,7 +68,7 @@ impl Database {
             .iter()
             .zip(&asked)
             .map(|(op, asked)| {
-                rules.check_op(user, op).and_then(|()| self.pay(&rules, user, from_ref(asked))).err()
+                self.allow_op(&rules, user, op).and_then(|()| self.pay(&rules, user, from_ref(asked))).err()
             })
             .collect();
         let allowed = ops.into_iter().zip(&refused).filter(|(_, refused)| refused.is_none());
@@ -83,7 +90,8 @@ impl Database {
                 let error = reply.result.as_ref().err();
                 if !self.note_asked(&rules, context, asked, error) && !was_noted {
                     // One line for all of a batch that are refused.
-                    was_noted = self.note_refusal(context, "keys", error);
+                    was_noted =
+                        self.note_refusal(context, "keys", error, || self.keyspace_name(asked.keyspace));
                 }
                 reply
             })
@@ -104,7 +112,7 @@ impl Database {
         let allowed = self.allow_scan(&rules, user, &scan).and_then(|()| self.asked_scan(&scan));
         // A user without rights must not learn which keyspaces exist.
         let asked = allowed.inspect_err(|error| {
-            self.note_refusal(context, "scan", Some(error));
+            self.note_refusal(context, "scan", Some(error), || keyspace_named(scan.keyspace.as_deref()));
         })?;
         self.pay(&rules, user, from_ref(&asked))?;
         let result = self.scan(scan, context).await;
@@ -122,7 +130,8 @@ impl Database {
         context: &RequestContext,
     ) -> Result<TxnResponse, Error> {
         let rules = self.current_rules()?;
-        if rules.are_silent() {
+        let is_harmless = || !rules.has_sql_keyspaces() || self.allow_txn(&rules, None, &request).is_ok();
+        if rules.are_silent() && is_harmless() {
             return self.txn(request, context).await;
         }
         let user = self.user(&rules, context);
@@ -136,7 +145,12 @@ impl Database {
             .and_then(|()| ops.iter().map(|op| self.asked_in_txn(op)).collect::<Result<Vec<_>, _>>())
             .map(|asked| asked.into_iter().flatten().collect::<Vec<_>>());
         let asked = allowed.inspect_err(|error| {
-            self.note_refusal(context, "transaction", Some(error));
+            self.note_refusal(context, "transaction", Some(error), || {
+                let refused = ops.iter().find(|op| self.allow_txn_op(&rules, user, op).is_err());
+                let asked = refused.and_then(|op| self.asked_in_txn(op).ok()).unwrap_or_default();
+                let keyspaces: BTreeSet<KeyspaceId> = asked.iter().map(|one| one.keyspace).collect();
+                keyspaces.into_iter().map(|id| self.keyspace_name(id)).collect::<Vec<_>>().join(",")
+            });
         })?;
         self.pay(&rules, user, &asked)?;
         let result = self.txn(request, context).await;
@@ -252,12 +266,18 @@ impl Database {
         true
     }
 
-    /// Tells the audit log of somebody who may not do what he asked for.
-    fn note_refusal(&self, context: &RequestContext, action: &str, error: Option<&Error>) -> bool {
+    /// Logs a request that was refused for lack of rights, with the keyspaces that `on` names.
+    fn note_refusal(
+        &self,
+        context: &RequestContext,
+        action: &str,
+        error: Option<&Error>,
+        on: impl FnOnce() -> String,
+    ) -> bool {
         use trandb_cluster::ErrorCode::{Denied, Unauthenticated};
         let refused = error.filter(|error| matches!(error.code, Denied | Unauthenticated));
-        if refused.is_some() {
-            self.note(context, action, "", refused);
+        if refused.is_some() && self.context.audit.is_some() {
+            self.note(context, action, &on(), refused);
         }
         refused.is_some()
     }

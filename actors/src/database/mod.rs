@@ -6,6 +6,7 @@
 
 mod access;
 mod announce;
+mod audit;
 mod backend;
 mod checkpoint;
 pub(crate) mod coordinators;
@@ -18,6 +19,7 @@ mod invitations;
 mod keyspaces;
 mod removal;
 mod scan;
+mod sessions;
 mod system_change;
 mod txn;
 mod upgrade;
@@ -65,6 +67,8 @@ const BYTES_PER_CALL_MAX: usize = 1 << 20;
 pub struct Database {
     context: Arc<NodeContext>,
     routes: watch::Receiver<Arc<Routes>>,
+    /// Requests come from SQL, which has checked the user's privileges. Only code of the node can set this.
+    is_sql: bool,
 }
 
 /// Whether more may be put into the key's keyspace.
@@ -105,7 +109,7 @@ impl Database {
     /// The database of a node.
     pub(crate) fn new(context: Arc<NodeContext>) -> Self {
         let routes = context.routes.subscribe();
-        Self { context, routes }
+        Self { context, routes, is_sql: false }
     }
 
     /// This node.

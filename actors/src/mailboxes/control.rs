@@ -48,6 +48,8 @@ pub(crate) enum ControlCall {
     },
     /// Do a part of a query.
     Errand(ErrandCall),
+    /// List or signal this node's SQL sessions. Needs cluster version 2.
+    Sessions(trandb_gateway::SessionRequest),
     /// Tell this node's clients.
     Announce(Vec<Announcement>),
     /// Of a group's leader: hand leadership to this node.
@@ -84,6 +86,8 @@ pub(crate) struct ErrandCall {
 /// What came of a [`ControlCall`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum ControlAnswer {
+    /// The SQL sessions that a request concerns.
+    Sessions(Vec<trandb_gateway::Activity>),
     /// Done.
     Done,
     /// What applying the system command answered.

@@ -133,6 +133,7 @@ impl Beginning {
             headroom: Headroom::new(self.memory_bytes, self.meter.clone()),
             gauges: Gauges::default(),
             alarms: Alarms::default(),
+            sql_sessions: Arc::default(),
             announcements: broadcast::Sender::new(ANNOUNCEMENTS_MAX),
             failed: watch::Sender::new(None),
             stopping: AtomicBool::new(false),

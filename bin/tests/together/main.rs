@@ -9,6 +9,7 @@ mod harness;
 
 use harness::PATIENT as TIMING;
 
+mod activity;
 mod anew;
 mod browser;
 mod changes;
@@ -31,6 +32,7 @@ mod operations;
 mod page;
 mod past;
 mod places;
+mod privileges;
 mod recovery;
 mod removal;
 mod repair;

@@ -153,7 +153,7 @@ fn users_may_do_what_was_granted_to_them() {
     does(&mut ada, "REVOKE seller FROM bob");
     refused(&mut bob, "SELECT * FROM shop", &SqlState::INSUFFICIENT_PRIVILEGE);
 
-    refused(&mut ada, "GRANT INSERT ON shop TO bob", &SqlState::FEATURE_NOT_SUPPORTED);
+    refused(&mut ada, "GRANT INSERT (name) ON shop TO bob", &SqlState::FEATURE_NOT_SUPPORTED);
     refused(&mut ada, "CREATE USER bob", &SqlState::DUPLICATE_OBJECT);
     refused(&mut ada, "GRANT SELECT ON shop TO nobody", &SqlState::UNDEFINED_OBJECT);
     refused(&mut ada, "BEGIN; CREATE ROLE late", &SqlState::ACTIVE_SQL_TRANSACTION);
@@ -195,7 +195,7 @@ fn the_command_line_runs_statements_and_files() {
     let made = "CREATE TABLE t (id int PRIMARY KEY, name text); INSERT INTO t VALUES (1, 'one'), (2, NULL)";
     assert_eq!(asks(&["-c", made]).0, 0);
     let (code, out, _) = asks(&["-c", "SELECT * FROM t ORDER BY id", "--output", "csv"]);
-    assert_eq!((code, String::from_utf8_lossy(&out).as_ref()), (0, "id,name\n1,one\n2,-\n"));
+    assert_eq!((code, String::from_utf8_lossy(&out).as_ref()), (0, "id,name\n1,one\n2,\n"));
 
     // A file is done as a whole or not at all.
     let file = tempfile::NamedTempFile::new().expect("a file");

@@ -211,7 +211,7 @@ fn the_audit_log_says_who_did_what_and_no_secrets() {
             "ada users: done",
             "ada keyspaces: done",
             "rita keys: the user has no right to write here",
-            "- sign in: there is no such user, or it has another password",
+            "rita sign in: there is no such user, or it has another password",
         ]
     );
     assert!(lines[2]["on"].as_str().is_some_and(|on| on.contains("orders")), "{text}");

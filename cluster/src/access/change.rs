@@ -1,6 +1,6 @@
 //! Changes of users, roles and tokens, as the system group applies them.
 
-use super::{Access, Grant, Password, READY, User, UserId, UserLimits, UserToken};
+use super::{Access, AclChange, Grant, Password, READY, User, UserId, UserLimits, UserToken};
 use crate::keyspace::check_name;
 use crate::limits::KEY_BYTES_MAX;
 use crate::system::TokenDigest;
@@ -9,6 +9,9 @@ use std::collections::BTreeSet;
 
 /// Users of a cluster: every node knows all of them. At the limit a new one is refused.
 pub const USERS_MAX: usize = 10_000;
+
+/// Bytes of a user's name: OpenID Connect allows so many for a subject. A longer one is refused.
+pub const USER_NAME_BYTES_MAX: usize = 255;
 
 /// Roles of a cluster, beside those that are always there. At the limit a new one is refused.
 pub const ROLES_MAX: usize = 1000;
@@ -36,6 +39,9 @@ pub enum AccessCommand {
         /// All of its limits; none: as they are.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         limits: Option<UserLimits>,
+        /// The name may have any printable characters, as in `eve@example.com`. Set from cluster version 2 on.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        any_name: bool,
     },
     /// A user is gone, with its tokens.
     DropUser {
@@ -72,6 +78,8 @@ pub enum AccessCommand {
         /// Its number.
         id: u64,
     },
+    /// Privileges on SQL objects change. Needs cluster version 2.
+    ChangeAcls(Vec<AclChange>),
 }
 
 impl Access {
@@ -82,7 +90,8 @@ impl Access {
     pub fn apply(&mut self, index: u64, command: AccessCommand) -> Result<(), String> {
         let mut next = self.clone();
         match command {
-            AccessCommand::PutUser { name, password, roles, external, limits } => {
+            AccessCommand::PutUser { name, password, roles, external, limits, any_name } => {
+                check_user_name(&name, any_name)?;
                 let UserLimits { requests_per_second, bytes_per_second, connections, memory_bytes } =
                     limits.unwrap_or_default();
                 let connections = connections.map(u64::from);
@@ -96,6 +105,7 @@ impl Access {
             AccessCommand::DropUser { name } => {
                 let user = next.users.remove(&name).ok_or_else(|| format!("there is no user {name}"))?;
                 next.tokens.retain(|_, token| token.user != user.id);
+                next.acls.users.remove(&user.id);
             }
             AccessCommand::PutRole { name, grants, was } => next.put_role(name, grants, was)?,
             AccessCommand::DropRole { name } => {
@@ -106,7 +116,9 @@ impl Access {
                     true => format!("the role {name} is always there"),
                     false => format!("there is no role {name}"),
                 })?;
+                next.acls.roles.remove(&name);
             }
+            AccessCommand::ChangeAcls(changes) => next.change_acls(changes)?,
             AccessCommand::MakeToken { user, digest, ends_ms, now_ms } => {
                 next.tokens.retain(|_, token| token.ends_ms.is_none_or(|end| now_ms < end));
                 if next.tokens.len() >= TOKENS_MAX {
@@ -143,7 +155,6 @@ impl Access {
         password: Option<Password>,
         roles: Option<BTreeSet<String>>,
     ) -> Result<&mut User, String> {
-        check_name(&name).map_err(|_| format!("{name:?} is no user's name: {NAMES}"))?;
         if let Some(role) = roles.iter().flatten().find(|role| !self.has_role(role)) {
             return Err(format!("there is no role {role}"));
         }
@@ -166,7 +177,12 @@ impl Access {
         Ok(user)
     }
 
-    fn put_role(&mut self, name: String, grants: Vec<Grant>, was: Option<Vec<Grant>>) -> Result<(), String> {
+    pub(super) fn put_role(
+        &mut self,
+        name: String,
+        grants: Vec<Grant>,
+        was: Option<Vec<Grant>>,
+    ) -> Result<(), String> {
         check_name(&name).map_err(|_| format!("{name:?} is no role's name: {NAMES}"))?;
         if READY.iter().any(|(ready, _)| *ready == name) {
             return Err(format!("the role {name} is always there, as it is"));
@@ -193,6 +209,20 @@ impl Access {
     }
 }
 
+fn check_user_name(name: &str, any_name: bool) -> Result<(), String> {
+    if !any_name {
+        return check_name(name).map_err(|_| format!("{name:?} is no user's name: {NAMES}"));
+    }
+    let is_printable = !name.chars().any(|sign| sign.is_control() || sign.is_whitespace());
+    match is_printable && name.starts_with(char::is_alphanumeric) && name.len() <= USER_NAME_BYTES_MAX {
+        true => Ok(()),
+        false => Err(format!(
+            "{name:?} is no user's name: it has up to {USER_NAME_BYTES_MAX} bytes, no spaces or control characters, and begins with a \
+            letter or a digit"
+        )),
+    }
+}
+
 /// What names may be.
 const NAMES: &str =
     "it has up to 64 letters, digits, dots, hyphens and underscores, and begins with one of the first two";
@@ -209,7 +239,47 @@ mod tests {
             roles: Some(roles.iter().map(|&role| role.to_owned()).collect()),
             external: None,
             limits: None,
+            any_name: false,
         }
+    }
+
+    #[test]
+    fn names_of_identity_providers_need_the_flag_of_version_2() {
+        let mut access = Access::default();
+        access.apply(1, put("ada", true, &["admin"])).expect("the first");
+        let mut put_any = |name: &str, flag| {
+            let mut command = put(name, false, &[]);
+            if let AccessCommand::PutUser { any_name, .. } = &mut command {
+                *any_name = flag;
+            }
+            access.apply(2, command).is_ok()
+        };
+        for name in ["eve@example.com", "auth0|123", &"a".repeat(255)] {
+            assert!(!put_any(name, false) && put_any(name, true), "{name}");
+        }
+        for name in ["", "two words", "line\nbreak", "=1", &"a".repeat(256)] {
+            assert!(!put_any(name, true), "{name}");
+        }
+    }
+
+    #[test]
+    fn privileges_go_with_their_grantee_and_have_a_limit() {
+        use crate::access::{ACL_ENTRIES_MAX, Grantee};
+        let mut access = Access::default();
+        access.apply(1, put("ada", true, &["admin"])).expect("the first");
+        access.apply(2, put("bob", true, &[])).expect("the second");
+        let grant = |objects: usize| {
+            AccessCommand::ChangeAcls(vec![AclChange {
+                grantee: Grantee::User("bob".to_owned()),
+                grant: (0..objects as u32).map(|object| (object, 2)).collect(),
+                revoke: Default::default(),
+                converted: None,
+            }])
+        };
+        assert!(access.apply(3, grant(ACL_ENTRIES_MAX + 1)).is_err() && access.acls.is_empty());
+        assert!(access.apply(4, grant(ACL_ENTRIES_MAX)).is_ok() && !access.acls.is_empty());
+        access.apply(5, AccessCommand::DropUser { name: "bob".to_owned() }).expect("is dropped");
+        assert!(access.acls.is_empty());
     }
 
     #[test]

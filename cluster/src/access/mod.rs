@@ -7,16 +7,20 @@
 //! As long as there is no user, everybody may do everything. From the first one on, who asks for anything must be a user. The system group
 //! keeps all of this, so every node knows it; a node checks each request of a client with [`Rules::check`] before it does anything else.
 //! Between nodes there is no check: a request that comes from another node was checked there.
+//!
+//! SQL checks its own privileges ([`Acls`]) and then reaches storage without these checks. No client may write to its keyspaces.
 
+mod acl;
 mod change;
 mod meter;
 mod request;
 mod rules;
 
-pub use change::{AccessCommand, GRANTS_MAX, ROLES_MAX, TOKENS_MAX, USERS_MAX};
+pub use acl::{ACL_ENTRIES_MAX, Acl, AclChange, Acls, Grantee};
+pub use change::{AccessCommand, GRANTS_MAX, ROLES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX};
 pub use meter::{Meter, Rate};
 pub use request::{AccessRequest, AccessResponse, AccessView, Credentials, Hidden, TokenView, UserView};
-pub use rules::{KeyspaceRules, Need, Rules};
+pub use rules::{KeyspaceRules, Need, Rules, is_sql_keyspace};
 
 use crate::system::TokenDigest;
 use serde::{Deserialize, Serialize};
@@ -215,6 +219,9 @@ pub struct Access {
     pub tokens: BTreeMap<u64, UserToken>,
     /// The highest number that a user ever had.
     pub last_user: UserId,
+    /// Privileges on SQL objects.
+    #[serde(default, skip_serializing_if = "Acls::is_empty")]
+    pub acls: Acls,
 }
 
 impl Access {

@@ -6,10 +6,11 @@ use crate::command::Write;
 use crate::error::Error;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
-use crate::keyspace::{KeyspaceSettings, SQL_CATALOG, SQL_LOCKS, SQL_PREFIX};
+use crate::keyspace::{KeyspaceSettings, SQL_CATALOG, SQL_PREFIX};
 use crate::system::TokenDigest;
+use crate::version::ClusterVersion;
 use crate::wire::KeyOp;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a request needs. A new kind of request has to say it.
 #[derive(Debug, Clone, Copy)]
@@ -26,6 +27,13 @@ pub enum Need<'a> {
     Cluster,
     /// To manage users, roles and tokens.
     Users,
+}
+
+/// Whether a keyspace name is reserved for SQL: `sql-catalog`, and `sql-TABLE.INDEX` with two numbers.
+pub fn is_sql_keyspace(name: &str) -> bool {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let numbers = name.strip_prefix(SQL_PREFIX).and_then(|rest| rest.split_once('.'));
+    name == SQL_CATALOG || numbers.is_some_and(|(table, index)| is_number(table) && is_number(index))
 }
 
 /// The keyspaces that a grant on `name` is about: the one of that name. Those of a table's rows and indexes are named after the table,
@@ -82,6 +90,9 @@ pub struct Rules {
     tokens: BTreeMap<TokenDigest, (UserId, Option<u64>)>,
     /// Those with rules of their own.
     keyspaces: BTreeMap<KeyspaceId, KeyspaceRules>,
+    sql_keyspaces: BTreeSet<KeyspaceId>,
+    access: Access,
+    version: ClusterVersion,
 }
 
 impl Rules {
@@ -107,24 +118,12 @@ impl Rules {
                 })
             })
         };
-        // Everybody who signs in may see which tables there are, and take advisory locks.
-        let catalog = keyspaces.get(SQL_CATALOG).map(|&id| {
-            let allowed = |rights: &[Right], prefix: &[u8]| Allowed {
-                rights: rights.to_vec(),
-                keyspace: Some(id),
-                prefix: prefix.to_vec(),
-            };
-            [allowed(&[Right::Read, Right::Scan], b""), allowed(&[Right::Write], SQL_LOCKS)]
-        });
+        let sql_keyspaces =
+            keyspaces.iter().filter(|(name, _)| is_sql_keyspace(name)).map(|(_, id)| *id).collect();
         let users = access.users.iter().map(|(name, user)| {
             let known = Known {
                 name: name.clone(),
-                allowed: user
-                    .roles
-                    .iter()
-                    .flat_map(allowed)
-                    .chain(catalog.iter().flatten().cloned())
-                    .collect(),
+                allowed: user.roles.iter().flat_map(allowed).collect(),
                 password: user.password.as_ref().map(super::Password::mark),
                 external: user.external,
                 limits: user.limits,
@@ -138,7 +137,46 @@ impl Rules {
                 KeyspaceRules { name: name.clone(), rate: settings.rate(), is_audited: settings.audit };
             (rules.is_audited || !rules.rate.is_unlimited()).then_some((*id, rules))
         });
-        Self { users: users.collect(), tokens: tokens.collect(), keyspaces: keyspaces.collect() }
+        Self {
+            users: users.collect(),
+            tokens: tokens.collect(),
+            keyspaces: keyspaces.collect(),
+            sql_keyspaces,
+            access: access.clone(),
+            version: ClusterVersion::default(),
+        }
+    }
+
+    /// The same rules in a cluster of this version.
+    #[must_use]
+    pub fn in_version(self, version: ClusterVersion) -> Self {
+        Self { version, ..self }
+    }
+
+    /// The cluster version, which decides how privileges are stored.
+    pub fn version(&self) -> ClusterVersion {
+        self.version
+    }
+
+    /// The users, roles and privileges that they were made of.
+    pub fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// Whether any keyspace belongs to SQL.
+    pub fn has_sql_keyspaces(&self) -> bool {
+        !self.sql_keyspaces.is_empty()
+    }
+
+    /// Refuses a client's change to a keyspace of SQL, whoever the user is.
+    ///
+    /// # Errors
+    /// `denied`.
+    pub fn protect_sql(&self, keyspace: KeyspaceId) -> Result<(), Error> {
+        match self.sql_keyspaces.contains(&keyspace) {
+            true => Err(Error::denied("the keyspace belongs to SQL: only SQL statements change it")),
+            false => Ok(()),
+        }
     }
 
     /// Whether everybody may do everything.
@@ -191,6 +229,16 @@ impl Rules {
     /// # Errors
     /// `unauthenticated` for nobody, and for a user who is gone; `denied` for one who may not.
     pub fn check(&self, user: Option<UserId>, need: &Need<'_>) -> Result<(), Error> {
+        self.check_rights(user, need)?;
+        match need {
+            Need::Key(rights, key) if rights.iter().any(|right| *right != Right::Read) => {
+                self.protect_sql(key.keyspace())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_rights(&self, user: Option<UserId>, need: &Need<'_>) -> Result<(), Error> {
         if self.are_open() {
             return Ok(());
         }
@@ -229,9 +277,6 @@ impl Rules {
     /// # Errors
     /// As of [`Self::check`].
     pub fn check_op(&self, user: Option<UserId>, op: &KeyOp) -> Result<(), Error> {
-        if self.are_open() {
-            return Ok(());
-        }
         let rights = match op {
             KeyOp::Get { .. } | KeyOp::Exists { .. } => &[Right::Read][..],
             KeyOp::Write(write) => rights_for(write),
@@ -255,7 +300,6 @@ mod tests {
     use super::*;
     use crate::access::{Grant, User};
     use crate::error::ErrorCode;
-    use std::collections::BTreeSet;
 
     const OTHER: KeyspaceId = KeyspaceId(5);
 
@@ -342,8 +386,15 @@ mod tests {
                 .check(Some(UserId(1)), &Need::Key(&[right], &EncodedKey::from_parts(KeyspaceId(id), b"x")))
                 .is_ok()
         };
-        assert!(may(Right::Read, 5), "everybody may see which tables there are");
+        assert!(!may(Right::Read, 5), "the catalog holds statistics with values");
         assert!(!may(Right::Write, 5) && !may(Right::Read, 1));
+
+        let open = Rules::new(&Access::default(), &keyspaces, &BTreeMap::new());
+        let writable = [1, 2, 3, 4, 5, 6, 7].map(|id| {
+            let key = EncodedKey::from_parts(KeyspaceId(id), b"x");
+            open.check(None, &Need::Key(&[Right::Write], &key)).is_ok()
+        });
+        assert_eq!(writable, [false, false, false, true, false, true, true], "also without users");
     }
 
     #[test]

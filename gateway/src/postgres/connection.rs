@@ -8,6 +8,7 @@ use super::meters::Meters;
 use super::notifications::{next_or_notification, ready};
 use super::output::Output;
 use super::sending::{Early, send};
+use super::sessions::{Registered, terminated};
 use super::startup::begin;
 use super::watch::Limits;
 use crate::backend::Backend;
@@ -86,6 +87,8 @@ pub(super) struct Wire {
     pub(super) backend: Arc<dyn Backend>,
     /// Notifications from clients of all nodes. There are none while this client does not listen.
     pub(super) announcements: Option<broadcast::Receiver<Arc<Announcement>>>,
+    /// The session's entry in `pg_stat_activity`, once the client has signed in.
+    pub(super) registered: Option<Registered>,
 }
 
 impl Wire {
@@ -183,6 +186,7 @@ impl Wire {
 
     /// The next message if it is there already.
     pub(super) fn received(&mut self) -> Result<Option<Message>, End> {
+        self.check_terminated()?;
         // What no client of PostgreSQL begins with is looked at before it is taken for a length.
         let is_first =
             self.context.awaiting_frontend_ssl && self.input.first().is_some_and(|first| *first != 0);
@@ -207,10 +211,19 @@ impl Wire {
         tokio::select! {
             biased;
             read = self.stream.read_buf(&mut self.input) => Ok(read?),
+            () = until_terminated(self.registered.as_ref()) => Err(End::Fatal(terminated())),
             order = &mut self.close => {
                 let why = order.map_or_else(|_| "the session has ended".to_owned(), |error| error.message);
                 Err(End::Fatal(SqlError::new(state::ADMIN_SHUTDOWN, format!("terminating connection: {why}"))))
             }
+        }
+    }
+
+    /// Fails once `pg_terminate_backend` has been called for the session.
+    pub(super) fn check_terminated(&self) -> Result<(), End> {
+        match self.registered.as_ref().is_some_and(|entry| entry.terminated().is_cancelled()) {
+            true => Err(End::Fatal(terminated())),
+            false => Ok(()),
         }
     }
 
@@ -235,6 +248,13 @@ impl Wire {
     }
 }
 
+async fn until_terminated(registered: Option<&Registered>) {
+    match registered {
+        Some(entry) => entry.terminated().cancelled().await,
+        None => std::future::pending().await,
+    }
+}
+
 /// Serves a connection to its end.
 pub(super) async fn serve(connection: Connection, postgres: Arc<Postgres>) -> Closed {
     let Connection { stream, from, certified, close, slot } = connection;
@@ -248,6 +268,7 @@ pub(super) async fn serve(connection: Connection, postgres: Arc<Postgres>) -> Cl
         close,
         backend: postgres.backend.clone(),
         announcements: None,
+        registered: None,
     };
     let end = match run(&mut wire, from, certified, &postgres).await {
         Ok(()) => End::Closed(Closed::ByClient),
@@ -286,8 +307,10 @@ async fn run(
     let begun = begun.map_err(|_| violation("the client did not say in time who it is"))??;
     // The place among a user's connections is kept until the end.
     let Some((mut session, _cancellable, _place)) = begun else { return Ok(()) };
+    wire.registered = Some(postgres.sessions.register(&session, from.to_string()));
     let ended = session.zone.clone().within(answer(wire, &mut session)).await;
     session.end().await;
+    wire.registered = None;
     ended
 }
 

@@ -15,15 +15,18 @@ mod extended;
 mod meters;
 mod notifications;
 mod output;
+mod roles;
 mod running;
 mod scratch;
 mod sending;
+mod sessions;
 mod startup;
 mod store;
 mod transaction;
 mod watch;
 
 pub use errands::run_errand;
+pub use sessions::{SessionRequest, Sessions};
 
 use super::backend::Backend;
 use super::connection::{Closed, Connection, farewell};
@@ -32,7 +35,7 @@ use super::listen::{BoxedStream, Listener};
 use super::options::GatewayOptions;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use store::{Source, User};
 use tokio_util::sync::CancellationToken;
@@ -65,7 +68,7 @@ struct Postgres {
     of_node: Arc<OfNode>,
     /// What all sessions share that were opened while there were no users.
     open: OnceLock<Arc<Shared>>,
-    next: AtomicI32,
+    sessions: Arc<Sessions>,
     /// For each connection the secret with which its statement can be cancelled.
     running: Mutex<BTreeMap<i32, (i32, Arc<AtomicBool>)>>,
 }
@@ -84,7 +87,7 @@ impl Postgres {
 
     /// A number for a new connection.
     fn number(&self) -> i32 {
-        self.next.fetch_add(1, Ordering::Relaxed).rem_euclid(i32::MAX) + 1
+        self.sessions.next_pid(self.backend.node())
     }
 }
 
@@ -119,11 +122,11 @@ pub fn serve_postgres(
     Box::pin(async move {
         let (connections_max, drain_ms) = (options.gateway.connections_max, options.gateway.drain_ms);
         let postgres = Postgres {
-            backend,
+            sessions: backend.sql_sessions(),
+            backend: backend.for_sql().unwrap_or(backend),
             options,
             of_node: Arc::default(),
             open: OnceLock::new(),
-            next: AtomicI32::new(0),
             running: Mutex::default(),
         };
         let protocol = Arc::new(PostgresProtocol(Arc::new(postgres)));

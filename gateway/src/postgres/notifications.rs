@@ -47,6 +47,9 @@ pub(super) fn ready(wire: &mut Wire, session: &Session) {
         follow(wire, session);
         tell_all(wire, session);
     }
+    if let Some(entry) = &wire.registered {
+        entry.update(session, None);
+    }
     wire.output.ready(session.status());
 }
 

@@ -25,12 +25,19 @@ pub(super) async fn execute(
     early: Option<Early<'_>>,
 ) -> Result<Result<Answer>, End> {
     let began = Instant::now();
+    if let Some(entry) = &wire.registered {
+        entry.update(session, Some(prepared));
+    }
     let shared = Mutex::new(&mut *wire);
     let mut sending = early.map(|how| Sending::new(&shared, how));
     let receiver = sending.as_mut().map(|sending| sending as &mut dyn Receiver);
     let result = execute_in_time(&shared, session, prepared, params, is_alone, receiver).await;
     if let Some(end) = sending.and_then(|sending| sending.end) {
         return Err(end);
+    }
+    session.audit(prepared, &result);
+    if result.is_err() {
+        wire.check_terminated()?;
     }
     tell_news(wire, session);
     follow(wire, session);
@@ -72,7 +79,11 @@ async fn execute_in_time(
         }
         let is_late = until.is_some_and(|until| Instant::now() >= until);
         // Whoever sends just now notices it without us.
-        if is_late || wire.try_lock().is_ok_and(|mut wire| wire.has_client_gone()) {
+        if is_late
+            || wire
+                .try_lock()
+                .is_ok_and(|mut wire| wire.check_terminated().is_err() || wire.has_client_gone())
+        {
             is_cancelled.store(true, Ordering::Relaxed);
             return statement.await.map_err(|error| match error.state() {
                 state::QUERY_CANCELED if is_late => timed_out(),

@@ -2,7 +2,9 @@
 
 use super::PostgresOptions;
 use super::alone::Alone;
+use super::roles::AuthorityCache;
 use super::scratch::OnDisk;
+use super::sessions::SessionRequest;
 use super::transaction::Transaction;
 use crate::backend::{Backend, RequestContext};
 use bytes::Bytes;
@@ -13,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::access::{self, AccessRequest, AccessResponse, AccessView, Hidden, SignedIn};
+use trandb_cluster::access::SignedIn;
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
@@ -21,8 +23,9 @@ use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
+use trandb_sql::privileges::Authority;
 use trandb_sql::store::{
-    Begin, CATALOG, Database, Grant, Notification, Placement, RoleChange, Roles, Scratch, Store,
+    Activity, Begin, CATALOG, Database, Notification, Placement, RoleChange, Scratch, Signal, Store,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -87,6 +90,7 @@ pub(super) fn translated(error: Error) -> SqlError {
 pub(super) struct Source {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) user: User,
+    pub(super) authority: AuthorityCache,
     options: PostgresOptions,
     /// The last moment that somebody was told.
     last: Arc<AtomicI64>,
@@ -94,7 +98,7 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn new(backend: Arc<dyn Backend>, user: User, options: PostgresOptions) -> Self {
-        Self { backend, user, options, last: Arc::default() }
+        Self { backend, user, authority: AuthorityCache::default(), options, last: Arc::default() }
     }
 
     /// Asks until there is an answer. While a partition has no leader, nothing that is asked of it is done.
@@ -142,21 +146,6 @@ impl Source {
         match self.ask(REQUEST_MAX, |_| std::future::ready(look())).await {
             Err(error) if error.code == ErrorCode::NotFound => self.make(CATALOG, KeyPlacement::Hash).await,
             found => found.map_err(translated),
-        }
-    }
-
-    async fn access(&self, request: AccessRequest) -> Result<AccessResponse> {
-        let ask = |context| self.backend.access(request.clone(), context);
-        self.ask(REQUEST_MAX, ask).await.map_err(|error| match error.code {
-            ErrorCode::Invalid => SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, error.message),
-            _ => translated(error),
-        })
-    }
-
-    async fn access_view(&self) -> Result<AccessView> {
-        match self.access(AccessRequest::List).await? {
-            AccessResponse::All(view) => Ok(view),
-            other => Err(SqlError::internal(format!("a list of users was answered with {other:?}"))),
         }
     }
 
@@ -259,48 +248,27 @@ impl Database for Source {
         Box::pin(async move { source.write(key, Some(to.to_string().into()), None).await.map(drop) })
     }
 
-    fn roles(&self) -> BoxFuture<'static, Result<Roles>> {
-        let source = self.clone();
-        Box::pin(async move {
-            let view = source.access_view().await?;
-            let grant = |grant: &access::Grant| Grant {
-                rights: grant.rights.iter().map(|right| right.name().to_owned()).collect(),
-                keyspace: grant.keyspace.clone(),
-                prefix: grant.prefix.clone(),
-            };
-            let grants = |grants: &Vec<access::Grant>| grants.iter().map(grant).collect();
-            let users = view.users.into_iter().map(|user| (user.name, user.roles.into_iter().collect()));
-            let roles = view.roles.iter().map(|(name, granted)| (name.clone(), grants(granted)));
-            Ok(Roles { users: users.collect(), roles: roles.collect() })
-        })
+    fn authority(&self) -> Arc<Authority> {
+        self.current_authority()
     }
 
     fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>> {
         let source = self.clone();
-        Box::pin(async move {
-            let request = match change {
-                RoleChange::PutUser { name, password, roles, connections } => {
-                    let limits = match connections {
-                        None => None,
-                        Some(connections) => {
-                            let users = source.access_view().await?.users;
-                            let had =
-                                users.into_iter().find(|user| user.name == name).map(|user| user.limits);
-                            Some(access::UserLimits { connections, ..had.unwrap_or_default() })
-                        }
-                    };
-                    let (password, roles) =
-                        (password.map(Hidden), roles.map(|roles| roles.into_iter().collect()));
-                    AccessRequest::PutUser { name, password, roles, external: None, limits }
-                }
-                RoleChange::DropUser(name) => AccessRequest::DropUser { name },
-                RoleChange::PutRole { name, grants: new, was } => {
-                    AccessRequest::PutRole { name, grants: grants(new)?, was: Some(grants(was)?) }
-                }
-                RoleChange::DropRole(name) => AccessRequest::DropRole { name },
-            };
-            source.access(request).await.map(drop)
-        })
+        Box::pin(async move { source.apply_role_change(change).await })
+    }
+
+    fn audit(&self, statement: &str, refusal: Option<&SqlError>) {
+        let refusal = refusal.map(|error| Error::denied(error.fields().message.clone()));
+        self.backend.audit_statement(statement, refusal.as_ref(), self.user.context(REQUEST_MAX));
+    }
+
+    fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
+        Box::pin(self.list_sessions())
+    }
+
+    fn session(&self, pid: i32, signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
+        let request = signal.map_or(SessionRequest::Find(pid), |signal| SessionRequest::Signal(pid, signal));
+        Box::pin(self.ask_session(pid, request))
     }
 
     fn notify(&self, notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
@@ -347,14 +315,4 @@ impl Database for Source {
 
 pub(super) fn unexpected(answer: impl Debug) -> SqlError {
     SqlError::internal(format!("a write was answered with {answer:?}"))
-}
-
-/// Grants as the cluster knows them.
-fn grants(grants: Vec<Grant>) -> Result<Vec<access::Grant>> {
-    let right = |name: String| name.parse().map_err(SqlError::internal);
-    let grant = |Grant { rights, keyspace, prefix }| {
-        let rights = rights.into_iter().map(right).collect::<Result<_>>()?;
-        Ok(access::Grant { rights, keyspace, prefix })
-    };
-    grants.into_iter().map(grant).collect()
 }

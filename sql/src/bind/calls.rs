@@ -7,6 +7,7 @@ use crate::expr::{
     Aggregate, AggregateKind, AheadKind, CastKind, Expr, Kind, RowsCall, SequenceFunction, SortKey, can_cast,
 };
 use crate::locks::LockFunction;
+use crate::store::Signal;
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 use sqlparser::ast::{
@@ -277,6 +278,11 @@ impl Binder<'_> {
                 let ty = if function.answers() { Type::Bool } else { Type::Void };
                 Ok(self.ahead(AheadKind::Lock { function, args }, ty, Modifier::NONE))
             }
+            ("pg_cancel_backend" | "pg_terminate_backend", 1) => {
+                let signal = if name == "pg_cancel_backend" { Signal::Cancel } else { Signal::Terminate };
+                let args = vec![self.implicit(args.remove(0), Type::Int4)?];
+                Ok(self.ahead(AheadKind::Signal { signal, args }, Type::Bool, Modifier::NONE))
+            }
             ("pg_sleep", 1) => {
                 let args = vec![self.implicit(args.remove(0), Type::Float8)?];
                 Ok(self.ahead(AheadKind::Sleep { args }, Type::Void, Modifier::NONE))
@@ -411,7 +417,8 @@ impl Binder<'_> {
     /// As of [`Self::expr`].
     pub fn default(&self, expression: &str, ty: Type, modifier: Modifier) -> Result<Expr> {
         let parsed = crate::parse::expression(expression)?;
-        let bound = self.elsewhere(|| self.expr(&parsed, &Scope::default()))?;
+        let mut bound = self.elsewhere(|| self.expr(&parsed, &Scope::default()))?;
+        super::privileges::mark_default(&mut bound);
         self.coerce(bound, ty, modifier, CastKind::Assignment)
     }
 }

@@ -92,13 +92,15 @@ impl Binder<'_> {
     /// # Errors
     /// Those of names and types; `0A000` for other statements.
     pub fn change(&self, statement: &ast::Statement) -> Result<(Change, Vec<Field>)> {
-        match statement {
+        let (change, fields) = match statement {
             ast::Statement::Insert(insert) => self.insert(insert),
             ast::Statement::Update(update) => self.update(update),
             ast::Statement::Delete(delete) => self.delete(delete),
             ast::Statement::Merge(merge) => self.merge(merge),
             other => Err(SqlError::unsupported(format!("{other} here"))),
-        }
+        }?;
+        self.require_change(&change)?;
+        Ok((change, fields))
     }
 
     /// The same behind a `WITH`; none for a query.

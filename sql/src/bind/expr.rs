@@ -375,6 +375,7 @@ impl Binder<'_> {
             AheadKind::Quantified { .. }
             | AheadKind::Sequence { .. }
             | AheadKind::Sleep { .. }
+            | AheadKind::Signal { .. }
             | AheadKind::Lock { .. } => true,
         };
         Expr { kind: Kind::Ahead(Arc::new(Ahead { slot: self.number(), is_correlated, what })), ty, modifier }

@@ -292,6 +292,7 @@ impl Binder<'_> {
 
     /// All rows of a relation.
     pub(crate) fn relation(&self, relation: Relation) -> Result<Query> {
+        self.require_select(&relation)?;
         Ok(match relation {
             Relation::Table(table) => {
                 if table.holds.as_ref().is_some_and(|held| !held.is_there) {
@@ -326,7 +327,7 @@ impl Binder<'_> {
             return Err(SqlError::internal(format!("the view {} has no query", view.name)));
         };
         let bind = || self.nested(|| self.query_in(&query, None, &Rc::default()));
-        let mut query = settle(self.elsewhere(bind)?);
+        let mut query = settle(self.as_owner_of(view, || self.elsewhere(bind))?);
         for (number, (field, (name, _, _))) in (1..).zip(query.fields.iter_mut().zip(&view.columns)) {
             field.name.clone_from(name);
             field.source = Some((view.id, number));

@@ -7,6 +7,7 @@ use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind, SortKey};
 use crate::plan::{JoinKind, LockWait, Plan};
+use crate::privileges::Privileges;
 use crate::store::LockMode;
 use sqlparser::ast::{LockClause, LockType, NonBlock};
 use std::sync::Arc;
@@ -54,6 +55,7 @@ impl Binder<'_> {
             let Some(mode) = clauses.map(|(clause, _)| mode_of(clause, locks)).max() else { continue };
             match (field.origin, field.source) {
                 (Origin::Table, Some((id, column))) => {
+                    self.require(id, Privileges::UPDATE)?;
                     let table =
                         self.environment.catalog.table(id).filter(|table| table.place(column) == Some(0));
                     tables.extend(table.map(|table| (table.clone(), place, mode)));

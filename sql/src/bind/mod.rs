@@ -7,6 +7,7 @@
 //! | `change.rs` | statements that change rows |
 //! | `records.rs` | row types, and JSON of them |
 //! | `scope.rs` | what names stand for |
+//! | `privileges.rs` | the privileges that a statement needs |
 //! | `kept.rs` | texts that the catalog keeps |
 
 mod assign;
@@ -20,6 +21,7 @@ mod kept;
 mod lock;
 mod merge;
 mod operators;
+mod privileges;
 mod query;
 mod records;
 mod scope;
@@ -65,6 +67,8 @@ pub struct Binder<'a> {
     row_types: RefCell<records::RowTypes>,
     /// Where the text names objects, if somebody wants to know.
     mentions: RefCell<Option<Vec<kept::Mention>>>,
+    /// The query of a permanent view is being bound.
+    is_in_view: Cell<bool>,
     /// The text is a stored definition, whose types must resolve under any search path.
     is_stored: Cell<bool>,
 }
@@ -117,6 +121,7 @@ impl<'a> Binder<'a> {
             named: RefCell::default(),
             row_types: RefCell::default(),
             mentions: RefCell::default(),
+            is_in_view: Cell::new(false),
             is_stored: Cell::new(false),
         }
     }

@@ -172,6 +172,12 @@ impl Exec<'_> {
                 }
                 Value::text("")
             }
+            AheadKind::Signal { signal, args } => {
+                let Value::Int(pid) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
+                Value::Bool(
+                    crate::system::signal(pid as i32, *signal, self.environment, self.database).await?,
+                )
+            }
             AheadKind::Lock { function, args } => {
                 let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
                 let Some(numbers) = args.iter().map(Value::as_int).collect::<Option<_>>() else {
@@ -229,8 +235,9 @@ impl Exec<'_> {
             .sequence(id)
             .cloned()
             .ok_or_else(|| SqlError::new(state::WRONG_OBJECT_TYPE, "the relation is not a sequence"))?;
+        self.environment.authority.require_sequence(function, &sequence, &self.environment.catalog)?;
         match function {
-            SequenceFunction::Next => {
+            SequenceFunction::Next | SequenceFunction::Default => {
                 let number = self.sequences.next(&sequence, self.database).await?;
                 self.given.gave(id, number);
                 Ok(Value::Int(number))

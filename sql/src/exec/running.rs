@@ -245,7 +245,7 @@ impl<'p> Running<'p> {
                 rows
             }
             Plan::System(table) => {
-                let mut rows = (table.rows)(exec.environment);
+                let mut rows = crate::system::rows_of(table, exec.environment, exec.database).await?;
                 rows.iter_mut().for_each(|row| row.push(Value::Int(table.id.into())));
                 rows
             }

@@ -6,6 +6,7 @@ use crate::catalog::Catalog;
 use crate::change::Deferred;
 use crate::effort::{STEP, reserve, spend};
 use crate::error::{Result, SqlError, state};
+use crate::privileges::Authority;
 use crate::statistics::{Builds, Statements};
 use crate::store::Begin;
 use crate::types::Type;
@@ -22,6 +23,8 @@ pub struct Environment {
     pub catalog: Arc<Catalog>,
     /// Who asks.
     pub user: String,
+    /// That user's privileges.
+    pub authority: Arc<Authority>,
     /// Schemas that are looked through.
     pub path: Arc<[String]>,
     /// When the transaction began.
@@ -56,6 +59,7 @@ impl Environment {
         Self {
             catalog: Arc::default(),
             user: String::new(),
+            authority: Authority::internal(),
             path: Arc::default(),
             now,
             modes: Begin::default(),

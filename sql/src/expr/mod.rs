@@ -266,6 +266,13 @@ pub enum AheadKind {
         /// The numbers of the lock.
         args: Vec<Expr>,
     },
+    /// A signal to a session.
+    Signal {
+        /// Which.
+        signal: crate::store::Signal,
+        /// The session's process ID.
+        args: Vec<Expr>,
+    },
 }
 
 /// The functions of sequences.
@@ -273,6 +280,8 @@ pub enum AheadKind {
 pub enum SequenceFunction {
     /// `nextval`
     Next,
+    /// `nextval` as a column's default, which may need no privilege on the sequence.
+    Default,
     /// `currval`
     Current,
     /// `lastval`

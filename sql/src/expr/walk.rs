@@ -46,6 +46,7 @@ impl Expr {
                 AheadKind::Quantified { left: exprs, .. }
                 | AheadKind::Sequence { args: exprs, .. }
                 | AheadKind::Sleep { args: exprs }
+                | AheadKind::Signal { args: exprs, .. }
                 | AheadKind::Lock { args: exprs, .. } => all.extend(exprs),
                 AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) => {}
             },
@@ -68,7 +69,10 @@ impl Expr {
             | AheadKind::Exists(plan)
             | AheadKind::Array(plan)
             | AheadKind::Quantified { plan, .. } => Some(plan),
-            AheadKind::Sequence { .. } | AheadKind::Sleep { .. } | AheadKind::Lock { .. } => None,
+            AheadKind::Sequence { .. }
+            | AheadKind::Sleep { .. }
+            | AheadKind::Signal { .. }
+            | AheadKind::Lock { .. } => None,
         }
     }
 
@@ -169,6 +173,7 @@ impl Expr {
                 }
                 AheadKind::Sequence { args, .. }
                 | AheadKind::Sleep { args }
+                | AheadKind::Signal { args, .. }
                 | AheadKind::Lock { args, .. } => args.iter_mut().for_each(each),
             },
             Kind::Aggregate(aggregate) => {

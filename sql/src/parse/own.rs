@@ -25,6 +25,8 @@ pub enum Own {
         kind: String,
         /// The object.
         name: ObjectName,
+        /// Its new owner.
+        owner: ObjectName,
     },
     /// `ALTER DATABASE … RENAME TO …`.
     RenameDatabase {
@@ -74,7 +76,9 @@ pub fn own(call: &Function) -> Result<Option<Own>> {
     let Some(texts) = list.args.iter().map(text).collect::<Option<Vec<String>>>() else { return Ok(None) };
     let statement = call.name.0.first().and_then(|part| part.as_ident()).map_or("", |name| &name.value);
     Ok(Some(match (statement, &texts[..]) {
-        (OWNER, [kind, name]) => Own::Owner { kind: kind.clone(), name: name_in(name)? },
+        (OWNER, [kind, name, owner]) => {
+            Own::Owner { kind: kind.clone(), name: name_in(name)?, owner: name_in(owner)? }
+        }
         (DATABASE, [old, new]) => Own::RenameDatabase { old: name_in(old)?, new: name_in(new)? },
         (SEQUENCE, [if_exists, wanted, restart]) => {
             let wanted = super::statements(wanted)?.pop();
@@ -146,7 +150,10 @@ pub(super) fn as_call(tokens: &mut Vec<TokenWithSpan>) {
         if count > 4 && is(count - 3, &["owner"]) && is(count - 2, &["to"]) {
             let name = if is(2, &["view", "table", "language"]) { 3 } else { 2 };
             let kind = places[1..name].iter().map(|&place| tokens[place].token.to_string().to_uppercase());
-            (OWNER, vec![kind.collect::<Vec<_>>().join(" "), rest(name, places[count - 3])])
+            (
+                OWNER,
+                vec![kind.collect::<Vec<_>>().join(" "), rest(name, places[count - 3]), rest(count - 1, end)],
+            )
         } else if count == 6 && is(1, &["database"]) && is(3, &["rename"]) && is(4, &["to"]) {
             (DATABASE, vec![rest(2, places[3]), rest(5, end)])
         } else if count > 4 && is(count - 3, &["rename"]) && is(count - 2, &["to"]) {

@@ -9,7 +9,7 @@ use sqlparser::ast::{self, AlterSchemaOperation, AlterTableOperation, RenameTabl
 use std::sync::Arc;
 
 impl Schema<'_> {
-    /// `ALTER … OWNER TO …`. Everything belongs to everybody who may sign in here, so a new owner changes nothing.
+    /// `ALTER … OWNER TO …`. The new owner is a superuser (`session/authorize.rs`), and those own everything already.
     ///
     /// # Errors
     /// Those of names, and `0A000` for kinds of objects that there are not.

@@ -37,7 +37,9 @@ impl Session {
 
     /// Whether it listens to that.
     pub fn hears(&self, database: Option<&str>, channel: &str) -> bool {
-        self.database.as_deref() == database && self.channels.contains(channel)
+        self.database.as_deref() == database
+            && self.channels.contains(channel)
+            && self.authority().is_signed_in()
     }
 
     pub(super) async fn listen(&mut self, channel: Option<String>, starts: bool) -> Result<Answer> {

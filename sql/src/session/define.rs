@@ -59,6 +59,8 @@ impl Session {
         };
         let may_rename =
             matches!(what, Definition::Statement(Statement::AlterType(_) | Statement::AlterSchema(_)));
+        let is_temporary_only = !environment.authority.rights().is_owner
+            && matches!(what, Definition::Statement(statement) if !matches!(statement, Statement::Truncate(_)));
         let result = match what {
             Definition::Objects(objects) => put_all(objects, &mut schema).await,
             Definition::Statement(statement) => define(statement, &mut schema).await,
@@ -66,6 +68,10 @@ impl Session {
             Definition::Held(name, held) => schema.hold(name, held).await.map(|()| Defined::tag("")),
         };
         let finished = match &result {
+            // `authorize` has checked the objects that the statement names, and not all that it reaches from them.
+            Ok(_) if is_temporary_only && schema.concerns_others => {
+                Err(environment.authority.refusal("must be superuser to change permanent objects"))
+            }
             Ok(_) => schema.finish().await,
             Err(_) => Ok(()),
         };
@@ -162,10 +168,6 @@ impl Session {
     }
 
     async fn look(&mut self, id: ObjectId) -> Result<()> {
-        // Who may not remember what he finds need not look.
-        self.begin(None, None, true, None).await?;
-        self.lock_catalog().await?;
-        self.roll_back().await;
         self.begin(None, None, true, None).await?;
         let environment = self.environment(self.catalog(false).await?);
         let Some(table) = environment.catalog.table(id).cloned() else { return Ok(()) };
@@ -356,7 +358,7 @@ async fn create_materialized(create: &ast::CreateView, schema: &mut Schema<'_>) 
 
 async fn define_own(statement: Own, schema: &mut Schema<'_>) -> Result<Defined> {
     let tag = match statement {
-        Own::Owner { kind, name } => {
+        Own::Owner { kind, name, .. } => {
             schema.give(&kind, &name)?;
             return Ok(Defined::tag(&format!("ALTER {kind}")));
         }

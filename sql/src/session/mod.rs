@@ -5,6 +5,8 @@
 //!
 //! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
 
+mod activity;
+mod authorize;
 mod building;
 mod channels;
 mod constraints;
@@ -16,6 +18,7 @@ mod databases;
 mod define;
 mod ending;
 mod explain;
+mod grants;
 mod migration;
 mod pause;
 mod prepared;
@@ -220,13 +223,15 @@ pub struct Session {
 impl Session {
     /// A new connection of a user.
     pub fn new(shared: Arc<Shared>, user: &str, connection: i32) -> Self {
+        let mut settings = Settings::new(user);
+        settings.set_superuser(shared.database.authority().is_superuser());
         Self {
             shared,
             user: user.to_owned(),
             connection,
             database: None,
             channels: BTreeSet::new(),
-            settings: Settings::new(user),
+            settings,
             open: None,
             is_failed: false,
             given: Given::default(),
@@ -322,6 +327,7 @@ impl Session {
         Environment {
             catalog,
             user: self.user.clone(),
+            authority: self.authority(),
             path: self.settings.known().path.clone(),
             now: self.open.as_ref().map_or(now, |open| open.now),
             modes: self.modes(),
@@ -390,7 +396,7 @@ impl Session {
         if result.is_err() && self.open.as_ref().is_some_and(|open| !open.is_implicit) {
             self.is_failed = true;
         }
-        result
+        result.map_err(|error| self.redacted(error))
     }
 
     /// Runs a statement. `is_alone`: nothing else belongs to its transaction, unless one was begun. A `receiver` gets the first rows of large
@@ -425,6 +431,7 @@ impl Session {
             other => other,
         };
         self.follow_zone();
+        self.has_new_settings |= self.settings.set_superuser(self.authority().is_superuser());
         self.note_failure(result)
     }
 

@@ -5,18 +5,19 @@ use crate::bind::{Binder, Field, Query};
 use crate::catalog::Catalog;
 use crate::change::Change;
 use crate::error::{Result, SqlError, state};
+use crate::privileges::Authority;
 use crate::statistics::{Cost, Text, without_constants};
 use crate::types::Type;
 use sqlparser::ast::{CopyLegacyOption, CopyOption, Statement};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 /// The message of a prepared statement whose columns have changed since it was described.
 pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
 
-/// A plan, with the catalog and the search path that it was made for.
-type Made = ((i64, u64), Arc<[String]>, Arc<Planned>);
+/// A plan, with the catalog, the search path and the privileges that it was made for.
+type Made = ((i64, u64), Arc<[String]>, Weak<Authority>, Arc<Planned>);
 
 /// A statement that is ready to run, any number of times.
 pub struct Prepared {
@@ -213,14 +214,20 @@ impl Session {
             return Ok(Prepared::new(statement, params, fields));
         }
         let mut catalog = self.catalog(false).await?;
-        let mut found = self.plan(parsed, &catalog, params.clone());
+        let mut authority = self.authority();
+        let mut found = self.plan(parsed, &catalog, &authority, params.clone());
+        // As in PostgreSQL, privileges are needed to run a statement and not to prepare it. It is planned again then.
+        if found.as_ref().is_err_and(|error| error.state() == state::INSUFFICIENT_PRIVILEGE) {
+            authority = Authority::internal();
+            found = self.plan(parsed, &catalog, &authority, params.clone());
+        }
         // Another node may have made what is missing here.
         if found.as_ref().is_err_and(|error| {
             error.state().starts_with("42") || error.state() == state::INVALID_SCHEMA_NAME
         }) {
             let newer = self.catalog(true).await?;
             if newer.version != catalog.version {
-                found = self.plan(parsed, &newer, params);
+                found = self.plan(parsed, &newer, &authority, params);
                 catalog = newer;
             }
         }
@@ -236,7 +243,12 @@ impl Session {
         let plan = if is_new {
             None
         } else {
-            Some((catalog.stamp(), self.settings.known().path.clone(), Arc::new(planned)))
+            Some((
+                catalog.stamp(),
+                self.settings.known().path.clone(),
+                Arc::downgrade(&authority),
+                Arc::new(planned),
+            ))
         };
         Ok(Prepared {
             plan: Mutex::new(plan),
@@ -249,13 +261,15 @@ impl Session {
         &self,
         statement: &Statement,
         catalog: &Arc<Catalog>,
+        authority: &Arc<Authority>,
         params: Vec<Type>,
     ) -> Result<(Planned, Vec<Type>)> {
         // It is shown, and with `ANALYZE` run.
         if let Statement::Explain { statement, .. } = statement {
-            return self.plan(statement, catalog, params);
+            return self.plan(statement, catalog, authority, params);
         }
-        let environment = self.environment(catalog.clone());
+        let mut environment = self.environment(catalog.clone());
+        environment.authority = authority.clone();
         let binder = Binder::new(&environment, params);
         let planned = match statement {
             Statement::Query(query) => match binder.change_with(query)? {
@@ -295,7 +309,9 @@ impl Session {
         is_new: bool,
     ) -> Result<Arc<Planned>> {
         let mut plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((stamp, path, planned)) = &*plan
+        let authority = self.authority();
+        if let Some((stamp, path, bound_for, planned)) = &*plan
+            && bound_for.as_ptr() == Arc::as_ptr(&authority)
             && *path == self.settings.known().path
             && *stamp == catalog.stamp()
             && !is_new
@@ -304,12 +320,17 @@ impl Session {
         }
         let Some(statement) = &prepared.statement else { return Ok(Arc::new(Planned::Other)) };
         prepared.plans.fetch_add(1, Ordering::Relaxed);
-        let planned = Arc::new(self.plan(statement, catalog, prepared.params.clone())?.0);
+        let planned = Arc::new(self.plan(statement, catalog, &authority, prepared.params.clone())?.0);
         if !prepared.answers_as(&planned) {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
         }
         if !is_new {
-            *plan = Some((catalog.stamp(), self.settings.known().path.clone(), planned.clone()));
+            *plan = Some((
+                catalog.stamp(),
+                self.settings.known().path.clone(),
+                Arc::downgrade(&authority),
+                planned.clone(),
+            ));
         }
         Ok(planned)
     }

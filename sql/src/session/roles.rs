@@ -1,26 +1,22 @@
-//! Users, roles and what they may do: PostgreSQL's words for what the whole cluster knows.
+//! `CREATE`, `ALTER` and `DROP ROLE`, and role membership.
 //!
-//! The cluster tells users, who sign in, from roles, which allow something. Here both are roles, and one with `LOGIN` is a user. What is
-//! granted to a user itself goes to a role of the same name, which he gets.
+//! The cluster distinguishes users, who sign in, from roles, which hold rights. In SQL both are roles, and one with `LOGIN` is a user.
+//! They are stored outside the catalog, so changes take effect at once and cannot be part of a transaction.
 
-use super::Answer;
-use super::Session;
-use crate::bind::{ident, object_name, parts};
-use crate::catalog::{Catalog, Object, Relation};
+use super::{Answer, Session};
+use crate::bind::{ident, parts};
 use crate::error::{Result, SqlError, state};
-use crate::schema::keyspace_of_table;
-use crate::sequences::key_of;
-use crate::store::{CATALOG, Grant, RoleChange, Roles};
+use crate::privileges::Rights;
+use crate::store::{RoleChange, Roles};
 use sqlparser::ast::{
-    self, Action, AlterRoleOperation, CreateRole, Expr, GrantObjects, GranteeName, Password, Privileges,
-    RoleOption, Statement,
+    self, Action, AlterRoleOperation, CreateRole, Expr, GrantObjects, GranteeName, GranteesType, Password,
+    Privileges, RoleOption, Statement,
 };
 use std::collections::BTreeSet;
 
-const READS: &[&str] = &["read", "scan"];
-const CHANGES: &[&str] = &["read", "scan", "write", "delete"];
+const RESERVED_NAME: &str = "42939";
 
-/// What is said of a role when it is made or altered.
+/// The options of `CREATE ROLE` and `ALTER ROLE`.
 #[derive(Default)]
 struct Options {
     login: Option<bool>,
@@ -91,7 +87,7 @@ impl Options {
         Ok(options)
     }
 
-    /// The roles that a user has with these options, who had those.
+    /// A user's memberships after these options are applied.
     fn roles(&self, mut had: BTreeSet<String>) -> BTreeSet<String> {
         match self.is_admin {
             Some(true) => drop(had.insert("admin".to_owned())),
@@ -103,124 +99,97 @@ impl Options {
     }
 }
 
-fn missing(name: &str) -> SqlError {
+pub(super) fn missing(name: &str) -> SqlError {
     SqlError::new(state::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
 }
 
-/// What a `GRANT` or `REVOKE` is about.
-enum About {
-    Roles(Vec<String>),
-    /// Rights, and where.
-    Rights(&'static [&'static str], Vec<Place>),
+pub(super) fn is_current_user(name: &str) -> bool {
+    matches!(name, "current_user" | "current_role" | "session_user")
 }
 
-/// A keyspace, or the keys in it that begin so.
-type Place = (String, String);
-
-fn in_catalog(sequence: u32) -> Place {
-    (CATALOG.to_owned(), String::from_utf8_lossy(&key_of(sequence)).into_owned())
-}
-
-/// The keyspace of a table, and the sequences that belong to it.
-fn places_of(catalog: &Catalog, relation: Relation, all: &mut Vec<Place>) {
-    match relation {
-        Relation::Table(table) => {
-            all.push((keyspace_of_table(table.id), String::new()));
-            let owned = catalog.objects().filter_map(|object| match object {
-                Object::Sequence(sequence) if sequence.owner.is_some_and(|(id, _)| id == table.id) => {
-                    Some(in_catalog(sequence.id))
-                }
-                _ => None,
-            });
-            all.extend(owned);
-        }
-        Relation::Sequence(sequence) => all.push(in_catalog(sequence.id)),
-        // A view is read with the rights on its tables.
-        _ => {}
-    }
+/// The command tag of a statement about roles or privileges.
+fn tag_of(statement: &Statement) -> Option<&'static str> {
+    Some(match statement {
+        Statement::CreateRole(_) => "CREATE ROLE",
+        Statement::AlterRole { .. } => "ALTER ROLE",
+        Statement::Drop { object_type: ast::ObjectType::Role, .. } => "DROP ROLE",
+        Statement::Grant(ast::Grant { objects: None, .. }) => "GRANT ROLE",
+        Statement::Grant(_) => "GRANT",
+        Statement::Revoke(ast::Revoke { objects: None, .. }) => "REVOKE ROLE",
+        Statement::Revoke(_) => "REVOKE",
+        _ => return None,
+    })
 }
 
 impl Session {
-    /// Runs a statement about users and roles; none if it is another one.
+    /// Runs a statement about roles or privileges, and authorizes any other. None: it is another one, and may run.
     pub(super) async fn about_roles(&mut self, statement: &Statement) -> Option<Result<Answer>> {
-        let tag = match statement {
-            Statement::CreateRole(_) => "CREATE ROLE",
-            Statement::AlterRole { .. } => "ALTER ROLE",
-            Statement::Drop { object_type: ast::ObjectType::Role, .. } => "DROP ROLE",
-            Statement::Grant(_) => "GRANT",
-            Statement::Revoke(_) => "REVOKE",
-            _ => return None,
-        };
+        if self.is_failed {
+            return None;
+        }
+        let Some(tag) = tag_of(statement) else { return self.authorize(statement).await.transpose() };
         if self.open.is_some() {
             let message = format!("{tag} cannot run inside a transaction block");
             return Some(Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message)));
         }
-        Some(Box::pin(self.change_roles(statement)).await.map(|()| Answer::Done(tag.to_owned())))
+        Some(Box::pin(self.change_roles(statement, tag)).await.map(|()| Answer::Done(tag.to_owned())))
     }
 
-    async fn change_roles(&mut self, statement: &Statement) -> Result<()> {
-        let roles = self.shared.database.roles().await?;
+    async fn change_roles(&mut self, statement: &Statement, tag: &str) -> Result<()> {
+        // Also waits until this node knows the current users.
+        self.catalog(true).await?;
+        let authority = self.authority();
+        if !authority.rights().manages_roles && !self.is_own_password(statement) {
+            return Err(authority.refusal(format!("must be superuser to run {tag}")));
+        }
+
+        let roles = authority.roles();
         match statement {
-            Statement::CreateRole(create) => self.create_roles(create, &roles).await,
-            Statement::AlterRole { name, operation: AlterRoleOperation::WithOptions { options: given } } => {
-                let (name, mut options) = (ident(name), Options::default());
-                given.iter().try_for_each(|option| options.take(option))?;
-                let had = roles.users.get(&name).ok_or_else(|| match roles.has(&name) {
-                    true => SqlError::unsupported("options of a role that cannot log in"),
-                    false => missing(&name),
-                })?;
-                unsupported(options.login == Some(false), "NOLOGIN instead of LOGIN")?;
-                let change = RoleChange::PutUser {
-                    roles: Some(options.roles(had.clone())),
-                    name,
-                    password: options.password,
-                    connections: options.connections,
-                };
-                self.shared.database.change_role(change).await
+            Statement::CreateRole(create) => self.create_roles(create, roles).await,
+            Statement::AlterRole { name, operation: AlterRoleOperation::WithOptions { options } } => {
+                self.alter_role(self.role_name(ident(name)), options, roles).await
             }
-            Statement::Drop { names, if_exists, .. } => {
-                for name in names {
-                    let name = parts(name).join(".");
-                    if !roles.has(&name) && !*if_exists {
-                        return Err(missing(&name));
-                    }
-                    if roles.users.contains_key(&name) {
-                        self.shared.database.change_role(RoleChange::DropUser(name.clone())).await?;
-                    }
-                    if roles.roles.contains_key(&name) {
-                        self.shared.database.change_role(RoleChange::DropRole(name)).await?;
-                    }
-                }
-                Ok(())
-            }
+            Statement::Drop { names, if_exists, .. } => self.drop_roles(names, *if_exists, roles).await,
             Statement::Grant(grant) => {
-                if grant.with_grant_option || grant.granted_by.is_some() || grant.as_grantor.is_some() {
+                if grant.with_grant_option
+                    || grant.granted_by.is_some()
+                    || grant.as_grantor.is_some()
+                    || grant.current_grants.is_some()
+                {
                     return Err(SqlError::unsupported("GRANT OPTION and GRANTED BY"));
                 }
-                let about = self.about(&grant.privileges, grant.objects.as_ref(), true).await?;
-                for name in grantees(&grant.grantees)? {
-                    self.grant(&about, name, &roles).await?;
-                }
-                Ok(())
+                self.grant(&grant.privileges, grant.objects.as_ref(), &grant.grantees, true).await
             }
             Statement::Revoke(revoke) => {
                 if revoke.grant_option_for || revoke.granted_by.is_some() {
                     return Err(SqlError::unsupported("GRANT OPTION and GRANTED BY"));
                 }
-                let about = self.about(&revoke.privileges, revoke.objects.as_ref(), false).await?;
-                for name in grantees(&revoke.grantees)? {
-                    self.revoke(&about, name, &roles).await?;
-                }
-                Ok(())
+                self.grant(&revoke.privileges, revoke.objects.as_ref(), &revoke.grantees, false).await
             }
             other => Err(SqlError::unsupported(format!("{other}"))),
         }
+    }
+
+    fn role_name(&self, name: String) -> String {
+        if is_current_user(&name) { self.user.clone() } else { name }
+    }
+
+    /// Whether a statement changes only the user's own password.
+    fn is_own_password(&self, statement: &Statement) -> bool {
+        let Statement::AlterRole { name, operation: AlterRoleOperation::WithOptions { options } } = statement
+        else {
+            return false;
+        };
+        self.role_name(ident(name)) == self.user && matches!(options[..], [RoleOption::Password(_)])
     }
 
     async fn create_roles(&mut self, create: &CreateRole, roles: &Roles) -> Result<()> {
         let options = Options::of(create)?;
         for name in &create.names {
             let name = parts(name).join(".");
+            if name == "public" || name.starts_with("pg_") || is_current_user(&name) {
+                return Err(SqlError::new(RESERVED_NAME, format!("role name \"{name}\" is reserved")));
+            }
             if roles.has(&name) {
                 let message = format!("role \"{name}\" already exists");
                 return Err(SqlError::new(state::DUPLICATE_OBJECT, message));
@@ -245,161 +214,99 @@ impl Session {
         Ok(())
     }
 
-    async fn about(
+    async fn alter_role(&mut self, name: String, given: &[RoleOption], roles: &Roles) -> Result<()> {
+        let mut options = Options::default();
+        given.iter().try_for_each(|option| options.take(option))?;
+        let user = roles.users.get(&name).ok_or_else(|| match roles.has(&name) {
+            true => SqlError::unsupported("options of a role that cannot log in"),
+            false => missing(&name),
+        })?;
+        unsupported(options.login == Some(false), "NOLOGIN instead of LOGIN")?;
+
+        let member_of = options.is_admin.map(|_| options.roles(user.roles.clone()));
+        let is_superuser = |role: &&String| Rights::of(role, roles).is_superuser();
+        if options.is_admin == Some(false)
+            && let Some(role) = member_of.iter().flatten().filter(|role| **role != name).find(is_superuser)
+        {
+            let message = format!("user \"{name}\" is a superuser as a member of the role \"{role}\"");
+            return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        let Options { password, connections, .. } = options;
+        let change = RoleChange::PutUser { name, password, roles: member_of, connections };
+        self.shared.database.change_role(change).await
+    }
+
+    async fn drop_roles(&mut self, names: &[ast::ObjectName], if_exists: bool, roles: &Roles) -> Result<()> {
+        let names: BTreeSet<String> = names.iter().map(|name| parts(name).join(".")).collect();
+        if let Some(name) = names.iter().find(|name| !roles.has(name) && !if_exists) {
+            return Err(missing(name));
+        }
+
+        for name in names.iter().filter(|name| roles.users.contains_key(*name)) {
+            self.shared.database.change_role(RoleChange::DropUser(name.clone())).await?;
+        }
+        // A user's own role may have gone with it.
+        let authority = self.authority();
+        for name in names.into_iter().filter(|name| authority.roles().roles.contains_key(name)) {
+            self.shared.database.change_role(RoleChange::DropRole(name)).await?;
+        }
+        Ok(())
+    }
+
+    async fn grant(
         &mut self,
         privileges: &Privileges,
         objects: Option<&GrantObjects>,
+        grantees: &[ast::Grantee],
         is_grant: bool,
-    ) -> Result<About> {
-        let role = |action: &Action| match action {
-            Action::Role { role } => Ok(parts(role).join(".")),
-            other => Err(SqlError::unsupported(format!("{other} on nothing"))),
+    ) -> Result<()> {
+        let name = |grantee: &ast::Grantee| match (&grantee.grantee_type, &grantee.name) {
+            (GranteesType::Public, _) => Ok(None),
+            (_, Some(GranteeName::ObjectName(name))) => {
+                Ok(Some(self.role_name(parts(name).join("."))).filter(|name| name != "public"))
+            }
+            _ => Err(SqlError::unsupported(format!("the grantee {grantee}"))),
         };
-        let actions = match privileges {
-            Privileges::Actions(actions) => actions.as_slice(),
-            Privileges::All { .. } => &[],
-        };
-        let catalog = self.catalog(true).await?;
-        let mut places = Vec::new();
+        let names: Vec<Option<String>> = grantees.iter().map(name).collect::<Result<_>>()?;
         match objects {
-            None => return actions.iter().map(role).collect::<Result<_>>().map(About::Roles),
-            Some(GrantObjects::Tables(names) | GrantObjects::Sequences(names)) => {
-                let path = self.environment(catalog.clone()).path;
-                for name in names {
-                    places_of(&catalog, catalog.relation(&object_name(name)?, &path)?, &mut places);
-                }
-            }
-            Some(
-                GrantObjects::AllTablesInSchema { schemas } | GrantObjects::AllSequencesInSchema { schemas },
-            ) => {
-                for schema in schemas {
-                    let name = parts(schema).join(".");
-                    let schema = catalog.schema(&name).ok_or_else(|| {
-                        let message = format!("schema \"{name}\" does not exist");
-                        SqlError::new(state::INVALID_SCHEMA_NAME, message)
-                    })?;
-                    for object in catalog.objects() {
-                        match object {
-                            Object::Table(table) if table.schema == schema => {
-                                places_of(&catalog, Relation::Table(table.clone()), &mut places);
-                            }
-                            Object::Sequence(sequence) if sequence.schema == schema => {
-                                places.push(in_catalog(sequence.id));
-                            }
-                            _ => {}
-                        }
-                    }
-                }
-            }
-            // Everybody who signs in has these.
-            Some(GrantObjects::Schemas(_)) if is_grant && actions == [Action::Usage] => {}
-            Some(GrantObjects::Databases(_))
-                if is_grant
-                    && !actions.is_empty()
-                    && actions.iter().all(|action| matches!(action, Action::Connect | Action::Temporary)) => {
-            }
-            Some(other) => return Err(SqlError::unsupported(format!("rights on {other}"))),
-        }
-        let are_sequences =
-            matches!(objects, Some(GrantObjects::Sequences(_) | GrantObjects::AllSequencesInSchema { .. }));
-        Ok(About::Rights(if are_sequences { CHANGES } else { rights(actions, is_grant)? }, places))
-    }
-
-    async fn grant(&mut self, about: &About, name: String, roles: &Roles) -> Result<()> {
-        match about {
-            About::Roles(given) => {
-                let had = roles.users.get(&name).ok_or_else(|| match roles.has(&name) {
-                    true => SqlError::unsupported("a role that is a member of another one"),
-                    false => missing(&name),
-                })?;
-                let all = had.iter().chain(given).cloned().collect();
-                if let Some(role) = given.iter().find(|role| !roles.roles.contains_key(*role)) {
-                    return Err(missing(role));
-                }
-                self.give(name, all).await
-            }
-            About::Rights(rights, places) => {
-                if !roles.has(&name) {
-                    return Err(missing(&name));
-                }
-                let was = roles.roles.get(&name).cloned().unwrap_or_default();
-                let mut grants = was.clone();
-                for (keyspace, prefix) in places {
-                    grants.retain(|grant| !grant.is_on(keyspace, prefix) || !grant.allows_only(rights));
-                    if !grants.iter().any(|grant| grant.is_on(keyspace, prefix) && grant.allows(rights)) {
-                        grants.push(Grant::new(rights, keyspace, prefix));
-                    }
-                }
-                self.shared
-                    .database
-                    .change_role(RoleChange::PutRole { name: name.clone(), grants, was })
-                    .await?;
-                match roles.users.get(&name) {
-                    Some(had) if !had.contains(&name) => {
-                        let all = had.iter().cloned().chain([name.clone()]).collect();
-                        self.give(name, all).await
-                    }
-                    _ => Ok(()),
-                }
-            }
+            Some(objects) => self.change_privileges(privileges, objects, &names, is_grant).await,
+            None => self.change_membership(privileges, names, is_grant).await,
         }
     }
 
-    async fn revoke(&mut self, about: &About, name: String, roles: &Roles) -> Result<()> {
-        if !roles.has(&name) {
-            return Err(missing(&name));
-        }
-        match about {
-            About::Roles(taken) => {
-                let had = roles.users.get(&name).cloned().unwrap_or_default();
-                self.give(name, had.into_iter().filter(|role| !taken.contains(role)).collect()).await
-            }
-            About::Rights(rights, places) => {
-                let Some(was) = roles.roles.get(&name).cloned() else { return Ok(()) };
-                let mut grants = was.clone();
-                for grant in &mut grants {
-                    if places.iter().any(|(keyspace, prefix)| grant.is_on(keyspace, prefix)) {
-                        grant.rights.retain(|right| !rights.contains(&right.as_str()));
-                    }
-                }
-                grants.retain(|grant| !grant.rights.is_empty());
-                self.shared.database.change_role(RoleChange::PutRole { name, grants, was }).await
-            }
-        }
-    }
+    async fn change_membership(
+        &mut self,
+        granted: &Privileges,
+        members: Vec<Option<String>>,
+        is_grant: bool,
+    ) -> Result<()> {
+        let authority = self.authority();
+        let roles = authority.roles();
+        let no_object = || SqlError::new(state::SYNTAX_ERROR, "a privilege needs ON and an object");
+        let role = |action: &Action| match action {
+            Action::Role { role } => match parts(role).join(".") {
+                role if roles.roles.contains_key(&role) => Ok(role),
+                role if roles.has(&role) => Err(SqlError::unsupported("membership in a user")),
+                role => Err(missing(&role)),
+            },
+            _ => Err(no_object()),
+        };
+        let Privileges::Actions(actions) = granted else { return Err(no_object()) };
+        let granted: BTreeSet<String> = actions.iter().map(role).collect::<Result<_>>()?;
 
-    /// These are the roles of a user from now on.
-    async fn give(&mut self, name: String, roles: BTreeSet<String>) -> Result<()> {
-        let change = RoleChange::PutUser { name, password: None, roles: Some(roles), connections: None };
-        self.shared.database.change_role(change).await
-    }
-}
-
-/// What privileges on tables are to the cluster. It cannot tell a new row from a changed one, so these go together.
-fn rights(actions: &[Action], is_grant: bool) -> Result<&'static [&'static str]> {
-    let [mut reads, mut inserts, mut updates, mut deletes] = [actions.is_empty(); 4];
-    for action in actions {
-        match action {
-            Action::Select { columns: None } => reads = true,
-            Action::Insert { columns: None } => inserts = true,
-            Action::Update { columns: None } => updates = true,
-            Action::Delete => deletes = true,
-            other => return Err(SqlError::unsupported(format!("the privilege {other}"))),
+        let mut changes = Vec::new();
+        for name in members {
+            let name = name.ok_or_else(|| missing("public"))?;
+            let user = roles.users.get(&name).ok_or_else(|| match roles.has(&name) {
+                true => SqlError::unsupported("a role that is a member of another one"),
+                false => missing(&name),
+            })?;
+            let roles = Some(if is_grant { &user.roles | &granted } else { &user.roles - &granted });
+            changes.push(RoleChange::PutUser { name, password: None, roles, connections: None });
         }
+        for change in changes {
+            self.shared.database.change_role(change).await?;
+        }
+        Ok(())
     }
-    match (reads, inserts && updates && deletes, inserts || updates || deletes) {
-        (true, false, false) => Ok(READS),
-        (true, true, _) => Ok(CHANGES),
-        (false, true, _) if !is_grant => Ok(&["write", "delete"]),
-        _ => Err(SqlError::unsupported("some of the privileges to change a table")
-            .hint("Name SELECT alone, or SELECT, INSERT, UPDATE and DELETE together.")),
-    }
-}
-
-fn grantees(grantees: &[ast::Grantee]) -> Result<Vec<String>> {
-    let name = |grantee: &ast::Grantee| match &grantee.name {
-        Some(GranteeName::ObjectName(name)) => Ok(parts(name).join(".")),
-        _ => Err(SqlError::unsupported(format!("rights of {grantee}"))),
-    };
-    grantees.iter().map(name).collect()
 }

@@ -214,6 +214,16 @@ impl Settings {
         self.known = Arc::new(Known::of(&self.all, &self.user));
     }
 
+    /// Sets `is_superuser`, and returns whether that changed it.
+    pub(super) fn set_superuser(&mut self, is_superuser: bool) -> bool {
+        let value = if is_superuser { "on" } else { "off" };
+        let differs = self.all.get("is_superuser").is_none_or(|old| old != value);
+        if differs {
+            self.change(|all| drop(all.insert("is_superuser".to_owned(), value.to_owned())));
+        }
+        differs
+    }
+
     /// All of them.
     pub fn all(&self) -> &Arc<BTreeMap<String, String>> {
         &self.all
@@ -253,6 +263,13 @@ impl Settings {
                 format!("unrecognized configuration parameter \"{name}\""),
             ));
         };
+        // These two describe the user who signed in.
+        if matches!(*name, "is_superuser" | "session_authorization") {
+            return match value.is_none() || value == self.get(name) {
+                true => Ok(false),
+                false => Err(SqlError::unsupported(format!("changing {name}"))),
+            };
+        }
         let value = value.unwrap_or(first);
         let invalid = |hint: &str| {
             let message = format!("invalid value for parameter \"{name}\": \"{value}\"");
@@ -331,7 +348,7 @@ impl Settings {
             name => debug_assert!(
                 FIXED.contains(&name)
                     || WITHOUT_EFFECT.contains(&name)
-                    || matches!(name, "application_name" | "search_path" | "session_authorization")
+                    || matches!(name, "application_name" | "search_path")
             ),
         }
         self.change(|all| drop(all.insert(name.to_lowercase(), stored)));

@@ -1,5 +1,6 @@
 //! What is asked of the database below: a transactional store of keys and values, in keyspaces.
 
+mod activity;
 mod key;
 mod lease;
 mod lock;
@@ -7,6 +8,7 @@ mod notification;
 mod roles;
 mod row;
 
+pub use activity::{Activity, SessionState, Signal};
 pub(crate) use key::each_key_column;
 pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
 pub use lease::{Lease, Renew};
@@ -14,11 +16,12 @@ pub(crate) use lock::Patience;
 pub use lock::{Lock, LockMode};
 pub use notification::Notification;
 pub(crate) use notification::check_notification;
-pub use roles::{Grant, RoleChange, Roles};
+pub use roles::{AclChange, Grant, Grantee, RoleChange, Roles, User};
 pub use row::{Cell, decode_columns, decode_row, encode_row};
 
 use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError};
+use crate::privileges::Authority;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -377,11 +380,21 @@ pub trait Database: Send + Sync {
     fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>>;
     /// Replaces such a number.
     fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>>;
-    /// Users and roles.
-    fn roles(&self) -> BoxFuture<'static, Result<Roles>> {
-        Box::pin(std::future::ready(Err(SqlError::unsupported("users and roles"))))
+    /// The current privileges of the user whose statements these are. No other method checks them.
+    fn authority(&self) -> Arc<Authority> {
+        Authority::internal()
     }
-    /// Changes them, at once and outside of any transaction.
+    /// Writes a statement to the audit log, with the error if it was refused.
+    fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
+    /// The sessions of all nodes that answer.
+    fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+    /// The session with this process ID, after sending it the signal if there is one.
+    fn session(&self, _pid: i32, _signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+    /// Changes users, roles or privileges, at once and outside of any transaction.
     fn change_role(&self, _change: RoleChange) -> BoxFuture<'static, Result<()>> {
         Box::pin(std::future::ready(Err(SqlError::unsupported("users and roles"))))
     }

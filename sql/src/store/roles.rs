@@ -1,47 +1,52 @@
-//! Users and roles, as the cluster knows them.
+//! Users, roles and privileges, as the cluster stores them.
 
+use crate::privileges::Acl;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Some rights on a keyspace.
+/// Key-value rights on a keyspace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
-    /// By their names: `read`, `scan`, `write`, `delete`, and others that are not SQL's.
+    /// By name: `read`, `scan`, `write`, `delete`, `admin`, `users`.
     pub rights: BTreeSet<String>,
     /// The keyspace; none: all.
     pub keyspace: Option<String>,
-    /// What the keys begin with.
+    /// The prefix of the keys.
     pub prefix: String,
 }
 
-impl Grant {
-    pub(crate) fn new(rights: &[&str], keyspace: &str, prefix: &str) -> Self {
-        Self {
-            rights: rights.iter().map(|&right| right.to_owned()).collect(),
-            keyspace: Some(keyspace.to_owned()),
-            prefix: prefix.to_owned(),
-        }
-    }
-
-    pub(crate) fn is_on(&self, keyspace: &str, prefix: &str) -> bool {
-        self.keyspace.as_deref() == Some(keyspace) && self.prefix == prefix
-    }
-
-    pub(crate) fn allows(&self, rights: &[&str]) -> bool {
-        rights.iter().all(|right| self.rights.contains(*right))
-    }
-
-    pub(crate) fn allows_only(&self, rights: &[&str]) -> bool {
-        self.rights.iter().all(|right| rights.contains(&right.as_str()))
-    }
+/// A holder of privileges. The cluster has separate namespaces for users and roles.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Grantee {
+    /// Every user.
+    Public,
+    /// One user.
+    User(String),
+    /// The members of a role.
+    Role(String),
 }
 
-/// All of them.
+/// A role that can log in.
+#[derive(Debug, Default, Clone)]
+pub struct User {
+    /// Never reused.
+    pub id: u32,
+    /// The roles that it is a member of.
+    pub roles: BTreeSet<String>,
+    /// Its connection limit on each node.
+    pub connections: Option<u32>,
+}
+
+/// All users, roles and privileges.
 #[derive(Debug, Default, Clone)]
 pub struct Roles {
-    /// Those who sign in, with their roles.
-    pub users: BTreeMap<String, BTreeSet<String>>,
-    /// What roles allow.
+    /// By name.
+    pub users: BTreeMap<String, User>,
+    /// The key-value grants of each role.
     pub roles: BTreeMap<String, Vec<Grant>>,
+    /// The privileges on SQL objects.
+    pub acls: BTreeMap<Grantee, Acl>,
+    /// False in cluster version 1, which stores privileges as key-value grants.
+    pub supports_acls: bool,
 }
 
 impl Roles {
@@ -51,31 +56,46 @@ impl Roles {
     }
 }
 
-/// A change.
+/// A change to the access control list of one grantee. Revocations are applied last.
+#[derive(Debug, Clone)]
+pub struct AclChange {
+    /// Whose list changes.
+    pub grantee: Grantee,
+    /// Privileges to add.
+    pub grant: Acl,
+    /// Privileges to remove.
+    pub revoke: Acl,
+    /// A role's key-value grants before and after some of them were converted into `grant`.
+    pub converted: Option<(Vec<Grant>, Vec<Grant>)>,
+}
+
+/// A change to users, roles or privileges.
 #[derive(Debug, Clone)]
 pub enum RoleChange {
-    /// There is such a user.
+    /// Creates or alters a user.
     PutUser {
         /// Its name.
         name: String,
-        /// Its password; none: as it is, or none.
+        /// Its password; none: unchanged.
         password: Option<String>,
-        /// All of its roles; none: as they are.
+        /// All of its roles; none: unchanged.
         roles: Option<BTreeSet<String>>,
-        /// Its connections at a time, where that changes; none: as many as it likes.
+        /// Its connection limit; none: unchanged.
         connections: Option<Option<u32>>,
     },
-    /// A user is gone.
+    /// Drops a user.
     DropUser(String),
-    /// A role allows this.
+    /// Creates a role, or replaces its key-value grants.
     PutRole {
         /// Its name.
         name: String,
-        /// All that it allows.
+        /// All of its grants.
         grants: Vec<Grant>,
-        /// What it allowed before: else somebody else has changed it, and nothing happens.
+        /// Its previous grants. The change fails if they differ.
         was: Vec<Grant>,
     },
-    /// A role is gone.
+    /// Drops a role.
     DropRole(String),
+    /// Changes access control lists atomically.
+    Acls(Vec<AclChange>),
 }

@@ -39,7 +39,7 @@ pub(super) const TABLES: &[SystemTable] = &[
         1261,
         "pg_auth_members",
         &[("roleid", Oid), ("member", Oid), ("grantor", Oid), ("admin_option", Bool)],
-        none,
+        super::roles::members,
     ),
     table(
         2607,

@@ -2,15 +2,18 @@
 //! far as PostgreSQL's tools and drivers look at them. Those that are always empty here are there so that nobody stumbles.
 
 mod absent;
+mod activity;
 mod code;
 mod depend;
 mod pg;
+mod roles;
 mod rows;
 mod standard;
 mod statements;
 mod statistics;
 mod views;
 
+pub(crate) use activity::{rows_of, signal};
 pub(crate) use views::operator_class;
 
 use crate::catalog::ObjectId;
@@ -50,6 +53,8 @@ pub fn all() -> impl Iterator<Item = &'static SystemTable> {
         .iter()
         .chain(standard::TABLES)
         .chain(absent::TABLES)
+        .chain(activity::TABLES)
+        .chain(roles::TABLES)
         .chain(code::TABLES)
         .chain(statements::TABLES)
         .chain(statistics::TABLES)

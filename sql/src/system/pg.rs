@@ -1,16 +1,17 @@
 //! `pg_catalog`.
 
 use super::depend::{dependencies, rules};
+use super::roles::{classes, roles, users};
 use super::rows::{
-    BTREE, DATABASE_ID, HEAP, attributes, classes, collation, constraints, defaults, descriptions,
-    each_index, flag, indexes, int, labels, roles, sequences, settings, types, zones,
+    BTREE, DATABASE_ID, HEAP, attributes, collation, constraints, defaults, descriptions, each_index, flag,
+    indexes, int, labels, sequences, settings, types, zones,
 };
-use super::{SystemTable, id, optional, text};
+use super::{SystemTable, id, text};
 use crate::DATABASE;
 use crate::bind::shown_query;
 use crate::catalog::{Index, Object, PG_CATALOG, Table};
 use crate::expr::Environment;
-use crate::expr::functions::access::{rights, role_name};
+use crate::expr::functions::access::{owner_name, rights, role_name};
 use crate::expr::functions::system::{OWNER, PUBLIC_OWNER};
 use crate::types::Type::{
     self, Bool, Float4, Int2, Int2Vector, Int4, Int8, Name, Oid, OidVector, OneChar, Regproc, Text,
@@ -351,7 +352,7 @@ pub(super) const TABLES: &[SystemTable] = &[
         12_001,
         "pg_user",
         &[("usename", Name), ("usesysid", Oid), ("usecreatedb", Bool), ("usesuper", Bool)],
-        |environment| vec![vec![text(environment.user.clone()), id(OWNER), flag(true), flag(true)]],
+        users,
     ),
     table(
         2601,
@@ -416,7 +417,7 @@ pub(super) const TABLES: &[SystemTable] = &[
                 vec![
                     text(environment.catalog.schema_name(table.schema)),
                     text(table.name.clone()),
-                    text(environment.user.clone()),
+                    text(owner_name(environment)),
                     Value::Null,
                     flag(table.all_indexes().next().is_some()),
                     flag(false),
@@ -445,7 +446,7 @@ pub(super) const TABLES: &[SystemTable] = &[
                 Some(vec![
                     text(environment.catalog.schema_name(table.schema)),
                     text(table.name.clone()),
-                    text(environment.user.clone()),
+                    text(owner_name(environment)),
                     Value::Null,
                     flag(table.all_indexes().next().is_some()),
                     flag(held.is_there),
@@ -464,7 +465,7 @@ pub(super) const TABLES: &[SystemTable] = &[
                 Object::View(view) => Some(vec![
                     text(environment.catalog.schema_name(view.schema)),
                     text(view.name.clone()),
-                    text(environment.user.clone()),
+                    text(owner_name(environment)),
                     text(shown_query(&view.query, environment)),
                 ]),
                 _ => None,
@@ -509,40 +510,6 @@ pub(super) const TABLES: &[SystemTable] = &[
         "pg_tablespace",
         &[("oid", Oid), ("spcname", Name), ("spcowner", Oid), ("spcacl", TEXTS), ("spcoptions", TEXTS)],
         |_| vec![vec![id(1663), text("pg_default"), id(OWNER), Value::Null, Value::Null]],
-    ),
-    table(
-        12_007,
-        "pg_stat_activity",
-        &[
-            ("datname", Name),
-            ("pid", Int4),
-            ("usesysid", Oid),
-            ("usename", Name),
-            ("application_name", Text),
-            ("xact_start", Timestamptz),
-            ("query_start", Timestamptz),
-            ("wait_event_type", Text),
-            ("wait_event", Text),
-            ("state", Text),
-            ("query", Text),
-            ("backend_type", Text),
-        ],
-        |environment| {
-            vec![vec![
-                text(environment.catalog.database_name()),
-                int(environment.connection.into()),
-                id(OWNER),
-                text(environment.user.clone()),
-                optional(environment.settings.get("application_name").cloned()),
-                Value::Timestamp(environment.now),
-                Value::Timestamp(environment.statement_time),
-                Value::Null,
-                Value::Null,
-                text("active"),
-                Value::Null,
-                text("client backend"),
-            ]]
-        },
     ),
     table(
         12_008,

@@ -4,9 +4,8 @@ use super::{id, text};
 use crate::catalog::{Column, Deferral, FIRST_ID, Index, Object, PG_CATALOG, TEMPORARY, Table};
 use crate::enums::Enum;
 use crate::expr::Environment;
-use crate::expr::functions::access::role_name;
 use crate::expr::functions::names::ARRAY_IN;
-use crate::expr::functions::system::{OWNER, PUBLIC_OWNER, constraint_of, default_of};
+use crate::expr::functions::system::{OWNER, constraint_of, default_of};
 use crate::types::Type::{self, Bool, Oid, Text, Timestamptz};
 use crate::value::zone::all as all_zones;
 use crate::value::{Array, Interval, Value};
@@ -532,28 +531,6 @@ pub(super) fn sequences(environment: &Environment) -> Vec<Vec<Value>> {
         _ => None,
     };
     environment.catalog.objects().filter_map(row).collect()
-}
-
-/// Whoever asks, and the role that PostgreSQL gives the schema `public` to.
-pub(super) fn roles(environment: &Environment) -> Vec<Vec<Value>> {
-    let row = |number: u32| {
-        let is_user = flag(number == OWNER);
-        vec![
-            id(number),
-            text(role_name(number.into(), environment)),
-            is_user.clone(),
-            flag(true),
-            is_user.clone(),
-            is_user.clone(),
-            is_user,
-            flag(false),
-            flag(false),
-            int(-1),
-            Value::Null,
-            Value::Null,
-        ]
-    };
-    [OWNER, PUBLIC_OWNER].map(row).into()
 }
 
 pub(super) fn collation(number: u32, name: &str, provider: &str) -> Vec<Value> {

@@ -341,7 +341,11 @@ pub(super) const TABLES: &[SystemTable] = &[
         &[("catalog_name", Name), ("schema_name", Name), ("schema_owner", Name)],
         |environment| {
             let row = |(_, name): (u32, String)| {
-                vec![text(environment.catalog.database_name()), text(name), text(environment.user.clone())]
+                vec![
+                    text(environment.catalog.database_name()),
+                    text(name),
+                    text(crate::expr::functions::access::owner_name(environment)),
+                ]
             };
             environment.catalog.schemas().into_iter().map(row).collect()
         },

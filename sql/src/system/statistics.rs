@@ -1,9 +1,10 @@
-//! `pg_stats`: what `ANALYZE` has found out.
+//! `pg_stats`: what `ANALYZE` has found out. It holds values, so it shows only tables that the user may read.
 
 use super::pg::{TEXTS, table};
 use super::{SystemTable, text};
 use crate::catalog::{Catalog, ColumnStatistics, Table};
 use crate::expr::Environment;
+use crate::privileges::Privileges;
 use crate::types::Type;
 use crate::types::Type::{Bool, Float4, Int4, Name, Text};
 use crate::value::{Array, Value};
@@ -39,7 +40,9 @@ fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -
 
 fn rows(environment: &Environment) -> Vec<Vec<Value>> {
     let catalog = &environment.catalog;
-    let known = catalog.tables().filter_map(|table| Some((table, table.statistics.as_ref()?)));
+    let rights = environment.authority.rights();
+    let readable = catalog.tables().filter(|table| rights.on(table.id, catalog).contains(Privileges::SELECT));
+    let known = readable.filter_map(|table| Some((table, table.statistics.as_ref()?)));
     known
         .flat_map(|(table, found)| {
             found.columns.iter().filter_map(move |column| row(catalog, table, found.rows, column))

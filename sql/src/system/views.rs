@@ -5,6 +5,7 @@ use super::rows::{BTREE, flag, int};
 use super::{SystemTable, id, text};
 use crate::catalog::{Object, PG_CATALOG};
 use crate::expr::Environment;
+use crate::expr::functions::access::owner_name;
 use crate::expr::functions::system::OWNER;
 use crate::types::Type::{self, Bool, Int8, Name, Oid, Regtype, Timestamptz};
 use crate::value::Value;
@@ -51,7 +52,8 @@ fn sequences(environment: &Environment) -> Vec<Vec<Value>> {
     let row = |object: &Object| {
         let Object::Sequence(sequence) = object else { return None };
         let schema = environment.catalog.schema_name(sequence.schema);
-        let mut row = vec![text(schema), text(&sequence.name), text(&environment.user), id(sequence.type_id)];
+        let mut row =
+            vec![text(schema), text(&sequence.name), text(owner_name(environment)), id(sequence.type_id)];
         row.extend([sequence.start, sequence.min, sequence.max, sequence.increment].map(int));
         row.extend([flag(sequence.cycles), int(sequence.cache), Value::Null]);
         Some(row)

@@ -66,7 +66,7 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
         Type::Regnamespace => {
             catalog.schema(&parse_name(text)?.name).map(i64::from).ok_or_else(|| missing("schema"))
         }
-        Type::Regrole => Ok(super::system::OWNER.into()),
+        Type::Regrole => super::access::role_id(&parse_name(text)?.name, environment).map(i64::from),
         // By it drivers tell arrays from other types.
         _ if parse_name(text)?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
         _ => Err(missing("function")),

@@ -124,10 +124,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Ok(Value::Timestamp(environment.now))
     }),
     f("txid_current", &[], Int8, |_, environment| Ok(Value::Int(environment.now))),
-    f("pg_stat_statements_reset", &[], Type::Void, |_, environment| {
-        environment.statements.clear();
-        Ok(Value::text(""))
-    }),
     f("inet_server_addr", &[], Text, nothing),
     f("inet_server_port", &[], Int4, nothing),
     f("inet_client_addr", &[], Text, nothing),

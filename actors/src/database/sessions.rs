@@ -1,0 +1,42 @@
+//! Requests about the SQL sessions of any node.
+
+use super::{Database, RequestContext};
+use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
+use tokio::time::Instant;
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, NodeId};
+use trandb_gateway::{Activity, SessionRequest};
+
+/// What a request counts against a link's budget, in bytes.
+const REQUEST_WEIGHT: usize = 64;
+
+impl Database {
+    /// Asks this node or another one about its sessions.
+    pub(super) async fn ask_sessions(
+        &self,
+        node: NodeId,
+        request: SessionRequest,
+        context: &RequestContext,
+    ) -> Result<Vec<Activity>, Error> {
+        if node == self.node() {
+            return Ok(self.context.sql_sessions.serve(request));
+        }
+        if self.context.system().version() < ClusterVersion::V2 {
+            return Err(Error::unavailable(format!(
+                "the session is on {node}: connect there, or finalize the upgrade"
+            )));
+        }
+
+        let within = context.deadline.saturating_duration_since(Instant::now());
+        let make = |reply| ControlMessage::Control(ControlCall::Sessions(request), reply);
+        match self.context.hub.call(node, "control", within, REQUEST_WEIGHT, make).await {
+            Ok(Ok(ControlAnswer::Sessions(sessions))) => Ok(sessions),
+            Ok(other) => {
+                Err(Error::internal(format!("a request about sessions was answered with {other:?}")))
+            }
+            Err(error) => {
+                Err(Error::unavailable(format!("{node} did not answer about its sessions: {error}")))
+            }
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! The SQL sessions of a node, for `pg_stat_activity`, `pg_cancel_backend` and `pg_terminate_backend`.
+//!
+//! A session's process ID holds its node's number above a counter, so it is unique in the cluster and tells which node to ask.
+
+use super::store::{Source, translated};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+use trandb_cluster::NodeId;
+use trandb_sql::session::{Prepared, Session};
+use trandb_sql::store::{Activity, Signal};
+use trandb_sql::{Result, SqlError, state};
+
+/// The low bits of a process ID, which count the connections of one node.
+const COUNTER_BITS: u32 = 20;
+
+/// Node numbers that fit above them. Nodes whose numbers differ by a multiple of this share their process IDs.
+const NODE_SLOTS: u32 = 1 << (31 - COUNTER_BITS);
+
+/// How long another node may take to answer. Then its sessions are left out of a list, and a signal fails.
+const NODE_WAIT: Duration = Duration::from_secs(3);
+
+/// A question to one node about its sessions. The answer lists the sessions concerned.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub enum SessionRequest {
+    /// All of them.
+    List,
+    /// The one with this process ID.
+    Find(i32),
+    /// The same, which also receives a signal. The asking node has checked the privilege.
+    Signal(i32, Signal),
+}
+
+struct Entry {
+    activity: Mutex<Activity>,
+    is_cancelled: Arc<AtomicBool>,
+    terminated: CancellationToken,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// See the [module](self).
+#[derive(Default)]
+pub struct Sessions {
+    entries: Mutex<BTreeMap<i32, Arc<Entry>>>,
+    counter: AtomicU32,
+}
+
+impl Sessions {
+    /// Answers a request from this node or another one.
+    pub fn serve(&self, request: SessionRequest) -> Vec<Activity> {
+        let entries = lock(&self.entries);
+        let concerned: Vec<&Arc<Entry>> = match request {
+            SessionRequest::List => entries.values().collect(),
+            SessionRequest::Find(pid) | SessionRequest::Signal(pid, _) => {
+                entries.get(&pid).into_iter().collect()
+            }
+        };
+
+        if let (SessionRequest::Signal(_, signal), [entry]) = (request, &concerned[..]) {
+            if signal == Signal::Terminate {
+                entry.terminated.cancel();
+            }
+            entry.is_cancelled.store(true, Ordering::Relaxed);
+        }
+        concerned.into_iter().map(|entry| lock(&entry.activity).clone()).collect()
+    }
+
+    /// An unused process ID. A node has fewer connections than the counter has values.
+    pub(super) fn next_pid(&self, node: NodeId) -> i32 {
+        let entries = lock(&self.entries);
+        loop {
+            let count = self.counter.fetch_add(1, Ordering::Relaxed) % (1 << COUNTER_BITS);
+            let pid = (slot_of(node) << COUNTER_BITS | count) as i32;
+            if count != 0 && !entries.contains_key(&pid) {
+                return pid;
+            }
+        }
+    }
+
+    pub(super) fn register(self: &Arc<Self>, session: &Session, client: String) -> Registered {
+        let activity = session.activity(client);
+        let pid = activity.pid;
+        let entry = Arc::new(Entry {
+            activity: Mutex::new(activity),
+            is_cancelled: session.is_cancelled.clone(),
+            terminated: CancellationToken::new(),
+        });
+        lock(&self.entries).insert(pid, entry.clone());
+        Registered { sessions: self.clone(), pid, entry }
+    }
+}
+
+fn slot_of(node: NodeId) -> u32 {
+    (node.0 % u64::from(NODE_SLOTS)) as u32
+}
+
+/// A session's entry in the list, which is removed when this is dropped.
+pub(super) struct Registered {
+    sessions: Arc<Sessions>,
+    pid: i32,
+    entry: Arc<Entry>,
+}
+
+impl Registered {
+    /// Records that the session runs a statement, or with none that it waits for its client.
+    pub(super) fn update(&self, session: &Session, running: Option<&Prepared>) {
+        session.update_activity(&mut lock(&self.entry.activity), running);
+    }
+
+    /// Cancelled by `pg_terminate_backend`.
+    pub(super) fn terminated(&self) -> &CancellationToken {
+        &self.entry.terminated
+    }
+}
+
+impl Drop for Registered {
+    fn drop(&mut self) {
+        lock(&self.sessions.entries).remove(&self.pid);
+    }
+}
+
+/// The last message to a terminated session's client.
+pub(super) fn terminated() -> SqlError {
+    SqlError::new(state::ADMIN_SHUTDOWN, "terminating connection due to administrator command")
+}
+
+impl Source {
+    /// The sessions of all nodes that answer.
+    pub(super) async fn list_sessions(&self) -> Vec<Activity> {
+        let ask = |node| self.backend.ask_sessions(node, SessionRequest::List, self.user.context(NODE_WAIT));
+        join_all(self.nodes().into_iter().map(ask)).await.into_iter().flatten().flatten().collect()
+    }
+
+    /// Sends a request about one session to its node.
+    pub(super) async fn ask_session(&self, pid: i32, request: SessionRequest) -> Result<Option<Activity>> {
+        let Some(node) = self.nodes().into_iter().find(|node| slot_of(*node) == pid as u32 >> COUNTER_BITS)
+        else {
+            return Ok(None);
+        };
+        let answer = self.backend.ask_sessions(node, request, self.user.context(NODE_WAIT)).await;
+        Ok(answer.map_err(translated)?.pop())
+    }
+
+    fn nodes(&self) -> Vec<NodeId> {
+        self.backend.topology().nodes.iter().map(|(node, _)| *node).collect()
+    }
+}
