@@ -210,11 +210,11 @@ impl Liveness {
         Ok(())
     }
 
-    /// This node neither writes nor reads any register, and says that it surely did not.
+    /// This node neither writes nor reads any register, and fails with one of these codes.
     ///
     /// # Errors
     /// What it answered instead.
-    pub async fn refuses(&self, node: usize) -> turmoil::Result {
+    pub async fn refuses(&self, node: usize, codes: &[ErrorCode]) -> turmoil::Result {
         let (client, board) = (&self.clients[node], &self.board);
         // One at a time would take long: each is refused only after a while.
         let probes = (0..REGISTERS).map(register).map(|key| async move {
@@ -226,7 +226,7 @@ impl Liveness {
         for (key, answers) in futures_util::future::join_all(probes).await {
             for (what, answer) in answers {
                 let how = match answer {
-                    Err(error) if error.code == ErrorCode::Unavailable => continue,
+                    Err(error) if codes.contains(&error.code) => continue,
                     Err(error) => format!("failed with {error}"),
                     Ok(()) => "succeeded".to_owned(),
                 };

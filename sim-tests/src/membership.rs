@@ -2,10 +2,9 @@
 
 use crate::cluster::Cluster;
 use crate::liveness::Liveness;
-use crate::observe::MEMBERSHIP_CHANGED;
+use crate::observe::{MEMBERSHIP_CHANGED, Observer};
 use crate::plan::{DiskFate, Loss, Plan};
 use crate::settings::pick;
-use crate::workload::Board;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::cell::Cell;
@@ -25,7 +24,7 @@ const RETRY: Duration = Duration::from_millis(200);
 /// How long a node gets to notice that its log is corrupt.
 const REFUSED_WITHIN: Duration = Duration::from_millis(200);
 
-/// Crashes that follow membership changes, while faults strike and again while votes are awaited.
+/// The most crashes after any membership changes, and again after changes of voters.
 const CRASHES_MAX: u32 = 2;
 
 /// Starts the nodes that join, one after the other, so that their ids follow their positions. Then removes the last node, if the plan says so.
@@ -103,69 +102,76 @@ pub async fn await_votes(plan: &Plan, liveness: &Liveness) -> turmoil::Result {
     Ok(())
 }
 
-/// Crashes a node soon after a group's membership has changed, before a checkpoint is likely to record the change.
-pub struct Crashes<'a> {
-    cluster: &'a Cluster,
-    plan: &'a Plan,
-    board: &'a Board,
-    /// How many more crashes may follow.
-    left: Cell<u32>,
-    /// How many changes have been handled.
-    seen: Cell<u64>,
+/// One kind of membership change, and the crashes that may still follow it.
+struct Trigger {
+    count: fn(&Observer) -> u64,
+    seen: u64,
+    left: u32,
 }
 
-impl<'a> Crashes<'a> {
-    /// For the changes from now on, if the plan wants such crashes.
-    pub fn new(cluster: &'a Cluster, plan: &'a Plan, board: &'a Board) -> Self {
-        let crashes = Self { cluster, plan, board, left: Cell::new(0), seen: Cell::new(0) };
-        crashes.seen.set(crashes.changes());
-        crashes.renew();
-        crashes
+impl Trigger {
+    fn new(count: fn(&Observer) -> u64, observer: &Observer) -> Self {
+        Self { count, seen: count(observer), left: CRASHES_MAX }
     }
 
-    /// Allows further crashes, for the next phase of the storm.
-    pub fn renew(&self) {
-        self.left.set(if self.plan.crashes_after_changes { CRASHES_MAX } else { 0 });
+    /// Whether there was a change since the last call, and a crash is left for it.
+    fn fires(&mut self, observer: &Observer) -> bool {
+        let count = (self.count)(observer);
+        let fires = std::mem::replace(&mut self.seen, count) < count && self.left > 0;
+        self.left -= u32::from(fires);
+        fires
+    }
+}
+
+/// Runs `changes`. If the plan says so, a node crashes soon after a group's membership has changed, before a checkpoint is likely to record
+/// it. Every crashed node is running again when this returns.
+pub async fn with_crashes<T>(
+    cluster: &Cluster,
+    plan: &Plan,
+    observer: &Observer,
+    changes: impl Future<Output = T>,
+) -> T {
+    if !plan.crashes_after_changes {
+        return changes.await;
     }
 
-    /// Runs `changes`, and the crashes that follow them. Every crashed node is running again when this returns.
-    pub async fn during<T>(&self, changes: impl Future<Output = T>) -> T {
-        let is_over = Cell::new(false);
-        let changes = async {
-            let result = changes.await;
-            is_over.set(true);
-            result
-        };
-        let crashes = async {
-            let mut random = StdRng::seed_from_u64(self.plan.seed.rotate_left(7));
-            loop {
-                let is_last = is_over.get();
-                sleep(Duration::from_millis(5)).await;
-                if self.seen.replace(self.changes()) < self.changes() && self.left.get() > 0 {
-                    self.left.set(self.left.get() - 1);
-                    self.crash(&mut random).await;
-                }
-                if is_last {
-                    break;
-                }
+    let is_over = Cell::new(false);
+    let changes = async {
+        let result = changes.await;
+        is_over.set(true);
+        result
+    };
+    let crashes = async {
+        let mut random = StdRng::seed_from_u64(plan.seed.rotate_left(7));
+        // Learners come first, and must not use up the crashes for changes of voters.
+        let mut any = Trigger::new(|observer| observer.count(MEMBERSHIP_CHANGED), observer);
+        let mut voters = Trigger::new(Observer::voter_changes, observer);
+        loop {
+            let is_last = is_over.get();
+            sleep(Duration::from_millis(5)).await;
+            if any.fires(observer) | voters.fires(observer) {
+                crash(cluster, plan, &mut random).await;
             }
-        };
-        futures_util::join!(changes, crashes).0
-    }
+            if is_last {
+                break;
+            }
+        }
+    };
+    futures_util::join!(changes, crashes).0
+}
 
-    fn changes(&self) -> u64 {
-        self.board.observer.count(MEMBERSHIP_CHANGED)
-    }
+async fn crash(cluster: &Cluster, plan: &Plan, random: &mut StdRng) {
+    let within_ms = pick(random, &[10, 300, 2_000]);
+    sleep(Duration::from_millis(random.random_range(0..within_ms))).await;
+    // Founders know the most past memberships.
+    let among = pick(random, &[plan.founders(), plan.founders(), plan.nodes]);
+    let node = random.random_range(0..among);
+    tracing::info!(node = node + 1, "a crash follows a membership change");
+    cluster.crash(node).await;
 
-    async fn crash(&self, random: &mut StdRng) {
-        let within_ms = pick(random, &[10, 300, 2_000]);
-        sleep(Duration::from_millis(random.random_range(0..within_ms))).await;
-        // Founders know the most past memberships.
-        let among = pick(random, &[self.plan.founders(), self.plan.nodes]);
-        let node = random.random_range(0..among);
-        tracing::info!(node = node + 1, "a crash follows a membership change");
-        self.cluster.crash(node).await;
-        sleep(Duration::from_millis(random.random_range(100..3_000))).await;
-        self.cluster.bounce(node).await;
-    }
+    // Mostly long enough for the others to elect a leader and continue.
+    let lease = cluster.host(node).lease();
+    let down = if random.random_ratio(1, 6) { lease / 4 } else { lease * 2 };
+    sleep(down + Duration::from_millis(random.random_range(0..500))).await;
+    cluster.bounce(node).await;
 }

@@ -25,6 +25,9 @@ struct Seen {
     counts: BTreeMap<String, u64>,
     /// Leaders of a group's term, by the nodes that say so.
     leaders: BTreeMap<(String, u64), Vec<String>>,
+    /// The voters of each group, as its leader last logged them.
+    voters: BTreeMap<String, String>,
+    voter_changes: u64,
     last: VecDeque<String>,
 }
 
@@ -32,6 +35,11 @@ impl Observer {
     /// How often something was logged.
     pub fn count(&self, message: &str) -> u64 {
         self.seen().counts.get(message).copied().unwrap_or_default()
+    }
+
+    /// How often a group's voters differed from those of its previous membership change.
+    pub fn voter_changes(&self) -> u64 {
+        self.seen().voter_changes
     }
 
     /// All leaders that were seen of each group in each term.
@@ -61,6 +69,12 @@ impl Observer {
             if !leaders.contains(&leader) {
                 leaders.push(leader);
             }
+        }
+        if fields.message == MEMBERSHIP_CHANGED
+            && let (Some(partition), Some(voters)) = (fields.get("partition"), fields.get("voters"))
+            && seen.voters.insert(partition, voters.clone()).is_some_and(|before| before != voters)
+        {
+            seen.voter_changes += 1;
         }
         if seen.last.len() >= LAST_LINES {
             seen.last.pop_front();

@@ -17,6 +17,7 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::sleep;
+use trandb_client::ErrorCode;
 
 /// The scenario. Its plan comes from [`load`].
 pub const SCENARIO: Scenario = Scenario {
@@ -174,7 +175,9 @@ impl Run {
             }
             Step::ExpectUnavailable { nodes } => {
                 sleep(CUT_OFF_KNOWN).await;
-                let refusals = indexes(nodes).into_iter().map(|node| liveness.refuses(node));
+                // A leader that still reaches a follower may append a write that it cannot commit.
+                let codes = [ErrorCode::Unavailable, ErrorCode::Unknown];
+                let refusals = indexes(nodes).into_iter().map(|node| liveness.refuses(node, &codes));
                 futures_util::future::try_join_all(refusals).await?;
             }
         }

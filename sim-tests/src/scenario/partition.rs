@@ -15,6 +15,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use trandb_client::ErrorCode;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -47,7 +48,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let cut = Instant::now();
     run.serves(others(isolated).collect(), "cut off from the third").await?;
     tokio::time::sleep_until(cut + CUT_OFF_KNOWN).await;
-    run.refuses(isolated).await?;
+    run.refuses(isolated, &[ErrorCode::Unavailable]).await?;
     tokio::time::sleep_until(cut + isolated_for).await;
     tracing::info!(node = cluster.names()[isolated], "healed");
     cluster.heal(isolated);

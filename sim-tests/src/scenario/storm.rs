@@ -5,10 +5,9 @@ use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::fault::Lane;
 use crate::liveness::Liveness;
-use crate::membership::{self, Crashes};
 use crate::plan::{Plan, Quiet};
 use crate::workload::Board;
-use crate::{draw, outage};
+use crate::{draw, membership, outage};
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -27,6 +26,8 @@ const CALM: Duration = Duration::from_secs(1);
 pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let liveness = Liveness::new(&cluster, &plan, board.clone())?;
     form(&cluster, &plan, &liveness).await?;
+    // The final probes use the plan's keyspace even if no workload does.
+    cluster.user(0, plan.seed).await?;
     tokio::select! {
         biased;
         disturbed = disturb(&cluster, &plan, &liveness, &board) => disturbed?,
@@ -62,7 +63,6 @@ async fn form(cluster: &Cluster, plan: &Plan, liveness: &Liveness) -> turmoil::R
 
 /// Everything that changes or disturbs the cluster.
 async fn disturb(cluster: &Cluster, plan: &Plan, liveness: &Liveness, board: &Board) -> turmoil::Result {
-    let crashes = Crashes::new(cluster, plan, board);
     let changes = async {
         let (changed, (), (), ()) = futures_util::join!(
             membership::join_and_remove(cluster, plan, liveness),
@@ -74,12 +74,11 @@ async fn disturb(cluster: &Cluster, plan: &Plan, liveness: &Liveness, board: &Bo
         cluster.weather().rage(false);
         changed?;
         if plan.awaits_votes {
-            crashes.renew();
             membership::await_votes(plan, liveness).await?;
         }
         Ok(())
     };
-    crashes.during(changes).await
+    membership::with_crashes(cluster, plan, &board.observer, changes).await
 }
 
 /// Lets clients work and rest in turn, for ever.

@@ -9,11 +9,12 @@ use crate::history::History;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use trandb_client::{
     Client, Compression, Error, ErrorCode, KeyKind, KeyspaceRequest, KeyspaceSettings, NewKeyspace,
-    Placement, TxnId, TxnOutcome,
+    Placement, ScanRequest, TxnId, TxnOutcome,
 };
 
 /// The kind.
@@ -22,9 +23,6 @@ pub(super) const KIND: Kind = Kind {
     about: "keyspaces are dropped and created again while transactions span them",
     make: |board| Rc::new(Keyspaces { board, names: Cell::new(0) }),
 };
-
-/// The only key of each keyspace.
-const KEY: &str = "latest";
 
 /// The most transactions between two drops.
 const TRANSACTIONS_MAX: u32 = 12;
@@ -45,9 +43,9 @@ struct Keyspace {
 /// What is known of the transactions that wrote to two keyspaces.
 #[derive(Default)]
 struct Writes {
-    /// The last acknowledged one, and its value.
-    committed: Option<(TxnId, String)>,
-    /// The value of a later one with an unknown outcome.
+    /// The acknowledged ones, by the key that they wrote.
+    committed: BTreeMap<String, TxnId>,
+    /// The key of one with an unknown outcome.
     unknown: Option<String>,
 }
 
@@ -94,8 +92,8 @@ impl Keyspaces {
         });
         created.await.map_err(|error| format!("keyspace {name} cannot be created: {error}"))?;
 
-        match self.read(operator, &name).await? {
-            Some(value) => Err(format!("the new keyspace {name} holds {value}")),
+        match self.keys(operator, &name).await?.first() {
+            Some(key) => Err(format!("the new keyspace {name} holds {key}")),
             None => Ok(Keyspace { name, is_reusable: attempts == 1 }),
         }
     }
@@ -121,21 +119,22 @@ impl Keyspaces {
     async fn write(&self, user: &Client, names: [&str; 2], random: &mut StdRng) -> Writes {
         let mut writes = Writes::default();
         for _ in 0..random.random_range(1..=TRANSACTIONS_MAX) {
-            let value = format!("{:x}", random.random::<u64>());
+            // A second write of a key would resolve the intent that the first one may have left.
+            let key = format!("{:x}", random.random::<u64>());
             let prepare = async {
                 let txn = user.begin().await?;
                 for name in names {
-                    txn.with_keyspace(name).put(KEY, value.clone()).await?;
+                    txn.with_keyspace(name).put(&key, "written").await?;
                 }
                 Ok::<_, Error>(txn)
             };
             let Ok(txn) = prepare.await else { break };
             let id = txn.id();
             match txn.commit().await {
-                Ok(_) => writes.committed = Some((id, value)),
+                Ok(_) => drop(writes.committed.insert(key, id)),
                 Err(error) => {
                     let is_unknown = matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal);
-                    writes.unknown = is_unknown.then_some(value);
+                    writes.unknown = is_unknown.then_some(key);
                     break;
                 }
             }
@@ -146,13 +145,17 @@ impl Keyspaces {
 
     /// Checks the remaining keyspace after the other one was dropped.
     async fn check(&self, operator: &Client, name: &str, writes: Writes) -> Result<(), String> {
-        let (txn, committed) = writes.committed.unzip();
-        let found = self.read(operator, name).await?;
-        if found != committed && (found.is_none() || found != writes.unknown) {
-            return Err(format!("keyspace {name} holds {found:?} after a drop, not {committed:?}"));
+        let found = self.keys(operator, name).await?;
+        if let Some(key) = writes.committed.keys().find(|&key| !found.contains(key)) {
+            return Err(format!("keyspace {name} lacks the committed key {key} after a drop"));
+        }
+        let is_explained =
+            |key: &String| writes.committed.contains_key(key) || writes.unknown.as_ref() == Some(key);
+        if let Some(key) = found.iter().find(|key| !is_explained(key)) {
+            return Err(format!("keyspace {name} holds {key}, whose transaction failed"));
         }
 
-        if let Some(txn) = txn
+        if let Some(&txn) = writes.committed.values().next()
             && let Ok(TxnOutcome::Aborted(why)) = operator.outcome(txn).await
         {
             return Err(format!("{txn} committed, but is reported as aborted after a drop: {why}"));
@@ -160,10 +163,11 @@ impl Keyspaces {
         Ok(())
     }
 
-    async fn read(&self, operator: &Client, name: &str) -> Result<Option<String>, String> {
+    /// All keys of a keyspace. They fit in one page.
+    async fn keys(&self, operator: &Client, name: &str) -> Result<BTreeSet<String>, String> {
         let client = operator.with_keyspace(name);
-        let found = self.board.eventually(async || client.get(KEY).await).await;
-        let found = found.map_err(|error| format!("keyspace {name} stays unreadable: {error}"))?;
-        Ok(found.map(|found| String::from_utf8_lossy(&found.value).into_owned()))
+        let page = self.board.eventually(async || client.scan(ScanRequest::default()).await).await;
+        let page = page.map_err(|error| format!("keyspace {name} stays unreadable: {error}"))?;
+        Ok(page.entries.iter().map(|entry| String::from_utf8_lossy(&entry.key).into_owned()).collect())
     }
 }
