@@ -246,8 +246,8 @@ pub(super) fn send(
     let (sender, answers) = mpsc::channel(WAITING_MAX);
     let (mut workers, is_cancelled) = (JoinSet::new(), Arc::new(AtomicBool::new(false)));
     for (node, partitions) in by_node {
-        // Where there are more than two processors, some are left to others.
-        let processors = std::thread::available_parallelism().map_or(1, |count| count.get() / 2 + 1);
+        // Of more than two worker threads, some are left to other statements.
+        let processors = tokio::runtime::Handle::current().metrics().num_workers() / 2 + 1;
         let count = if node.is_some() { REQUESTS_PER_NODE } else { processors }.min(partitions.len());
         let (source, errand, answers) = (source.clone(), errand.clone(), sender.clone());
         let work = Arc::new(Work { source, errand, partitions: Mutex::new(partitions), answers });
