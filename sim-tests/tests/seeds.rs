@@ -11,7 +11,7 @@ fn program() -> PathBuf {
 }
 
 /// A seed whose storm has three nodes, clients on several of them, and weather.
-const SQL_SEED: &str = "1";
+const SQL_SEED: &str = "103";
 
 /// Runs the simulation with these arguments. Returns its exit code and what it printed.
 fn exit_of(arguments: &[&str]) -> (Option<i32>, String) {
