@@ -22,6 +22,10 @@ integration-test *ARGS:
 sim SEEDS="100":
     .ci/run sim {{SEEDS}}
 
+# Random transactions compared with PostgreSQL 15, through one node or all of several (docs/testing.md)
+differential SEED="1" COUNT="10000" NODES="1":
+    DIFFERENTIAL_SEED={{SEED}} DIFFERENTIAL_TRANSACTIONS={{COUNT}} DIFFERENTIAL_NODES={{NODES}} .ci/run differential
+
 # One run of the simulation, or what else it can do
 simulate *ARGS:
     cargo run --config .ci/simulation.toml --bin trandb-sim -- {{ARGS}}

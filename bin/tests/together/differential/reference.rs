@@ -40,7 +40,12 @@ impl Postgres {
         let programs = PathBuf::from(std::env::var_os("POSTGRES_BIN_DIR").unwrap_or(PROGRAMS.into()));
         let command = |program: &str| {
             let mut command = Command::new(programs.join(program));
-            command.env_clear().current_dir(directory.path()).args(["-D", "data"]).stdin(Stdio::null());
+            command
+                .env("LC_ALL", "C")
+                .env_remove("PGPORT")
+                .current_dir(directory.path())
+                .args(["-D", "data"])
+                .stdin(Stdio::null());
             if is_root {
                 command.uid(NOBODY).gid(NOBODY);
             }

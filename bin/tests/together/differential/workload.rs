@@ -83,7 +83,8 @@ pub(super) const DDL: &[&str] = &[
     "ALTER TABLE {table} DROP IF EXISTS {a|b}",
     "ALTER TABLE {table} RENAME {a TO b|b TO a}",
     "ALTER TABLE {table} ALTER v TYPE {int|bigint} {|USING v + 1}",
-    "ALTER TABLE {child ALTER p|item ALTER c} TYPE {smallint|int|bigint}",
+    "ALTER TABLE item DROP CONSTRAINT to_child; ALTER TABLE item ALTER c TYPE {smallint|int|bigint}; \
+     ALTER TABLE item ADD CONSTRAINT to_child FOREIGN KEY (c) REFERENCES child {options}",
     "ALTER TABLE {table} ALTER v {SET NOT NULL|DROP NOT NULL|DROP NOT NULL|SET DEFAULT {digit}}",
     "ALTER TABLE {table} {ADD CONSTRAINT small CHECK (v < {5|20|500})|DROP CONSTRAINT IF EXISTS small}",
     "ALTER TABLE child {DROP CONSTRAINT IF EXISTS to_parent|ADD CONSTRAINT to_parent FOREIGN KEY (p) REFERENCES parent {options}}",
