@@ -20,6 +20,14 @@ const WAITING_MAX: usize = 100_000;
 #[derive(Debug, Default)]
 pub struct Deferred(Mutex<State>);
 
+/// The state of [`Deferred`] at a savepoint.
+#[derive(Debug)]
+pub struct DeferredMark {
+    all: Option<bool>,
+    some: BTreeMap<ObjectId, bool>,
+    waiting: usize,
+}
+
 #[derive(Debug, Default)]
 struct State {
     /// What `SET CONSTRAINTS` says of all of them, and of some.
@@ -63,6 +71,19 @@ impl Deferred {
                 state.some.clear();
             }
         }
+    }
+
+    /// For a savepoint.
+    pub fn mark(&self) -> DeferredMark {
+        let state = self.state();
+        DeferredMark { all: state.all, some: state.some.clone(), waiting: state.waiting.len() }
+    }
+
+    /// Undoes `SET CONSTRAINTS`, and forgets the checks that were deferred, since a savepoint.
+    pub fn back_to(&self, mark: &DeferredMark) {
+        let mut state = self.state();
+        (state.all, state.some) = (mark.all, mark.some.clone());
+        state.waiting.truncate(mark.waiting);
     }
 
     /// Whether nothing waits.

@@ -13,9 +13,9 @@ mod run;
 mod write;
 
 pub(crate) use catch_up::catch_up;
-pub use deferred::{Deferred, check_deferred};
+pub use deferred::{Deferred, DeferredMark, check_deferred};
 pub(crate) use lock::Locking;
-pub(crate) use parents::is_key_of;
+pub(crate) use parents::{entry_of, index_of, is_key_of};
 pub(crate) use references::Written;
 pub use run::{Changed, run};
 pub(crate) use run::{run_part, run_query};

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 const KEY_SHARE: Lock = Lock::Present(LockMode::KeyShare);
 
 /// The unique index that a foreign key refers to.
-pub(super) fn index_of<'a>(key: &ForeignKey, to: &'a Table) -> Option<&'a Index> {
+pub(crate) fn index_of<'a>(key: &ForeignKey, to: &'a Table) -> Option<&'a Index> {
     to.all_indexes().filter(|index| is_key_of(index, &key.to_columns)).min_by_key(|index| index.is_building)
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn is_key_of(index: &Index, columns: &[u32]) -> bool {
 }
 
 /// The key in that index of the parent with these values.
-pub(super) fn entry_of(key: &ForeignKey, to: &Table, index: &Index, wanted: &[Value]) -> Bytes {
+pub(crate) fn entry_of(key: &ForeignKey, to: &Table, index: &Index, wanted: &[Value]) -> Bytes {
     entry_key(to, index, &parent_row(key, to, wanted), &Bytes::new()).0
 }
 

@@ -207,12 +207,14 @@ impl Schema<'_> {
                 let before = (table.checks.len(), table.foreign_keys.len(), table.indexes.len());
                 table.checks.retain(|check| check.name != name);
                 table.foreign_keys.retain(|key| key.name != name);
-                if let Some(index) =
-                    table.indexes.iter().find(|index| index.is_constraint && index.name == name)
-                {
+                let index =
+                    table.indexes.iter().find(|index| index.is_constraint && index.name == name).cloned();
+                if let Some(index) = index {
                     self.keyspaces.dropped.push(index.keyspace.to_string());
+                    table.remove_indexes(|other| other.id == index.id);
+                    self.release_index(table, &index, *drop_behavior == Some(ast::DropBehavior::Cascade))
+                        .await?;
                 }
-                table.remove_indexes(|index| index.is_constraint && index.name == name);
                 if before == (table.checks.len(), table.foreign_keys.len(), table.indexes.len()) {
                     if !if_exists {
                         let message =
@@ -228,7 +230,7 @@ impl Schema<'_> {
             AlterTableOperation::RenameConstraint { old_name, new_name } => {
                 self.rename_constraint(table, &ident(old_name), ident(new_name))?;
             }
-            // Everything belongs to everybody who may sign in here, so a new owner changes nothing.
+            // The new owner is a superuser (`session/authorize.rs`), and those own everything already.
             AlterTableOperation::OwnerTo { .. } => {}
             other => return Err(SqlError::unsupported(format!("ALTER TABLE {other}"))),
         }
@@ -325,15 +327,18 @@ impl Schema<'_> {
             let page = self.store.scan(range).await?;
             for (key, value) in page.entries {
                 let row = crate::exec::read_row(table, key, value)?;
-                self.check_row(table, &rules, &row.values).await?;
+                self.check_row(table, &rules, &row.values)?;
             }
             start = page.next;
+        }
+        for key in &table.foreign_keys {
+            self.check_foreign_key(table, key, how).await?;
         }
         Ok(())
     }
 
-    async fn check_row(
-        &mut self,
+    fn check_row(
+        &self,
         table: &Table,
         rules: &crate::change::Rules,
         row: &[crate::value::Value],
@@ -362,40 +367,6 @@ impl Schema<'_> {
                 return Err(SqlError::new(state::CHECK_VIOLATION, message)
                     .table(&table.name)
                     .constraint(name));
-            }
-        }
-        for key in &table.foreign_keys {
-            let values: Vec<_> = key
-                .columns
-                .iter()
-                .filter_map(|id| table.place(*id))
-                .map(|place| row[place].clone())
-                .collect();
-            if values.iter().any(crate::value::Value::is_null) {
-                continue;
-            }
-            let Some(to) = self.catalog.table(key.to).cloned() else { continue };
-            let mut wanted = vec![crate::value::Value::Null; to.columns.len()];
-            for (id, value) in key.to_columns.iter().zip(&values) {
-                if let Some(place) = to.place(*id) {
-                    wanted[place] = value.clone();
-                }
-            }
-            let is_key = |index: &&crate::catalog::Index| {
-                index.is_unique
-                    && index.columns.len() == key.to_columns.len()
-                    && index.columns.iter().all(|part| key.to_columns.contains(&part.column))
-            };
-            let Some(index) = to.all_indexes().find(is_key) else { continue };
-            let (entry, _) = crate::exec::entry_key(&to, index, &wanted, &Bytes::new());
-            if self.store.get(&index.keyspace, entry, Reading::Checked).await?.is_none() {
-                let message = format!(
-                    "insert or update on table \"{}\" violates foreign key constraint \"{}\"",
-                    table.name, key.name
-                );
-                return Err(SqlError::new(state::FOREIGN_KEY_VIOLATION, message)
-                    .table(&table.name)
-                    .constraint(&key.name));
             }
         }
         Ok(())

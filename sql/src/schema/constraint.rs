@@ -156,6 +156,10 @@ impl Schema<'_> {
         let id = self.next_id().await?;
         let taken: Vec<String> = names_of(table);
         if let Some(name) = wanted.name.as_ref().filter(|name| taken.contains(name)) {
+            if matches!(wanted.kind, Kind::Unique(_)) && table.all_indexes().any(|index| index.name == *name)
+            {
+                return Err(self.already_there(name));
+            }
             let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
             return Err(SqlError::new(state::DUPLICATE_OBJECT, message));
         }

@@ -12,6 +12,7 @@ mod comment;
 mod constraint;
 mod database;
 mod drop;
+mod foreign_keys;
 mod index;
 mod names;
 mod renames;

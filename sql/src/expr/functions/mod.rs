@@ -22,6 +22,8 @@ pub(crate) mod names;
 mod pattern;
 pub(crate) mod rows;
 pub(crate) mod system;
+#[cfg(test)]
+mod tests;
 pub(crate) mod text;
 mod time;
 mod to_char;

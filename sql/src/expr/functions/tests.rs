@@ -1,0 +1,70 @@
+//! Calls every function with every combination of extreme arguments.
+
+use super::{ALL, ANY, ANY_ARRAY, Environment, Function};
+use crate::types::Type;
+use crate::value::zone::{Zone, within};
+use crate::value::{Value, from_text, natural_type, to_text};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+fn samples(ty: Type) -> Vec<Value> {
+    let texts: &[&str] = match ty {
+        ANY => return samples(Type::Int4),
+        ANY_ARRAY => return samples(Type::Array(&Type::Int4)),
+        Type::Record => return vec![Value::Record([Value::Null].into())],
+        Type::Array(_) => {
+            &["{}", "{1,NULL}", "{{1},{2}}", "[-2147483648:-2147483648]={1}", "[2147483646:2147483646]={1}"]
+        }
+        Type::Bool => &["t", "f"],
+        Type::Int2 => &["0", "-1", "32767", "-32768"],
+        Type::Int4 => &["0", "1", "-1", "2147483647", "-2147483648"],
+        Type::Int8 => &["0", "1", "-1", "9223372036854775807", "-9223372036854775808"],
+        Type::Float4 | Type::Float8 => &["0", "-1.5", "1e38", "NaN", "-Infinity"],
+        Type::Numeric => &["0", "1", "-1.5", "1e-300", "1e300", "-9223372036854775808"],
+        Type::Date => &["2024-02-29", "4713-01-01 BC", "5874897-12-31", "infinity", "-infinity"],
+        Type::Time => &["00:00", "24:00"],
+        Type::Timestamp | Type::Timestamptz => {
+            &["2024-02-29", "4713-01-01 BC", "294276-12-31 23:59:59", "infinity", "-infinity"]
+        }
+        Type::Interval => {
+            &["0", "-1 mon 1 day", "2147483647 mons 2147483647 days", "-2147483647 mons", "-2562047788 hours"]
+        }
+        Type::Json | Type::Jsonb => &["null", "[]", r#"{"ä": [1, "x"]}"#],
+        Type::Uuid => &["00000000-0000-0000-0000-000000000000"],
+        Type::Bytea => &["", r"\xff00"],
+        ty if ty.is_object_number() => return vec![Value::Int(0), Value::Int(1259)],
+        _ => &["", "ä", "\\", "%9$s(", "week", "hour", "millennium", "YYYY IW J 999.9", "hex"],
+    };
+    texts.iter().map(|text| from_text(text, ty).unwrap_or_else(|error| panic!("{text}: {error}"))).collect()
+}
+
+fn argument_lists(function: &Function) -> Vec<Vec<Value>> {
+    function.args.iter().fold(vec![Vec::new()], |lists, ty| {
+        let mut values = samples(*ty);
+        values.extend((!function.strict).then_some(Value::Null));
+        lists
+            .iter()
+            .flat_map(|list| values.iter().map(|value| [&list[..], std::slice::from_ref(value)].concat()))
+            .collect()
+    })
+}
+
+#[test]
+fn no_function_panics_on_extreme_arguments() {
+    let environment = Environment::of_times((0, 0));
+    let zone = Zone::parse("Pacific/Auckland").expect("is known");
+    let mut panics = Vec::new();
+    for function in ALL.iter().copied().flatten() {
+        let panics_with = |args: &Vec<Value>| {
+            let call =
+                || (function.run)(args, &environment).map(|result| to_text(&result, natural_type(&result)));
+            within(&zone, || catch_unwind(AssertUnwindSafe(call)).is_err())
+        };
+        panics.extend(
+            argument_lists(function)
+                .into_iter()
+                .find(panics_with)
+                .map(|args| format!("{function:?}{args:?}")),
+        );
+    }
+    assert!(panics.is_empty(), "{panics:#?}");
+}
