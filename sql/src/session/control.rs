@@ -243,6 +243,8 @@ impl Session {
             has_new_catalog: open.has_new_catalog,
             unfilled: open.unfilled.len(),
             wanted: open.wanted.mark(),
+            deferred: open.deferred.mark(),
+            read_only: open.begin.read_only,
             keyspaces: open.keyspaces.clone(),
             settings,
             kept_settings: open.kept_settings.clone(),
@@ -259,6 +261,7 @@ impl Session {
             .rposition(|savepoint| savepoint.name == name)
             .ok_or_else(|| no_savepoint(name))?;
         open.store.amend(Amendment::Savepoints(at)).await?;
+        open.begin.read_only = open.savepoints[at].read_only;
         open.savepoints.truncate(at);
         done("RELEASE")
     }
@@ -281,6 +284,8 @@ impl Session {
         open.has_new_catalog = savepoint.has_new_catalog;
         open.unfilled.truncate(savepoint.unfilled);
         open.wanted.back_to(savepoint.wanted);
+        open.deferred.back_to(&savepoint.deferred);
+        open.begin.read_only = savepoint.read_only;
         open.keyspaces.back_to(&savepoint.keyspaces);
         open.kept_settings = savepoint.kept_settings.clone();
         let settings = savepoint.settings.clone();

@@ -189,6 +189,8 @@ struct Savepoint {
     keyspaces: Keyspaces,
     unfilled: usize,
     wanted: (usize, usize),
+    deferred: crate::change::DeferredMark,
+    read_only: bool,
     settings: Settings,
     kept_settings: Settings,
 }
