@@ -1,6 +1,6 @@
 //! Key locks: first come first served, with a deadline, given back by the dead, and deadlocks that end.
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, Node};
 use std::sync::{Barrier, Mutex};
 use std::time::{Duration, Instant};
 use trandb_client::ErrorCode;
@@ -109,4 +109,64 @@ fn of_a_cycle_of_two_to_five_one_gives_way_and_the_others_finish() {
         assert!(failed[0].message.contains("deadlock: "), "{}", failed[0].message);
         assert_eq!(failed[0].message.matches("waits for").count(), length);
     }
+}
+
+/// Begins a transaction over HTTP and returns its path.
+fn begin(node: &Node) -> String {
+    node.http("POST", "/txn", &[], b"").header("location").to_owned()
+}
+
+fn lock(node: &Node, txn: &str, key: &str) -> u16 {
+    node.http_once("POST", &format!("{txn}/keys/{key}/lock"), &[], b"").status
+}
+
+#[test]
+fn increments_under_a_lock_are_all_counted() {
+    let cluster = settled();
+    cluster.client().put("counter", "0").expect("is written");
+    std::thread::scope(|scope| {
+        for node in &cluster.nodes {
+            scope.spawn(|| {
+                let client = node.client();
+                for _ in 0..10 {
+                    let txn = client.begin().expect("begins");
+                    txn.lock("counter").expect("its turn comes");
+                    let found = txn.get("counter").expect("is read").expect("exists");
+                    let count: u32 = String::from_utf8_lossy(&found.value).parse().expect("is a number");
+                    txn.put("counter", (count + 1).to_string()).expect("is buffered");
+                    txn.commit().expect("it has read under the lock");
+                }
+            });
+        }
+    });
+    assert_eq!(cluster.client().get("counter").expect("is read").expect("exists").value, "30");
+}
+
+#[test]
+fn http_waiters_keep_their_place_between_requests() {
+    let cluster = settled();
+    let [a, b, c] = &cluster.nodes[..] else { panic!("there are three") };
+    let [holder, first, second] = [a, b, c].map(begin);
+    assert_eq!(lock(a, &holder, "k"), 204);
+    assert_eq!(lock(b, &first, "k"), 503);
+    a.http("POST", &format!("{holder}/abort"), &[], b"");
+    assert_eq!(lock(c, &second, "k"), 503, "the first waiter has not asked again, but it is its turn");
+    assert_eq!(lock(b, &first, "k"), 204);
+
+    // A waiter that goes on without the lock leaves the queue.
+    assert_eq!(c.http("GET", &format!("{second}/keys/other"), &[], b"").status, 404);
+    b.http("POST", &format!("{first}/abort"), &[], b"");
+    assert_eq!(lock(a, &begin(a), "k"), 204);
+}
+
+#[test]
+fn a_deadlock_is_found_while_one_client_pauses() {
+    let cluster = settled();
+    let [a, b, _] = &cluster.nodes[..] else { panic!("there are three") };
+    let [older, younger] = [a, b].map(begin);
+    assert_eq!([lock(a, &older, "x"), lock(b, &younger, "y")], [204, 204]);
+    assert_eq!(lock(b, &younger, "x"), 503);
+    assert!((0..3).any(|_| lock(a, &older, "y") == 204));
+    let refused = b.http("POST", &format!("{younger}/commit"), &[], b"");
+    assert!(refused.status == 409 && refused.text().contains("deadlock"), "{}", refused.text());
 }

@@ -10,6 +10,7 @@ use harness::PATIENT as TIMING;
 
 mod bounds;
 mod doors;
+mod dropped_keyspaces;
 mod levels;
 mod locks;
 mod lossy;
@@ -18,3 +19,4 @@ mod metrics;
 mod named;
 mod prompt;
 mod snapshots;
+mod sql;

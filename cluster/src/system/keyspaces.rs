@@ -14,6 +14,7 @@ use crate::limits::{KEYSPACES_MAX, PARTITIONS_MAX};
 use crate::partition_map::{PartitionMap, Territory};
 use crate::placement::{self, Seat};
 use crate::times::Lifetime;
+use crate::version::ClusterVersion;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
@@ -253,7 +254,11 @@ impl SystemState {
 
     pub(super) fn forget_keyspace(&mut self, epoch: Epoch, keyspace: KeyspaceId) {
         if self.dropped_keyspaces.remove(&keyspace) {
+            let partitions = self.partitions.len();
             self.partitions.retain(|_, info| info.territory.keyspace != Some(keyspace));
+            if self.partitions.len() < partitions && self.version() >= ClusterVersion::V2 {
+                self.outcomes_lost_before = Some(self.timestamp_window);
+            }
             self.keyspace_settings.remove(&keyspace);
             self.epoch = epoch;
         }

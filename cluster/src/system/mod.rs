@@ -101,6 +101,9 @@ pub struct SystemState {
     /// Users, roles and tokens.
     #[serde(default)]
     pub access: Access,
+    /// Transactions that began before this may have been decided in a partition that was removed since, together with their outcome.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcomes_lost_before: Option<Timestamp>,
     /// See [`SystemState::version`].
     #[serde(default, skip_serializing_if = "ClusterVersion::is_first")]
     pub active_version: ClusterVersion,

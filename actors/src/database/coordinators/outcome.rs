@@ -28,7 +28,8 @@ impl Database {
                 _ => None,
             });
             let Some((anchor, expires)) = held else {
-                if answers.iter().any(|answer| matches!(answer, TxnApplied::Forgotten)) {
+                let may_be_lost = self.context().system().outcomes_lost_before > Some(txn.begin);
+                if may_be_lost || answers.iter().any(|answer| matches!(answer, TxnApplied::Forgotten)) {
                     return Ok(TxnOutcome::Unknown);
                 }
                 let why = answers.into_iter().find_map(|answer| match answer {

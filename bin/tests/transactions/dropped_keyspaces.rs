@@ -1,0 +1,130 @@
+//! Dropping a keyspace changes no outcome and no snapshot, and blocks nothing else.
+
+use crate::harness::{Cluster, Node, eventually};
+use serde_json::{Value, json};
+
+fn call(node: &Node, method: &str, path: &str, body: &Value) -> (u16, Value) {
+    let body = if body.is_null() { String::new() } else { body.to_string() };
+    let answer = node.http(method, path, &[], body.as_bytes());
+    (answer.status, serde_json::from_slice(&answer.body).unwrap_or_else(|_| answer.text().into()))
+}
+
+fn get(node: &Node, path: &str) -> (u16, Value) {
+    call(node, "GET", path, &Value::Null)
+}
+
+fn create(node: &Node, name: &str, settings: &Value) -> Value {
+    let (status, created) = call(node, "PUT", &format!("/admin/keyspaces/{name}"), settings);
+    assert_eq!(status, 200, "{created}");
+    created
+}
+
+fn drop_keyspace(node: &Node, name: &str) {
+    let (status, body) = call(node, "DELETE", &format!("/admin/keyspaces/{name}"), &Value::Null);
+    assert_eq!(status, 204, "{body}");
+}
+
+/// Commits a named batch that puts keys into keyspaces, and returns it.
+fn commit(node: &Node, keyspaces: &[&str], keys: &[&str]) -> Value {
+    let put = |keyspace| {
+        keys.iter().map(move |key| json!({"op": "put", "key": key, "value": "v", "keyspace": keyspace}))
+    };
+    let id = call(node, "POST", "/batch/id", &Value::Null).1["id"].clone();
+    let batch = json!({"id": id, "ops": keyspaces.iter().flat_map(put).collect::<Vec<_>>()});
+    let (status, body) = call(node, "POST", "/batch", &batch);
+    assert_eq!(status, 200, "{body}");
+    batch
+}
+
+fn outcome(node: &Node, batch: &Value) -> Value {
+    get(node, &format!("/txn/{}", batch["id"].as_str().expect("is text"))).1["outcome"].clone()
+}
+
+#[test]
+fn a_commit_outlives_the_first_of_its_keyspaces() {
+    let mut cluster = Cluster::start(1, &[]);
+    let node = &mut cluster.nodes[0];
+    let partitions = node.view().partitions.len();
+    for name in ["old", "new"] {
+        create(node, name, &json!({"placement": "range"}));
+    }
+    let within_old = commit(node, &["old"], &["j"]);
+    let across = commit(node, &["old", "new"], &["k"]);
+    // The restart comes before the partitions have resolved the commit.
+    node.kill9();
+    node.restart();
+    node.wait_ready();
+
+    drop_keyspace(node, "old");
+    eventually("the partition is removed", || match node.view().partitions.len() - partitions {
+        1 => Ok(()),
+        own => Err(own),
+    });
+    assert_eq!(get(node, "/keys/k?keyspace=new"), (200, "v".into()));
+    assert_eq!(outcome(node, &across), "committed");
+    assert_eq!(outcome(node, &within_old), "unknown");
+}
+
+#[test]
+fn a_snapshot_does_not_continue_in_a_keyspace_of_the_same_name() {
+    let cluster = Cluster::start(1, &[]);
+    let node = &cluster.nodes[0];
+    let load = || {
+        create(node, "prices", &json!({}));
+        commit(node, &["prices"], &["a", "b", "c"]);
+    };
+    load();
+    let cursor = get(node, "/keys?keyspace=prices&limit=1").1["cursor"].clone();
+    let txn = call(node, "POST", "/txn", &json!({"read_only": true})).1["id"].clone();
+    drop_keyspace(node, "prices");
+    load();
+
+    let [cursor, txn] = [&cursor, &txn].map(|text| text.as_str().expect("is text"));
+    assert_eq!(get(node, &format!("/keys?keyspace=prices&cursor={cursor}")).0, 404);
+    assert_eq!(get(node, &format!("/txn/{txn}/keys/a?keyspace=prices")).0, 409);
+}
+
+#[test]
+fn a_keyspace_whose_only_replica_is_lost_can_be_dropped() {
+    let mut cluster = Cluster::start(3, &["--partitions", "1"]);
+    let own = create(&cluster.nodes[0], "cache", &json!({"replicas": 1}))["partitions"][0].clone();
+    let view = get(&cluster.nodes[0], "/admin/cluster").1;
+    let find = |list: &str, id: &Value| {
+        view[list]
+            .as_array()
+            .and_then(|all| all.iter().find(|one| one["id"] == *id))
+            .expect("is listed")
+            .clone()
+    };
+    let lost_id = find("partitions", &own)["replicas"][0].clone();
+    let lost_http = find("nodes", &lost_id)["http"].clone();
+    let lost = cluster.nodes.iter().position(|node| lost_http == node.ports.http).expect("is a node");
+    cluster.nodes[lost].kill9();
+
+    let other = &cluster.nodes[(lost + 1) % 3];
+    let until = |method: &str, path: &str, wanted: &[u16]| {
+        eventually(path, || {
+            let answer = other.http_once(method, path, &[], b"");
+            if wanted.contains(&answer.status) { Ok(()) } else { Err(answer.text()) }
+        });
+    };
+    until("DELETE", "/admin/keyspaces/cache", &[204, 404]);
+    until("DELETE", &format!("/admin/nodes/{lost_id}"), &[204]);
+    until("GET", "/readyz", &[200]);
+}
+
+#[test]
+fn a_committed_batch_is_recognized_after_its_id_has_expired() {
+    let mut cluster = Cluster::start(1, &[]);
+    let node = &mut cluster.nodes[0];
+    let batch = commit(node, &["default"], &["k"]);
+    let mut unsent = batch.clone();
+    unsent["id"] = call(node, "POST", "/batch/id", &Value::Null).1["id"].clone();
+    node.kill9();
+    std::thread::sleep(std::time::Duration::from_millis(trandb_cluster::limits::TXN_NAME_MS_MAX + 4000));
+    node.restart();
+    node.wait_ready();
+
+    assert_eq!(call(node, "POST", "/batch", &batch).0, 200);
+    assert_eq!(call(node, "POST", "/batch", &unsent).0, 409);
+}
