@@ -5,6 +5,9 @@
 //! cannot refuse what their leader has put in the log, so a full node says so with its heartbeats, and then leaders put
 //! nothing in partitions that it keeps.
 //!
+//! A full node has a way out. Writes to SQL's catalog may use the reserve, so tables can be dropped and truncated. And while memory is short,
+//! partitions keep less history ([`NodeContext::history_ms_after`]), so deleted values are freed within seconds.
+//!
 //! # Caveats
 //!
 //! What is on its way when a node becomes full still comes, and so does what others lead until they hear of it: an eighth
@@ -14,10 +17,11 @@ use crate::context::NodeContext;
 use crate::mailboxes::{LocalPartition, PartitionMessage, RouterMessage};
 use metrics::{counter, gauge};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
+use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::memory::{Budget, Usage};
-use trandb_cluster::{Error, PartitionId};
+use trandb_cluster::{Error, KeyspaceId, PartitionId};
 use trandb_runtime::memory::Meter;
 
 /// Between two readings. In that time a busy node puts some 10 MB.
@@ -34,12 +38,25 @@ pub(super) const FILLED_PER_SECOND: u64 = 4 << 30;
 /// and in what waits to be checkpointed.
 const PUT_OVERHEAD_BYTES: usize = 256;
 
+/// The history that partitions keep while memory is short, beyond what open transactions need.
+const SHORT_HISTORY_MS: u64 = 5_000;
+
+/// The age up to which an open transaction keeps its snapshot while memory is short.
+const SHORT_SNAPSHOT_MS_MAX: u64 = 60_000;
+
+/// Readings for which memory counts as short after a refused write: ten seconds near the limit.
+const SHORT_READINGS: u32 = 100;
+
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
     /// None where nothing is limited.
     limit: Option<u64>,
     full: AtomicBool,
+    /// The node is full or nearly so, or it has recently refused a write with little room left.
+    short: AtomicBool,
+    /// Counts down from [`SHORT_READINGS`] after a refused write.
+    refused: AtomicU32,
     /// Bytes that may be put until the next reading.
     allowance: AtomicU64,
     allocated: AtomicU64,
@@ -55,6 +72,16 @@ impl Memory {
     /// Whether no value is put on this node.
     pub(crate) fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
+    }
+
+    /// Whether history has to give way to current data.
+    pub(crate) fn is_short(&self) -> bool {
+        self.short.load(Ordering::Relaxed)
+    }
+
+    /// Whether the reserve between the bound for values and the limit has room.
+    fn has_reserve(&self) -> bool {
+        self.limit.is_none_or(|limit| self.allocated.load(Ordering::Relaxed) < limit)
     }
 
     /// Takes `count` values of so many bytes in all, if there is room.
@@ -80,6 +107,13 @@ impl Memory {
         self.allocated.store(usage.allocated.unwrap_or(0), Ordering::Relaxed);
         self.resident.store(usage.resident, Ordering::Relaxed);
         self.allowance.store(reading.allowance, Ordering::Relaxed);
+
+        let count_down = |left: u32| left.checked_sub(1);
+        let has_refused = self.refused.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok();
+        // The allowance is a quarter of the room that is left.
+        let (room, limit) = (reading.allowance.saturating_mul(4), budget.limit());
+        self.short.store(room < limit / 32 || has_refused && room < limit / 4, Ordering::Relaxed);
+
         self.full.swap(reading.full, Ordering::Relaxed) != reading.full
     }
 
@@ -123,11 +157,33 @@ impl NodeContext {
         self.memory.is_full() || self.no_memory_at(partition).is_some()
     }
 
-    /// Takes `count` values of so many bytes in all for a partition.
+    /// The history that a partition keeps next, after `before_ms` a second ago. While memory is short, the oldest history goes first.
+    pub(crate) fn history_ms_after(&self, partition: PartitionId, before_ms: u64) -> u64 {
+        // The history that a keyspace has asked for is never shortened.
+        if let Some(own_ms) = self.system().history_ms(partition) {
+            return own_ms;
+        }
+        let wanted_ms = if self.memory.is_short() || self.lacks_memory(partition) {
+            let now = self.turn_now(partition);
+            let age_ms = now.oldest_snapshot.map_or(0, |at| now.clock_ms.saturating_sub(at.millis()));
+            (before_ms / 4).max(SHORT_HISTORY_MS + age_ms.min(SHORT_SNAPSHOT_MS_MAX))
+        } else {
+            before_ms.saturating_mul(2)
+        };
+        wanted_ms.min(self.config.storage.history_ms)
+    }
+
+    /// Takes `count` values of so many bytes in all for a partition. `keyspace` is theirs if they share one.
     ///
     /// # Errors
     /// `overloaded` for lack of memory, here or at another node that keeps the partition.
-    pub(crate) fn admit(&self, partition: PartitionId, count: usize, bytes: usize) -> Result<(), Error> {
+    pub(crate) fn admit(
+        &self,
+        partition: PartitionId,
+        keyspace: Option<KeyspaceId>,
+        count: usize,
+        bytes: usize,
+    ) -> Result<(), Error> {
         let refused = match self.no_memory_at(partition) {
             None if self.memory.admit(count, bytes) => return Ok(()),
             None => self.no_memory().unwrap_or_else(|| {
@@ -136,6 +192,12 @@ impl NodeContext {
             }),
             Some(elsewhere) => elsewhere,
         };
+        let catalog = self.routes.borrow().table.keyspace(Some(SQL_CATALOG)).ok();
+        if keyspace.is_some() && keyspace == catalog && self.memory.has_reserve() {
+            return Ok(());
+        }
+
+        self.memory.refused.store(SHORT_READINGS, Ordering::Relaxed);
         counter!("trandb_memory_refused_writes_total").increment(count as u64);
         Err(refused)
     }

@@ -152,7 +152,7 @@ impl Database {
         let partition = self.partition_of(key);
         // Without a map nothing is committed, either; whoever commits is told so.
         let Some(partition) = partition else { return Ok(()) };
-        self.context.admit(partition, 1, key.as_bytes().len() + bytes)
+        self.context.admit(partition, Some(key.keyspace()), 1, key.as_bytes().len() + bytes)
     }
 
     /// Changes one byte of a key's value in the memory of this node's replica, and its digest or not. For tests: only debug builds have a

@@ -116,5 +116,7 @@ fn admit(context: &NodeContext, id: PartitionId, replica: &ReplicaState, ops: &[
             bytes += replica.core(|core| core.state().value_bytes(&write.key)).unwrap_or(0);
         }
     }
-    if count == 0 { None } else { context.admit(id, count, bytes).err() }
+    let mut keyspaces = ops.iter().map(|op| op.key().keyspace());
+    let keyspace = keyspaces.next().filter(|first| keyspaces.all(|other| other == *first));
+    if count == 0 { None } else { context.admit(id, keyspace, count, bytes).err() }
 }

@@ -91,12 +91,9 @@ pub(crate) struct Partition {
     audit: audit::Audit,
     loans: lend::Loans,
     is_collecting: bool,
+    /// For how long its past can be read at present.
+    history_ms: u64,
     fetching: Option<fetch::Fetching>,
-}
-
-/// For how long the past of a partition can be read.
-fn history_ms(context: &NodeContext, id: PartitionId) -> u64 {
-    context.system().history_ms(id).unwrap_or(context.config.storage.history_ms)
 }
 
 impl Actor for PartitionActor {
@@ -122,7 +119,8 @@ impl Actor for PartitionActor {
         }
         tracing::debug!(partition = %id, keys = state.live_keys(), applied = state.applied(),
             elapsed_ms = started.elapsed().as_millis() as u64, "partition loaded");
-        let mut core = Replica::new(id, context.node, group, state, history_ms(&context, id));
+        let history_ms = context.history_ms_after(id, u64::MAX);
+        let mut core = Replica::new(id, context.node, group, state, history_ms);
         core.is_watched = witness::is_heard();
         let stood_in = core.group().term();
         replica.set_core(Some(core));
@@ -144,6 +142,7 @@ impl Actor for PartitionActor {
             audit: audit::Audit::default(),
             loans: lend::Loans::default(),
             is_collecting: false,
+            history_ms,
             fetching: None,
         })
     }
@@ -255,14 +254,14 @@ impl Partition {
         if gone > 0 && has_more {
             self.is_collecting = true;
             self.me.send_after(COLLECT_PAUSE, || PartitionMessage::Local(LocalPartition::Collect));
-        } else if has_more && self.context.memory.is_full() {
+        } else if has_more && self.context.memory.is_short() {
             self.force_checkpoint();
         }
     }
 
     fn tick(&mut self) {
-        let history_ms = history_ms(&self.context, self.id);
-        self.core(|core| core.set_history_ms(history_ms));
+        self.history_ms = self.context.history_ms_after(self.id, self.history_ms);
+        self.core(|core| core.set_history_ms(self.history_ms));
         if !self.is_collecting {
             self.collect();
         }
