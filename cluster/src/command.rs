@@ -50,12 +50,15 @@ pub struct Write {
     /// If a transaction may hold the key's lock, the leader refuses all writes of the call with `condition_failed`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unless_locked: bool,
+    /// If its version might not be below this, the leader refuses all writes of the call with `condition_failed`. Applying ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<Timestamp>,
 }
 
 impl Write {
     /// A put, or a delete where there is no value.
     pub fn new(key: EncodedKey, value: Option<Bytes>, condition: Condition) -> Self {
-        Self { key, value, condition, change: None, lifetime: None, unless_locked: false }
+        Self { key, value, condition, change: None, lifetime: None, unless_locked: false, before: None }
     }
 
     /// Whether the key has a value when it is done.

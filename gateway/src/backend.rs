@@ -1,6 +1,7 @@
 //! What the doors ask of the database, as a port: they are tested against a map in memory, and the node's database stands behind it
 //! in production. Calls are per batch, so a boxed future costs nothing that would show.
 
+use crate::CatalogLease;
 use crate::postgres::{SessionRequest, Sessions};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -178,7 +179,21 @@ pub trait Backend: Send + Sync + 'static {
     fn begin_commit(&self) -> Box<dyn Send> {
         Box::new(())
     }
-    /// Waits until the SQL commits that run now have ended on all nodes.
+    /// A number that grows whenever this node's copy of SQL's catalog expires.
+    fn catalog_epoch(&self) -> u64 {
+        0
+    }
+    /// Expires the catalog copies of all nodes. If a change `is_pending`, they trust no copy until the next call.
+    fn expire_catalogs(&self, _is_pending: bool) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+    /// Whether a schema change may run on another node.
+    fn needs_catalog_leases(&self) -> bool {
+        false
+    }
+    /// Limits the time in which a transaction that is open on this node may commit.
+    fn set_catalog_lease(&self, _txn: TxnId, _lease: CatalogLease) {}
+    /// Expires the catalog copies of all nodes, and waits until no SQL commit that follows an expired copy can succeed.
     fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }

@@ -5,6 +5,7 @@
 //! execute and answer through the same few functions, so that a bad key is the same bad key everywhere.
 
 mod backend;
+mod catalog_lease;
 mod connection;
 mod door;
 mod http;
@@ -22,6 +23,7 @@ mod used;
 mod waiting;
 
 pub use backend::{Backend, OpReply, Place, RequestContext};
+pub use catalog_lease::{CATALOG_LEASE_MS, CatalogLease};
 pub use http::{Admission, HttpOptions, serve_http, serve_waiting};
 pub use native::serve_native;
 pub use options::{GatewayOptions, LARGE_BYTES, REQUEST_TIMEOUT_MAX_MS};

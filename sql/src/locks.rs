@@ -2,11 +2,16 @@
 //!
 //! Each is the lock of a key in the catalog's keyspace that never has a value. One that a session holds beyond its transactions has a
 //! transaction of its own, which ends when it is given back.
+//!
+//! A lock expires when its node is silent for some seconds. So statements, at most twice a second, and commits take their locks again. If
+//! another session has one, they fail.
+//!
+//! **Caveat:** a holder does not notice that another session took its expired lock and has released it again.
 
-use crate::error::Result;
+use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
 use crate::plan::LockWait;
-use crate::store::{Begin, CATALOG, Lock, LockMode, Patience, Store};
+use crate::store::{Amendment, Begin, CATALOG, Database, Lock, LockMode, Patience, Store};
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::collections::BTreeMap;
@@ -49,8 +54,23 @@ impl LockFunction {
 /// What a lock is known by: one number, or two.
 pub type Numbers = Vec<i64>;
 
-/// A lock's own transaction, and how often the session has taken it.
-type Held = (Box<dyn Store>, usize);
+/// A lock of a session.
+struct Held {
+    /// The transaction that holds it. None once the lock is lost.
+    store: Option<Box<dyn Store>>,
+    /// How often the session has taken it.
+    times: usize,
+    /// The [`Database::catalog_epoch`] in which it was last known to be held.
+    verified: u64,
+}
+
+impl Held {
+    async fn release(&mut self) {
+        if let Some(store) = self.store.take() {
+            store.abort().await;
+        }
+    }
+}
 
 /// The locks that a session holds. Its transaction has a handle too, and keeps them alive while it waits.
 #[derive(Default, Clone)]
@@ -58,9 +78,62 @@ pub struct Locks(Arc<Mutex<BTreeMap<Numbers, Held>>>);
 
 const EXCLUSIVE: Lock = Lock::Any(LockMode::Exclusive);
 
+/// The prefix of the locks' keys.
+const PREFIX: &str = "advisory/";
+
+fn lost() -> SqlError {
+    SqlError::new(state::LOCK_NOT_AVAILABLE, "an advisory lock of this session was lost")
+        .detail("The lock expired while the session's node was unreachable.")
+        .hint("Writes fail until the session takes the lock again or releases it.")
+}
+
+/// Takes locks again without waiting. False if another transaction holds one, or if this one has ended.
+async fn is_held(store: &mut dyn Store, keys: &[Bytes]) -> Result<bool> {
+    match store.try_lock(&CATALOG.into(), keys, EXCLUSIVE, Duration::ZERO).await {
+        Err(error) if error.is_retryable() => Ok(false),
+        taken => taken.map(|values| values.is_some()),
+    }
+}
+
+/// The advisory locks of a transaction.
+#[derive(Default)]
+pub(crate) struct TransactionLocks {
+    /// Each lock's key, and the number of savepoints when it was taken.
+    held: BTreeMap<Bytes, usize>,
+    savepoints: usize,
+}
+
+impl TransactionLocks {
+    /// Remembers the advisory locks among keys that were locked.
+    pub(crate) fn note(&mut self, keyspace: &str, keys: &[Bytes]) {
+        if keyspace == CATALOG {
+            for key in keys.iter().filter(|key| key.starts_with(PREFIX.as_bytes())) {
+                self.held.entry(key.clone()).or_insert(self.savepoints);
+            }
+        }
+    }
+
+    /// Follows the transaction's savepoints.
+    pub(crate) fn amend(&mut self, amendment: &Amendment) {
+        match *amendment {
+            Amendment::Savepoints(count) => {
+                self.savepoints = count;
+                self.held.values_mut().for_each(|depth| *depth = count.min(*depth));
+            }
+            Amendment::RollBack => self.held.retain(|_, depth| *depth < self.savepoints),
+            _ => {}
+        }
+    }
+
+    pub(crate) async fn require_held(&self, store: &mut dyn Store) -> Result<()> {
+        let keys: Vec<Bytes> = self.held.keys().cloned().collect();
+        if keys.is_empty() || is_held(store, &keys).await? { Ok(()) } else { Err(lost()) }
+    }
+}
+
 fn key_of(numbers: &Numbers) -> Bytes {
     let key: Vec<String> = numbers.iter().map(ToString::to_string).collect();
-    format!("advisory/{}", key.join("/")).into()
+    format!("{PREFIX}{}", key.join("/")).into()
 }
 
 /// Takes a lock for the statement's transaction. Whether it has it.
@@ -92,17 +165,18 @@ async fn take_in(
 
 /// Takes a lock for the session, as often as it is asked for. Whether the session has it.
 pub(crate) async fn take_for_session(exec: &mut Exec<'_>, numbers: Numbers, wait: LockWait) -> Result<bool> {
-    if let Some((_, times)) = exec.locks.0.lock().await.get_mut(&numbers) {
+    if let Some(Held { store: Some(_), times, .. }) = exec.locks.0.lock().await.get_mut(&numbers) {
         *times += 1;
         return Ok(true);
     }
+    let verified = exec.database.catalog_epoch();
     let mut store = exec.database.begin(Begin::default()).await?;
     let taken = take_in(&mut *store, exec, &numbers, wait).await;
     if !matches!(taken, Ok(true)) {
         store.abort().await;
         return taken;
     }
-    exec.locks.0.lock().await.insert(numbers, (store, 1));
+    exec.locks.0.lock().await.insert(numbers, Held { store: Some(store), times: 1, verified });
     Ok(true)
 }
 
@@ -110,21 +184,42 @@ impl Locks {
     /// Gives one back, after as many times as it was taken. Whether the session had it.
     pub(crate) async fn give_back(&self, numbers: &Numbers) -> bool {
         let mut all = self.0.lock().await;
-        let Some((_, times)) = all.get_mut(numbers) else { return false };
-        *times -= 1;
-        if *times == 0
-            && let Some((store, _)) = all.remove(numbers)
-        {
-            store.abort().await;
+        let Some(held) = all.get_mut(numbers) else { return false };
+        let was_held = held.store.is_some();
+        held.times -= 1;
+        if held.times == 0 || !was_held {
+            held.release().await;
+            all.remove(numbers);
         }
-        true
+        was_held
     }
 
     /// Gives all back.
     pub(crate) async fn give_all_back(&self) {
-        while let Some((_, (store, _))) = self.0.lock().await.pop_first() {
-            store.abort().await;
+        while let Some((_, mut held)) = self.0.lock().await.pop_first() {
+            held.release().await;
         }
+    }
+
+    /// Fails once for each lock that turns out to be lost.
+    pub(crate) async fn verify(&self, database: &dyn Database) -> Result<()> {
+        let epoch = database.catalog_epoch();
+        for (numbers, held) in self.0.lock().await.iter_mut().filter(|(_, held)| held.verified != epoch) {
+            if let Some(store) = &mut held.store
+                && !is_held(&mut **store, &[key_of(numbers)]).await?
+            {
+                held.release().await;
+                return Err(lost());
+            }
+            held.verified = epoch;
+        }
+        Ok(())
+    }
+
+    /// Fails for as long as the session believes in a lock that is lost.
+    pub(crate) async fn require_held(&self, database: &dyn Database) -> Result<()> {
+        self.verify(database).await?;
+        if self.0.lock().await.values().all(|held| held.store.is_some()) { Ok(()) } else { Err(lost()) }
     }
 
     /// Whether there are any.
@@ -134,7 +229,7 @@ impl Locks {
 
     /// Keeps them from being lost while the client does nothing.
     pub(crate) async fn stay(&self) {
-        for (store, _) in self.0.lock().await.values_mut() {
+        for store in self.0.lock().await.values_mut().filter_map(|held| held.store.as_mut()) {
             store.stay().await;
         }
     }

@@ -29,7 +29,7 @@ macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { arrays branches cascades changes characters columns comments cursors deferred dumped enums expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema statistics temporary times together tools transactions types with zones }
+scripts! { arrays branches cascades changes characters columns comments cursors deferred dumped enums expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema sequences statistics temporary times together tools transactions types with zones }
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
@@ -383,11 +383,11 @@ fn all_nodes_begin_anew_with_a_sequence() {
     let mut nodes = [0, 1].map(session);
     run(&mut nodes[0], "CREATE TABLE t (id serial)").expect("is made");
     let insert = "INSERT INTO t DEFAULT VALUES RETURNING id";
-    assert_eq!([0, 1, 1].map(|node| shown(&mut nodes[node], insert)), ["1\n", "33\n", "34\n"]);
+    assert_eq!([0, 1, 1].map(|node| shown(&mut nodes[node], insert)), ["1\n", "2\n", "3\n"]);
     run(&mut nodes[0], "TRUNCATE t RESTART IDENTITY").expect("is emptied");
-    assert_eq!([1, 0].map(|node| shown(&mut nodes[node], insert)), ["1\n", "33\n"]);
+    assert_eq!([1, 0].map(|node| shown(&mut nodes[node], insert)), ["1\n", "2\n"]);
     run(&mut nodes[1], "ALTER SEQUENCE t_id_seq RESTART 500").expect("is changed");
-    assert_eq!([0, 1].map(|node| shown(&mut nodes[node], insert)), ["500\n", "532\n"]);
+    assert_eq!([0, 1].map(|node| shown(&mut nodes[node], insert)), ["500\n", "501\n"]);
 }
 
 #[test]

@@ -34,8 +34,8 @@ pub(crate) use sign_ins::SignIns;
 pub(crate) use system_group::{ExpectedSystem, SystemGroup, propose, propose_anywhere, propose_here};
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{
-    Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, RunningCommit, Transactions, find_deadlocks,
-    gather_locks, wait_for_commits,
+    COPY_AGE_MS_MAX, Handle, IDLE_TICK, Idle, Known, OpenSnapshot, Over, RunningCommit, Transactions,
+    find_deadlocks, gather_locks,
 };
 pub(crate) use version::VersionFence;
 

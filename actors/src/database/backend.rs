@@ -3,7 +3,7 @@
 use super::access::Asked;
 use super::audit::{describe_access, describe_acls, describe_invitations, describe_keyspaces};
 use super::{Database, OpReply, RequestContext};
-use crate::context::{RunningCommit, wait_for_commits};
+use crate::context::RunningCommit;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ use trandb_cluster::wire::{
     Announcement, CheckpointReport, ClusterView, KeyOp, Page, ScanRequest, Topology, VerifyReport,
 };
 use trandb_cluster::{ClusterId, EncodedKey, Error, KeyspaceId, NodeId, PartitionId, TxnId};
-use trandb_gateway::{Activity, Backend, Place, SessionRequest, Sessions};
+use trandb_gateway::{Activity, Backend, CatalogLease, Place, SessionRequest, Sessions};
 
 impl Backend for Database {
     fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
@@ -279,7 +279,27 @@ impl Backend for Database {
 
     /// Needs no right: it only waits.
     fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
-        Box::pin(wait_for_commits(self.context.clone()))
+        let database = self.clone();
+        Box::pin(async move { database.drain_commits().await })
+    }
+
+    /// Needs no right: it only makes nodes read the catalog again.
+    fn expire_catalogs(&self, is_pending: bool) -> BoxFuture<'static, ()> {
+        let database = self.clone();
+        Box::pin(async move { Database::expire_catalogs(&database, is_pending).await })
+    }
+
+    fn catalog_epoch(&self) -> u64 {
+        self.context.transactions.sql_commits.catalog_epoch(self.context.uptime_ms())
+    }
+
+    fn needs_catalog_leases(&self) -> bool {
+        self.has_other_nodes()
+    }
+
+    /// Needs no right: it only restricts the commit, which is checked.
+    fn set_catalog_lease(&self, txn: TxnId, lease: CatalogLease) {
+        self.context.transactions.set_catalog_lease(txn, lease);
     }
 
     fn topology(&self) -> Topology {

@@ -26,6 +26,8 @@ pub(crate) enum CoordinatorsMessage {
     HeldLocks((PartitionId, u64), Reply<Vec<HeldLock>>),
     /// A schema change asks for how many milliseconds this node's oldest SQL commit has been running.
     OldestCommit((), Reply<Option<u64>>),
+    /// A schema change expires this node's copy of the catalog; true if it is still to commit. Sent from cluster version 2 on.
+    ExpireCatalog(bool, Reply<()>),
     /// Look for idle transactions, keep the locks of the others alive, and tell other nodes of their snapshots.
     Tick,
 }
@@ -37,6 +39,7 @@ trandb_runtime::wire_message! {
         call Deadlock(DeadlockCall);
         call HeldLocks((PartitionId, u64));
         call OldestCommit(());
+        call ExpireCatalog(bool);
     }
 }
 

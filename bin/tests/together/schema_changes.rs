@@ -4,6 +4,7 @@ use crate::harness::{Cluster, eventually};
 use crate::row_locks::{ask, run};
 use crate::sql::connect;
 use postgres::Client;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// One node, on which all sessions know a change at once.
 fn start() -> (Cluster, [Client; 3]) {
@@ -34,6 +35,87 @@ fn open_transactions_fail_only_if_they_break_a_new_constraint() {
         run(&mut changer, change);
         assert_eq!(ask(&mut bad, "COMMIT"), state, "{change}");
         assert_eq!(ask(&mut good, "COMMIT; DELETE FROM t WHERE n = 30 RETURNING id"), "3", "{change}");
+    }
+}
+
+#[test]
+fn a_migration_fails_rather_than_lose_a_concurrent_write() {
+    let (_cluster, [mut changer, mut writer, _]) = start();
+    run(&mut changer, "INSERT INTO t SELECT n, n FROM generate_series(100, 10200) n");
+    let copy = "ALTER TABLE t RENAME TO was; CREATE TABLE t (id bigint, n int); INSERT INTO t SELECT * FROM was WHERE id < 9";
+    for (begin, write, end) in [
+        (copy, "INSERT INTO t VALUES (20000, 3)", "DROP TABLE was"),
+        (copy, "DELETE FROM t WHERE id = 2", "SELECT"),
+        (
+            "CREATE TABLE u AS SELECT sum(n) FROM t; TRUNCATE t",
+            "UPDATE t SET n = 4 WHERE id = 20000",
+            "SELECT",
+        ),
+        (
+            "ALTER TABLE t ADD m int; UPDATE t SET m = n WHERE n < 9",
+            "INSERT INTO t VALUES (5, 5)",
+            "ALTER TABLE t DROP n",
+        ),
+    ] {
+        run(&mut changer, &format!("BEGIN; {begin}"));
+        run(&mut writer, write);
+        assert_eq!(ask(&mut changer, &format!("{end}; COMMIT")), "40001", "{begin}; {write}");
+    }
+    assert_eq!(ask(&mut writer, "SELECT n FROM t WHERE n < 100 ORDER BY id"), "10 5 4");
+
+    run(&mut writer, "BEGIN; INSERT INTO t VALUES (6, 6)");
+    run(&mut changer, &format!("BEGIN; {copy}; COMMIT"));
+    assert_eq!(ask(&mut writer, "COMMIT"), "40001", "its row would go to the renamed table");
+}
+
+#[test]
+fn a_snapshot_fails_rather_than_find_a_replaced_table_empty() {
+    let (_cluster, [mut changer, mut reader, _]) = start();
+    run(&mut changer, "CREATE TABLE other AS SELECT 1");
+    for change in [
+        "ALTER TABLE t ALTER n TYPE int USING n + 1",
+        "TRUNCATE t; INSERT INTO t VALUES (1), (2)",
+        "DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)",
+    ] {
+        for query in ["SELECT count(*) FROM t", "SELECT id FROM t WHERE id = 1"] {
+            assert_eq!(
+                ask(&mut reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t"),
+                "2"
+            );
+            run(&mut changer, change);
+            assert_eq!(ask(&mut reader, "SELECT * FROM other"), "1", "{change}");
+            assert_eq!(ask(&mut reader, query), "40001", "{change}");
+            run(&mut reader, "ROLLBACK");
+        }
+    }
+}
+
+#[test]
+fn a_replaced_table_keeps_its_placement_and_reports_its_lost_history() {
+    let (cluster, [mut client, ..]) = start();
+    run(&mut client, "CREATE TABLE ordered (id int PRIMARY KEY, n int UNIQUE) WITH (placement = range)");
+    for change in ["TRUNCATE ordered", "ALTER TABLE ordered ALTER n TYPE text"] {
+        let before = ask(&mut client, "SELECT clock_timestamp() + '50 ms' FROM pg_sleep(0.05)");
+        run(&mut client, "SELECT pg_sleep(0.1)");
+        run(&mut client, change);
+
+        let keyspaces = cluster.nodes[0].http("GET", "/admin/keyspaces", &[], b"").text();
+        assert_eq!(keyspaces.matches("\"range\"").count(), 2, "{change}: {keyspaces}");
+        run(&mut client, &format!("SET trandb.as_of = '{before}'"));
+        assert_eq!(ask(&mut client, "SELECT * FROM ordered"), "72000", "{change}");
+        run(&mut client, "RESET trandb.as_of");
+    }
+}
+
+#[test]
+fn other_sessions_do_not_see_uncommitted_changes_of_a_type() {
+    let (_cluster, [mut changer, mut other, _]) = start();
+    run(&mut changer, "CREATE TYPE e AS ENUM ('a'); CREATE TABLE c AS SELECT 'a'::e AS v");
+    for change in ["ALTER TYPE e RENAME VALUE 'a' TO 'b'", "DROP TABLE c; DROP TYPE e"] {
+        run(&mut changer, &format!("BEGIN; CREATE TYPE new AS ENUM ('x'); {change}"));
+        assert_eq!(ask(&mut other, "SELECT v FROM c WHERE v = 'a'::e"), "a");
+        assert_eq!(ask(&mut other, "SELECT 'x'::new"), "42704");
+        run(&mut changer, "ROLLBACK");
     }
 }
 
@@ -132,7 +214,7 @@ fn a_new_column_of_an_empty_table_is_not_left_null_by_an_open_transaction() {
 fn a_node_that_does_not_know_an_index_yet_leaves_no_entry_behind() {
     let (cluster, mut early, mut late) = crate::row_locks::start();
     let mut changer = connect(&cluster.nodes[0].ports.postgres);
-    // From here on its node trusts the old catalog for half a second.
+    // From here on its node has a copy of the old catalog.
     run(&mut late, "SELECT FROM t");
     let building = std::thread::spawn(move || run(&mut changer, "CREATE UNIQUE INDEX by_n ON t (n)"));
     wait_for_row(&mut early, "SELECT 1 FROM pg_indexes WHERE indexname = 'by_n'");
@@ -140,6 +222,35 @@ fn a_node_that_does_not_know_an_index_yet_leaves_no_entry_behind() {
     run(&mut late, "DELETE FROM t WHERE id = 4");
     building.join().expect("it is built");
     run(&mut early, "INSERT INTO t VALUES (5, 40)");
+}
+
+#[test]
+fn dropping_truncating_and_deleting_free_the_memory_of_a_full_node() {
+    let cluster = Cluster::start(1, &["--memory-limit", "200MiB"]);
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    let fill = |table: &str| {
+        format!("INSERT INTO {table} SELECT repeat(md5(n::text), 2000) FROM generate_series(1, 16) n")
+    };
+    let succeeds = |client: &mut Client, statement: &str| match ask(client, statement) {
+        answer if answer.is_empty() => Ok(()),
+        refusal => Err(refusal),
+    };
+
+    for way_out in ["DELETE FROM big", "TRUNCATE big", "DROP TABLE big"] {
+        run(&mut client, "CREATE TABLE IF NOT EXISTS big (v text)");
+        eventually("room for twenty statements", || {
+            (0..20).try_for_each(|_| succeeds(&mut client, &fill("big")))
+        });
+        eventually("a full node", || {
+            while succeeds(&mut client, &fill("big")).is_ok() {}
+            while succeeds(&mut client, "INSERT INTO big VALUES (repeat('x', 64000))").is_ok() {}
+            if cluster.nodes[0].metric("trandb_memory_full", &[]) == 1.0 { Ok(()) } else { Err("not yet") }
+        });
+
+        run(&mut client, way_out);
+        let allocated = || cluster.nodes[0].metric("trandb_memory_allocated_bytes", &[]);
+        eventually(way_out, || if allocated() < 60e6 { Ok(()) } else { Err(allocated()) });
+    }
 }
 
 #[test]
@@ -156,6 +267,109 @@ fn a_build_that_waits_for_the_catalog_can_be_cancelled_and_is_finished_later() {
     run(&mut writer, "COMMIT");
     run(&mut other, "ROLLBACK");
     wait_for_row(&mut other, "SELECT 1 FROM pg_index WHERE indexrelid = 'waits'::regclass AND indisvalid");
+}
+
+#[test]
+fn every_node_follows_a_schema_change_as_soon_as_it_returns() {
+    let (_cluster, mut a, mut b) = crate::row_locks::start();
+    for round in 0..4 {
+        run(
+            &mut a,
+            &format!(
+                "CREATE TABLE p{round} (k int PRIMARY KEY); CREATE TABLE new{round} (k int PRIMARY KEY)"
+            ),
+        );
+        run(&mut b, &format!("SELECT FROM p{round}"));
+        run(
+            &mut a,
+            &format!("ALTER TABLE p{round} RENAME TO old{round}; ALTER TABLE new{round} RENAME TO p{round}"),
+        );
+        run(&mut b, &format!("INSERT INTO p{round} VALUES (1)"));
+        assert_eq!(ask(&mut a, &format!("SELECT k FROM p{round}")), "1");
+
+        run(
+            &mut a,
+            &format!("CREATE TABLE c{round} (k int REFERENCES p{round}); INSERT INTO c{round} VALUES (1)"),
+        );
+        assert_eq!(ask(&mut b, &format!("DELETE FROM p{round}")), "23503");
+    }
+}
+
+#[test]
+fn a_delete_that_waits_for_a_new_child_table_sees_its_foreign_key() {
+    let (cluster, mut a, mut b) = crate::row_locks::start();
+    run(&mut a, "BEGIN; CREATE TABLE child (parent int REFERENCES t); INSERT INTO child VALUES (1)");
+    let commit = || run(&mut a, "COMMIT");
+    assert_eq!(
+        crate::row_locks::ask_waiting(&cluster, &mut b, "DELETE FROM t WHERE id = 1", commit),
+        "23503"
+    );
+}
+
+#[test]
+fn the_late_commit_of_a_frozen_node_does_not_miss_a_new_index() {
+    let (cluster, mut changer, _) = crate::row_locks::start();
+    let stop = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        for writer in 1..=4 {
+            let (mut client, stop) = (connect(&cluster.nodes[2].ports.postgres), &stop);
+            scope.spawn(move || {
+                for id in (writer * 100_000..).take_while(|_| !stop.load(Ordering::Relaxed)) {
+                    // Single rows are written without a transaction.
+                    let more = if writer % 2 == 0 { format!(", ({}, {})", -id, -id) } else { String::new() };
+                    ask(&mut client, &format!("INSERT INTO t (id, n) VALUES ({id}, {id}){more}"));
+                }
+            });
+        }
+        wait_for_row(&mut changer, "SELECT 1 FROM t HAVING count(*) > 30");
+        run(&mut changer, "SET statement_timeout = '50s'");
+        cluster.nodes[2].sigstop();
+        let built = ask(&mut changer, "CREATE UNIQUE INDEX ON t (n)");
+        stop.store(true, Ordering::Relaxed);
+        cluster.nodes[2].sigcont();
+        assert_eq!(built, "", "the build does not wait for the frozen node's commits");
+    });
+    let without_entry =
+        "INSERT INTO t (id, n) SELECT id + 10000000, n FROM t ON CONFLICT DO NOTHING RETURNING n";
+    assert_eq!(ask(&mut changer, without_entry), "");
+}
+
+#[test]
+fn no_node_keeps_values_from_before_a_sequence_was_set() {
+    let (_cluster, mut a, mut b) = crate::row_locks::start();
+    run(&mut a, "CREATE TABLE numbered (k serial)");
+    for (change, next) in [
+        ("SELECT setval('numbered_k_seq', 1000)", "1001"),
+        ("SELECT setval('numbered_k_seq', 5, false)", "5"),
+        ("ALTER SEQUENCE numbered_k_seq RESTART 500", "500"),
+        ("TRUNCATE numbered RESTART IDENTITY", "1"),
+    ] {
+        // Enough for its node to hold a block.
+        run(&mut b, "INSERT INTO numbered SELECT FROM generate_series(1, 12)");
+        run(&mut a, change);
+        assert_eq!(ask(&mut b, "INSERT INTO numbered DEFAULT VALUES RETURNING k"), next, "{change}");
+    }
+}
+
+#[test]
+fn a_session_that_lost_its_advisory_lock_cannot_write() {
+    let (cluster, mut other, mut holder) = crate::row_locks::start();
+    let mut in_transaction = connect(&cluster.nodes[1].ports.postgres);
+    run(&mut holder, "SELECT pg_advisory_lock(7)");
+    run(&mut in_transaction, "BEGIN; SELECT pg_advisory_xact_lock(8)");
+    cluster.nodes[1].sigstop();
+    for key in [7, 8] {
+        wait_for_row(&mut other, &format!("SELECT pg_try_advisory_lock({key})::int"));
+    }
+    cluster.nodes[1].sigcont();
+
+    let refused = ask(&mut in_transaction, "INSERT INTO t VALUES (5, 50); COMMIT");
+    assert!(["55P03", "40001"].contains(&&*refused), "{refused}");
+    for _ in 0..2 {
+        assert_eq!(ask(&mut holder, "INSERT INTO t VALUES (4, 40)"), "55P03");
+    }
+    assert_eq!(ask(&mut holder, "SELECT pg_advisory_unlock(7)"), "f");
+    run(&mut holder, "INSERT INTO t VALUES (4, 40)");
 }
 
 #[test]

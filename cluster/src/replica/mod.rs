@@ -349,6 +349,7 @@ impl<C: Caller> Replica<C> {
         self.refuse_locked(&mut batch, effects);
         let refusal = match first {
             Ok(timestamp) => {
+                batch.refuse_late(timestamp, effects);
                 let held = if now.lacks_memory { None } else { now.oldest_snapshot };
                 let floor = gc_floor(timestamp, self.history_ms, held);
                 let command = Writes::command(&mut batch, timestamp, floor);

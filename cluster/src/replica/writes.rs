@@ -180,6 +180,17 @@ impl<C> Batch<C> {
         }
     }
 
+    /// Carries out [`Write::before`] for a batch whose timestamps begin at `first`.
+    pub(super) fn refuse_late(&mut self, first: Timestamp, effects: &mut Effects<C>) {
+        let last = first.plus(self.count() as u64);
+        let Self::Writes(callers) = self else { return };
+        let is_late = |write: &Write| write.before.is_some_and(|before| before <= last);
+        for caller in callers.extract_if(.., |caller| caller.writes.iter().any(is_late)) {
+            caller
+                .refuse(&Refusal::Failed(Error::condition_failed("the write's lease has expired")), effects);
+        }
+    }
+
     fn encode(&self, timestamp: Timestamp, gc_floor: Timestamp) -> Bytes {
         let (command, bytes) = match self {
             Self::Writes(callers) => {

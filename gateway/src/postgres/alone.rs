@@ -70,6 +70,10 @@ impl Store for Alone {
         Box::pin(std::future::ready(Ok(())))
     }
 
+    fn read_at(&self) -> u64 {
+        self.at.map_or(0, |at| at.0)
+    }
+
     fn sees_one_moment(&self) -> bool {
         true
     }

@@ -20,12 +20,14 @@ use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
 use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
 use trandb_sql::privileges::Authority;
 use trandb_sql::store::{
-    Activity, Begin, CATALOG, Database, Notification, Placement, RoleChange, Scratch, Signal, Store,
+    Activity, Begin, CATALOG, Database, Notification, Once, Placement, Reading, RoleChange, Scratch, Signal,
+    Store,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -34,12 +36,6 @@ pub(super) const REQUEST_MAX: Duration = Duration::from_secs(30);
 
 /// Between two questions to a partition that has no leader.
 const PAUSE: Duration = Duration::from_millis(50);
-
-/// How long nodes may go by an older catalog: they look at it at least every half second, and requests take a while.
-const CATALOG_WAIT: Duration = Duration::from_millis(1500);
-
-/// The same where there is one node, which knows it at once.
-const REQUEST_WAIT: Duration = Duration::from_millis(100);
 
 /// If SQL time is further ahead of the clock than this, the clock was set back. SQL time then follows it, as in PostgreSQL.
 const AHEAD_MICROS_MAX: i64 = 100_000;
@@ -215,8 +211,30 @@ impl Database for Source {
     }
 
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
-        let is_alone = self.backend.topology().nodes.len() < 2;
-        Box::pin(tokio::time::sleep(if is_alone { REQUEST_WAIT } else { CATALOG_WAIT }))
+        self.backend.expire_catalogs(false)
+    }
+
+    fn announce_change(&self) -> BoxFuture<'static, ()> {
+        self.backend.expire_catalogs(true)
+    }
+
+    fn catalog_epoch(&self) -> u64 {
+        self.backend.catalog_epoch()
+    }
+
+    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
+        let mut store = Alone::new(self.clone(), Once::Key, None);
+        Box::pin(async move {
+            let Some(value) = store.get(&CATALOG.into(), key, Reading::Snapshot).await? else { return Ok(0) };
+            let number = std::str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
+            number.ok_or_else(|| {
+                SqlError::new(state::DATA_CORRUPTED, "a counter of the catalog is not a number")
+            })
+        })
+    }
+
+    fn is_upgraded(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V2
     }
 
     fn begin_commit(&self) -> Box<dyn Send> {

@@ -1,10 +1,11 @@
 //! An open transaction as SQL asks for it.
 
 use super::store::{REQUEST_MAX, Source, timestamp_of, translated, unexpected};
+use crate::{CATALOG_LEASE_MS, CatalogLease};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
@@ -14,7 +15,7 @@ use trandb_cluster::txn::{
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
 use trandb_sql::store::{
-    Amendment, Begin, Isolation, Lock, LockMode, Page, Put, Range, Reading, Store, Values,
+    Amendment, Begin, Isolation, Lease, Lock, LockMode, Page, Put, Range, Reading, Store, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -37,6 +38,8 @@ pub(super) struct Transaction {
     keyspaces: BTreeMap<Arc<str>, KeyspaceId>,
     /// The timestamp of the first snapshot scan of each keyspace.
     first_scans: BTreeMap<Arc<str>, Timestamp>,
+    /// None on a single node, where a schema change waits for every commit.
+    lease: Option<Lease>,
     /// Savepoints that were set before it began.
     early_savepoints: usize,
 }
@@ -64,6 +67,7 @@ impl Transaction {
             has_locked: false,
             keyspaces: BTreeMap::new(),
             first_scans: BTreeMap::new(),
+            lease: None,
             early_savepoints: 0,
         }
     }
@@ -187,6 +191,27 @@ impl Transaction {
         };
         TxnOp::Writes(puts.into_iter().map(write).collect())
     }
+}
+
+fn lease_end(verified_at: u64) -> Timestamp {
+    Timestamp(verified_at).plus_millis(CATALOG_LEASE_MS)
+}
+
+/// A lease for the coordinator. If it cannot be renewed, `refusal` gets the reason.
+fn catalog_lease(lease: Lease, refusal: Arc<OnceLock<SqlError>>) -> CatalogLease {
+    let end = lease_end(lease.verified_at);
+    let renew = move || {
+        let (renewed, refusal) = ((lease.renew)(), refusal.clone());
+        Box::pin(async move {
+            let changed = || {
+                let message = "could not serialize access: a table was altered during the commit";
+                SqlError::new(state::SERIALIZATION_FAILURE, message)
+            };
+            let renewed = renewed.await.and_then(|at| at.ok_or_else(changed));
+            renewed.map(lease_end).map_err(|error| refusal.set(error)).ok()
+        }) as BoxFuture<'static, Option<Timestamp>>
+    };
+    CatalogLease { end, renew: Box::new(renew) }
 }
 
 fn lock_op(keys: Vec<TxnKey>, lock: Lock, wait: Duration) -> SqlOp {
@@ -385,15 +410,20 @@ impl Store for Transaction {
             }
             let Put { keyspace, key, value, is_new } = put;
             let write = self.source.one(&keyspace, key, value, condition(is_new))?;
-            match self.source.write_alone(Write { unless_locked: is_new, ..write }).await {
+            let before = self.lease.as_ref().map(|lease| lease_end(lease.verified_at));
+            match self.source.write_alone(Write { unless_locked: is_new, before, ..write }).await {
                 Ok(WriteOutcome::Done { .. }) => Ok(Some(true)),
                 Ok(WriteOutcome::ConditionFailed { .. }) => Ok(Some(false)),
                 Ok(other) => Err(unexpected(other)),
-                // The key is locked, and only a transaction can wait for that.
+                // Only a transaction can wait for a lock or renew a lease.
                 Err(error) if error.is_retryable() => Ok(None),
                 Err(error) => Err(error),
             }
         })
+    }
+
+    fn set_lease(&mut self, lease: Lease) {
+        self.lease = self.source.backend.needs_catalog_leases().then_some(lease);
     }
 
     fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
@@ -404,10 +434,16 @@ impl Store for Transaction {
                 self.written > 0 || self.has_locked && self.begin.isolation == Isolation::Serializable;
             let request = if is_validated { TxnRequest::Commit { txn } } else { TxnRequest::Abort { txn } };
             let within = REQUEST_MAX + COMMIT_MAX_EACH * self.written;
+            let refusal = Arc::new(OnceLock::new());
+            if let Some(lease) = self.lease.take() {
+                self.source.backend.set_catalog_lease(txn, catalog_lease(lease, refusal.clone()));
+            }
+
             // A commit can be asked for again: the answer is what became of the first one. Without an answer it may have been done.
             let done = self.source.txn(request, within).await;
             done.map(drop).map_err(|error| match error.code {
                 ErrorCode::Unavailable => SqlError::new(state::STATEMENT_COMPLETION_UNKNOWN, error.message),
+                ErrorCode::Conflict if let Some(refusal) = refusal.get() => refusal.clone(),
                 _ => translated(error),
             })
         })

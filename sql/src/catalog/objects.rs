@@ -337,6 +337,23 @@ pub struct Sequence {
     /// How many numbers PostgreSQL would take at a time. Here nodes know that by themselves, and dumps keep it.
     #[serde(default = "one")]
     pub cache: i64,
+    /// Which counter holds its state. A restart switches to a new one, and so can be rolled back. Zero below cluster version 2.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub counter: ObjectId,
+    /// The next value while its counter is zero, if that is not `start`. None below cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<i64>,
+}
+
+impl Sequence {
+    /// The next value while its counter is zero.
+    pub fn origin(&self) -> i64 {
+        self.origin.unwrap_or(self.start)
+    }
+}
+
+fn is_zero(id: &ObjectId) -> bool {
+    *id == 0
 }
 
 fn one() -> i64 {

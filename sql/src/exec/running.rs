@@ -16,7 +16,6 @@ use crate::errand::Sieve;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind};
 use crate::plan::{Plan, is_movable};
-use crate::sequences::{key_of, last_value};
 use crate::value::Value;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -246,13 +245,16 @@ impl<'p> Running<'p> {
             }
             Plan::System(table) => {
                 let mut rows = crate::system::rows_of(table, exec.environment, exec.database).await?;
+                if table.name == "pg_sequences" {
+                    Box::pin(exec.sequences.fill_last_values(&mut rows, exec.environment, exec.database))
+                        .await?;
+                }
                 rows.iter_mut().for_each(|row| row.push(Value::Int(table.id.into())));
                 rows
             }
             Plan::Sequence(sequence) => {
-                let ahead = exec.database.add(key_of(sequence.id), 0).await?;
-                let (last, is_called) = last_value(sequence, ahead);
-                vec![vec![Value::Int(last), Value::Int(0), Value::Bool(is_called)]]
+                let position = Box::pin(exec.sequences.position(sequence, exec.database)).await?;
+                vec![vec![Value::Int(position.last_value), Value::Int(0), Value::Bool(position.is_called)]]
             }
             Plan::Rows { calls, with_number } => {
                 return SideBySide::of_tables(calls, *with_number, outer, exec).await.map(State::Made);

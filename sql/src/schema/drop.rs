@@ -267,18 +267,8 @@ impl Schema<'_> {
         for table in tables {
             self.empty(&table, table.holds.clone()).await?;
             if truncate.identity == Some(TruncateIdentityOption::Restart) {
-                let own = self.catalog.objects().filter_map(|object| match object {
-                    Object::Sequence(sequence)
-                        if sequence.owner.is_some_and(|(owner, _)| owner == table.id) =>
-                    {
-                        Some((**sequence).clone())
-                    }
-                    _ => None,
-                });
-                for mut sequence in own.collect::<Vec<_>>() {
-                    self.sequences.set(&sequence, sequence.start, false, self.database).await?;
-                    sequence.changed = self.next_id().await?;
-                    self.put(Object::Sequence(Arc::new(sequence))).await?;
+                for sequence in self.sequences_of(table.id) {
+                    self.restart_sequence((*sequence).clone(), None).await?;
                 }
             }
         }

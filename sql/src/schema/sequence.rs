@@ -79,19 +79,54 @@ impl Schema<'_> {
         if let Some(owner) = owned_by {
             sequence.owner = self.owner(owner, before.schema)?;
         }
-        // Where it stands is told from its start.
-        let key = key_of(sequence.id);
-        let next = before.start.wrapping_add(self.database.add(key.clone(), 0).await?);
         match restart {
-            Some(number) => {
-                self.sequences.set(&sequence, number.unwrap_or(sequence.start), false, self.database).await?;
-            }
-            None if before.start != sequence.start => {
-                self.database.set(key, next.wrapping_sub(sequence.start)).await?;
-            }
-            None => {}
+            Some(number) => self.restart_sequence(sequence, number).await,
+            None => self.change_sequence(&before, sequence).await,
         }
+    }
+
+    /// Stores a sequence whose next value is `number`, or else its start.
+    pub(super) async fn restart_sequence(
+        &mut self,
+        mut sequence: Sequence,
+        number: Option<i64>,
+    ) -> Result<()> {
+        let number = number.unwrap_or(sequence.start);
+        check_range(&sequence, number)?;
+
         sequence.changed = self.next_id().await?;
+        if self.database.is_upgraded() {
+            (sequence.counter, sequence.origin) = (sequence.changed, Some(number));
+        } else {
+            self.sequences.set(&sequence, number, false, self.database).await?;
+        }
+        self.put(Object::Sequence(Arc::new(sequence))).await
+    }
+
+    /// Stores a sequence that continues from where `before` stands.
+    async fn change_sequence(&mut self, before: &Sequence, mut sequence: Sequence) -> Result<()> {
+        let position = self.sequences.position(before, self.database).await?;
+        check_range(&sequence, position.last_value)?;
+
+        let origin = i64::try_from(position.origin_for(before, &sequence)).map_err(|_| {
+            let message = format!("the next value of sequence \"{}\" would be out of range", sequence.name);
+            SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, message)
+        })?;
+        let keeps_blocks = origin == before.origin()
+            && sequence.increment == before.increment
+            && !(before.cycles && (sequence.min, sequence.max) != (before.min, before.max))
+            && sequence.min <= before.min
+            && sequence.max >= before.max;
+        if !keeps_blocks {
+            sequence.changed = self.next_id().await?;
+        }
+
+        if self.database.is_upgraded() {
+            sequence.origin = Some(origin);
+        } else if origin != sequence.origin() {
+            // Earlier releases count from the start, so the counter itself moves, outside of the transaction.
+            self.database.add(key_of(sequence.id), origin.wrapping_sub(sequence.origin())).await?;
+        }
         self.put(Object::Sequence(Arc::new(sequence))).await
     }
 
@@ -108,8 +143,7 @@ impl Schema<'_> {
         }
         for before in self.sequences_of(table) {
             if before.owner == Some((table, column)) {
-                let sequence = with_options((*before).clone(), &[], ty, false)?;
-                self.put(Object::Sequence(Arc::new(sequence))).await?;
+                self.change_sequence(&before, with_options((*before).clone(), &[], ty, false)?).await?;
             }
         }
         Ok(())
@@ -181,6 +215,19 @@ impl Schema<'_> {
     }
 }
 
+fn check_range(sequence: &Sequence, value: i64) -> Result<()> {
+    let message = match value {
+        _ if value < sequence.min => {
+            format!("RESTART value ({value}) cannot be less than MINVALUE ({})", sequence.min)
+        }
+        _ if value > sequence.max => {
+            format!("RESTART value ({value}) cannot be greater than MAXVALUE ({})", sequence.max)
+        }
+        _ => return Ok(()),
+    };
+    Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message))
+}
+
 /// A sequence that counts up from one.
 fn new_sequence(id: ObjectId, schema: ObjectId, name: String, ty: Type) -> Sequence {
     Sequence {
@@ -196,6 +243,8 @@ fn new_sequence(id: ObjectId, schema: ObjectId, name: String, ty: Type) -> Seque
         owner: None,
         changed: 0,
         cache: 1,
+        counter: 0,
+        origin: None,
     }
 }
 
@@ -212,10 +261,10 @@ fn with_options(
             .parse::<i64>()
             .map_err(|_| SqlError::new(state::SYNTAX_ERROR, format!("{expr} is not a whole number")))
     };
-    // The bounds of a type are not those of another one.
-    let before = Type::of_oid(sequence.type_id).map_or((0, 0), bounds);
-    let kept = |value: i64, bound: i64| Some(value).filter(|_| !is_new && value != bound);
-    let (mut min, mut max) = (kept(sequence.min, before.0), kept(sequence.max, before.1));
+    // A bound that was the limit of the old type becomes the limit of the new one.
+    let (before, (least, greatest)) = (Type::of_oid(sequence.type_id).map_or((0, 0), bounds), bounds(ty));
+    let kept = |value: i64, old: i64, new: i64| (!is_new).then_some(if value == old { new } else { value });
+    let (mut min, mut max) = (kept(sequence.min, before.0, least), kept(sequence.max, before.1, greatest));
     let mut start = Some(sequence.start).filter(|_| !is_new);
     sequence.type_id = ty.oid();
     for option in options {
@@ -239,7 +288,6 @@ fn with_options(
         return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
     }
     let is_up = sequence.increment > 0;
-    let (least, greatest) = bounds(ty);
     sequence.min = min.unwrap_or(if is_up { 1 } else { least });
     sequence.max = max.unwrap_or(if is_up { greatest } else { -1 });
     sequence.start = start.unwrap_or(if is_up { sequence.min } else { sequence.max });

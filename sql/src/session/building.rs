@@ -24,6 +24,12 @@ use std::time::Duration;
 /// How often to look for indexes without a builder, in microseconds.
 const LOOK_MICROS: i64 = 5_000_000;
 
+/// How long statements that already read a retired index get to finish, in microseconds. A slower one fails with `40001`.
+const READERS_MICROS: u64 = 250_000;
+
+/// How long the session that created an index gets to claim its build, in microseconds.
+const OWNER_MICROS: u64 = 1_500_000;
+
 /// A table and one of its indexes.
 type Build = (ObjectId, ObjectId);
 
@@ -138,6 +144,10 @@ impl Session {
             locks.abort().await;
         }
         let checked = self.check_new_rules(before, waited).await;
+        // An index was published or removed, or a rule was taken back.
+        if !unfilled.is_empty() || checked.is_err() {
+            self.shared.database.wait_for_nodes().await;
+        }
         built.and(checked).map_err(|error| error.hint("The rest of the transaction is committed."))
     }
 
@@ -168,6 +178,7 @@ impl Session {
         }
         if has_retired {
             self.shared.database.wait_for_nodes().await;
+            self.shared.database.sleep(READERS_MICROS).await;
         }
         Ok(())
     }
@@ -202,7 +213,7 @@ impl Session {
     async fn take_over(&mut self, builds: Vec<Build>, locks: &mut dyn Store) -> Result<()> {
         self.enter_second_state(&builds).await?;
         // The session that made the index goes first, if it is alive.
-        self.shared.database.wait_for_nodes().await;
+        self.shared.database.sleep(OWNER_MICROS).await;
         for build in builds {
             if claim(locks, &[build]).await? {
                 // Only errors about the rows are final. After others, the next look tries again.

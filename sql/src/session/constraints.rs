@@ -49,29 +49,43 @@ impl Session {
     /// Makes sure before a commit that all foreign keys hold, and that the rows agree with the catalog. Where that is not so, nothing of the
     /// transaction is left.
     pub(super) async fn check_constraints(&mut self) -> Result<()> {
-        let mut checked = self.check_tables().await;
-        if checked.is_ok() {
-            checked = self.check_waiting(true).await;
-        }
-        if checked.is_ok() && self.open.as_ref().is_some_and(|open| !open.unfilled.is_empty()) {
-            checked = Box::pin(self.check_new_indexes()).await;
-        }
-        if checked.is_ok() && self.open.as_ref().is_some_and(super::Open::changes_schema) {
-            checked = Box::pin(self.guard_migrated_tables()).await;
-        }
+        let checked = self.check_for_commit().await;
         if checked.is_err() {
             self.roll_back().await;
         }
         checked
     }
 
-    /// Brings written rows up to the indexes and rules that were added since the last statement.
-    async fn check_tables(&mut self) -> Result<()> {
-        if self.open.as_ref().is_none_or(|open| open.store.is_clean()) {
+    async fn check_for_commit(&mut self) -> Result<()> {
+        if self.open.as_ref().is_none_or(|open| open.store.is_clean() && open.deferred.is_empty()) {
             return Ok(());
         }
-        let now = self.committed_catalog(false).await?;
-        self.follow(&now).await
+
+        // Deferred checks may wait for locks, and a catalog that arrives meanwhile may defer more.
+        let mut checked_by = None;
+        loop {
+            self.lease_catalog().await?;
+            let waiting = self.open.as_ref().filter(|open| !open.deferred.is_empty());
+            let version = waiting.map(|open| open.written_by.version);
+            if version.is_none() || version == checked_by {
+                break;
+            }
+            checked_by = version;
+            self.check_waiting(true).await?;
+        }
+
+        if self.open.as_ref().is_some_and(|open| !open.unfilled.is_empty()) {
+            Box::pin(self.check_new_indexes()).await?;
+        }
+        if self.locks.are_held() {
+            Box::pin(self.locks.require_held(&*self.shared.database)).await?;
+        }
+        let Some(open) = &mut self.open else { return Ok(()) };
+        open.store.require_advisory_locks().await?;
+        if open.changes_schema() {
+            Box::pin(self.guard_migrated_tables()).await?;
+        }
+        Ok(())
     }
 
     /// The error of a commit that met somebody else's: if both have added the same key, what PostgreSQL says of that.

@@ -3,6 +3,7 @@
 use super::{Open, Session};
 use crate::error::{Result, state};
 use crate::store::{Amendment, Store, is_temporary};
+use futures_util::future::join;
 
 impl Session {
     /// Ends the transaction of statements that stand alone, if there is one.
@@ -24,6 +25,7 @@ impl Session {
         self.check_constraints().await?;
         let Some(open) = self.open.take() else { return Ok(()) };
         self.is_failed = false;
+        let changes_schema = open.changes_schema();
         let Open {
             mut store,
             is_implicit,
@@ -52,6 +54,9 @@ impl Session {
             let error = Box::pin(self.why_not(error, new)).await;
             self.settings = settings;
             self.end_cursors(false);
+            if changes_schema {
+                self.shared.database.wait_for_nodes().await;
+            }
             // Whether it was done is not known: what was made for it may be in use.
             if error.state() != state::STATEMENT_COMPLETION_UNKNOWN {
                 self.drop_keyspaces(keyspaces.made).await;
@@ -67,7 +72,13 @@ impl Session {
             self.shared.changed(catalog);
         }
         // At once: a node with an older catalog must not read an index that the others maintain no more.
-        self.drop_keyspaces(keyspaces.dropped).await;
+        // If there is an index to fill, that expires the catalog copies.
+        if changes_schema && unfilled.is_empty() {
+            let expired = self.shared.database.wait_for_nodes();
+            Box::pin(join(expired, self.drop_keyspaces(keyspaces.dropped))).await;
+        } else {
+            self.drop_keyspaces(keyspaces.dropped).await;
+        }
         // It is committed, whoever hears of it.
         if let Err(error) = self.get(wanted).await {
             self.notices.push(("WARNING", format!("nobody was notified: {error}")));

@@ -3,9 +3,11 @@
 //! - A transaction that has scanned a table and then discards its data or its name fails if another one has written to the table since the scan.
 //! - A transaction that has written to a table fails if the table was replaced before its commit.
 //! - A transaction with one snapshot fails when it accesses a table that was replaced after the snapshot, where it would find no rows.
+//!
+//! **Caveat:** a commit that is already running while a table is renamed, and not dropped, may still add its rows to the renamed table.
 
 use super::Session;
-use crate::catalog::{Catalog, Object, TEMPORARY, Table};
+use crate::catalog::{Catalog, ForeignKey, Object, TEMPORARY, Table};
 use crate::error::{Result, SqlError, state};
 use crate::store::{Amendment, Store};
 
@@ -45,13 +47,26 @@ impl Session {
         let Some(open) = &mut self.open else { return Ok(()) };
         let (before, after) = (open.written_by.clone(), open.catalog.clone());
 
+        let mut affects_writers = false;
         for table in before.tables().filter(|table| table.schema != TEMPORARY) {
             let kept = after.table(table.id).filter(|later| later.rows.keyspace == table.rows.keyspace);
             if kept.is_none_or(|later| later.name != table.name || lacks_column(table, later)) {
                 let indexes = table.indexes.iter().map(|index| index.keyspace.clone()).collect();
                 let (rows, closes) = (table.rows.keyspace.clone(), kept.is_none());
                 open.store.amend(Amendment::ForbidWrites { rows, indexes, closes }).await?;
+                affects_writers = true;
             }
+        }
+
+        // A writer that waits for one of this transaction's locks goes on before its node hears of the commit.
+        let is_new = |table: &Table, key: &ForeignKey| {
+            before.table(table.id).is_none_or(|then| then.foreign_keys.iter().all(|known| known.id != key.id))
+        };
+        affects_writers |= after.tables().any(|table| {
+            table.foreign_keys.iter().any(|key| before.table(key.to).is_some() && is_new(table, key))
+        });
+        if affects_writers {
+            self.shared.database.announce_change().await;
         }
         Ok(())
     }

@@ -9,8 +9,8 @@ use super::migration::replaced;
 use crate::catalog::Table;
 use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError};
-use crate::locks::Locks;
-use crate::store::{Amendment, Lock, Page, Patience, Put, Range, Reading, Store, Taken, Values};
+use crate::locks::{Locks, TransactionLocks};
+use crate::store::{Amendment, Lease, Lock, Page, Patience, Put, Range, Reading, Store, Taken, Values};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +40,7 @@ pub(super) struct Recorded {
     pub(super) patience: Patience,
     is_cancelled: Arc<AtomicBool>,
     session_locks: Locks,
+    advisory_locks: TransactionLocks,
     /// New keys that were locked.
     locked_new: usize,
     waiting: Vec<(Put, Option<Taken>)>,
@@ -66,6 +67,7 @@ impl Recorded {
             patience: Patience::new(None),
             is_cancelled,
             session_locks,
+            advisory_locks: TransactionLocks::default(),
             locked_new: 0,
             waiting,
             places,
@@ -106,6 +108,15 @@ impl Recorded {
     /// Whether it has written to a keyspace.
     pub(super) fn has_written(&self, keyspace: &Arc<str>) -> bool {
         self.written.contains(keyspace)
+    }
+
+    pub(super) fn written_keyspaces(&self) -> BTreeSet<Arc<str>> {
+        self.written.clone()
+    }
+
+    /// Fails if another session holds one of the transaction's advisory locks.
+    pub(super) async fn require_advisory_locks(&mut self) -> Result<()> {
+        self.advisory_locks.require_held(&mut *self.inner).await
     }
 
     /// Whether it has written nothing.
@@ -234,7 +245,11 @@ impl Store for Recorded {
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         Box::pin(async move {
             self.settle_keys(keyspace, keys).await?;
-            self.inner.try_lock(keyspace, keys, lock, wait).await
+            let values = self.inner.try_lock(keyspace, keys, lock, wait).await?;
+            if values.is_some() {
+                self.advisory_locks.note(keyspace, keys);
+            }
+            Ok(values)
         })
     }
 
@@ -252,6 +267,7 @@ impl Store for Recorded {
 
     fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            self.advisory_locks.amend(&amendment);
             match &amendment {
                 Amendment::Savepoints(_) => self.settle().await?,
                 Amendment::RollBack => self.forget_waiting(),
@@ -392,6 +408,10 @@ impl Store for Recorded {
             true => Box::pin(std::future::ready(Ok(()))),
             false => self.settle_new(),
         }
+    }
+
+    fn set_lease(&mut self, lease: Lease) {
+        self.inner.set_lease(lease);
     }
 
     fn stay(&mut self) -> BoxFuture<'_, ()> {

@@ -1,19 +1,21 @@
 //! Schema changes and the transactions that are open meanwhile.
 //!
 //! ```text
-//! changer:  commit the change ─▶ wait until all nodes know it ─▶ wait for running commits ─▶ fill indexes, check rows
+//! changer:  commit the change ─▶ expire all catalog copies ─▶ wait for running commits ─▶ fill indexes, check rows
 //! writer:   before each statement and before its commit, bring its own rows up to the newest catalog
 //! ```
 //!
-//! So each row is either committed before the changer looks, or written by the new definition.
+//! So each row is either committed before the changer looks, or written by the new definition. A writer's commit carries a [`Lease`], so the
+//! changer need not hear from its node.
 
 use super::Session;
 use super::migration::{is_replaced, replaced, replaced_since};
 use crate::catalog::{Catalog, Index, Object, TEMPORARY, Table};
 use crate::change::catch_up;
 use crate::error::{Result, SqlError};
-use crate::store::{Amendment, Store};
-use futures_util::future::{Either, select};
+use crate::store::{Amendment, Lease, Store};
+use futures_util::future::{BoxFuture, Either, select};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -25,9 +27,29 @@ fn dropped<'a>(table: &'a Table, later: &'a Table) -> impl Iterator<Item = &'a I
     table.indexes.iter().filter(|index| later.indexes.iter().all(|other| other.id != index.id))
 }
 
+/// Whether the rows that were written to these keyspaces under `then` can be committed unchanged under `now`.
+fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bool {
+    let agrees = |table: &Arc<Table>| {
+        // A table that was dropped refuses the commit by itself.
+        let Some(later) = now.table(table.id) else { return true };
+        let known = then.references_to(table.id);
+        !is_replaced(table, later, now)
+            && table.writes_as(later)
+            && now
+                .references_to(table.id)
+                .iter()
+                .all(|(_, key)| known.iter().any(|(_, known)| known.id == key.id))
+    };
+    then.version == now.version
+        || then.tables().filter(|table| written.contains(&table.rows.keyspace)).all(agrees)
+}
+
 impl Session {
     /// The catalog for the next statement. The rows that the transaction has written agree with it afterwards.
     pub(super) async fn statement_catalog(&mut self) -> Result<Arc<Catalog>> {
+        if self.locks.are_held() {
+            Box::pin(self.locks.verify(&*self.shared.database)).await?;
+        }
         let catalog = self.catalog(false).await?;
         if self.open.as_ref().is_some_and(|open| !open.has_new_catalog) {
             self.follow(&catalog).await?;
@@ -71,6 +93,30 @@ impl Session {
         Ok(())
     }
 
+    /// Brings the written rows up to the node's catalog, and gives the commit a lease on that catalog.
+    pub(super) async fn lease_catalog(&mut self) -> Result<()> {
+        let (catalog, verified_at) = self.shared.verified_catalog(false).await?;
+        let now = self.temporary.with(self.shared.of_database(catalog, self.database.as_ref()));
+        self.follow(&now).await?;
+
+        // Nobody else changes the catalog before a transaction that has changed it commits.
+        let Some(open) = self.open.as_mut().filter(|open| !open.changes_schema()) else { return Ok(()) };
+        let (shared, locks, database) = (self.shared.clone(), self.locks.clone(), self.database.clone());
+        let commit =
+            Arc::new((shared, locks, database, open.written_by.clone(), open.store.written_keyspaces()));
+        let renew = move || {
+            let commit = commit.clone();
+            Box::pin(async move {
+                let (shared, locks, database, then, written) = &*commit;
+                let (now, at) = shared.verified_catalog(true).await?;
+                locks.require_held(&*shared.database).await?;
+                Ok(rows_agree(then, written, &shared.of_database(now, database.as_ref())).then_some(at))
+            }) as BoxFuture<'static, Result<Option<u64>>>
+        };
+        open.store.set_lease(Lease { verified_at, renew: Arc::new(renew) });
+        Ok(())
+    }
+
     /// For a transaction that sees one moment: the catalog without the indexes that were not filled at that moment. None if there are no such indexes.
     pub(super) fn without_later_indexes(&mut self, catalog: &Arc<Catalog>) -> Option<Arc<Catalog>> {
         let open =
@@ -103,7 +149,6 @@ impl Session {
     /// `57014` if the statement is cancelled.
     pub(super) async fn wait_for_writers(&self) -> Result<()> {
         let database = &self.shared.database;
-        database.wait_for_nodes().await;
         let mut commits = database.wait_for_commits();
         while let Either::Right(_) = select(&mut commits, database.sleep(LOOK_MICROS)).await {
             self.go_on().await?;

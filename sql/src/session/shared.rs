@@ -9,20 +9,26 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// For how long a node takes its copy of the catalog for right without asking, in microseconds. Other nodes wait for longer before they rely on a
-/// change ([`Database::wait_for_nodes`]).
-const CATALOG_AGE_MAX: i64 = 500_000;
-
 /// How often a table is looked at that changes all the time, in microseconds.
 const LOOKED_AT_ONCE_IN: i64 = 60_000_000;
+
+/// When a copy of the catalog was last found to be current.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Verified {
+    /// The copy may be used during this [`Database::catalog_epoch`].
+    epoch: u64,
+    /// The cluster's timestamp.
+    at: u64,
+}
 
 /// What all sessions of a node share.
 #[derive(Default)]
 pub struct OfNode {
-    /// The node's copy of the catalog, with the time at which it was right.
-    catalog: Mutex<(Arc<Catalog>, Option<i64>)>,
+    /// The node's copy of the catalog.
+    catalog: Mutex<(Arc<Catalog>, Option<Verified>)>,
     /// The same as other databases than the first have it.
     pub(super) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
+    sequences: Arc<Sequences>,
     /// What statements have cost.
     pub statements: Arc<Statements>,
     /// Indexes that are being built.
@@ -67,7 +73,7 @@ pub struct Shared {
     /// The cluster.
     pub database: Arc<dyn Database>,
     /// The node's sequences.
-    pub sequences: Sequences,
+    pub sequences: Arc<Sequences>,
     /// Bytes that one statement may gather.
     pub statement_bytes_max: usize,
     /// What those of other users share, too.
@@ -81,14 +87,14 @@ impl Shared {
     pub fn new(database: Arc<dyn Database>, of_node: Arc<OfNode>, statement_bytes_max: usize) -> Self {
         Self {
             database,
-            sequences: Sequences::default(),
+            sequences: of_node.sequences.clone(),
             statement_bytes_max,
             of_node,
             builds_due: AtomicI64::new(0),
         }
     }
 
-    pub(super) fn copy(&self) -> MutexGuard<'_, (Arc<Catalog>, Option<i64>)> {
+    pub(super) fn copy(&self) -> MutexGuard<'_, (Arc<Catalog>, Option<Verified>)> {
         self.of_node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -97,36 +103,44 @@ impl Shared {
     /// # Errors
     /// Those of the database.
     pub async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
-        let time = self.database.now();
-        let (known, checked) = self.copy().clone();
-        if !now && checked.is_some_and(|checked| (checked..checked + CATALOG_AGE_MAX).contains(&time)) {
-            return Ok(known);
+        Ok(self.verified_catalog(now).await?.0)
+    }
+
+    /// The same, with a timestamp of the cluster at which it was current.
+    pub(super) async fn verified_catalog(&self, now: bool) -> Result<(Arc<Catalog>, u64)> {
+        let epoch = self.database.catalog_epoch();
+        let (known, verified) = self.copy().clone();
+        if let Some(verified) = verified.filter(|verified| !now && verified.epoch == epoch) {
+            return Ok((known, verified.at));
         }
+
         let mut store = self
             .database
             .begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() })
             .await?;
         let found = match read_version(&mut *store).await {
-            Ok(version) if version == known.version && checked.is_some() => Ok(known),
+            Ok(version) if version == known.version => Ok(known),
             Ok(_) => Box::pin(load(&mut *store, &known)).await.map(Arc::new),
             Err(error) => Err(error),
         };
+        let at = store.read_at();
         store.abort().await;
         let found = found?;
+
         let mut copy = self.copy();
         // Somebody else may have brought a newer one meanwhile.
         if found.version >= copy.0.version {
-            *copy = (found.clone(), Some(time));
+            *copy = (found.clone(), Some(Verified { epoch, at }));
         }
-        Ok(found)
+        Ok((found, at))
     }
 
-    /// A session of this node has changed the catalog.
+    /// A session of this node has changed the catalog. Another node may have changed it since, so the next use checks the version.
     pub fn changed(&self, catalog: Arc<Catalog>) {
         let catalog = if catalog.database.is_some() { Arc::new(catalog.of_database(None)) } else { catalog };
         let mut copy = self.copy();
         if catalog.version > copy.0.version {
-            *copy = (catalog, Some(self.database.now()));
+            *copy = (catalog, None);
         }
     }
 }

@@ -5,7 +5,7 @@ use super::recorded::Key;
 use crate::catalog::{AtCommit, Catalog, Object, ObjectId};
 use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError, state};
-use crate::store::{Amendment, Lock, Page, Put, Range, Reading, Store, Values, is_temporary};
+use crate::store::{Amendment, Lease, Lock, Page, Put, Range, Reading, Store, Values, is_temporary};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -319,6 +319,10 @@ impl Store for WithRows {
             true => Box::pin(std::future::ready(Ok(None))),
             false => self.inner.write_alone(put),
         }
+    }
+
+    fn set_lease(&mut self, lease: Lease) {
+        self.inner.set_lease(lease);
     }
 
     fn stay(&mut self) -> BoxFuture<'_, ()> {

@@ -1,29 +1,85 @@
-//! SQL commits that are running. They follow the schema that their node knew when they began, so a schema change waits for them.
+//! What a node knows for SQL's schema changes: its running commits, their catalog leases, and when its copy of the catalog expires.
 
+use super::Transactions;
 use crate::context::NodeContext;
-use crate::mailboxes::{COORDINATORS, CoordinatorsMessage};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
-use trandb_cluster::txn::commit::PURSUE_MAX;
+use trandb_cluster::{Timestamp, TxnId};
+use trandb_gateway::CatalogLease;
 
-/// Between two questions to a node.
-const PAUSE: Duration = Duration::from_millis(20);
+/// How long a node uses its copy of the catalog without checking the version. Earlier releases rely on this value.
+pub(crate) const COPY_AGE_MS_MAX: u64 = 500;
 
-/// How long a node may take to answer one.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long an announced schema change makes a node check the version on every use, if the node hears no more of it.
+const ANNOUNCED_MS_MAX: u64 = 10_000;
 
-/// The node's uptime in milliseconds when each commit began. A connection has one at the most.
+/// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct Commits(Mutex<Vec<u64>>);
+pub(crate) struct Commits {
+    /// The node's uptime in milliseconds when each running commit began. A connection has one at the most.
+    running: Mutex<Vec<u64>>,
+    /// How often the copy was expired early.
+    expirations: AtomicU64,
+    /// The uptime until which a schema change is about to commit.
+    announced_until_ms: AtomicU64,
+}
 
 impl Commits {
     fn all(&self) -> MutexGuard<'_, Vec<u64>> {
-        self.0.lock().expect("no holder of the lock panics")
+        self.running.lock().expect("no holder of the lock panics")
     }
 
     /// For how long the oldest one has been running.
     pub(crate) fn oldest_ms(&self, now_ms: u64) -> Option<u64> {
         self.all().iter().map(|&began_ms| now_ms.saturating_sub(began_ms)).max()
+    }
+
+    /// A number that grows whenever the copy of the catalog expires.
+    pub(crate) fn catalog_epoch(&self, now_ms: u64) -> u64 {
+        if now_ms < self.announced_until_ms.load(Ordering::SeqCst) {
+            self.expirations.fetch_add(1, Ordering::SeqCst);
+        }
+        self.expirations.load(Ordering::SeqCst) + now_ms / COPY_AGE_MS_MAX
+    }
+
+    /// Expires the copy of the catalog. If a change `is_pending`, later copies expire at once too, until the next call.
+    pub(crate) fn expire_catalog(&self, is_pending: bool, now_ms: u64) {
+        self.expirations.fetch_add(1, Ordering::SeqCst);
+        self.announced_until_ms
+            .store(if is_pending { now_ms + ANNOUNCED_MS_MAX } else { 0 }, Ordering::SeqCst);
+    }
+}
+
+/// The catalog lease of an open transaction, with its renewals.
+#[derive(Debug)]
+pub(crate) struct HeldLease {
+    lease: CatalogLease,
+    end: AtomicU64,
+}
+
+impl HeldLease {
+    pub(crate) fn end(&self) -> Timestamp {
+        Timestamp(self.end.load(Ordering::Relaxed))
+    }
+
+    /// False if the commit no longer agrees with the catalog.
+    pub(crate) async fn renew(&self) -> bool {
+        let end = (self.lease.renew)().await;
+        end.map(|end| self.end.fetch_max(end.0, Ordering::Relaxed)).is_some()
+    }
+}
+
+impl Transactions {
+    /// Keeps a lease until its transaction ends.
+    pub(crate) fn set_catalog_lease(&self, txn: TxnId, lease: CatalogLease) {
+        let mut state = self.lock();
+        if state.open.contains_key(&txn) {
+            state.leases.insert(txn, Arc::new(HeldLease { end: AtomicU64::new(lease.end.0), lease }));
+        }
+    }
+
+    pub(crate) fn catalog_lease(&self, txn: TxnId) -> Option<Arc<HeldLease>> {
+        self.lock().leases.get(&txn).cloned()
     }
 }
 
@@ -46,27 +102,6 @@ impl Drop for RunningCommit {
         let mut all = self.context.transactions.sql_commits.all();
         if let Some(place) = all.iter().position(|&began_ms| began_ms == self.began_ms) {
             all.swap_remove(place);
-        }
-    }
-}
-
-/// Waits until the commits that run now have ended on all nodes. A node that does not answer is given as long as a commit is pursued.
-pub(crate) async fn wait_for_commits(context: Arc<NodeContext>) {
-    let began_ms = context.uptime_ms();
-    let others = context.hub.peers().into_keys().filter(|node| *node != context.node);
-    for node in others.chain([context.node]) {
-        loop {
-            let waited_ms = context.uptime_ms() - began_ms;
-            let make = |reply| CoordinatorsMessage::OldestCommit((), reply);
-            let answer = match node == context.node {
-                true => Ok(context.transactions.sql_commits.oldest_ms(context.uptime_ms())),
-                false => context.hub.call(node, COORDINATORS, ANSWER_MAX, 64, make).await,
-            };
-            match answer {
-                Ok(oldest_ms) if oldest_ms < Some(waited_ms) => break,
-                Err(_) if Duration::from_millis(waited_ms) > PURSUE_MAX => break,
-                _ => tokio::time::sleep(PAUSE).await,
-            }
         }
     }
 }

@@ -5,7 +5,7 @@ mod idle;
 mod locking;
 mod snapshots;
 
-pub(crate) use commits::{RunningCommit, wait_for_commits};
+pub(crate) use commits::{COPY_AGE_MS_MAX, RunningCommit};
 pub(crate) use idle::{IDLE_TICK, Idle, Over};
 pub(crate) use locking::{find_deadlocks, gather_locks};
 pub(crate) use snapshots::OpenSnapshot;
@@ -51,6 +51,8 @@ pub(crate) struct Transactions {
 #[derive(Debug, Default)]
 struct State {
     open: BTreeMap<TxnId, Handle>,
+    /// The catalog leases of open transactions of SQL.
+    leases: BTreeMap<TxnId, Arc<commits::HeldLease>>,
     /// Begun, and not in `open` yet.
     beginning: usize,
     /// Named batches that run. Their requests are bounded where they come in.
@@ -143,6 +145,7 @@ impl Transactions {
     pub(crate) fn end(&self, txn: TxnId, outcome: Option<TxnOutcome>) {
         let mut state = self.lock();
         state.open.remove(&txn);
+        state.leases.remove(&txn);
         metrics::gauge!("trandb_txn_open").set(state.open.len() as f64);
         let Some(outcome) = outcome else { return };
         if state.ended.insert(txn, outcome).is_none() {

@@ -265,7 +265,7 @@ impl Run {
                 metrics::counter!("trandb_txn_retries_total", "kind" => "step").increment(1);
                 tokio::time::sleep_until(at).await;
             }
-            (call.id, database.txn_step(call.partition, step, &request).await)
+            (call.id, database.leased_step(call.partition, step, &request).await)
         }));
     }
 

@@ -6,6 +6,7 @@
 //! remembered for a while, so that its end can be asked for again; later the partitions know.
 
 mod batch;
+mod catalog_leases;
 mod commit;
 #[cfg(test)]
 mod isolation_tests;
@@ -79,6 +80,10 @@ impl Actor for CoordinatorsActor {
             }
             CoordinatorsMessage::OldestCommit((), reply) => {
                 reply.send(context.transactions.sql_commits.oldest_ms(context.uptime_ms()))
+            }
+            CoordinatorsMessage::ExpireCatalog(is_pending, reply) => {
+                context.transactions.sql_commits.expire_catalog(is_pending, context.uptime_ms());
+                reply.send(());
             }
             CoordinatorsMessage::Tick => {
                 locks::keep_locks(context);
