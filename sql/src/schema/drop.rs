@@ -46,7 +46,7 @@ impl Schema<'_> {
                     }
                     self.drop_object(object, cascade).await?;
                 }
-                ObjectType::Index => self.drop_index(name, if_exists).await?,
+                ObjectType::Index => self.drop_index(name, if_exists, cascade).await?,
                 ObjectType::Type => self.drop_type(name, if_exists, cascade).await?,
                 ObjectType::Schema => self.drop_schema(name, if_exists, cascade).await?,
                 ObjectType::Database => self.drop_database(name, if_exists).await?,
@@ -146,7 +146,7 @@ impl Schema<'_> {
             .ok_or_else(|| SqlError::new(state::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist")))
     }
 
-    async fn drop_index(&mut self, name: &ast::ObjectName, if_exists: bool) -> Result<()> {
+    async fn drop_index(&mut self, name: &ast::ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
         let name = object_name(name)?;
         let (table, index) = match self.index_named(&name) {
             Err(error) if if_exists => {
@@ -165,6 +165,7 @@ impl Schema<'_> {
         }
         let mut table = (*table).clone();
         table.remove_indexes(|other| other.id == index.id);
+        self.release_index(&mut table, &index, cascade).await?;
         self.keyspaces.dropped.push(index.keyspace.to_string());
         self.put(Object::Table(Arc::new(table))).await
     }
