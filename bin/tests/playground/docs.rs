@@ -9,8 +9,14 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 /// In the order in which a reader meets them.
-const TEXTS: [&str; 5] =
-    ["README.md", "docs/command-line.md", "docs/keyspaces.md", "docs/transactions.md", "docs/testing.md"];
+const TEXTS: [&str; 6] = [
+    "README.md",
+    "docs/command-line.md",
+    "docs/import-export.md",
+    "docs/keyspaces.md",
+    "docs/transactions.md",
+    "docs/testing.md",
+];
 
 /// What a test does not run again: building, and nodes that stay until they are stopped.
 const NOT_RUN: [&str; 8] = [

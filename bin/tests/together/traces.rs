@@ -1,6 +1,6 @@
 //! One request, one trace: spans of the node that took it and of the node that did it, as a collector gets them.
 
-use crate::harness::{Cluster, eventually, within};
+use crate::harness::{Cluster, eventually, trandb, within};
 use axum::Router;
 use axum::body::Bytes;
 use axum::routing::post;
@@ -48,7 +48,7 @@ impl From<v1::Span> for Span {
 
 /// Takes spans over HTTP, until it is dropped.
 struct Collector {
-    _runtime: Runtime,
+    runtime: Runtime,
     addr: SocketAddr,
     spans: Arc<Mutex<Vec<Span>>>,
 }
@@ -67,11 +67,30 @@ impl Collector {
             taken.lock().expect("no panic").extend(scopes.flat_map(|scope| scope.spans).map(Span::from));
         });
         runtime.spawn(async move { axum::serve(listener, Router::new().route("/v1/traces", take)).await });
-        Self { _runtime: runtime, addr, spans }
+        Self { runtime, addr, spans }
     }
 
     fn trace(&self, id: &str) -> Vec<Span> {
         self.spans.lock().expect("no panic").iter().filter(|span| span.trace == id).cloned().collect()
+    }
+
+    /// An address at which it takes spans over TLS, with the certificates of a directory.
+    fn behind_tls(&self, certificates: &std::path::Path) -> SocketAddr {
+        let listener =
+            self.runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).expect("a free port");
+        let (outer, inner) = (listener.local_addr().expect("bound"), self.addr);
+        let tls = trandb_tls::NodeTls::from_directory(certificates).expect("certificates");
+        self.runtime.spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let Ok((mut stream, _)) = tls.accept(stream, trandb_tls::Asks::Nobody).await else {
+                    continue;
+                };
+                let mut plain = tokio::net::TcpStream::connect(inner).await.expect("it listens");
+                // The exporter closes without a farewell.
+                let _ = tokio::io::copy_bidirectional(&mut stream, &mut plain).await;
+            }
+        });
+        outer
     }
 
     /// Three nodes that send it their spans.
@@ -243,4 +262,37 @@ fn a_node_starts_without_traces_if_their_protocol_is_not_built() {
         environment.map(|(name, value)| (name, value.to_owned())).into(),
     );
     cluster.nodes[0].wait_logged("traces are not exported");
+}
+
+#[test]
+fn sql_statements_are_traced_to_a_collector_behind_tls() {
+    let collector = Collector::start();
+    let folder = tempfile::tempdir().expect("a folder");
+    let certificates = folder.path().to_str().expect("is text");
+    assert_eq!(trandb("localhost", &["cert", "create", "--dir", certificates]).0, 0);
+    let environment = vec![
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", format!("https://{}", collector.behind_tls(folder.path()))),
+        ("OTEL_BSP_SCHEDULE_DELAY", "100".into()),
+        ("SSL_CERT_FILE", format!("{certificates}/ca.pem")),
+    ];
+    let cluster = Cluster::start_with(1, &["--partitions", "2"], environment);
+    let ports = &cluster.nodes[0].ports;
+    for statement in ["CREATE TABLE t (id int PRIMARY KEY)", "INSERT INTO t VALUES (1)", "SELECT * FROM t"] {
+        let (code, _, error) = trandb(&ports.native, &["sql", "--pg", &ports.postgres, "-c", statement]);
+        assert_eq!(code, 0, "{error}");
+    }
+    for name in ["insert", "select"] {
+        eventually(&format!("a trace from {name} to a partition"), || {
+            let spans = collector.spans.lock().expect("no panic").clone();
+            let is_root = |span: &&Span| span.name == name && span.parent.is_empty() && !span.node.is_empty();
+            let reaches_partition = |root: &Span| {
+                spans.iter().any(|span| span.trace == root.trace && span.name.starts_with("partition "))
+            };
+            if spans.iter().filter(is_root).any(reaches_partition) {
+                Ok(())
+            } else {
+                Err(format!("{spans:?}"))
+            }
+        });
+    }
 }

@@ -4,10 +4,12 @@ use super::connection::{End, Wire, copy_in, tell_news};
 use super::notifications::follow;
 use super::sending::{Early, Sending};
 use super::watch::{Limits, timed_out};
+use crate::trace::request_span;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+use tracing::Instrument;
 use trandb_sql::session::{Answer, Prepared, Receiver, Session};
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError, state};
@@ -28,10 +30,13 @@ pub(super) async fn execute(
     if let Some(entry) = &wire.registered {
         entry.update(session, Some(prepared));
     }
+    let (span, _) = request_span(prepared.kind(), None, wire.backend.node());
     let shared = Mutex::new(&mut *wire);
     let mut sending = early.map(|how| Sending::new(&shared, how));
     let receiver = sending.as_mut().map(|sending| sending as &mut dyn Receiver);
-    let result = execute_in_time(&shared, session, prepared, params, is_alone, receiver).await;
+    let result = execute_in_time(&shared, session, prepared, params, is_alone, receiver)
+        .instrument(span.clone())
+        .await;
     if let Some(end) = sending.and_then(|sending| sending.end) {
         return Err(end);
     }
@@ -42,7 +47,9 @@ pub(super) async fn execute(
     tell_news(wire, session);
     follow(wire, session);
     let result = match result {
-        Ok(Answer::CopyIn(copy)) => Box::pin(copy_in(wire, session, *copy, is_alone)).await?,
+        Ok(Answer::CopyIn(copy)) => {
+            Box::pin(copy_in(wire, session, *copy, is_alone)).instrument(span).await?
+        }
         other => other,
     };
     let took = began.elapsed();

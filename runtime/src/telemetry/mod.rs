@@ -12,6 +12,7 @@
 //!   by carrying [`current_trace_context`] in the message. Without OTLP all three are no-ops.
 //! - **Metrics** have one table of names in `metrics`; [`Metrics::render`] is what `/metrics` answers.
 
+mod https;
 mod logs;
 mod metrics;
 mod process;

@@ -134,7 +134,8 @@ fn traces_follow_the_standard_variables() {
     let protocols =
         [("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf")];
     assert_eq!(read(&[shared, protocols[0], protocols[1]]), on("http://collector:4318/v1/traces"));
-    assert!(read(&[("OTEL_EXPORTER_OTLP_ENDPOINT", "https://c")]).expect_err("no TLS").contains("TLS"));
+    assert_eq!(read(&[("OTEL_EXPORTER_OTLP_ENDPOINT", "https://c")]), on("https://c/v1/traces"));
+    assert!(read(&[("OTEL_EXPORTER_OTLP_ENDPOINT", "c:4318")]).expect_err("no scheme").contains("http://"));
 }
 
 #[test]

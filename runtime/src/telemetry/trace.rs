@@ -9,16 +9,17 @@
 //! The batch thread is not part of our runtime, and the HTTP client needs one: the exporter brings its own
 //! single-threaded runtime, so that exporting neither waits for the node nor the node for a collector.
 //!
-//! **Caveats.** No TLS: an `https` endpoint is refused; run a collector next to the node. Only the OTLP
-//! exporter and its protobuf form exist here.
+//! **Caveats.** Only the OTLP exporter and its protobuf form exist here, without gRPC. An `https` endpoint is checked against the
+//! authorities that the machine trusts, and is shown no client certificate.
 
 use super::TelemetryError;
+use super::https::HttpsClient;
 use super::logs::BoxedLayer;
 use opentelemetry::trace::{
     SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState, TracerProvider,
 };
 use opentelemetry::{Context, KeyValue};
-use opentelemetry_otlp::{Protocol, WithExportConfig};
+use opentelemetry_otlp::{Protocol, WithExportConfig, WithHttpConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
@@ -29,6 +30,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::filter_fn;
 use trandb_cluster::wire::TraceContext;
+use trandb_tls::ClientTls;
 
 /// Target of the spans that are exported, and of no others.
 pub(super) const TARGET: &str = "trandb::request";
@@ -86,8 +88,8 @@ impl TraceOptions {
             }
             (None, None) => ("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://localhost:4318/{TRACES_PATH}")),
         };
-        if !endpoint.starts_with("http://") {
-            let message = format!("\"{endpoint}\" does not start with http://, and TLS is not built in");
+        if !endpoint.starts_with("http://") && !endpoint.starts_with("https://") {
+            let message = format!("\"{endpoint}\" starts with neither http:// nor https://");
             return Err(TelemetryError::Variable { variable, message });
         }
         let in_attributes = || {
@@ -204,12 +206,16 @@ impl Exporter {
             .enable_all()
             .build()
             .map_err(|error| TelemetryError::Exporter(error.to_string()))?;
-        let otlp = opentelemetry_otlp::SpanExporter::builder()
+        let mut builder = opentelemetry_otlp::SpanExporter::builder()
             .with_http()
             .with_endpoint(endpoint)
-            .with_protocol(Protocol::HttpBinary)
-            .build()
-            .map_err(|error| TelemetryError::Exporter(error.to_string()))?;
+            .with_protocol(Protocol::HttpBinary);
+        if endpoint.starts_with("https://") {
+            let tls =
+                ClientTls::of_this_machine().map_err(|error| TelemetryError::Exporter(error.to_string()))?;
+            builder = builder.with_http_client(HttpsClient(tls));
+        }
+        let otlp = builder.build().map_err(|error| TelemetryError::Exporter(error.to_string()))?;
         Ok(Self { otlp, runtime: Mutex::new(Some(runtime)), failing: AtomicBool::new(false) })
     }
 
