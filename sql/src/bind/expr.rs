@@ -28,14 +28,15 @@ impl Binder<'_> {
             Ok::<_, SqlError>(Expr::new(Kind::Is(Box::new(condition(expr, "IS")?), wanted), Type::Bool))
         };
         Ok(match expr {
-            E::Identifier(name) => self.identifier(&ident(name), scope)?,
-            E::CompoundIdentifier(names) => {
-                let names: Vec<String> = names.iter().map(ident).collect();
-                match &names[..] {
-                    [.., table, column] => scope.column(Some(table), column)?,
-                    _ => return Err(SqlError::unsupported(expr)),
-                }
+            E::Identifier(name) => {
+                self.identifier(&ident(name), scope).map_err(|error| error.at_span(name.span))?
             }
+            E::CompoundIdentifier(names) => match &names[..] {
+                [.., table, column] => scope
+                    .column(Some(&ident(table)), &ident(column))
+                    .map_err(|error| error.at_span(names[0].span))?,
+                _ => return Err(SqlError::unsupported(expr)),
+            },
             E::Value(value) => self.literal(&value.value)?,
             E::Nested(inner) => bind(inner)?,
             E::TypedString(typed) => {

@@ -106,7 +106,14 @@ impl Errand {
         };
         let environment = exec.environment;
         let times = (environment.now, environment.statement_time);
-        Ok(Self { reader, steps, groups: None, zone: crate::value::zone::present(), times })
+        Ok(Self {
+            reader,
+            steps,
+            groups: None,
+            zone: crate::value::zone::present(),
+            date_order: crate::value::DateOrder::current(),
+            times,
+        })
     }
 
     /// One that reads a scan's rows, if it is a long one.

@@ -14,6 +14,7 @@ use crate::effort::{Allowance, TURN, reserve};
 use crate::error::{Result, SqlError, state};
 use crate::exec::{ByHash, Row, RowReader, hash};
 use crate::expr::{Accumulator, Aggregate, Context, Environment, Expr, Slot, eval};
+use crate::value::DateOrder;
 use crate::value::zone::{Zone, within};
 use crate::value::{Value, equal, pack, unpack};
 use bytes::Bytes;
@@ -36,6 +37,8 @@ pub struct Errand {
     /// What groups are made by, and their aggregates.
     groups: Option<(Vec<Expr>, Vec<Aggregate>)>,
     zone: Zone,
+    #[serde(default)]
+    date_order: DateOrder,
     /// When the transaction began, and when the statement did.
     times: (i64, i64),
 }
@@ -163,6 +166,10 @@ impl Run {
     /// # Errors
     /// Those of the expressions in it.
     pub fn take(&mut self, entries: &mut impl Iterator<Item = (Bytes, Bytes)>) -> Result<Vec<Row>> {
+        self.errand.date_order.within(|| self.take_in_zone(entries))
+    }
+
+    fn take_in_zone(&mut self, entries: &mut impl Iterator<Item = (Bytes, Bytes)>) -> Result<Vec<Row>> {
         let errand = self.errand.clone();
         within(&errand.zone, || {
             // Most rows are left out or only counted, so they all use the same memory.

@@ -349,6 +349,7 @@ impl Schema<'_> {
                     format!("column \"{}\" of relation \"{}\" contains null values", column.name, table.name);
                 return Err(SqlError::new(state::NOT_NULL_VIOLATION, message)
                     .table(&table.name)
+                    .in_schema(table.schema)
                     .column(&column.name));
             }
         }
@@ -366,6 +367,7 @@ impl Schema<'_> {
                 );
                 return Err(SqlError::new(state::CHECK_VIOLATION, message)
                     .table(&table.name)
+                    .in_schema(table.schema)
                     .constraint(name));
             }
         }

@@ -160,5 +160,8 @@ fn refuse_null(table: &Table, values: &[Value]) -> Result<()> {
     };
     let Some((column, _)) = table.columns.iter().zip(values).find(is_missing) else { return Ok(()) };
     let message = format!("column \"{}\" of relation \"{}\" contains null values", column.name, table.name);
-    Err(SqlError::new(state::NOT_NULL_VIOLATION, message).table(&table.name).column(&column.name))
+    Err(SqlError::new(state::NOT_NULL_VIOLATION, message)
+        .table(&table.name)
+        .in_schema(table.schema)
+        .column(&column.name))
 }

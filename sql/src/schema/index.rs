@@ -194,6 +194,7 @@ pub(crate) fn duplicate(table: &Table, index: &Index) -> SqlError {
     SqlError::new(state::UNIQUE_VIOLATION, message)
         .detail("A key is duplicated.")
         .table(&table.name)
+        .in_schema(table.schema)
         .constraint(&index.name)
 }
 

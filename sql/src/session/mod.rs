@@ -49,7 +49,7 @@ use crate::sequences::Given;
 use crate::store::{Begin, Isolation, Once, Store};
 use crate::types::{Modifier, Type};
 use crate::value::zone::OwnZone;
-use crate::value::{Value, from_text, to_text};
+use crate::value::{DateOrder, Value, from_text, to_text};
 use channels::Wanted;
 use futures_util::future::BoxFuture;
 use prepared::Planned;
@@ -220,6 +220,7 @@ pub struct Session {
     /// Its time zone, within which it has to be polled.
     pub zone: OwnZone,
     zone_name: String,
+    date_order: DateOrder,
 }
 
 impl Session {
@@ -246,15 +247,16 @@ impl Session {
             has_new_settings: false,
             zone: OwnZone::default(),
             zone_name: String::new(),
+            date_order: DateOrder::default(),
         }
     }
 
-    /// Goes by the time zone that the settings name.
+    /// Applies the time zone and date order of the settings.
     fn follow_zone(&mut self) {
-        let name = &self.settings.known().zone;
-        if *name != self.zone_name {
-            self.zone.set(settings::zone_of(name).unwrap_or_default());
-            self.zone_name = name.clone();
+        let known = self.settings.known();
+        if known.zone != self.zone_name || known.date_order != self.date_order {
+            self.zone.set(settings::zone_of(&known.zone).unwrap_or_default(), known.date_order);
+            (self.zone_name, self.date_order) = (known.zone.clone(), known.date_order);
         }
     }
 

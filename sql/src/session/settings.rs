@@ -6,7 +6,7 @@ use crate::expr::functions::names::parse_name;
 use crate::store::Isolation;
 use crate::types::Type;
 use crate::value::zone::Zone;
-use crate::value::{Interval, Value, from_text, to_text};
+use crate::value::{DateOrder, Interval, Value, from_text, to_text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +54,6 @@ const SETTINGS: &[(&str, &str, bool)] = &[
 
 /// Settings that cannot have another value here: a client that asks for one is told so.
 const FIXED: &[&str] = &[
-    "DateStyle",
     "in_hot_standby",
     "integer_datetimes",
     "IntervalStyle",
@@ -115,6 +114,8 @@ pub struct Known {
     pub zone: String,
     /// The client sends and receives text in LATIN1 rather than UTF-8.
     pub is_latin1: bool,
+    /// The field order of dates in input.
+    pub date_order: DateOrder,
     /// Transactions see what was there then.
     pub as_of: Option<AsOf>,
 }
@@ -168,6 +169,7 @@ impl Known {
             path: names.map(|name| if name.name == "$user" { user.to_owned() } else { name.name }).collect(),
             zone: text("timezone").to_owned(),
             is_latin1: text("client_encoding") == "LATIN1",
+            date_order: DateOrder::Mdy.of_style(text("datestyle")).unwrap_or_default(),
             as_of: Some(text("trandb.as_of")).filter(|text| !text.is_empty()).and_then(AsOf::parse),
         }
     }
@@ -277,11 +279,10 @@ impl Settings {
         };
         let mut stored = value.to_owned();
         match *name {
-            "DateStyle"
-                if ["ISO", "ISO, MDY", "ISO,MDY"].iter().any(|same| same.eq_ignore_ascii_case(value)) =>
-            {
-                stored = (*first).to_owned()
-            }
+            "DateStyle" => match self.known.date_order.of_style(value) {
+                Some(order) => stored = order.style().to_owned(),
+                None => return invalid("Only the output format ISO is supported, with MDY, DMY or YMD."),
+            },
             // Drivers write it in many ways.
             "client_encoding" => {
                 stored = match &*value.replace(|sign: char| !sign.is_alphanumeric(), "").to_lowercase() {

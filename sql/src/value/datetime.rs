@@ -1,7 +1,7 @@
 //! Dates and times in the calendar that PostgreSQL uses for all of time.
 
-use super::DAY;
 use super::zone::Zone;
+use super::{DAY, DateOrder};
 use crate::error::{Result, SqlError, state};
 
 /// Days from 1970-01-01 to 2000-01-01, from which PostgreSQL counts.
@@ -236,10 +236,13 @@ fn date_fields(words: &[&str]) -> Option<(i64, u32, u32)> {
                     let month = month_named(month).or_else(|| month.parse().ok())?;
                     Some((year.parse().ok()?, month, day.parse().ok()?))
                 }
-                // As with `DateStyle` MDY.
                 [first, second, year] => match month_named(second) {
                     Some(month) => Some((year_of(year)?, month, first.parse().ok()?)),
-                    None => Some((year_of(year)?, first.parse().ok()?, second.parse().ok()?)),
+                    None => {
+                        let (month, day) =
+                            DateOrder::current().month_and_day(first.parse().ok()?, second.parse().ok()?)?;
+                        Some((year_of(year)?, month, day))
+                    }
                 },
                 _ => None,
             }
@@ -254,6 +257,10 @@ fn date_fields(words: &[&str]) -> Option<(i64, u32, u32)> {
 
 /// Two digits mean a year from 1970 to 2069.
 fn year_of(text: &str) -> Option<i64> {
+    // The last field would be the day.
+    if text.len() <= 2 && DateOrder::current() == DateOrder::Ymd {
+        return None;
+    }
     let year: i64 = text.parse().ok()?;
     Some(match (text.len(), year) {
         (2, 0..70) => year + 2000,

@@ -3,6 +3,7 @@
 //! Texts of moments depend on the session's zone, and are made in many places. So it is not handed through all of them: whoever polls a session
 //! does it [within](Within) its zone.
 
+use super::DateOrder;
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use std::cell::RefCell;
@@ -146,18 +147,19 @@ pub(crate) fn within<T>(zone: &Zone, inner: impl FnOnce() -> T) -> T {
     result
 }
 
-/// A session's zone, which its statements can change.
+/// A session's zone and date order, which its statements can change.
 #[derive(Debug, Clone, Default)]
-pub struct OwnZone(Arc<Mutex<Zone>>);
+pub struct OwnZone(Arc<Mutex<(Zone, DateOrder)>>);
 
 impl OwnZone {
     /// It is this one from now on, also for the rest of the running statement.
-    pub fn set(&self, zone: Zone) {
+    pub fn set(&self, zone: Zone, date_order: DateOrder) {
+        date_order.make_current();
         PRESENT.set(zone.clone());
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = zone;
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (zone, date_order);
     }
 
-    fn get(&self) -> Zone {
+    fn get(&self) -> (Zone, DateOrder) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -177,10 +179,8 @@ impl<F: Future> Future for Within<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let before = PRESENT.replace(self.zone.get());
-        let result = self.inner.as_mut().poll(context);
-        PRESENT.set(before);
-        result
+        let (zone, date_order) = self.zone.get();
+        within(&zone, || date_order.within(|| self.inner.as_mut().poll(context)))
     }
 }
 
