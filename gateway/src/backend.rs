@@ -23,6 +23,7 @@ use trandb_cluster::wire::{
     VerifyReport,
 };
 use trandb_cluster::{ClusterId, EncodedKey, Error, KeyspaceId, NodeId, PartitionId, TxnId};
+use trandb_runtime::password::scram::{Challenge, Proof};
 use trandb_sql::store::Activity;
 
 /// What a request brings along.
@@ -52,6 +53,22 @@ pub struct OpReply {
     pub result: Result<KeyResult, Error>,
     /// It was done on another node.
     pub forwarded: bool,
+}
+
+/// How a client of PostgreSQL's protocol must authenticate as a given user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SignInMethod {
+    /// Not at all: the cluster has no users.
+    Trust,
+    /// With a password or token in clear text, since the user may have either.
+    ClearText,
+    /// With the SCRAM-SHA-256 exchange.
+    Scram {
+        /// The salt and iteration count.
+        challenge: Challenge,
+        /// If not, the password may have been stored without SASLprep, and a right one may fail the exchange.
+        is_normalized: bool,
+    },
 }
 
 /// A place among a user's connections, free again when dropped.
@@ -108,6 +125,16 @@ pub trait Backend: Send + Sync + 'static {
         credentials: Option<Credentials>,
         from: Option<IpAddr>,
     ) -> BoxFuture<'static, Result<Option<SignedIn>, Error>>;
+    /// How a client must authenticate as this user, who need not exist.
+    fn sign_in_method(&self, _user: &str) -> SignInMethod {
+        SignInMethod::Trust
+    }
+    /// The user, and the last message of the SCRAM exchange, if the proof is right. A refusal is not reported.
+    fn check_proof(&self, _user: &str, _proof: &Proof) -> Result<(SignedIn, String), Error> {
+        Err(Error::unauthenticated("there are no users"))
+    }
+    /// Counts and audits a refusal of [`Self::check_proof`].
+    fn report_refused_sign_in(&self, _user: &str, _from: IpAddr, _error: &Error) {}
     /// Who shows a certificate that names this user, if that is enough.
     fn by_certificate(&self, _user: &str) -> Option<SignedIn> {
         None
@@ -163,6 +190,10 @@ pub trait Backend: Send + Sync + 'static {
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>> {
         Box::pin(async { Err(Error::unavailable("nobody can be told anything yet")) })
+    }
+    /// Announces a cancel request, from a client that does not sign in, on all nodes.
+    fn relay_cancel(&self, _request: Announcement, _context: RequestContext) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
     }
     /// What is announced from now on.
     fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {

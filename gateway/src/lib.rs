@@ -22,7 +22,7 @@ mod trace;
 mod used;
 mod waiting;
 
-pub use backend::{Backend, OpReply, Place, RequestContext};
+pub use backend::{Backend, OpReply, Place, RequestContext, SignInMethod};
 pub use catalog_lease::{CATALOG_LEASE_MS, CatalogLease};
 pub use http::{Admission, HttpOptions, serve_http, serve_waiting};
 pub use native::serve_native;

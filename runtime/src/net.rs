@@ -2,6 +2,7 @@
 //! network in tests. What comes out of it is a plain byte stream, so TLS would wrap it here too.
 
 use futures_util::future::BoxFuture;
+use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -15,6 +16,13 @@ const LINGER: Duration = Duration::from_secs(2);
 
 /// Input that a closing connection throws away at the most: two of the largest frames.
 const LINGER_BYTES_MAX: usize = 8 << 20;
+
+/// A peer that has vanished is detected a minute after its last packet, and its connection closed. That releases the
+/// locks of an idle transaction, which would otherwise be held for ever.
+const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
+    .with_time(Duration::from_secs(30))
+    .with_interval(Duration::from_secs(10))
+    .with_retries(3);
 
 /// The machine's own name, as its administrator has set it; empty if that cannot be told.
 pub fn machine_name() -> String {
@@ -60,7 +68,12 @@ pub trait Listener: Send + Sync + 'static {
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
 
-/// TCP without Nagle's delay, since every writer above flushes whole batches.
+fn configure(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    SockRef::from(stream).set_tcp_keepalive(&KEEPALIVE)
+}
+
+/// TCP with keepalive and without Nagle's delay, since every writer above flushes whole batches.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct RealNet;
 
@@ -68,7 +81,7 @@ impl Net for RealNet {
     fn dial<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
         Box::pin(async move {
             let stream = TcpStream::connect(addr).await?;
-            stream.set_nodelay(true)?;
+            configure(&stream)?;
             Ok(Box::new(stream) as BoxedStream)
         })
     }
@@ -82,7 +95,7 @@ impl Listener for TcpListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxedStream, SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = TcpListener::accept(self).await?;
-            stream.set_nodelay(true)?;
+            configure(&stream)?;
             Ok((Box::new(stream) as BoxedStream, from))
         })
     }

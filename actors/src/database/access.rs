@@ -30,7 +30,7 @@ pub(super) struct Asked {
     pub(super) is_write: bool,
 }
 
-fn wrong() -> Error {
+pub(super) fn wrong() -> Error {
     Error::unauthenticated("there is no such user, or it has another password")
 }
 
@@ -326,7 +326,10 @@ impl Database {
                     Some(Hidden(text)) if text.is_empty() => {
                         return Err(Error::invalid("the password is empty"));
                     }
-                    Some(Hidden(text)) => Some(password::keep(&text, &self.context.random).await),
+                    Some(Hidden(text)) => {
+                        let may_normalize = self.context.system().version() >= ClusterVersion::V2;
+                        Some(password::keep(&text, may_normalize, &self.context.random).await?)
+                    }
                     None => None,
                 };
                 let roles = roles.map(|roles| roles.into_iter().collect());

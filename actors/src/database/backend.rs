@@ -23,7 +23,8 @@ use trandb_cluster::wire::{
     Announcement, CheckpointReport, ClusterView, KeyOp, Page, ScanRequest, Topology, VerifyReport,
 };
 use trandb_cluster::{ClusterId, EncodedKey, Error, KeyspaceId, NodeId, PartitionId, TxnId};
-use trandb_gateway::{Activity, Backend, CatalogLease, Place, SessionRequest, Sessions};
+use trandb_gateway::{Activity, Backend, CatalogLease, Place, SessionRequest, Sessions, SignInMethod};
+use trandb_runtime::password::scram;
 
 impl Backend for Database {
     fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
@@ -173,6 +174,19 @@ impl Backend for Database {
         })
     }
 
+    /// Needs no right, like the two below: the client has not signed in yet.
+    fn sign_in_method(&self, user: &str) -> SignInMethod {
+        Database::sign_in_method(self, user)
+    }
+
+    fn check_proof(&self, user: &str, proof: &scram::Proof) -> Result<(SignedIn, String), Error> {
+        Database::check_proof(self, user, proof)
+    }
+
+    fn report_refused_sign_in(&self, user: &str, from: IpAddr, error: &Error) {
+        Database::report_refused_sign_in(self, user, from, error);
+    }
+
     fn by_certificate(&self, user: &str) -> Option<SignedIn> {
         self.rules().by_word(user, None)
     }
@@ -261,6 +275,12 @@ impl Backend for Database {
             Database::announce(&database, &announcements, &context).await;
             Ok(())
         })
+    }
+
+    /// Needs no right: the request has an effect only with the connection's secret key.
+    fn relay_cancel(&self, request: Announcement, context: RequestContext) -> BoxFuture<'static, ()> {
+        let database = self.clone();
+        Box::pin(async move { Database::announce(&database, &[request], &context).await })
     }
 
     fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {

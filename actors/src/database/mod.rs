@@ -19,6 +19,7 @@ mod invitations;
 mod keyspaces;
 mod removal;
 mod scan;
+mod scram;
 mod sessions;
 mod system_change;
 mod txn;

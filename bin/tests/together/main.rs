@@ -11,6 +11,7 @@ use harness::PATIENT as TIMING;
 
 mod activity;
 mod anew;
+mod authentication;
 mod browser;
 mod changes;
 mod differential;
@@ -46,3 +47,4 @@ mod strangers;
 mod traces;
 mod transactions;
 mod users;
+mod wire;

@@ -232,7 +232,13 @@ mod tests {
     use super::*;
 
     fn put(name: &str, has_password: bool, roles: &[&str]) -> AccessCommand {
-        let password = Password { salt: [0; 16], iterations: 1, stored_key: [0; 32], server_key: [0; 32] };
+        let password = Password {
+            salt: [0; 16],
+            iterations: 1,
+            stored_key: [0; 32],
+            server_key: [0; 32],
+            is_normalized: false,
+        };
         AccessCommand::PutUser {
             name: name.to_owned(),
             password: has_password.then_some(password),

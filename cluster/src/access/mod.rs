@@ -115,6 +115,9 @@ pub struct Password {
     pub stored_key: [u8; 32],
     /// `ServerKey`.
     pub server_key: [u8; 32],
+    /// The password is known to have been hashed after SASLprep. Never set in cluster version 1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_normalized: bool,
 }
 
 impl Password {

@@ -404,6 +404,7 @@ mod tests {
             iterations: 1,
             stored_key: [first; 32],
             server_key: [0; 32],
+            is_normalized: false,
         };
         let (one, token) = (UserId(1), TokenDigest([7; 32]));
         let mut user = User {

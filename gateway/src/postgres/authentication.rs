@@ -1,7 +1,11 @@
-//! Authentication: by certificate, or by a password or token in clear text.
+//! Authentication: by certificate, by the SCRAM-SHA-256 exchange, or by a password or token in clear text.
+//!
+//! The server must choose before it knows what the client has. SCRAM needs a verifier, which tokens lack, so a user who
+//! may sign in with a token is asked for clear text (see [`SignInMethod`]).
 
 use super::Postgres;
 use super::connection::{End, Wire, violation};
+use crate::backend::SignInMethod;
 use crate::connection::Closed;
 use crate::listen::CertifiedUser;
 use pgwire::messages::PgWireFrontendMessage as Message;
@@ -9,6 +13,7 @@ use pgwire::messages::startup::{Authentication, PasswordMessageFamily};
 use std::net::IpAddr;
 use trandb_cluster::access::{Credentials, Hidden, SignedIn};
 use trandb_cluster::{Error, ErrorCode};
+use trandb_runtime::password::scram::{Challenge, Exchange, MECHANISM, Proof};
 use trandb_sql::{SqlError, state};
 
 /// One attempt to sign in.
@@ -16,16 +21,26 @@ pub(super) struct SignIn<'a> {
     postgres: &'a Postgres,
     user: &'a str,
     from: IpAddr,
+    /// A wrong proof, which is reported when the attempt is dropped, however it ends.
+    refusal: Option<Error>,
+}
+
+impl Drop for SignIn<'_> {
+    fn drop(&mut self) {
+        if let Some(error) = &self.refusal {
+            self.postgres.backend.report_refused_sign_in(self.user, self.from, error);
+        }
+    }
 }
 
 impl<'a> SignIn<'a> {
     pub(super) fn new(postgres: &'a Postgres, user: &'a str, from: IpAddr) -> Self {
-        Self { postgres, user, from }
+        Self { postgres, user, from, refusal: None }
     }
 
     /// Authenticates the user; none while the cluster has no users.
     pub(super) async fn run(
-        self,
+        mut self,
         wire: &mut Wire,
         certified: Option<CertifiedUser>,
     ) -> Result<Option<SignedIn>, End> {
@@ -36,19 +51,50 @@ impl<'a> SignIn<'a> {
             return Ok(Some(signed));
         }
 
-        // As long as there are no users, everybody may do everything.
-        if let Ok(None) = backend.sign_in(None, Some(self.from)).await {
-            return Ok(None);
+        let (challenge, is_normalized) = match backend.sign_in_method(self.user) {
+            SignInMethod::Trust => return Ok(None),
+            SignInMethod::ClearText => return self.by_clear_text(wire).await,
+            SignInMethod::Scram { challenge, is_normalized } => (challenge, is_normalized),
+        };
+        let proof = self.exchange(wire, challenge).await?;
+        match backend.check_proof(self.user, &proof) {
+            Ok((signed, server_final)) => {
+                wire.output.push(&Authentication::SASLFinal(server_final.into()));
+                Ok(Some(signed))
+            }
+            Err(error) => {
+                self.refusal = Some(error.clone());
+                // The client has applied SASLprep, which an earlier release did not when it stored the password.
+                if is_normalized { Err(self.refused(error)) } else { self.by_clear_text(wire).await }
+            }
         }
-        self.by_clear_text(wire).await
     }
 
-    async fn by_clear_text(&self, wire: &mut Wire) -> Result<Option<SignedIn>, End> {
+    async fn exchange(&self, wire: &mut Wire, challenge: Challenge) -> Result<Proof, End> {
+        let request = Authentication::SASL(vec![MECHANISM.to_owned()]);
+        let first = ask(wire, &request).await?.into_sasl_initial_response().map_err(violation)?;
+        if first.auth_method != MECHANISM {
+            return Err(violation("client selected an invalid SASL authentication mechanism"));
+        }
+        // The first message may be left out, and then follows an empty challenge.
+        let first = match first.data {
+            Some(data) => data,
+            None => continue_sasl(wire, "").await?,
+        };
+        let exchange =
+            Exchange::start(&first, challenge, &self.postgres.options.random).map_err(violation)?;
+        let last = continue_sasl(wire, exchange.server_first()).await?;
+        exchange.finish(&last).map_err(violation)
+    }
+
+    async fn by_clear_text(&mut self, wire: &mut Wire) -> Result<Option<SignedIn>, End> {
         let answer =
             ask(wire, &Authentication::CleartextPassword).await?.into_password().map_err(violation)?;
         let credentials =
             Credentials::Password { user: self.user.to_owned(), password: Hidden(answer.password) };
         let result = self.postgres.backend.sign_in(Some(credentials), Some(self.from)).await;
+        // The backend has reported this result, which replaces that of a proof.
+        self.refusal = None;
         result.map_err(|error| self.refused(error))
     }
 
@@ -60,6 +106,11 @@ impl<'a> SignIn<'a> {
             super::store::translated(error)
         })
     }
+}
+
+async fn continue_sasl(wire: &mut Wire, challenge: &str) -> Result<bytes::Bytes, End> {
+    let request = Authentication::SASLContinue(challenge.to_owned().into());
+    Ok(ask(wire, &request).await?.into_sasl_response().map_err(violation)?.data)
 }
 
 async fn ask(wire: &mut Wire, request: &Authentication) -> Result<PasswordMessageFamily, End> {

@@ -2,7 +2,7 @@
 //! here are its bytes ([`connection`]), and the database as that crate asks for it ([`store`], [`transaction`]).
 //!
 //! **Caveats.** A statement whose client has gone is cancelled a second later at the earliest. One that waits for the database notices only when it
-//! has its answer. Passwords are asked for as plain text, so they are safe only under TLS.
+//! has its answer. SCRAM has no channel binding, and tokens are sent as clear text ([`authentication`]).
 
 mod alone;
 mod authentication;
@@ -129,7 +129,12 @@ pub fn serve_postgres(
             open: OnceLock::new(),
             running: Mutex::default(),
         };
-        let protocol = Arc::new(PostgresProtocol(Arc::new(postgres)));
-        door::run(DoorArguments { listener, protocol, connections_max, drain_ms, shutdown }).await;
+        let postgres = Arc::new(postgres);
+        let protocol = Arc::new(PostgresProtocol(postgres.clone()));
+        tokio::select! {
+            biased;
+            () = postgres.serve_relayed_cancels() => {}
+            _ = door::run(DoorArguments { listener, protocol, connections_max, drain_ms, shutdown }) => {}
+        }
     })
 }
