@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use trandb_cluster::access::{AccessRequest, AclChange, Grant, Grantee, USER_NAME_BYTES_MAX};
 use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings};
-use trandb_cluster::{Error, KeyspaceId};
+use trandb_cluster::Error;
 use trandb_runtime::audit::Event;
 
 impl Database {
@@ -40,12 +40,6 @@ impl Database {
             on: Some(on).filter(|on| !on.is_empty()),
             result: error.map_or("done", |error| &error.message),
         });
-    }
-
-    pub(super) fn keyspace_name(&self, id: KeyspaceId) -> String {
-        let system = self.context.system();
-        let name = system.keyspaces.iter().find(|(_, known)| **known == id);
-        name.map_or_else(|| id.to_string(), |(name, _)| name.clone())
     }
 }
 
