@@ -58,7 +58,7 @@ const GRANTEES: &[&str] = &["bob", "eve", "bob, eve", "sales", "PUBLIC"];
 /// Each runs in a transaction that is rolled back, and returns the same rows on both servers.
 const PROBES: &[&str] = &[
     "SELECT count(*) FROM parent",
-    "TABLE child",
+    "SELECT * FROM child",
     "SELECT 1 FROM parent WHERE false",
     "SELECT count(*) FROM child WHERE parent IN (SELECT id FROM parent)",
     "WITH parent AS (SELECT 7 AS id) SELECT id FROM parent",
@@ -107,8 +107,8 @@ const PROBES: &[&str] = &[
 ];
 
 /// Every granted privilege, in an order that does not depend on history.
-const ACLS: &str = r#"SELECT relname || ' ' || item::text COLLATE "C" FROM (SELECT relname, unnest(relacl) AS item FROM pg_class
-    WHERE relname IN ('parent', 'child', 't', 'v', 'm', 'drawn', 's', 't_id_seq')) acl WHERE item::text NOT LIKE 'ada=%' ORDER BY 1"#;
+const ACLS: &str = "SELECT relname || ' ' || item::text FROM (SELECT relname, unnest(relacl) AS item FROM pg_class
+    WHERE relname IN ('parent', 'child', 't', 'v', 'm', 'drawn', 's', 't_id_seq')) acl WHERE item::text NOT LIKE 'ada=%' ORDER BY 1";
 
 /// A linear congruential generator: the same statements for a seed on every platform.
 struct Dice(u64);

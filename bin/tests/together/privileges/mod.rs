@@ -77,7 +77,7 @@ fn a_grant_gives_only_what_it_names_on_every_node() {
             ("SELECT setval('pay_id_seq', 1)", "42501 permission denied for sequence pay_id_seq"),
         ],
     );
-    expect(&mut eve, &[("SELECT count(*) FROM ids", "8"), ("TABLE pay", "42501"), (statistics, "0")]);
+    expect(&mut eve, &[("SELECT count(*) FROM ids", "8"), ("SELECT * FROM pay", "42501"), (statistics, "0")]);
 
     // A prepared statement follows grants and revocations, also inside a transaction.
     let count = bob.prepare("SELECT count(*) FROM pay").expect("preparing needs no privilege");
@@ -204,9 +204,9 @@ fn statements_without_effect_are_refused_and_privileges_can_be_reviewed() {
         &mut ada,
         "DROP USER eve, bob; NOTIFY news; CREATE USER bob PASSWORD 'example'; GRANT SELECT ON ids TO bob",
     );
-    expect(&mut eve, &[("TABLE ids", "28000")]);
+    expect(&mut eve, &[("SELECT * FROM ids", "28000")]);
     assert_eq!(eve.notifications().iter().count().expect("is connected"), 0);
-    expect(&mut sign_in(node, "bob"), &[("TABLE pay", "42501"), (acl, "{ada=arwdDxt/ada,sales=rd/ada}")]);
+    expect(&mut sign_in(node, "bob"), &[("SELECT * FROM pay", "42501"), (acl, "{ada=arwdDxt/ada,sales=rd/ada}")]);
 
     // More objects than a role has key-value grants, and a user named by an identity provider.
     let sequences: String = (0..70).map(|number| format!("CREATE SEQUENCE s{number};")).collect();

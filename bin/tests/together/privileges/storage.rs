@@ -139,5 +139,5 @@ fn grants_of_cluster_version_1_keep_working_and_are_converted() {
 
     assert_eq!(http(node, "ada", "DELETE", "/admin/users/eve", ""), 204);
     run(&mut ada, "CREATE USER eve PASSWORD 'example'; GRANT SELECT ON ids TO eve");
-    expect(&mut sign_in(node, "eve"), &[("TABLE pay", "42501")]);
+    expect(&mut sign_in(node, "eve"), &[("SELECT * FROM pay", "42501")]);
 }
