@@ -89,10 +89,15 @@ fn lost() -> SqlError {
 
 /// Takes locks again without waiting. False if another transaction holds one, or if this one has ended.
 async fn is_held(store: &mut dyn Store, keys: &[Bytes]) -> Result<bool> {
-    match store.try_lock(&CATALOG.into(), keys, EXCLUSIVE, Duration::ZERO).await {
-        Err(error) if error.is_retryable() => Ok(false),
-        taken => taken.map(|values| values.is_some()),
+    // A leader that was frozen may grant the first request before it learns of its successor. Reading the keys' values tells it.
+    for _ in 0..2 {
+        match store.try_lock(&CATALOG.into(), keys, EXCLUSIVE, Duration::ZERO).await {
+            Ok(Some(_)) => {}
+            Err(error) if !error.is_retryable() => return Err(error),
+            Ok(None) | Err(_) => return Ok(false),
+        }
     }
+    Ok(true)
 }
 
 /// The advisory locks of a transaction.

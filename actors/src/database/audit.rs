@@ -2,10 +2,10 @@
 
 use super::{Database, RequestContext};
 use std::net::IpAddr;
+use trandb_cluster::Error;
 use trandb_cluster::access::{AccessRequest, AclChange, Grant, Grantee, USER_NAME_BYTES_MAX};
 use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings};
-use trandb_cluster::Error;
 use trandb_runtime::audit::Event;
 
 impl Database {

@@ -261,7 +261,9 @@ impl Store for Recorded {
     ) -> BoxFuture<'a, Result<Values>> {
         Box::pin(async move {
             self.settle_keys(keyspace, keys).await?;
-            self.wait_for(keyspace, keys, lock).await
+            let values = self.wait_for(keyspace, keys, lock).await?;
+            self.advisory_locks.note(keyspace, keys);
+            Ok(values)
         })
     }
 

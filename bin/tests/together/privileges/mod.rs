@@ -206,7 +206,10 @@ fn statements_without_effect_are_refused_and_privileges_can_be_reviewed() {
     );
     expect(&mut eve, &[("SELECT * FROM ids", "28000")]);
     assert_eq!(eve.notifications().iter().count().expect("is connected"), 0);
-    expect(&mut sign_in(node, "bob"), &[("SELECT * FROM pay", "42501"), (acl, "{ada=arwdDxt/ada,sales=rd/ada}")]);
+    expect(
+        &mut sign_in(node, "bob"),
+        &[("SELECT * FROM pay", "42501"), (acl, "{ada=arwdDxt/ada,sales=rd/ada}")],
+    );
 
     // More objects than a role has key-value grants, and a user named by an identity provider.
     let sequences: String = (0..70).map(|number| format!("CREATE SEQUENCE s{number};")).collect();
