@@ -227,19 +227,19 @@ impl RouterState {
         self.judge_limits();
     }
 
-    /// Finds out which keyspaces have used up what they may have.
+    /// Sums the usage of the keyspaces that have limits.
     fn judge_limits(&mut self) {
-        if self.routes.table.limits().is_empty() && self.routes.over_limit.is_empty() {
+        if self.routes.table.limits().is_empty() && self.routes.usage.is_empty() {
             return;
         }
         // What a node said before it was lost is told by its partitions' next leaders now.
         let (me, peers) = (self.context.node, self.context.hub.states().borrow().clone());
         let is_up = |node: &NodeId| *node == me || peers.get(node).is_some_and(|peer| peer.is_up());
         let told = self.usage.iter().filter(|(node, _)| is_up(node)).map(|(_, told)| told);
-        let over = limits::over(&self.routes.table, told);
-        if *self.routes.over_limit != over {
-            self.routes.over_limit = Arc::new(over);
-            self.publish();
+        let usage = limits::total(told);
+        if *self.routes.usage != usage {
+            self.routes.usage = Arc::new(usage);
+            self.tell_quietly();
         }
     }
 

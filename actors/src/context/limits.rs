@@ -1,4 +1,4 @@
-//! Counts the keys and bytes of each keyspace, and finds the keyspaces that have reached their limit.
+//! Counts the keys and bytes of each keyspace.
 //!
 //! The leader of each partition counts once a second. Nodes send their sums to each other with heartbeats. So a keyspace can exceed its limit
 //! by what is written in about a second.
@@ -48,21 +48,13 @@ pub(crate) fn to_tell(table: &RoutingTable, here: &BTreeMap<KeyspaceId, Usage>) 
     told.into_iter().map(|(_, usage)| usage).collect()
 }
 
-/// Why nothing more is put in some keyspaces, from what all nodes that are up have told.
-pub(crate) fn over<'a>(
-    table: &RoutingTable,
-    told: impl Iterator<Item = &'a Told>,
-) -> BTreeMap<KeyspaceId, String> {
+/// Sums the usage that nodes have reported.
+pub(crate) fn total<'a>(told: impl Iterator<Item = &'a Told>) -> BTreeMap<KeyspaceId, Usage> {
     let mut sums: BTreeMap<KeyspaceId, Usage> = BTreeMap::new();
     for &(id, [keys, bytes]) in told.flatten() {
         *sums.entry(id).or_default() += Usage { keys, bytes };
     }
-    let over = table.limits().iter().filter_map(|(id, limits)| {
-        let why = limits.over_limit(sums.get(id).copied().unwrap_or_default())?;
-        let name = table.keyspaces().find(|(_, known)| known == id).map_or("", |(name, _)| name);
-        Some((*id, format!("the keyspace {name} takes no more values: {why}")))
-    });
-    over.collect()
+    sums
 }
 
 /// Gauges of what keyspaces hold in the partitions that this node leads.

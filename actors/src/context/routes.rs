@@ -3,6 +3,7 @@
 use crate::mailboxes::Lead;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use trandb_cluster::keyspace::Usage;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{Epoch, KeyspaceId, NodeId, PartitionId};
@@ -20,8 +21,8 @@ pub(crate) struct Routes {
     pub full: Arc<BTreeSet<NodeId>>,
     /// What the partitions that other nodes lead hold and do, as these last said.
     pub loads: Arc<BTreeMap<PartitionId, PartitionLoad>>,
-    /// Keyspaces that have used up what they may have, and how that is told.
-    pub over_limit: Arc<BTreeMap<KeyspaceId, String>>,
+    /// The usage of keyspaces that have limits, as of the last heartbeats.
+    pub usage: Arc<BTreeMap<KeyspaceId, Usage>>,
     /// The epochs of the partition maps that other nodes know.
     pub epochs: Arc<BTreeMap<NodeId, Epoch>>,
     /// Other nodes, with what they lead and cannot serve in full.

@@ -17,6 +17,7 @@ mod guarded;
 mod here;
 mod invitations;
 mod keyspaces;
+mod quota;
 mod removal;
 mod scan;
 mod scram;
@@ -70,14 +71,6 @@ pub struct Database {
     routes: watch::Receiver<Arc<Routes>>,
     /// Requests come from SQL, which has checked the user's privileges. Only code of the node can set this.
     is_sql: bool,
-}
-
-/// Whether more may be put into the key's keyspace.
-fn within_limit(routes: &Routes, key: &EncodedKey) -> Result<(), Error> {
-    if routes.over_limit.is_empty() {
-        return Ok(());
-    }
-    routes.over_limit.get(&key.keyspace()).map_or(Ok(()), |why| Err(Error::over_limit(why)))
 }
 
 fn refuse_all(ops: &[KeyOp], error: &Error) -> Vec<OpReply> {
@@ -147,9 +140,8 @@ impl Database {
     /// kept.
     ///
     /// # Errors
-    /// `overloaded` for lack of memory at either, `too_large` where the keyspace has used up what it may have.
+    /// `overloaded` for lack of memory at either.
     pub(crate) fn admit(&self, key: &EncodedKey, bytes: usize) -> Result<(), Error> {
-        within_limit(&self.routes.borrow(), key)?;
         let partition = self.partition_of(key);
         // Without a map nothing is committed, either; whoever commits is told so.
         let Some(partition) = partition else { return Ok(()) };
@@ -178,7 +170,8 @@ impl Database {
         if let Err(error) = self.check_past(&ops, context).await {
             return refuse_all(&ops, &error);
         }
-        let replies = self.execute_settled(ops, context).await.into_iter();
+        let refused = self.refuse_over_quota(&ops, context).await;
+        let replies = self.execute_unanswered(ops, refused, context).await.into_iter();
         replies
             .map(|OpReply { result, forwarded }| OpReply {
                 result: result.map_err(Error::of_chosen_past),
@@ -187,11 +180,20 @@ impl Database {
             .collect()
     }
 
-    /// Does operations none of which reads the future.
+    /// Does reads, none of which reads the future.
     pub(crate) async fn execute_settled(&self, ops: Vec<KeyOp>, context: &RequestContext) -> Vec<OpReply> {
-        let total = ops.len();
-        let mut replies: Vec<Option<OpReply>> = vec![None; total];
-        let groups = match self.group(ops, &mut replies) {
+        let replies = vec![None; ops.len()];
+        self.execute_unanswered(ops, replies, context).await
+    }
+
+    /// Does the operations that have no reply yet.
+    async fn execute_unanswered(
+        &self,
+        ops: Vec<KeyOp>,
+        mut replies: Vec<Option<OpReply>>,
+        context: &RequestContext,
+    ) -> Vec<OpReply> {
+        let groups = match self.group(ops, &replies) {
             Ok(groups) => groups,
             Err((total, error)) => {
                 return (0..total)
@@ -224,16 +226,16 @@ impl Database {
             .collect()
     }
 
-    /// Parts operations by partition, and reads from writes: the two are answered at different times. Answers those that a limit
-    /// refuses.
-    fn group(&self, ops: Vec<KeyOp>, replies: &mut [Option<OpReply>]) -> Result<Vec<Group>, (usize, Error)> {
+    /// Parts operations by partition, and reads from writes: the two are answered at different times. Skips those that have a
+    /// reply.
+    fn group(&self, ops: Vec<KeyOp>, replies: &[Option<OpReply>]) -> Result<Vec<Group>, (usize, Error)> {
         /// Operations, which results they are, and their bytes.
         type Part = (Vec<KeyOp>, Vec<usize>, usize);
         let routes = self.routes.borrow().clone();
         let (total, epoch) = (ops.len(), routes.table.epoch());
         let mut parts: BTreeMap<(PartitionId, bool), Part> = BTreeMap::new();
         let mut full: Vec<Group> = Vec::new();
-        for (place, mut op) in ops.into_iter().enumerate() {
+        for (place, mut op) in ops.into_iter().enumerate().filter(|(place, _)| replies[*place].is_none()) {
             if let KeyOp::Write(write) = &mut op
                 && write.lifetime.is_none()
                 && write.is_put()
@@ -243,13 +245,6 @@ impl Database {
             if let KeyOp::Write(write) = &mut op {
                 write.value =
                     write.value.take().map(|value| compression::stored(write.key.keyspace(), value));
-            }
-            if let KeyOp::Write(write) = &op
-                && write.is_put()
-                && let Err(error) = within_limit(&routes, &write.key)
-            {
-                replies[place] = Some(OpReply { result: Err(error), forwarded: false });
-                continue;
             }
             let Some(partition) = routes.table.map().partition_of(op.key()) else {
                 return Err((total, Error::unavailable("the partition map is not known yet")));

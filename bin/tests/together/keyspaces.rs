@@ -173,6 +173,9 @@ fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
         assert_eq!(code, 0, "{error}");
     }
     let [small, light, free] = ["small", "light", "free"].map(|keyspace| client(&cluster, 1, keyspace));
+    let batch = (0..101).fold(Batch::new(), |batch, number| batch.put(format!("b{number}"), "v"));
+    let error = small.batch(batch).expect_err("one batch cannot exceed the limit");
+    assert!(error.out_of_memory && all(&small, "").is_empty(), "{error}");
     // It takes what comes until the nodes have told each other.
     let fill = |client: &Client, value: &str| {
         let put = |number| client.put(format!("k{number}"), value.to_owned()).err();
@@ -187,6 +190,9 @@ fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
     assert!(error.message.contains("the limit is 65536"), "{error}");
     free.put("k", "v").expect("has room");
     assert!(small.get("k1").expect("is read").is_some());
+    small.put("k1", "an overwrite adds no key").expect("is within the limit");
+    light.put("k1", "shorter").expect("frees bytes");
+    small.batch(Batch::new().put("k1", "nor does one in a batch")).expect("is within the limit");
     let txn = small.begin().expect("begins");
     let refused = txn.put("one more", "v").expect_err("nor is there room for a transaction");
     assert!(refused.out_of_memory, "{refused}");

@@ -86,6 +86,11 @@ pub(super) async fn commit(
         let error = Error::unavailable("the partition map is not known yet");
         return Err(Failed { aborted: Some(error.message.clone()), error });
     };
+    if let Err(error) = database.check_commit_quota(core, request).await {
+        // An earlier run may have committed, and then the caller has to find out.
+        let aborted = (!again).then(|| error.message.clone());
+        return Err(Failed { aborted, error });
+    }
     if is_planted(Planted::SkipValidation) {
         skip_validation(&mut plan);
     }

@@ -170,7 +170,7 @@ async fn put(
         let key = encode(storage, &key)?;
         Coordinator::check_size(&key, value.as_ref())?;
         if let Some(value) = &value {
-            storage.admit(&key, value.len())?;
+            storage.admit(&key, value).await?;
         }
         write_bytes += key.as_bytes().len() + value.as_ref().map_or(0, Bytes::len);
         if condition != Condition::Any {

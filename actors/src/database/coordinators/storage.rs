@@ -1,6 +1,7 @@
 //! The database as the operations of a transaction use it. Tests run the same operations on partitions in memory.
 
 use crate::database::{Database, Range, RequestContext};
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +16,8 @@ pub(super) trait Storage {
     /// Resolves a keyspace's name. None is `default`.
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error>;
 
-    /// Whether a value of this size may be buffered for the key.
-    fn admit(&self, key: &EncodedKey, bytes: usize) -> Result<(), Error>;
+    /// Checks that memory and the keyspace's limits allow a put.
+    async fn admit(&mut self, key: &EncodedKey, value: &Bytes) -> Result<(), Error>;
 
     /// The default TTL of the key's keyspace.
     fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime>;
@@ -105,8 +106,9 @@ impl Storage for ClusterStorage<'_> {
         Ok(current)
     }
 
-    fn admit(&self, key: &EncodedKey, bytes: usize) -> Result<(), Error> {
-        self.database.admit(key, bytes)
+    async fn admit(&mut self, key: &EncodedKey, value: &Bytes) -> Result<(), Error> {
+        self.database.check_put_quota(key, (Some(value), None), self.request).await?;
+        self.database.admit(key, value.len())
     }
 
     fn lifetime(&self, key: &EncodedKey) -> Option<Lifetime> {

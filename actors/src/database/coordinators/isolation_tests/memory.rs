@@ -2,6 +2,7 @@
 
 use super::super::storage::Storage;
 use crate::database::Range;
+use bytes::Bytes;
 use std::collections::VecDeque;
 use std::time::Duration;
 use trandb_cluster::command::{Applied, Command};
@@ -79,7 +80,7 @@ impl Storage for Memory {
         Ok(KeyspaceId::DEFAULT)
     }
 
-    fn admit(&self, _: &EncodedKey, _: usize) -> Result<(), Error> {
+    async fn admit(&mut self, _: &EncodedKey, _: &Bytes) -> Result<(), Error> {
         Ok(())
     }
 
