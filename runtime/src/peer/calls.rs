@@ -4,6 +4,7 @@ use super::envelope::{self, Envelope, Head, Kind, Status};
 use super::hub::Hub;
 use super::link::{APPEAR_MAX, Link, Peer};
 use super::reassembly::MESSAGE_BYTES_MAX;
+use super::relay;
 use crate::fault::{Planted, is_planted};
 use crate::rpc::{PeerAnswer, PeerReply, Reply, RpcError, WireMessage};
 use bytes::Bytes;
@@ -95,6 +96,7 @@ impl Hub {
                 }
             }
             Kind::Timing(stamp) => link.timing().receive(stamp),
+            Kind::CallBack { token } => relay::call_back(self, link, token),
             Kind::Post { group } => {
                 if let Some(posts) = self.posts.get() {
                     posts(group, peer.id, &body);

@@ -26,7 +26,7 @@ const HANDSHAKES_MAX: usize = 128;
 pub(super) const DIAL_MAX: Duration = Duration::from_secs(2);
 
 /// Round trips that a handshake may take on top of that.
-const HANDSHAKE_ROUND_TRIPS: u32 = 3;
+pub(super) const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 /// First and longest wait between two attempts; the real one is drawn from its upper half.
 const BACKOFF_MS: (u64, u64) = (50, 500);
@@ -62,7 +62,7 @@ pub(super) async fn listen(hub: Arc<Hub>, listener: Box<dyn Listener>) {
 }
 
 /// Finds out who connects and what for, and complains once if that leads nowhere.
-async fn answer_stranger(
+pub(super) async fn answer_stranger(
     hub: Arc<Hub>,
     slot: OwnedSemaphorePermit,
     mut stream: BoxedStream,
@@ -115,7 +115,7 @@ fn source(from: SocketAddr, claimed: Option<NodeId>) -> String {
 
 /// Whether we want what a proven dialer wants, and with which peer.
 fn admit(hub: &Hub, hello: &Hello) -> Result<Option<Arc<Peer>>, Refusal> {
-    if hello.purpose == Purpose::Ask {
+    if matches!(hello.purpose, Purpose::Ask | Purpose::CallBack { .. }) {
         return Ok(None);
     }
     if let Purpose::Relay { to, linked_ms } = hello.purpose {
@@ -180,6 +180,7 @@ async fn welcome(
             )
             .await;
         }
+        (Purpose::CallBack { token }, _) => hub.relays.called_back(token, stream),
         (Purpose::Relay { to, linked_ms }, _) => {
             drop(slot);
             if let Ok(links) = relay::admit(hub, hello, to, linked_ms) {

@@ -61,6 +61,11 @@ pub(super) enum Kind {
     },
     /// Measures the round trip and the sender's clock. It travels with each heartbeat.
     Timing(Stamp),
+    /// The sender relays a connection for another node, and asks the receiver to dial the second hop.
+    CallBack {
+        /// The sender's number for the request.
+        token: u64,
+    },
 }
 
 /// What became of a call.

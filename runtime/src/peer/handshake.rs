@@ -114,6 +114,11 @@ pub(super) enum Purpose {
         /// For how long the acceptor must have had its own link to it.
         linked_ms: u64,
     },
+    /// The second hop of a relayed connection, dialed by its target at the relay's request.
+    CallBack {
+        /// The relay's number for the request.
+        token: u64,
+    },
 }
 
 /// The dialer's first frame.

@@ -24,7 +24,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::known_logs::{KnownLogs, LogExtent};
@@ -57,8 +57,8 @@ pub(super) struct Hub {
     pub(super) heartbeats_missed: u32,
     /// The slowest link's round trip in microseconds, as of the last heartbeat.
     pub(super) round_trip_us: AtomicU64,
-    /// Budget of connections that are relayed for other nodes.
-    pub(super) relay_slots: Semaphore,
+    /// Connections that are relayed for other nodes.
+    pub(super) relays: relay::Relays,
     clock: Arc<dyn Clock>,
     pub(super) complaints: Complaints,
     /// Everything ends when this is cancelled.
@@ -119,7 +119,7 @@ impl Hub {
             heartbeat: Duration::from_millis(options.heartbeat_ms.max(1)),
             heartbeats_missed: options.heartbeats_missed.max(1),
             round_trip_us: AtomicU64::new(0),
-            relay_slots: Semaphore::new(relay::RELAYED_MAX),
+            relays: relay::Relays::default(),
             clock: options.clock,
             complaints: Complaints::default(),
             stop: CancellationToken::new(),

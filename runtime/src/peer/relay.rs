@@ -5,22 +5,29 @@
 //!   n1 ───────── the ordinary handshake ─────▶ n2        then the link, as on a direct connection
 //! ```
 //!
+//! The second hop is dialed in the direction of the relay's own link to the target, which is known to work. If the target dialed that
+//! link, the relay asks it to call back.
+//!
 //! Nothing above the connection knows the difference, so replication, timestamps, transactions and forwarded requests all continue,
 //! and no leadership has to move. The dialer keeps probing the direct path and returns to it once it is stable.
 //!
 //! **Caveats.** A link has at most one relay. TLS protects each hop, so the relay sees the traffic, as any member could. Returning to
 //! the direct path replaces the link, and calls under way fail as they do when a link breaks.
 
-use super::connect::{DIAL_MAX, Dialed, dial, introduce};
+use super::connect::{DIAL_MAX, Dialed, HANDSHAKE_ROUND_TRIPS, answer_stranger, dial, introduce};
+use super::envelope::Kind;
 use super::handshake::{Hello, Purpose, Refusal};
 use super::hub::Hub;
-use super::link::{Link, Peer};
+use super::link::{Link, Peer, lock};
 use super::options::PeerError;
 use crate::fault::{Planted, is_planted};
 use crate::net::BoxedStream;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{copy, split};
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 use trandb_cluster::ids::NodeId;
 
@@ -31,13 +38,35 @@ const SINCE_VERSION: u16 = 6;
 pub(super) const RELAY_AFTER: Duration = Duration::from_secs(1);
 
 /// Connections that one node relays at a time; a link takes two. At the limit: further ones are closed.
-pub(super) const RELAYED_MAX: usize = 128;
+const RELAYED_MAX: usize = 128;
 
 /// Between two probes of the direct path.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Probes in a row that must succeed, so that a flapping path does not keep replacing a working link.
 const PROBES: u32 = 3;
+
+/// A node's part in relaying.
+pub(super) struct Relays {
+    slots: Arc<Semaphore>,
+    /// Relayed connections that wait for their target to call back, each holding a slot.
+    waiting: Mutex<BTreeMap<u64, oneshot::Sender<BoxedStream>>>,
+}
+
+impl Default for Relays {
+    fn default() -> Self {
+        Self { slots: Arc::new(Semaphore::new(RELAYED_MAX)), waiting: Mutex::default() }
+    }
+}
+
+impl Relays {
+    /// A target has dialed the second hop. One that is late is closed.
+    pub(super) fn called_back(&self, token: u64, stream: BoxedStream) {
+        if let Some(waiting) = lock(&self.waiting).remove(&token) {
+            let _ = waiting.send(stream);
+        }
+    }
+}
 
 /// Connects to a peer through the relay whose `turn` it is, after a direct attempt that lasted `failed_for`.
 ///
@@ -112,8 +141,8 @@ pub(super) fn admit(hub: &Hub, hello: &Hello, to: NodeId, linked_ms: u64) -> Res
 
 /// Copies bytes between a dialer and its target, until either closes or this node loses its own link to either.
 pub(super) async fn forward(hub: &Hub, stream: BoxedStream, [dialer, target]: [Arc<Link>; 2]) {
-    let Ok(_slot) = hub.relay_slots.try_acquire() else { return };
-    let Ok(Ok(onward)) = timeout(DIAL_MAX, hub.net.dial(&target.peer.addr())).await else { return };
+    let Ok(_slot) = hub.relays.slots.try_acquire() else { return };
+    let Some(onward) = second_hop(hub, &target).await else { return };
     let ((mut from_dialer, mut to_dialer), (mut from_target, mut to_target)) = (split(stream), split(onward));
     tokio::select! {
         biased;
@@ -122,4 +151,32 @@ pub(super) async fn forward(hub: &Hub, stream: BoxedStream, [dialer, target]: [A
         _ = copy(&mut from_dialer, &mut to_target) => {}
         _ = copy(&mut from_target, &mut to_dialer) => {}
     }
+}
+
+async fn second_hop(hub: &Hub, target: &Link) -> Option<BoxedStream> {
+    if target.dialer || target.them.version < SINCE_VERSION {
+        return timeout(DIAL_MAX, hub.net.dial(&target.peer.addr())).await.ok()?.ok();
+    }
+
+    let (token, (tell, called)) = (hub.random.next_u64(), oneshot::channel());
+    let patience = DIAL_MAX + target.timing().round_trip() * HANDSHAKE_ROUND_TRIPS;
+    lock(&hub.relays.waiting).insert(token, tell);
+    // If the link has just died, nobody calls.
+    let _ = target.send(&Kind::CallBack { token }, &[]);
+    let stream = timeout(patience, called).await;
+    lock(&hub.relays.waiting).remove(&token);
+    stream.ok()?.ok()
+}
+
+/// Dials the relay at the other end of `link`, and treats the connection as an accepted one.
+pub(super) fn call_back(hub: &Arc<Hub>, link: &Link, token: u64) {
+    let Ok(slot) = hub.relays.slots.clone().try_acquire_owned() else { return };
+    let (hub, relay, addr) = (hub.clone(), link.peer.id, link.peer.addr());
+    tokio::spawn(async move {
+        // If this fails, the node that asked for the relay times out and tries again.
+        if let Ok(Dialed { stream, .. }) = dial(&hub, &addr, Some(relay), Purpose::CallBack { token }).await {
+            let from = addr.parse().unwrap_or(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
+            answer_stranger(hub, slot, stream, from).await;
+        }
+    });
 }

@@ -22,16 +22,17 @@ impl Net for Split {
     }
 }
 
-/// Three linked nodes, and the path between the first two.
+/// Three linked nodes, and the path on which the first dials the second. The third cannot dial the second at all.
 async fn triangle(relay_version: u16) -> (MemNet, [TestNode; 3]) {
     let net = MemNet::default();
     let path = net.separate_path();
     let split = Arc::new(Split { to_b: path.clone(), rest: net.clone() });
+    let blocked = Arc::new(Split { to_b: MemNet::default(), rest: net.clone() });
     let [a, b, c] = fresh_ids();
     let nodes = [
         start(a, Setup { net: split, ..on(&net, "a") }).await,
         start(b, on(&net, "b")).await,
-        start(c, Setup { version: relay_version, ..on(&net, "c") }).await,
+        start(c, Setup { version: relay_version, net: blocked, ..on(&net, "c") }).await,
     ];
     introduce(&nodes.each_ref());
     sleep(Duration::from_secs(1)).await;
