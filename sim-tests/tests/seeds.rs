@@ -148,6 +148,9 @@ fn named_scenarios_hold() {
         "flicker",
         "strangers",
         "old_map",
+        "wrong_clock",
+        "broken_link",
+        "slow_links",
     ] {
         let (ok, report) = simulate(&["--scenario", scenario, "--seed", "1"]);
         assert!(ok, "{scenario}: {report}");
@@ -172,6 +175,10 @@ fn named_scenarios_find_their_bugs() {
         "old-map-taken",
         "stand-when-down",
         "takes-in-anybody",
+        "trust-own-clock",
+        "skip-window",
+        "never-relay",
+        "fixed-timeouts",
     ] {
         find(planted, 1);
     }

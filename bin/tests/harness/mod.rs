@@ -41,7 +41,7 @@ const LOOK: Duration = Duration::from_millis(50);
 pub(crate) const HOOKS: &str = "DEBUG_HOOKS";
 
 /// Nodes that share two busy cores with each other and with a compiler are often late by more than the default
-/// of 300 ms, and what elections do to everything is not what most of the tests are about.
+/// of 500 ms, and what elections do to everything is not what most of the tests are about.
 pub(crate) const PATIENT: [(&str, &str); 3] = [
     ("TRANDB_RAFT__ELECTION_MIN_MS", "1000"),
     ("TRANDB_RAFT__ELECTION_MAX_MS", "1500"),
@@ -298,7 +298,6 @@ impl Node {
     }
 
     fn readiness(&self) -> Result<(), String> {
-        // A node that still looks for its cluster holds the connection and says nothing.
         match request_within(READINESS_MAX, &self.ports.http, "GET", "/readyz", &[], b"") {
             Ok(answer) if answer.status == 200 => Ok(()),
             Ok(answer) => Err(answer.text()),
