@@ -138,6 +138,16 @@ impl Dispatch {
         unreachable!("the loop ends only by returning")
     }
 
+    /// Sends a request once to that very node, healthy or not. Whether the node answered; none if it has no known address.
+    pub(crate) async fn deliver(self: &Arc<Self>, id: NodeId, task: Task) -> Option<bool> {
+        let routes = self.routes();
+        // Without a healthy address the last one is the best: it is the advertised one.
+        let node =
+            routes.find(Target::Node(id)).or_else(|| routes.nodes().iter().rfind(|node| node.id() == id))?;
+        let result = self.attempt(node, &task, &mut NodeId(0)).await;
+        Some(!result.is_err_and(|failure| failure.again))
+    }
+
     /// Chooses the client's cluster, unless that is done.
     async fn join(&self, deadline: Instant) -> Result<(), Error> {
         if self.membership.cluster().is_some() {

@@ -2,24 +2,30 @@
 //!
 //! An abort may race with a commit that was cancelled after it was sent. That is safe: the coordinator serves them in
 //! order, and the transaction ends either committed or aborted.
+//!
+//! While the coordinator is unreachable, another node can settle the outcome as aborted. The coordinator does not hear of
+//! that: once it is back, it would restore the locks at the next failover. So it is told directly as well.
 
-use super::{Inner, Txn, ask};
+use super::{Inner, Txn};
+use crate::dispatch::{Dispatch, Task};
 use crate::routing::Target;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
-use trandb_cluster::txn::TxnRequest;
+use trandb_cluster::NodeId;
+use trandb_cluster::txn::{TxnId, TxnRequest};
+use trandb_cluster::wire::{Request, TraceContext};
 
 /// How long one attempt to abort may take, and how long a blocking caller waits for it.
 pub(super) const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Attempts to abort. With their doubling pauses they span the default idle timeout, after which the node aborts the
-/// transaction by itself.
-const ATTEMPTS_MAX: u32 = 8;
+/// How long attempts go on: the default idle timeout, after which the coordinator aborts the transaction by itself.
+const ATTEMPTS_SPAN: Duration = Duration::from_secs(30);
 
-/// The pause after the first attempt.
+/// The pause after the first failed attempt. It doubles with each.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 
 /// An abort that runs in the background, if one was needed.
@@ -57,21 +63,81 @@ impl Inner {
             return Aborting(None);
         }
         // Outside of a runtime nothing can be sent; the idle timeout ends the transaction.
-        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return Aborting(None) };
+        let Ok(runtime) = Handle::try_current() else { return Aborting(None) };
 
-        let (txn, dispatch, trace) = (self.id, self.dispatch.clone(), self.trace);
-        Aborting(Some(runtime.spawn(async move {
-            for attempt in 0..ATTEMPTS_MAX {
-                if attempt > 0 {
-                    sleep(FIRST_PAUSE * (1 << (attempt - 1))).await;
+        Aborting(Some(runtime.spawn(self.abort().through_any_node())))
+    }
+
+    /// The transaction is known to be aborted. Tells its coordinator, if the news came from another node.
+    pub(super) fn aborted(&self) {
+        self.settled.store(true, Ordering::Relaxed);
+        if self.was_detoured.load(Ordering::Relaxed) {
+            tokio::spawn(self.abort().at_coordinator());
+        }
+    }
+
+    fn abort(&self) -> Abort {
+        let (txn, until) = (self.id, Instant::now() + ATTEMPTS_SPAN);
+        Abort { txn, dispatch: self.dispatch.clone(), trace: self.trace, until, pause: FIRST_PAUSE }
+    }
+}
+
+/// The attempts to abort one transaction.
+struct Abort {
+    txn: TxnId,
+    dispatch: Arc<Dispatch>,
+    trace: Option<TraceContext>,
+    until: Instant,
+    pause: Duration,
+}
+
+impl Abort {
+    async fn through_any_node(mut self) {
+        while Instant::now() < self.until {
+            let mut sent_to = NodeId(0);
+            let answer = self.dispatch.run_somewhere(self.task(), &mut sent_to).await;
+            match answer {
+                Err(error) if error.is_retryable() => {
+                    if self.dispatch.deliver(self.txn.node, self.task()).await == Some(true) {
+                        return;
+                    }
+                    self.back_off().await;
                 }
-                let (request, deadline) = (TxnRequest::Abort { txn }, Instant::now() + ABORT_TIMEOUT);
-                let answer = ask(&dispatch, request, Target::Node(txn.node), deadline, trace).await;
-                if !answer.is_err_and(|error| error.is_retryable()) {
+                Ok(_) if sent_to != self.txn.node => {
+                    // In a task of its own, for which a blocking caller does not wait.
+                    tokio::spawn(self.at_coordinator());
                     return;
                 }
+                _ => return,
             }
-        })))
+        }
+    }
+
+    async fn at_coordinator(mut self) {
+        while Instant::now() < self.until {
+            let began = Instant::now();
+            if self.dispatch.deliver(self.txn.node, self.task()).await != Some(false) {
+                return;
+            }
+            // An attempt that timed out needs no pause, and a frozen node then gets the next one as it wakes.
+            if began.elapsed() < ABORT_TIMEOUT / 2 {
+                self.back_off().await;
+            }
+        }
+    }
+
+    fn task(&self) -> Task {
+        Task {
+            request: Request::Txn(TxnRequest::Abort { txn: self.txn }),
+            target: Target::Node(self.txn.node),
+            deadline: Instant::now() + ABORT_TIMEOUT,
+            trace: self.trace,
+        }
+    }
+
+    async fn back_off(&mut self) {
+        sleep(self.pause).await;
+        self.pause *= 2;
     }
 }
 

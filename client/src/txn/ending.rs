@@ -30,8 +30,10 @@ impl Txn {
         self.inner.check()?;
         let result = self.commit_by(deadline).await;
         // Not before: a commit that is cancelled, or that no node took, leaves the transaction to be aborted.
-        if self.has_ended() {
-            self.inner.settled.store(true, Ordering::Relaxed);
+        match &result {
+            Err(error) if error.code == ErrorCode::Conflict => self.inner.aborted(),
+            _ if self.has_ended() => self.inner.settled.store(true, Ordering::Relaxed),
+            _ => {}
         }
         result
     }

@@ -77,6 +77,8 @@ struct Inner {
     ended: AtomicBool,
     /// Dropping it need not abort it: its end is known, an abort has started, or a commit has used up its time.
     settled: AtomicBool,
+    /// Its last request went to another node than its coordinator.
+    was_detoured: AtomicBool,
     /// A lock for each written key. A change reads and then writes, and no other write of the key may come between.
     writers: Mutex<BTreeMap<Bytes, Arc<tokio::sync::Mutex<()>>>>,
 }
@@ -152,6 +154,7 @@ impl Client {
                     doom: Mutex::default(),
                     ended: AtomicBool::new(false),
                     settled: AtomicBool::new(false),
+                    was_detoured: AtomicBool::new(false),
                     writers: Mutex::default(),
                 };
                 Ok(Txn { inner: Arc::new(inner), keyspace: self.keyspace.clone() })
@@ -355,7 +358,7 @@ impl Txn {
         self.inner.ended.store(true, Ordering::Relaxed);
         let deadline = self.inner.pace.deadline(false).max(Instant::now() + ABORT_TIMEOUT);
         let answer = self.inner.ask(TxnRequest::Abort { txn: self.id() }, deadline).await?;
-        self.inner.settled.store(true, Ordering::Relaxed);
+        self.inner.aborted();
         match ending::outcome(answer)? {
             TxnOutcome::Committed(at) => {
                 Err(Error::invalid(format!("transaction {} was committed at {at}", self.id())))
@@ -421,7 +424,14 @@ impl Inner {
     }
 
     async fn ask(&self, request: TxnRequest, deadline: Instant) -> Result<TxnResponse, Error> {
-        ask(&self.dispatch, request, Target::Node(self.id.node), deadline, self.trace).await
+        let (request, mut sent_to) = (Request::Txn(request), self.id.node);
+        let task = Task { request, target: Target::Node(self.id.node), deadline, trace: self.trace };
+        let response = self.dispatch.run_somewhere(task, &mut sent_to).await;
+        self.was_detoured.store(sent_to != self.id.node, Ordering::Relaxed);
+        match response? {
+            Response::Txn(response) => Ok(response),
+            other => Err(mismatch(&other)),
+        }
     }
 }
 

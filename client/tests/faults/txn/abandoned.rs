@@ -34,6 +34,27 @@ async fn an_abort_is_repeated_until_the_coordinator_is_back() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_coordinator_hears_of_an_abort_that_another_node_has_settled() {
+    for ending in ["drop", "abort", "commit"] {
+        let (net, coordinator) = one_node();
+        let client = builder(&net).connect("a,b").await.expect("lets it in");
+        let txn = client.begin().await.expect("opened");
+        net.stop("a");
+        net.set("b", 2, straight(&Coordinator::new(2)));
+        match ending {
+            "abort" => txn.abort().await.expect("the other node settles it"),
+            "commit" => drop(txn.commit().await.expect_err("the other node settles it")),
+            _ => drop(txn),
+        }
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        assert_eq!(coordinator.open(), 1);
+        net.set("a", 1, straight(&coordinator));
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!(coordinator.open(), 0, "{ending}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failed_run_is_aborted_although_a_handle_is_kept() {
     let (net, coordinator) = one_node();
     let client = builder(&net).connect("a").await.expect("lets it in");
