@@ -192,6 +192,11 @@ fn settings(addr: &str) {
     raw.query("SET client_min_messages = warning; DROP TABLE IF EXISTS nope", "C SET, C DROP TABLE, Z I");
     raw.query("COMMIT", "N 25P01, C COMMIT, Z I");
     raw.query("SET client_min_messages = loud", "E 22023, Z I");
+    raw.query("SET lock_timeout = 120000; SHOW lock_timeout", "C SET, D 2min, C SHOW, Z I");
+    raw.query(
+        "SET lock_timeout = 1500; SELECT current_setting('lock_timeout')",
+        "C SET, D 1500ms, C SELECT 1, Z I",
+    );
 
     for (end, tag) in [("ROLLBACK TO", "ROLLBACK"), ("RELEASE", "RELEASE")] {
         raw.query("BEGIN; SAVEPOINT x; SET TRANSACTION READ ONLY", "C BEGIN, C SAVEPOINT, C SET, Z T");

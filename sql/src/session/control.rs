@@ -3,6 +3,7 @@
 use super::{Answer, Open, Prepared, Savepoint, Session, Status, text_field};
 use crate::bind::{Binder, Field, Scope, ident, parts};
 use crate::error::{Result, SqlError, state};
+use crate::expr::functions::system::shown_setting;
 use crate::expr::{CastKind, Context, eval};
 use crate::parse::Own;
 use crate::store::{Amendment, Isolation, Store};
@@ -378,7 +379,7 @@ impl Session {
         };
         Ok(Answer::Rows {
             fields: text_field(&name),
-            rows: vec![vec![Value::text(value)]],
+            rows: vec![vec![Value::text(shown_setting(&name, value))]],
             tag: "SHOW".to_owned(),
             names: None,
             taken: 0,

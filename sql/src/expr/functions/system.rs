@@ -24,6 +24,26 @@ pub(super) fn optional(text: Option<String>) -> Result<Value> {
     Ok(text.map_or(Value::Null, Value::text))
 }
 
+/// A setting as `SHOW` displays it. Times are stored in milliseconds, and shown in the largest unit that divides them.
+pub(crate) fn shown_setting(name: &str, value: &str) -> String {
+    const TIMES: [&str; 4] = [
+        "idle_in_transaction_session_timeout",
+        "lock_timeout",
+        "log_min_duration_statement",
+        "statement_timeout",
+    ];
+    const UNITS: [(u64, &str); 5] =
+        [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s"), (1, "ms")];
+
+    let is_time = TIMES.iter().any(|time| time.eq_ignore_ascii_case(name));
+    let ms = value.parse::<u64>().ok().filter(|ms| is_time && *ms > 0);
+    let with_unit = ms.and_then(|ms| {
+        let (size, unit) = UNITS.into_iter().find(|(size, _)| ms.is_multiple_of(*size))?;
+        Some(format!("{}{unit}", ms / size))
+    });
+    with_unit.unwrap_or_else(|| value.to_owned())
+}
+
 /// The number of an index's constraint: its own one is the index's.
 pub(crate) fn constraint_of(index: &Index) -> u32 {
     index.id | 1 << 31
@@ -130,13 +150,14 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("inet_client_port", &[], Int4, nothing),
     f("current_setting", &[Text], Text, |args, environment| {
         let name = text_at(args, 0).to_lowercase();
-        let value = environment.setting(&name).map(Value::text);
+        let value = environment.setting(&name).map(|value| Value::text(shown_setting(&name, &value)));
         value.ok_or_else(|| {
             crate::error::SqlError::new("42704", format!("unrecognized configuration parameter \"{name}\""))
         })
     }),
     f("current_setting", &[Text, Bool], Text, |args, environment| {
-        optional(environment.setting(text_at(args, 0)))
+        let name = text_at(args, 0);
+        optional(environment.setting(name).map(|value| shown_setting(name, &value)))
     }),
     lax("set_config", &[Text, Text, Bool], Text, |args, environment| {
         let value = args.get(1).filter(|value| !value.is_null()).map(|_| text_at(args, 1).to_owned());
@@ -203,7 +224,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     f("shobj_description", &[Oid, Name], Text, nothing),
     f("pg_encoding_to_char", &[Int4], Name, |_, _| Ok(Value::text("UTF8"))),
-    f("pg_client_encoding", &[], Name, |_, _| Ok(Value::text("UTF8"))),
+    f("pg_client_encoding", &[], Name, |_, environment| optional(environment.setting("client_encoding"))),
     f("pg_char_to_encoding", &[Name], Int4, |args, _| {
         Ok(Value::Int(if text_at(args, 0).eq_ignore_ascii_case("UTF8") { 6 } else { -1 }))
     }),
