@@ -87,6 +87,24 @@ impl Observation {
 struct Versions(BTreeMap<(usize, Timestamp), Option<Bytes>>);
 
 impl Versions {
+    fn of(committed: &[Committed]) -> Self {
+        let mut versions = BTreeMap::new();
+        for txn in committed {
+            versions.extend(txn.writes().into_iter().map(|(key, value)| ((key, txn.at), value)));
+        }
+
+        // Deleting an absent key changes nothing, and so conflicts with nothing.
+        let mut live = BTreeSet::new();
+        versions.retain(|&(key, _), value: &mut Option<Bytes>| match value {
+            Some(_) => {
+                live.insert(key);
+                true
+            }
+            None => live.remove(&key),
+        });
+        Self(versions)
+    }
+
     fn is_true(&self, key: usize, observation: &Observation, at: Timestamp) -> bool {
         let latest = self.0.range((key, Timestamp::ZERO)..=(key, at)).next_back();
         observation.matches(latest.and_then(|((_, version), value)| Some((*version, value.as_ref()?))))
@@ -150,11 +168,7 @@ impl Versions {
 
 /// The transactions that their isolation level should not have let commit.
 pub(super) fn violations(committed: &[Committed]) -> Vec<String> {
-    let writes = |txn: &Committed| {
-        let at = txn.at;
-        txn.writes().into_iter().map(move |(key, value)| ((key, at), value))
-    };
-    let versions = Versions(committed.iter().flat_map(writes).collect());
+    let versions = Versions::of(committed);
     let violation =
         |txn| versions.check(txn).err().map(|why| format!("programs: a transaction {why}: {txn:?}"));
     committed.iter().filter_map(violation).take(REPORTED_MAX).collect()
@@ -187,6 +201,19 @@ mod tests {
             !violations(&[old, new, txn(level, 15, 30, events.to_vec())]).is_empty()
         };
         [Serializable, Snapshot, ReadCommitted].into_iter().filter(is_forbidden).collect()
+    }
+
+    #[test]
+    fn deleting_an_absent_key_conflicts_with_nothing() {
+        let txn = |at, event| Committed {
+            isolation: Snapshot,
+            read_at: Timestamp(5),
+            at: Timestamp(at),
+            events: vec![event],
+        };
+        let delete = Event::Wrote { key: 0, value: None };
+        assert_eq!(violations(&[txn(10, delete.clone()), txn(20, wrote(0, "mine"))]).len(), 0);
+        assert_eq!(violations(&[txn(10, wrote(0, "mine")), txn(20, delete)]).len(), 1);
     }
 
     #[test]
