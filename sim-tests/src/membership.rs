@@ -161,7 +161,8 @@ pub async fn with_crashes<T>(
 }
 
 async fn crash(cluster: &Cluster, plan: &Plan, random: &mut StdRng) {
-    let within_ms = pick(random, &[10, 300, 2_000]);
+    // Before followers know that the change is committed, or after.
+    let within_ms = pick(random, &[10, 300, 600, 1_000, 2_000]);
     sleep(Duration::from_millis(random.random_range(0..within_ms))).await;
     // Founders know the most past memberships.
     let among = pick(random, &[plan.founders(), plan.founders(), plan.nodes]);

@@ -191,6 +191,30 @@ fn planted_faults_are_found() {
     for planted in ["ack-before-sync", "double-session", "resolve-wrong-timestamp"] {
         find(planted, 1);
     }
+    find("lock-weakens-checks", 2);
+}
+
+/// Only storms in which one node grows to several voters can find this fault, so the others are not run.
+#[test]
+#[cfg(debug_assertions)]
+fn storms_find_an_unsaved_commit_index() {
+    let grows = |&seed: &u64| {
+        let plan = trandb_sim::draw::storm(seed);
+        plan.founders() == 1 && plan.awaits_votes
+    };
+    let finds = |seed: u64| {
+        let (code, report) = exit_of(&[
+            "--seed",
+            &seed.to_string(),
+            "--workload",
+            "counter",
+            "--plant",
+            "commit-index-unsaved",
+        ]);
+        assert_ne!(code, Some(2), "{report}");
+        code == Some(1)
+    };
+    assert!((2..400).filter(grows).any(finds));
 }
 
 /// Searches seeds from `first` on until one violates an invariant with this fault planted. Any change of code changes what a seed does, so
