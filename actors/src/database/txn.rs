@@ -77,7 +77,7 @@ impl Database {
                 };
                 let idle = Duration::from_millis(idle);
                 let (txn, read_at) =
-                    Box::pin(begin(&self.context, *isolation, *read_only, *at, idle, context)).await?;
+                    Box::pin(begin(self, *isolation, *read_only, *at, idle, context)).await?;
                 return Ok(TxnResponse::Begun { txn, read_at });
             }
             TxnRequest::Batch(batch) => {
@@ -91,6 +91,9 @@ impl Database {
             | TxnRequest::Outcome { txn } => *txn,
         };
         let handle = match self.context.transactions.find(txn) {
+            Known::Open(handle) if handle.is_sql && !self.is_sql => {
+                return Err(Error::denied(format!("{txn} is the transaction of an SQL session")));
+            }
             Known::Open(handle) if handle.is_of(context.user.map(|signed| signed.user)) => handle,
             Known::Open(_) => return Err(Error::denied(format!("{txn} is the transaction of another user"))),
             Known::Ended(outcome) => return ended(request, txn, outcome),

@@ -71,7 +71,7 @@ pub(crate) enum RoleCommand {
     Grant(Granted),
     /// Allow a role something no more.
     Revoke(Granted),
-    /// All roles, and what they allow.
+    /// All roles, and their key-value rights. Their privileges on SQL tables are shown by `\dp` in psql.
     List,
     /// Remove a role that nobody has.
     Drop {

@@ -7,7 +7,7 @@
 //! The session that made the index fills it, and holds a lock meanwhile. If its node dies, the lock's lease ends, and another node fills the index
 //! from the start. The lock only saves work: two builders write the same entries.
 //!
-//! **Caveat:** a node takes over after a statement of one of its clients, with that client's rights. In a cluster with users that must be a superuser.
+//! **Caveat:** a node takes over only after a statement of one of its clients.
 
 use super::{Answer, Prepared, Session};
 use crate::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table, write_object};
@@ -203,9 +203,6 @@ impl Session {
             let mut locks = session.shared.database.begin(Begin::default()).await?;
             let done = session.take_over(builds, &mut *locks).await;
             locks.abort().await;
-            if done.as_ref().is_err_and(|error| error.state() == state::INSUFFICIENT_PRIVILEGE) {
-                session.shared.builds_due.store(i64::MAX, Ordering::Relaxed);
-            }
             done
         }))
     }

@@ -28,6 +28,8 @@ pub(crate) struct Handle {
     pub(crate) idle: Arc<Idle>,
     /// The user who began it; none if it began while there were no users.
     pub(crate) owner: Option<UserId>,
+    /// SQL began it. A key-value client could commit half of a statement, so only SQL may use it.
+    pub(crate) is_sql: bool,
 }
 
 impl Handle {

@@ -46,16 +46,16 @@ pub(super) struct Session {
 /// # Errors
 /// `overloaded` when too many are open, `unavailable` without a timestamp.
 pub(crate) async fn begin(
-    context: &Arc<NodeContext>,
+    database: &Database,
     isolation: Isolation,
     read_only: bool,
     at: Option<Timestamp>,
     idle_timeout: Duration,
     request: &RequestContext,
 ) -> Result<(TxnId, Timestamp), Error> {
-    let database = Database::new(context.clone());
+    let context = &database.context;
     context.transactions.reserve(context.config.txn.open_max as usize)?;
-    let begun = start(context, &database, isolation, read_only, at, idle_timeout, request).await;
+    let begun = start(context, database, isolation, read_only, at, idle_timeout, request).await;
     match begun {
         Ok((txn, read_at, handle)) => {
             context.transactions.begun(Some((txn, handle)));
@@ -97,7 +97,7 @@ async fn start(
     let arguments = (context.clone(), core, idle.clone(), snapshot, held);
     let (actor, _task) =
         Actor::spawn_linked(None, SessionActor, arguments, supervisor).await.map_err(|_| stopped())?;
-    Ok((txn, read_at, Handle { actor, idle, owner }))
+    Ok((txn, read_at, Handle { actor, idle, owner, is_sql: database.is_sql }))
 }
 
 impl Actor for SessionActor {

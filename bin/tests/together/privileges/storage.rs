@@ -1,7 +1,7 @@
 //! Key-value requests against the keyspaces of SQL, and the audit log.
 
 use super::{PASSWORD, PAY, ask, expect, run, sign_in, superuser};
-use crate::harness::{Cluster, Node, trandb};
+use crate::harness::{Cluster, Node, eventually, trandb};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
@@ -51,6 +51,32 @@ fn key_value_clients_cannot_damage_tables() {
     assert_eq!(cli("keyspace create sql-99999.100000").0, DENIED, "a later table would adopt it");
     assert_eq!(cli("keyspace create sql-notes").0, 0);
     expect(&mut sql, &[("SELECT * FROM t", "1"), ("DROP TABLE t", "")]);
+}
+
+#[test]
+fn key_value_clients_cannot_commit_a_transaction_of_sql() {
+    /// Bits of a timestamp below its milliseconds.
+    const COUNTER_BITS: u32 = 18;
+    let cluster = Cluster::start(1, &["--partitions", "2"]);
+    let node = &cluster.nodes[0];
+    let mut sql = sign_in(node, "ada");
+    run(&mut sql, "CREATE TABLE t (k int PRIMARY KEY)");
+    let now_ms = || {
+        let begun = node.http("POST", "/txn", &[], b"").json();
+        let id = begun["id"].as_str().expect("an id");
+        node.http("POST", &format!("/txn/{id}/abort"), &[], b"");
+        id.split('-').next().and_then(|begin| begin.parse::<u64>().ok()).expect("a timestamp") >> COUNTER_BITS
+    };
+
+    // The transaction's id is a timestamp between those of two others.
+    eventually("the transaction is found", || {
+        run(&mut sql, "ROLLBACK");
+        let first = now_ms();
+        run(&mut sql, "BEGIN; INSERT INTO t VALUES (1); SELECT * FROM t");
+        let mut ids = (first..=now_ms()).flat_map(|ms| (0..4).map(move |count| ms << COUNTER_BITS | count));
+        ids.find(|id| node.http("POST", &format!("/txn/{id}-1/commit"), &[], b"").status == 403).ok_or("none")
+    });
+    expect(&mut sql, &[("ROLLBACK", ""), ("SELECT count(*) FROM t", "0")]);
 }
 
 #[test]
