@@ -59,3 +59,48 @@ fn export(context: &NodeContext, database: &Database) {
     let incomplete: BTreeSet<PartitionId> = groups.missing_replicas(&state).into_values().flatten().collect();
     gauge!("trandb_partitions_under_replicated").set(incomplete.len() as f64);
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::database::RequestContext;
+    use crate::node::{DiskWork, StorageDoor, start};
+    use crate::testing;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::time::Duration;
+    use tokio::time::{Instant, sleep};
+    use trandb_cluster::health::STALL_MS;
+    use trandb_runtime::disk::SimDisk;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_node_whose_log_hangs_is_not_ready_until_it_commits_again() {
+        let hangs = Arc::new(AtomicBool::new(false));
+        let mut options = testing::options(&SimDisk::new(), |_| ());
+        let StorageDoor::Given { work, .. } = &mut options.storage else { panic!("the disk is simulated") };
+        let hangs_once = hangs.clone();
+        *work = DiskWork::Slow(Arc::new(move || match hangs_once.swap(false, Ordering::Relaxed) {
+            true => Duration::from_millis(2 * STALL_MS),
+            false => Duration::ZERO,
+        }));
+        let node = start(options).await.unwrap_or_else(|error| panic!("{error}"));
+        testing::wait_ready(&node).await;
+
+        hangs.store(true, Ordering::Relaxed);
+        let soon = RequestContext::until(Instant::now() + Duration::from_millis(100));
+        node.database().execute(vec![testing::write("key", 1)], &soon).await;
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while !node
+            .database()
+            .health()
+            .reasons
+            .iter()
+            .any(|reason| reason.starts_with("replication is stalled"))
+        {
+            assert!(Instant::now() < deadline, "{:?}", node.database().health());
+            sleep(Duration::from_millis(50)).await;
+        }
+
+        testing::wait_ready(&node).await;
+        node.shutdown().await;
+    }
+}
