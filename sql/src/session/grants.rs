@@ -149,6 +149,10 @@ impl Session {
         let wants_sequences =
             matches!(on, GrantObjects::Sequences(_) | GrantObjects::AllSequencesInSchema { .. });
         let is_sequence = |object: &Object| matches!(object, Object::Sequence(_));
+        if wants_sequences && let Some(listed) = listed(privileges)? {
+            invalid(listed - Privileges::OF_SEQUENCE, "sequence")?;
+        }
+
         let mut objects = Vec::new();
         match on {
             GrantObjects::Tables(names) | GrantObjects::Sequences(names) => {
@@ -183,9 +187,6 @@ impl Session {
         let Some(listed) = listed(privileges)? else {
             return Ok(objects.into_iter().map(|object| (object.id(), Privileges::of(object))).collect());
         };
-        if wants_sequences {
-            invalid(listed - Privileges::OF_SEQUENCE, "sequence")?;
-        }
         let mut acl = Acl::new();
         for object in objects {
             if !is_sequence(object) {
