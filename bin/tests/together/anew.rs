@@ -135,3 +135,27 @@ fn a_new_rule_goes_again_if_a_node_has_broken_it_that_did_not_know_it() {
     }
     altering.batch_execute("INSERT INTO t VALUES (2)").expect("is allowed again");
 }
+
+/// The scans of tables with consecutive keyspaces merge into one range.
+#[test]
+fn a_rewrite_closes_only_the_keyspace_of_its_own_table() {
+    use crate::row_locks::{ask, run};
+    let cluster = Cluster::start(1, &["--partitions", "2"]);
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    for table in ["a", "b", "c"] {
+        run(
+            &mut client,
+            &format!("CREATE TABLE {table} (k int PRIMARY KEY, v int); INSERT INTO {table} VALUES (1, 1)"),
+        );
+    }
+    run(
+        &mut client,
+        "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM a; ALTER TABLE b ALTER v TYPE smallint; COMMIT",
+    );
+    for table in ["a", "b", "c"] {
+        assert_eq!(
+            ask(&mut client, &format!("INSERT INTO {table} VALUES (2, 2); SELECT sum(v) FROM {table}")),
+            "3"
+        );
+    }
+}

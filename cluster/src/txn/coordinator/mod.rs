@@ -438,8 +438,15 @@ impl Coordinator {
     pub fn close(&mut self, keyspace: KeyspaceId) {
         let [start, end] = [keyspace, KeyspaceId(keyspace.0 + 1)].map(|id| EncodedKey::from_parts(id, b""));
         // Pages that were read at one time are one range.
-        if let Some(whole) = self.ranges.iter_mut().find(|range| range.start <= start && end <= range.end) {
+        let Some(whole) = self.ranges.iter_mut().find(|range| range.start <= start && end <= range.end) else {
+            return;
+        };
+        if whole.start == start {
             whole.closes = true;
+        } else {
+            // A range closes the keyspace of its first key, and this one begins in another keyspace.
+            let since = whole.since;
+            self.ranges.push(ReadRange { start, end, since, closes: true });
         }
     }
 
