@@ -151,6 +151,7 @@ impl Schema<'_> {
             }
             AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
                 let (old, new) = (ident(old_column_name), ident(new_column_name));
+                let id = table.column_named(&old).ok_or_else(|| missing(&old, table))?.id;
                 if table.column_named(&new).is_some() {
                     let message = format!("column \"{new}\" of relation \"{}\" already exists", table.name);
                     return Err(SqlError::new(state::DUPLICATE_COLUMN, message));
@@ -162,7 +163,6 @@ impl Schema<'_> {
                 if self.catalog.objects().any(shows_it) {
                     return Err(SqlError::unsupported("renaming a column that a view names"));
                 }
-                let id = table.column_named(&old).ok_or_else(|| missing(&old, table))?.id;
                 self.rename_column(table, id, new)?;
             }
             AlterTableOperation::RenameTable { table_name } => {
