@@ -90,6 +90,8 @@ pub enum Planted {
     CommitIndexUnsaved,
     /// A lock replaces the checks of the reads and writes of its key, and a transaction without writes is not validated.
     LockWeakensChecks,
+    /// A dropped keyspace's partitions are removed while other partitions still need their decisions.
+    DropIgnoresIntents,
 }
 
 /// All of them, by name.
@@ -133,6 +135,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("ended-read", Planted::EndedRead),
     ("commit-index-unsaved", Planted::CommitIndexUnsaved),
     ("lock-weakens-checks", Planted::LockWeakensChecks),
+    ("drop-ignores-intents", Planted::DropIgnoresIntents),
 ];
 
 #[cfg(debug_assertions)]

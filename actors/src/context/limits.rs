@@ -102,9 +102,8 @@ mod tests {
             |keys| BTreeMap::from([(free, Usage { keys: 99, bytes: 1 }), (few, Usage { keys, bytes: 1 })]);
         let one = to_tell(&table, &usage(6));
         assert_eq!(one, [(few, [6, 1])], "the other has no limit");
-        assert_eq!(over(&table, [&one, &to_tell(&table, &usage(3))].into_iter()), BTreeMap::new());
-        let full = over(&table, [&one, &to_tell(&table, &usage(4))].into_iter());
-        assert_eq!(full[&few], "the keyspace few takes no more values: it has 10 keys, the limit is 10");
+        let sums = total([&one, &to_tell(&table, &usage(4))].into_iter());
+        assert_eq!(sums, BTreeMap::from([(few, Usage { keys: 10, bytes: 2 })]));
     }
 
     #[test]

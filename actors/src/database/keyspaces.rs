@@ -9,6 +9,7 @@ use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse, KeyspaceSettin
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{TxnApplied, TxnStep};
 use trandb_cluster::{Epoch, Error, KeyspaceId, NodeId, PartitionId};
+use trandb_runtime::fault::{Planted, is_planted};
 
 /// Rest after each step of a removal, in which other requests have the partitions for themselves.
 const REST: Duration = Duration::from_millis(2);
@@ -136,7 +137,9 @@ impl Database {
                     return Ok(false);
                 }
                 match self.txn_step_once(partition, step, context).await {
-                    Ok(TxnApplied::KeysDropped { has_unresolved, .. }) if own.is_some() => Ok(has_unresolved),
+                    Ok(TxnApplied::KeysDropped { has_unresolved, .. }) if own.is_some() => {
+                        Ok(has_unresolved && !is_planted(Planted::DropIgnoresIntents))
+                    }
                     Ok(TxnApplied::KeysDropped { has_more, .. }) => Ok(has_more),
                     Ok(other) => Err(Error::internal(format!("{partition} answered {other:?}"))),
                     // The controller was faster.

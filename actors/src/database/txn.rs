@@ -17,6 +17,7 @@ use trandb_cluster::txn::{
 };
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_gateway::{LARGE_BYTES, rules};
+use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::RpcError;
 
 impl Database {
@@ -160,7 +161,9 @@ impl Database {
         let map = routes.table.map();
         let plan = core.plan(|key| map.partition_of(key), |start, end| map.partitions_in(start, end))?;
         // A keyspace's own partitions are removed with it, but the other keyspaces would still need the decision.
-        let is_removable = |anchor: &PartitionId| map.shared().all(|shared| shared != *anchor);
+        let is_removable = |anchor: &PartitionId| {
+            map.shared().all(|shared| shared != *anchor) && !is_planted(Planted::DropIgnoresIntents)
+        };
         match &plan {
             Plan::Commit { anchor, .. } if core.writes_several_keyspaces() && is_removable(anchor) => {
                 // Every run of a named batch chooses the same anchor.

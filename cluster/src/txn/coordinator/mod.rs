@@ -438,23 +438,16 @@ impl Coordinator {
     pub fn close(&mut self, keyspace: KeyspaceId) {
         let [start, end] = [keyspace, KeyspaceId(keyspace.0 + 1)].map(|id| EncodedKey::from_parts(id, b""));
         // Pages that were read at one time are one range.
-        let Some(whole) = self.ranges.iter_mut().find(|range| range.start <= start && end <= range.end) else {
-            return;
-        };
-        if whole.start == start {
+        if let Some(whole) = self.ranges.iter_mut().find(|range| range.start <= start && end <= range.end) {
             whole.closes = true;
-        } else {
-            // A range closes the keyspace of its first key, and this one begins in another keyspace.
-            let since = whole.since;
-            self.ranges.push(ReadRange { start, end, since, closes: true });
         }
     }
 
     fn remember_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
         let range = ReadRange { start, end, since: at, closes: false };
         self.count_read(range.weight())?;
-        // A scan's pages follow each other.
-        match self.ranges.last_mut() {
+        // A scan's pages follow each other. A range stays within one keyspace, which determines its partitions.
+        match self.ranges.last_mut().filter(|last| last.start.keyspace() == range.start.keyspace()) {
             Some(last) if last.end >= range.start && last.start <= range.start && last.since == at => {
                 last.end = range.end.max(last.end.clone());
             }

@@ -186,3 +186,15 @@ fn savepoints_are_bounded() {
     };
     assert_eq!((0..10).take_while(fits).count(), 3, "two old values fit");
 }
+
+#[test]
+fn scans_of_consecutive_keyspaces_are_validated_in_the_partitions_of_each() {
+    let [one, two, three] = [1, 2, 3].map(|id| EncodedKey::from_parts(KeyspaceId(id), b""));
+    let mut txn = open(Isolation::Serializable);
+    txn.saw_range(one, two.clone(), Timestamp(10)).expect("within bounds");
+    txn.saw_range(two, three, Timestamp(10)).expect("within bounds");
+    txn.write(key("a"), None, None).expect("within bounds");
+    let own = |key: &EncodedKey| PartitionId(key.keyspace().0);
+    let plan = txn.plan(|key| Some(own(key)), |start, _| vec![own(start)]);
+    assert!(matches!(plan, Some(Plan::Commit { prepares, .. }) if prepares.contains_key(&PartitionId(2))));
+}
