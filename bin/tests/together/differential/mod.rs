@@ -106,6 +106,12 @@ impl<'a> Round<'a> {
                 _ => {}
             }
         }
+        // A transaction must see its own writes. Not all of them look, because that changes what they have read.
+        if self.generator.below(2) == 0 {
+            for table in TABLES {
+                self.run(&format!("SELECT * FROM {table}"));
+            }
+        }
         let commits = self.generator.below(8) > 0;
         self.run(if commits { "COMMIT" } else { "ROLLBACK" }) && commits
     }

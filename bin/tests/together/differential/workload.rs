@@ -56,7 +56,7 @@ pub(super) const DML: &[&str] = &[
     "UPDATE item SET {c = {key}|c = c + 1|code = NULL|code = 'c{key}'} WHERE c {range}",
     "UPDATE child SET v = parent.v FROM parent WHERE parent.k = child.p AND parent.k {range}",
     "DELETE FROM {table} WHERE k {range} {|AND v = {digit}|RETURNING *}",
-    "DELETE FROM {table} WHERE k {range}",
+    "DELETE FROM {table} WHERE k {{range}|<= {key}|>= {key}}",
     "DELETE FROM {child WHERE p|item WHERE c} {range}",
     "DELETE FROM item USING child WHERE child.k = item.c AND child.v = {digit}",
     "DELETE FROM parent WHERE k {range} AND NOT EXISTS (SELECT FROM child WHERE child.p = parent.k)",
