@@ -38,6 +38,11 @@ struct Release {
 impl Release {
     /// Unpacks an archive and starts its nodes, on other ports than they had.
     fn start(name: &str) -> Self {
+        Self::start_after(name, |_| {})
+    }
+
+    /// The same, after `prepare` has seen the unpacked archive.
+    fn start_after(name: &str, prepare: impl FnOnce(&Path)) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let archive =
             Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/alone/archives/{name}.tar.xz"));
@@ -47,6 +52,8 @@ impl Release {
         tar::Archive::new(unpacked.as_slice()).unpack(folder.path()).expect("is tar");
         let expected = fs::read(folder.path().join("expected.json")).expect("is in the archive");
         let expected: Expected = serde_json::from_slice(&expected).expect("is JSON");
+
+        prepare(folder.path());
 
         let ports = Ports::free(expected.nodes);
         let seeds: Vec<&str> = ports.iter().map(|ports| ports.peer.as_str()).collect();
@@ -240,6 +247,17 @@ fn three_nodes_of_7e9e899_open_and_are_finalized_only_by_an_administrator() {
         assert_eq!(release.json(node, "/admin/upgrade")["version"], 2);
     }
     assert_eq!(release.http(1, "ada", "POST", "/admin/upgrade/finalize").0, 200, "it can be repeated");
+}
+
+#[test]
+fn a_shortened_log_of_7e9e899_is_reported_as_damage() {
+    let mut release = Release::start_after("7e9e899-one", |folder| {
+        let segment = File::options().write(true).open(folder.join("n0/wal/0000000000000001.wal"));
+        segment.and_then(|segment| segment.set_len(64)).expect("is ours");
+    });
+    let node = &mut release.nodes[0];
+    assert_eq!(node.wait_exit(), Some(65), "{}", node.log());
+    assert!(node.log().contains("the segment was shortened"), "{}", node.log());
 }
 
 #[test]

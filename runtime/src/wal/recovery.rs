@@ -245,11 +245,14 @@ fn follows(before: &Tail, next: &Segment) -> Result<(), WalError> {
     Ok(())
 }
 
-/// Checks that the last segment has not been shortened. Its size is durable before its name is, so no crash shortens it. Where the
-/// header does not hold the size, a batch that was begun shows it.
+/// Checks that the last segment has not been shortened. Its size is durable before its name is, so no crash shortens it.
 fn check_length(last: &Segment, bad: &BadBatch, at: Position) -> Result<(), WalError> {
+    /// The smallest segment that the releases whose headers hold no size could be configured with.
+    const EARLIER_BYTES_MIN: u64 = 16 << 20;
+
+    let allocated = if last.header.allocated == 0 { EARLIER_BYTES_MIN } else { last.header.allocated };
     let batch_end = bad.header.map_or(0, BatchHeader::stride) + at.offset as u64;
-    let had = last.header.allocated.max(batch_end);
+    let had = allocated.max(batch_end);
     if last.bytes < had {
         let what = format!("the segment was shortened: it has {} bytes, and had at least {had}", last.bytes);
         return Err(corrupt(&last.path, last.bytes, None, what));
