@@ -261,6 +261,8 @@ fn invalid_text(addr: &str) {
     for format in [0, 1] {
         raw.sync(&[run("INSERT INTO t VALUES (1, $1)", format, &[b"a\0b"])], "E 22021, Z I");
     }
+    raw.stream.write_all(&query(r"INSERT INTO t VALUES (1, U&'a\0000')")).expect("sent");
+    assert!(raw.replies().starts_with("E 42601"));
     raw.exchange(&copy(b"1\ta\0b\n"), "E 22021, Z I");
     raw.query("SELECT count(*) FROM t", "D 0, C SELECT 1, Z I");
 }

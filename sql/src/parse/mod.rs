@@ -56,6 +56,10 @@ pub fn statements(text: &str) -> Result<Vec<Statement>> {
     bounds::check_text(text)?;
     let tokens = Tokenizer::new(&dialect, text).tokenize_with_location();
     bounds::check_tokens(tokens.as_deref().unwrap_or_default())?;
+    let has_zero = |token: &TokenWithSpan| matches!(&token.token, Token::UnicodeStringLiteral(text) if text.contains('\0'));
+    if tokens.as_ref().is_ok_and(|tokens| tokens.iter().any(has_zero)) {
+        return Err(SqlError::new(state::SYNTAX_ERROR, "invalid Unicode escape value"));
+    }
     if let Some(name) = tokens.as_ref().ok().and_then(|tokens| rewrite::odd_name(tokens)) {
         return Err(SqlError::unsupported(format!("the name {name}, with its quotes,")));
     }
