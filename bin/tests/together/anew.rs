@@ -111,29 +111,24 @@ fn rows_that_come_while_a_column_gets_another_type_are_kept() {
 }
 
 #[test]
-fn a_new_rule_goes_again_if_a_node_has_broken_it_that_did_not_know_it() {
+fn either_a_new_constraint_or_a_concurrent_row_that_violates_it_is_refused() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
-    let [mut altering, mut looking, mut writing] =
-        [0, 0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
+    let [mut altering, mut writing] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
     altering.batch_execute("CREATE TABLE t (a int PRIMARY KEY, b int)").expect("is made");
-    let rule = "SELECT attnotnull FROM pg_attribute WHERE attrelid = 't'::regclass AND attname = 'b'";
-    loop {
-        writing.batch_execute("DELETE FROM t").expect("is done");
-        let came = std::thread::scope(|scope| {
-            let change = || altering.batch_execute("ALTER TABLE t ALTER b SET NOT NULL");
-            let altered = scope.spawn(change);
-            while !looking.query_one(rule, &[]).expect("answers").get::<_, bool>(0) {}
-            let came = writing.batch_execute("INSERT INTO t VALUES (1)").is_ok();
-            let altered = altered.join().expect("it ends");
-            assert_eq!(altered.is_err(), came, "{altered:?}");
-            came
+
+    // The row arrives before, during or after the commit of the constraint.
+    for delay_ms in [0, 2, 5, 10, 20, 50, 100] {
+        let (altered, written) = std::thread::scope(|scope| {
+            let altered = scope.spawn(|| altering.batch_execute("ALTER TABLE t ALTER b SET NOT NULL"));
+            std::thread::sleep(std::time::Duration::from_millis(delay_ms));
+            let written = writing.batch_execute("INSERT INTO t VALUES (1)");
+            (altered.join().expect("it ends"), written)
         });
-        if came {
-            break;
-        }
-        altering.batch_execute("ALTER TABLE t ALTER b DROP NOT NULL").expect("is done");
+        assert_ne!(altered.is_ok(), written.is_ok(), "{altered:?}, {written:?}");
+        assert_eq!(writing.batch_execute("INSERT INTO t VALUES (2)").is_ok(), altered.is_err());
+
+        altering.batch_execute("DELETE FROM t; ALTER TABLE t ALTER b DROP NOT NULL").expect("is done");
     }
-    altering.batch_execute("INSERT INTO t VALUES (2)").expect("is allowed again");
 }
 
 /// The scans of tables with consecutive keyspaces merge into one range.
