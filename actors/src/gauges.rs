@@ -3,7 +3,6 @@
 use metrics::{Histogram, counter, gauge, histogram};
 use std::time::Duration;
 use trandb_cluster::{NodeId, PartitionId};
-use trandb_runtime::telemetry::HOSTED;
 
 /// Sets a node's gauges. Most change once per tick or per rare event, and are looked up by name each time. Those of each entry are kept.
 pub(crate) struct Gauges {
@@ -48,7 +47,7 @@ impl Gauges {
     /// A group's Raft. `leads` is false for a leader that hears from no majority.
     pub(crate) fn raft(&self, id: PartitionId, term: u64, leads: bool, applied: u64, lag_entries: u64) {
         let label = id.0.to_string();
-        gauge!(HOSTED, "partition" => label.clone()).set(1.0);
+        gauge!("trandb_replica_hosted", "partition" => label.clone()).set(1.0);
         gauge!("trandb_raft_term", "partition" => label.clone()).set(term as f64);
         gauge!("trandb_raft_is_leader", "partition" => label.clone()).set(f64::from(u8::from(leads)));
         gauge!("trandb_raft_applied_index", "partition" => label.clone()).set(applied as f64);
@@ -57,7 +56,7 @@ impl Gauges {
 
     /// The replica has left this node: its series are no longer exported.
     pub(crate) fn retire(&self, id: PartitionId) {
-        gauge!(HOSTED, "partition" => id.0.to_string()).set(0.0);
+        gauge!("trandb_replica_hosted", "partition" => id.0.to_string()).set(0.0);
     }
 
     /// This node stood for election.

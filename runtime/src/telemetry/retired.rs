@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 /// The gauge that is 1 while a partition has a replica on this node. At 0, all series of that partition are omitted.
-pub const HOSTED: &str = "trandb_replica_hosted";
+const HOSTED: &str = "trandb_replica_hosted";
 
 /// The Prometheus text without the series of retired partitions.
 pub(super) fn without_retired(text: String) -> String {

@@ -99,7 +99,8 @@ async fn members_of_other_clusters_and_wrong_nodes_are_refused() {
     let z = start(fresh_ids::<1>()[0], on(&net, "z")).await;
     b.hub.set_peers(BTreeMap::from([(z.id, "z".to_owned())]));
     tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(logged.with("not known as a member").len(), 2, "{:?}", logged.with(""));
+    // The dialer does not warn: it gets this answer from every peer that is still starting.
+    assert_eq!(logged.with("not known as a member").len(), 1, "{:?}", logged.with(""));
     z.stop().await;
     b.stop().await;
 }
