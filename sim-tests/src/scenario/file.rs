@@ -47,7 +47,8 @@ struct File {
     partitions: u32,
     latency_ms: u64,
     workloads: Vec<String>,
-    step: Vec<Step>,
+    /// Parsed one by one: the parser would report every error in a step at the line of the first step.
+    step: Vec<toml::Table>,
 }
 
 impl Default for File {
@@ -92,7 +93,12 @@ fn parse(text: &str, seed: u64) -> Result<Plan, String> {
     if file.step.is_empty() {
         return Err("there is no [[step]]".to_owned());
     }
-    steps::validate(&file.step, file.nodes)?;
+    let mut parsed: Vec<Step> = Vec::new();
+    for (number, table) in (1..).zip(file.step) {
+        let step = Step::deserialize(toml::Value::Table(table));
+        parsed.push(step.map_err(|error| format!("step {number}: {error}"))?);
+    }
+    steps::validate(&parsed, file.nodes)?;
 
     let duration = |step: &Step| match step {
         Step::Wait { ms } | Step::Fault { ms, .. } => STEP_ALLOWANCE + Duration::from_millis(*ms),
@@ -104,8 +110,8 @@ fn parse(text: &str, seed: u64) -> Result<Plan, String> {
         settings: vec![Settings::shipped()],
         latency_max: Duration::from_millis(file.latency_ms),
         workloads: places(&file.workloads),
-        limit: 2 * STEP_ALLOWANCE + file.step.iter().map(duration).sum::<Duration>(),
-        steps: file.step,
+        limit: 2 * STEP_ALLOWANCE + parsed.iter().map(duration).sum::<Duration>(),
+        steps: parsed,
         ..Plan::calm(seed, file.nodes)
     })
 }
@@ -213,10 +219,9 @@ mod tests {
     #[test]
     fn bad_steps_are_refused_with_their_position() {
         for (step, expected) in [
-            ("action = 'explode'", "unknown variant `explode`"),
-            ("action = 'explode'", "line 5"),
-            ("action = 'wait'", "missing field `ms`"),
-            ("action = 'wait'", "line 4"),
+            ("action = 'explode'", "step 2: unknown variant `explode`"),
+            ("action = 'wait'", "step 2: missing field `ms`"),
+            ("action = 'wait'\nms = 'long'", "step 2: invalid type"),
             ("action = 'heal'\nms = 5", "unknown field `ms`"),
             ("action = 'heal'", "step 2: no link is cut"),
             ("action = 'wait'\nms = 600001", "step 2: ms must be 1 to 600000"),
