@@ -9,11 +9,13 @@ use crate::mailboxes::{
     TxnAsk, TxnCall,
 };
 use ractor::rpc::CallResult;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::txn::{
-    Coordinator, Plan, TxnApplied, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnStep,
+    Conflict, Coordinator, Plan, TxnApplied, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnStep,
 };
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_gateway::{LARGE_BYTES, rules};
@@ -155,11 +157,33 @@ impl Database {
         ended(request, txn, outcome)
     }
 
-    /// How a transaction is committed as the partition map is now; none before it is known.
-    pub(crate) fn plan(&self, core: &Coordinator) -> Option<Plan> {
+    /// Plans a transaction's commit by the current partition map.
+    ///
+    /// # Errors
+    /// `unavailable` before the map is known, `conflict` if one of its keyspaces was dropped.
+    pub(crate) fn plan(&self, core: &Coordinator) -> Result<Plan, Error> {
         let routes = self.routes.borrow().clone();
         let map = routes.table.map();
-        let plan = core.plan(|key| map.partition_of(key), |start, end| map.partitions_in(start, end))?;
+        let no_map = || Error::unavailable("the partition map is not known yet");
+        let used = RefCell::new(BTreeSet::new());
+        let note = |key: &EncodedKey| used.borrow_mut().insert(key.keyspace());
+        let plan = core.plan(
+            |key| {
+                note(key);
+                map.partition_of(key)
+            },
+            |start, end| {
+                note(start);
+                map.partitions_in(start, end)
+            },
+        );
+        let plan = plan.ok_or_else(no_map)?;
+
+        // Once its own partitions are removed, the keys of a dropped keyspace map to shared ones, which know nothing of the drop.
+        if !used.take().into_iter().all(|used| routes.table.keyspaces().any(|(_, id)| id == used)) {
+            return Err(Error::conflict(Conflict::Dropped.to_string()));
+        }
+
         // A keyspace's own partitions are removed with it, but the other keyspaces would still need the decision.
         let is_removable = |anchor: &PartitionId| {
             map.shared().all(|shared| shared != *anchor) && !is_planted(Planted::DropIgnoresIntents)
@@ -167,10 +191,10 @@ impl Database {
         match &plan {
             Plan::Commit { anchor, .. } if core.writes_several_keyspaces() && is_removable(anchor) => {
                 // Every run of a named batch chooses the same anchor.
-                let place = core.txn().begin.millis().checked_rem(map.shared().len() as u64)?;
-                Some(plan.with_anchor(map.shared().nth(place as usize)?))
+                let place = core.txn().begin.millis() % map.shared().len().max(1) as u64;
+                Ok(plan.with_anchor(map.shared().nth(place as usize).ok_or_else(no_map)?))
             }
-            _ => Some(plan),
+            _ => Ok(plan),
         }
     }
 

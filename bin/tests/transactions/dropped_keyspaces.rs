@@ -55,6 +55,10 @@ fn a_commit_outlives_the_first_of_its_keyspaces() {
     node.restart();
     node.wait_ready();
 
+    let txn = format!("/txn/{}", call(node, "POST", "/txn", &Value::Null).1["id"].as_str().expect("is text"));
+    for keyspace in ["old", "default"] {
+        assert_eq!(node.http("PUT", &format!("{txn}/keys/late?keyspace={keyspace}"), &[], b"v").status, 200);
+    }
     drop_keyspace(node, "old");
     eventually("the partition is removed", || match node.view().partitions.len() - partitions {
         1 => Ok(()),
@@ -63,6 +67,8 @@ fn a_commit_outlives_the_first_of_its_keyspaces() {
     assert_eq!(get(node, "/keys/k?keyspace=new"), (200, "v".into()));
     assert_eq!(outcome(node, &across), "committed");
     assert_eq!(outcome(node, &within_old), "unknown");
+    assert_eq!(call(node, "POST", &format!("{txn}/commit"), &Value::Null).0, 409);
+    assert_eq!(get(node, "/keys/late").0, 404);
 }
 
 #[test]
@@ -75,13 +81,16 @@ fn a_snapshot_does_not_continue_in_a_keyspace_of_the_same_name() {
     };
     load();
     let cursor = get(node, "/keys?keyspace=prices&limit=1").1["cursor"].clone();
-    let txn = call(node, "POST", "/txn", &json!({"read_only": true})).1["id"].clone();
+    let levels = [json!({"read_only": true}), json!({"isolation": "statements"}), json!({})];
+    let txns = levels.map(|options| call(node, "POST", "/txn", &options).1["id"].clone());
     drop_keyspace(node, "prices");
     load();
 
-    let [cursor, txn] = [&cursor, &txn].map(|text| text.as_str().expect("is text"));
+    let cursor = cursor.as_str().expect("is text");
     assert_eq!(get(node, &format!("/keys?keyspace=prices&cursor={cursor}")).0, 404);
-    assert_eq!(get(node, &format!("/txn/{txn}/keys/a?keyspace=prices")).0, 409);
+    for txn in txns.iter().map(|id| id.as_str().expect("is text")) {
+        assert_eq!(get(node, &format!("/txn/{txn}/keys/a?keyspace=prices")).0, 409);
+    }
 }
 
 #[test]

@@ -82,15 +82,13 @@ pub(super) async fn commit(
     request: &RequestContext,
 ) -> Result<Timestamp, Failed> {
     let began = Instant::now();
-    let Some(mut plan) = database.plan(core) else {
-        let error = Error::unavailable("the partition map is not known yet");
-        return Err(Failed { aborted: Some(error.message.clone()), error });
-    };
-    if let Err(error) = database.check_commit_quota(core, request).await {
-        // An earlier run may have committed, and then the caller has to find out.
-        let aborted = (!again).then(|| error.message.clone());
-        return Err(Failed { aborted, error });
-    }
+    // An earlier run may have committed, and then the caller has to find out.
+    let refused = |error: Error| Failed { aborted: (!again).then(|| error.message.clone()), error };
+    database.check_commit_quota(core, request).await.map_err(refused)?;
+    let mut plan = database.plan(core).map_err(|error| match error.code {
+        ErrorCode::Conflict => refused(Failed::refused(database, &Conflict::Dropped).error),
+        _ => refused(error),
+    })?;
     if is_planted(Planted::SkipValidation) {
         skip_validation(&mut plan);
     }

@@ -198,6 +198,9 @@ impl Session {
     async fn run(&mut self, op: TxnOp, request: &RequestContext) -> Result<TxnResponse, Error> {
         self.has_room(&op)?;
         let queued = self.stop_queued().await?;
+        if op == TxnOp::Statement && self.core.wants_statement_snapshots() {
+            self.keyspaces = SnapshotKeyspaces::new(&self.database, &self.core);
+        }
         let mut storage =
             ClusterStorage { database: &self.database, request, keyspaces: &mut self.keyspaces };
         let wanted = match &op {

@@ -53,7 +53,7 @@ pub(super) trait Storage {
 /// The keyspaces of a transaction's snapshot. A keyspace that was dropped and created again has the same name but other contents, so
 /// the transaction must not read it.
 pub(super) struct SnapshotKeyspaces {
-    /// The routing table at the start of the transaction. None if the transaction has no single snapshot.
+    /// The routing table when the snapshot was taken. None if each operation takes its own.
     at_begin: Option<Arc<RoutingTable>>,
     /// Keyspaces that were created since, as they were first resolved.
     later: BTreeMap<String, KeyspaceId>,
@@ -61,7 +61,7 @@ pub(super) struct SnapshotKeyspaces {
 
 impl SnapshotKeyspaces {
     pub(super) fn new(database: &Database, core: &Coordinator) -> Self {
-        let at_begin = core.has_one_snapshot().then(|| database.routes.borrow().table.clone());
+        let at_begin = (!core.wants_own_snapshots()).then(|| database.routes.borrow().table.clone());
         Self { at_begin, later: BTreeMap::new() }
     }
 
