@@ -38,15 +38,19 @@ fn an_operator_finds_and_ends_a_lock_holder_on_another_node() {
     for (function, survives) in [("pg_cancel_backend", true), ("pg_terminate_backend", false)] {
         let mut sleeper = sign_in(first, "eve");
         std::thread::scope(|scope| {
-            let sleep = scope.spawn(|| ask(&mut sleeper, "SELECT pg_sleep(120)"));
+            let sleep = scope.spawn(|| sleeper.batch_execute("SELECT pg_sleep(120)"));
             let signal = format!(
                 "SELECT {function}(pid) FROM pg_stat_activity WHERE state = 'active' AND query = 'SELECT pg_sleep(?)'"
             );
             eventually("the statement is found", || {
                 Some(ask(&mut eve, &signal)).filter(|it| it == "t").ok_or("none")
             });
-            let ended = sleep.join().expect("it returns");
-            assert!(ended.starts_with(if survives { "57014" } else { "57P01" }), "{ended}");
+            let error = sleep.join().expect("it returns").expect_err("it is interrupted");
+            match error.code() {
+                Some(state) => assert_eq!(state.code(), if survives { "57014" } else { "57P01" }),
+                // The driver may see the end of the connection before the last message.
+                None => assert!(!survives && error.is_closed(), "{error}"),
+            }
         });
         assert_eq!(sleeper.simple_query("SELECT 1").is_ok(), survives);
     }

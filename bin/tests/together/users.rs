@@ -443,7 +443,7 @@ fn a_restarted_node_does_not_use_old_rights() {
 
     first.restart_with(&[]);
     let metrics = || crate::harness::request(&first.ports.http, "GET", "/metrics", &[], b"");
-    assert_ne!(crate::harness::eventually("an open port", metrics).status, 200, "also while the node starts");
+    assert_ne!(eventually("an open port", metrics).status, 200, "also while the node starts");
     first.wait_logged_times("the node serves", 2);
     let once = |who: &str, path: &str| first.http_once("GET", path, &[("authorization", who)], b"").status;
     for path in &paths {
