@@ -46,6 +46,8 @@ struct Check {
     unreferenced: Option<Timestamp>,
     /// It must have a value.
     is_referred_to: bool,
+    /// When a serializable transaction first saw that it has a value. Validated like a read once the key is written or no longer referred to.
+    existed: Option<Timestamp>,
     lock: Option<LockMode>,
 }
 
@@ -53,6 +55,12 @@ impl Check {
     /// Whether its lock keeps others from changing it.
     fn holds_value(&self) -> bool {
         self.lock > Some(LockMode::KeyShare)
+    }
+
+    /// Ends the reference to the key. The transaction has still observed that the key existed.
+    fn end_reference(&mut self) {
+        self.is_referred_to = false;
+        self.existed.take().into_iter().for_each(|at| self.observe(at));
     }
 
     /// Records an observation. The earliest one is validated.
@@ -315,7 +323,14 @@ impl Coordinator {
     /// # Errors
     /// As of [`Self::saw`].
     pub fn check_range(&mut self, start: EncodedKey, end: EncodedKey, at: Timestamp) -> Result<(), Error> {
-        if self.read_only || end <= start { Ok(()) } else { self.remember_range(start, end, at) }
+        if self.read_only || end <= start {
+            return Ok(());
+        }
+        // A rollback to a savepoint ends the check, but the transaction has still seen the range.
+        if self.tracks_snapshot_reads() {
+            self.observed.add_range(start.clone(), end.clone());
+        }
+        self.remember_range(start, end, at)
     }
 
     /// A key's lock is about to be asked for. A rollback to a savepoint releases it, even if the answer never comes.
@@ -336,10 +351,12 @@ impl Coordinator {
         let keeps_snapshot = !self.lets_others_write()
             && self.writes.contains_key(key)
             && !is_planted(Planted::LockWeakensChecks);
+        let observes_existence = self.checks_reads() && !self.writes.contains_key(key);
         let check = self.check_mut(key)?;
         check.lock = check.lock.max(Some(mode));
         if mode == LockMode::KeyShare {
             check.is_referred_to = true;
+            check.existed = check.existed.or(observes_existence.then_some(at));
             return Ok(());
         }
         check.observe(at);
@@ -521,6 +538,8 @@ impl Coordinator {
             self.unwrite(&key);
             if !self.checks_reads() {
                 self.uncheck(&key);
+            } else if let Some(check) = self.checks.get_mut(&key) {
+                check.end_reference();
             }
         }
         Ok(())

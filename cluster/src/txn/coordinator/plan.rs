@@ -103,7 +103,7 @@ impl Coordinator {
         let level = if self.lets_others_write() { Timestamp::MAX } else { self.read_at };
         let is_observed = || self.observed.contains(key) && !is_planted(Planted::LockWeakensChecks);
         let since = check.since.filter(|_| !is_observed()).unwrap_or(level);
-        check.read.map_or(since, |read| read.min(since))
+        [check.read, check.existed].into_iter().flatten().fold(since, Timestamp::min)
     }
 
     /// What a key's partition checks besides the write.

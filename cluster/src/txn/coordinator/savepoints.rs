@@ -79,7 +79,6 @@ impl Coordinator {
         let mut locks = Vec::new();
         for (key, saved) in std::mem::take(&mut last.keys) {
             self.read_bytes -= saved.bytes(&key);
-            let was_written = self.writes.contains_key(&key);
             self.unwrite(&key);
             if let Some(value) = saved.write {
                 self.write_bytes += write_bytes(&key, value.as_ref());
@@ -90,7 +89,11 @@ impl Coordinator {
             if let Some(undone) = self.uncheck(&key) {
                 if keeps_reads {
                     undone.read.into_iter().for_each(|at| check.observe(at));
-                    check.is_referred_to |= undone.is_referred_to && !was_written;
+                    undone
+                        .existed
+                        .filter(|_| check.existed.is_none())
+                        .into_iter()
+                        .for_each(|at| check.observe(at));
                 }
                 locks.push((key.clone(), check.lock));
             }

@@ -9,23 +9,26 @@ use trandb_cluster::{Error, ErrorCode};
 /// Values are single bytes, and each is written once. The first key starts with zero, the second one without a value.
 pub(super) type Value = Option<u8>;
 
-/// The committed values, and how often each key was written.
+/// The committed values, how often each key was written, and the number of commits.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct State {
     pub(super) values: [Value; 2],
     writes: [u32; 2],
+    commits: u32,
 }
 
 impl State {
-    pub(super) const INITIAL: Self = Self { values: [Some(0), None], writes: [0; 2] };
+    pub(super) const INITIAL: Self = Self { values: [Some(0), None], writes: [0; 2], commits: 0 };
 
     fn with(mut self, writes: [Option<Value>; 2]) -> Self {
         for (key, write) in writes.into_iter().enumerate() {
-            if let Some(value) = write {
+            // Deleting an absent key changes nothing.
+            if let Some(value) = write.filter(|value| value.or(self.values[key]).is_some()) {
                 self.values[key] = value;
                 self.writes[key] += 1;
             }
         }
+        self.commits += 1;
         self
     }
 }
@@ -299,7 +302,7 @@ impl Txn {
 pub(super) fn has_serial_order(txns: &[&Txn], state: State, end: State) -> bool {
     let remaining: Vec<&Txn> = txns.iter().copied().filter(|txn| txn.committed.is_some()).collect();
     if remaining.is_empty() {
-        return state == end;
+        return state.values == end.values;
     }
     remaining.iter().enumerate().any(|(place, next)| {
         let is_in_time = remaining.iter().all(|other| other.committed > Some(next.began));

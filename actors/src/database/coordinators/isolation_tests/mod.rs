@@ -167,5 +167,8 @@ fn the_enumeration_finds_a_lock_that_weakens_checks() {
     let mut process = std::process::Command::new(std::env::current_exe().expect("has a path"));
     process.arg("pairs_of_transactions_keep_their_level").env("TRANDB_PLANT", "lock-weakens-checks");
     let text = String::from_utf8_lossy(&process.output().expect("runs").stdout).into_owned();
-    assert!(text.contains("isolation violated"), "{text}");
+    assert!(
+        text.contains("isolation violated") && (text.contains("Lock(") || text.contains("GetForUpdate(")),
+        "{text}"
+    );
 }

@@ -18,7 +18,7 @@ fn write(number: usize, is_put: bool, condition: Condition) -> TxnWrite {
 }
 
 fn scan() -> ScanRequest {
-    ScanRequest { prefix: Bytes::from_static(b"k"), ..ScanRequest::default() }
+    ScanRequest { prefix: Bytes::from_static(b"k"), limit: 10, ..ScanRequest::default() }
 }
 
 /// The operations that the client library and HTTP offer. `version` is the initial version of the first key.
