@@ -165,8 +165,6 @@ fn named_scenarios_find_their_bugs() {
         "forget-in-flight",
         "vote-after-restart",
         "lead-without-vote",
-        "peers-forgotten",
-        "moving-forgotten",
         "starting-is-fresh",
         "moved-unsaid",
         "log-overlooked",
@@ -182,16 +180,25 @@ fn named_scenarios_find_their_bugs() {
     ] {
         find(planted, 1);
     }
+    find("peers-forgotten", 5);
+    find("moving-forgotten", 10);
 }
 
 /// A storm that holds means nothing unless storms find planted faults.
 #[test]
 #[cfg(debug_assertions)]
 fn planted_faults_are_found() {
-    for planted in ["ack-before-sync", "double-session", "resolve-wrong-timestamp"] {
-        find(planted, 1);
+    for planted in ["ack-before-sync", "double-session", "resolve-wrong-timestamp", "lock-weakens-checks"] {
+        find(planted, 2);
     }
-    find("lock-weakens-checks", 2);
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn storms_find_a_keyspace_drop_that_ignores_intents() {
+    let flags = "--seeds 49..149 --jobs 1 --fail-fast --workload keyspaces --only-fault coordinator --plant drop-ignores-intents";
+    let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
+    assert!(code == Some(1) && report.contains("\nverdict    violated"), "{report}");
 }
 
 /// Only storms in which one node grows to several voters can find this fault, so the others are not run.
