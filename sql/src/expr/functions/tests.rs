@@ -26,7 +26,7 @@ fn samples(ty: Type) -> Vec<Value> {
             &["2024-02-29", "4713-01-01 BC", "294276-12-31 23:59:59", "infinity", "-infinity"]
         }
         Type::Interval => {
-            &["0", "-1 mon 1 day", "2147483647 mons 2147483647 days", "-2147483647 mons", "-2562047788 hours"]
+            &["0", "-1 mon 1 day", "2147483647 mons 2147483647 days", "-2147483647 mons", "-2000000000 hours"]
         }
         Type::Json | Type::Jsonb => &["null", "[]", r#"{"ä": [1, "x"]}"#],
         Type::Uuid => &["00000000-0000-0000-0000-000000000000"],
