@@ -31,6 +31,9 @@ const UNINDEXED_SIZE_MAX: i64 = 150;
 
 const ROUND_TRANSACTIONS: u64 = 20;
 
+/// A round starts again after a serialization failure. In its last attempt, that is a difference.
+const ATTEMPTS_MAX: u32 = 4;
+
 const TRANSACTION_STEPS_MAX: usize = 8;
 
 fn setting(name: &str, default: u64) -> u64 {
@@ -46,9 +49,10 @@ struct Round<'a> {
 
 impl<'a> Round<'a> {
     /// Creates and fills the tables.
-    fn start(pair: &'a mut Pair, seed: u64) -> Self {
+    fn start(pair: &'a mut Pair, seed: u64, may_abandon: bool) -> Self {
         let size = SIZES[(seed % SIZES.len() as u64) as usize];
-        let mut round = Self { pair, generator: Generator::new(seed, size), history: History::new(seed) };
+        let mut round =
+            Self { pair, generator: Generator::new(seed, size), history: History::new(seed, may_abandon) };
         let indexes = INDEXES.iter().filter(|_| size > UNINDEXED_SIZE_MAX || round.generator.below(4) > 0);
         let indexes: Vec<&str> = indexes.copied().collect();
         for template in [&["BEGIN"], CREATE, &indexes, &["COMMIT", "BEGIN"], FILL, &["COMMIT"]].concat() {
@@ -118,7 +122,7 @@ impl<'a> Round<'a> {
 
     fn compare_tables(&mut self) {
         for table in TABLES {
-            assert!(self.pair.compare(&format!("SELECT * FROM {table}"), &self.history));
+            assert!(self.pair.compare(&format!("SELECT * FROM {table}"), &mut self.history));
         }
     }
 
@@ -144,12 +148,19 @@ fn transactions_agree_with_postgresql() {
     let mut commits = 0;
     for (seed, done) in (first..).zip((0..count).step_by(ROUND_TRANSACTIONS as usize)) {
         println!("seed {seed}: {done} transactions so far, {commits} committed");
-        pair.node = 0;
-        let mut round = Round::start(&mut pair, seed);
-        for _ in 0..ROUND_TRANSACTIONS.min(count - done) {
-            commits += u64::from(round.transaction());
-            round.rotate();
-            round.compare_tables();
+        for attempt in 1..=ATTEMPTS_MAX {
+            pair.node = 0;
+            let mut round = Round::start(&mut pair, seed, attempt < ATTEMPTS_MAX);
+            let mut committed = 0;
+            for _ in 0..ROUND_TRANSACTIONS.min(count - done) {
+                committed += u64::from(round.transaction());
+                round.rotate();
+                round.compare_tables();
+            }
+            if !round.history.is_abandoned {
+                commits += committed;
+                break;
+            }
         }
     }
     println!("{count} transactions agree, {commits} committed");

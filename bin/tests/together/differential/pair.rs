@@ -59,11 +59,15 @@ fn describe((outcome, message): &(Outcome, String), other: &Outcome) -> String {
 pub(super) struct History {
     seed: u64,
     statements: Vec<String>,
+    /// A serialization failure of TranDB abandons the round, and is no difference.
+    may_abandon: bool,
+    /// No further statement of the round is sent.
+    pub(super) is_abandoned: bool,
 }
 
 impl History {
-    pub(super) fn new(seed: u64) -> Self {
-        Self { seed, statements: Vec::new() }
+    pub(super) fn new(seed: u64, may_abandon: bool) -> Self {
+        Self { seed, statements: Vec::new(), may_abandon, is_abandoned: false }
     }
 
     pub(super) fn comment(&mut self, text: &str) {
@@ -92,7 +96,10 @@ impl Pair {
     ///
     /// # Panics
     /// With the history, if the outcomes differ.
-    pub(super) fn compare(&mut self, statement: &str, history: &History) -> bool {
+    pub(super) fn compare(&mut self, statement: &str, history: &mut History) -> bool {
+        if history.is_abandoned {
+            return true;
+        }
         let session = &mut self.sessions[self.node];
         let expected = execute(&mut self.reference, statement);
         // Only PostgreSQL refuses DDL on a table with pending deferred checks. Both transactions must fail all the same.
@@ -102,6 +109,16 @@ impl Pair {
         }
 
         let found = execute(session, statement);
+        // The automatic `ANALYZE` writes to the catalog at a time of its own choosing, which can fail a transaction with DDL.
+        if history.may_abandon && found.1.contains("could not serialize access") {
+            println!("seed {}: starting again after {}", history.seed, found.1);
+            for client in [session, &mut self.reference] {
+                client.batch_execute("ROLLBACK").expect("always succeeds");
+            }
+            history.is_abandoned = true;
+            return true;
+        }
+
         let agree = match (&expected.0, &found.0) {
             (Outcome::Failed(left), Outcome::Failed(right)) if is_row_error(left) => is_row_error(right),
             (left, right) => left == right,
