@@ -213,11 +213,11 @@ COPY shop.orders (id, customer, total, placed, state, doc, number, moods, raw, l
 
 -- Name: customers_id_seq; Type: SEQUENCE SET; Schema: public; Owner: -
 
-SELECT pg_catalog.setval('public.customers_id_seq', 32, true);
+SELECT pg_catalog.setval('public.customers_id_seq', 3, true);
 
 -- Name: numbered_n_seq; Type: SEQUENCE SET; Schema: public; Owner: -
 
-SELECT pg_catalog.setval('public.numbered_n_seq', 1310, true);
+SELECT pg_catalog.setval('public.numbered_n_seq', 1010, true);
 
 -- Name: tickets; Type: SEQUENCE SET; Schema: public; Owner: -
 
@@ -225,7 +225,7 @@ SELECT pg_catalog.setval('public.tickets', 495, true);
 
 -- Name: orders_id_seq; Type: SEQUENCE SET; Schema: shop; Owner: -
 
-SELECT pg_catalog.setval('shop.orders_id_seq', 32, true);
+SELECT pg_catalog.setval('shop.orders_id_seq', 2, true);
 
 -- Name: customers customers_email_key; Type: CONSTRAINT; Schema: public; Owner: -
 
