@@ -1,4 +1,4 @@
-//! What `pg_dump` goes by. Types that a script makes are known to its whole process, so this one has a process of its own.
+//! The catalog as `pg_dump` reads it.
 
 mod asked;
 mod memory;

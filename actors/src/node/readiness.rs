@@ -80,9 +80,13 @@ impl Placement {
 
     /// Whether the controller gives this node a vote in the group without waiting to see whether it stays.
     fn awaits_vote(&self, context: &NodeContext, id: PartitionId) -> bool {
-        let Some(members) = context.with_group(id, |group| group.membership().members()) else { return true };
+        let Some(membership) = context.with_group(id, |group| group.membership().clone()) else {
+            return true;
+        };
+        let members = membership.members();
         if members.voters.contains(&context.node) {
-            return false;
+            // During a joint change the old voters, the lost one among them, still need a majority of their own.
+            return membership.is_joint();
         }
 
         let up: BTreeSet<NodeId> =

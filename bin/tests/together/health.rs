@@ -118,7 +118,15 @@ fn a_node_that_replaces_a_lost_one_is_ready_only_when_it_votes() {
     node.wait_ready();
     let view = node.view();
     assert_eq!(view.nodes.iter().filter(|node| node.state != "removed").count(), 3, "{view:?}");
-    assert!(view.partitions.iter().all(|group| group.voters.contains(&view.answered_by)), "{view:?}");
+
+    // Without the new node's vote, no group would have a majority now.
+    cluster.nodes[0].kill9();
+    for key in 0..20 {
+        eventually("a write", || {
+            let answer = cluster.nodes[2].http_once("PUT", &format!("/keys/{key}"), &[], b"v");
+            if answer.status == 200 { Ok(()) } else { Err(answer.text()) }
+        });
+    }
 }
 
 #[test]

@@ -193,10 +193,11 @@ fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
     small.put("k1", "an overwrite adds no key").expect("is within the limit");
     light.put("k1", "shorter").expect("frees bytes");
     small.batch(Batch::new().put("k1", "nor does one in a batch")).expect("is within the limit");
-    let txn = small.begin().expect("begins");
-    let refused = txn.put("one more", "v").expect_err("nor is there room for a transaction");
+    // The transaction's node may learn the usage later than the node that refused the put.
+    let refused = eventually("no room for a transaction", || {
+        small.begin().expect("begins").put("one more", "v").err().ok_or("the put is buffered")
+    });
     assert!(refused.out_of_memory, "{refused}");
-    drop(txn);
     // Values go, and there is room again.
     for key in all(&small, "") {
         small.delete(key).expect("is deleted");

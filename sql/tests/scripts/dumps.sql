@@ -52,7 +52,6 @@ SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attreli
 SELECT adnum, pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid IN ('public.customers'::regclass, 'shop.orders'::regclass) ORDER BY 1;
 SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'shop.orders'::regclass ORDER BY contype;
 SELECT atttypid::regtype FROM pg_attribute WHERE attrelid = 'shop.orders'::regclass AND attnum > 2 ORDER BY attnum;
--- differs: nodes take several numbers at a time, so the last one that may have been given is greater.
 SELECT last_value, is_called FROM public.tickets;
 SET search_path TO shop;
 SELECT atttypid::regtype FROM pg_attribute WHERE attrelid = 'orders'::regclass AND attnum > 2 ORDER BY attnum;
