@@ -19,7 +19,8 @@ const TEXTS: [&str; 6] = [
 ];
 
 /// What a test does not run again: building, and nodes that stay until they are stopped.
-const NOT_RUN: [&str; 8] = [
+const NOT_RUN: [&str; 9] = [
+    ".ci/run ",
     "cargo ",
     "just ",
     "git ",

@@ -1,4 +1,4 @@
-//! A node that has lost touch with the system group's leader knows a keyspace that others have dropped and made again. It sends its
+//! A node whose router is stalled still knows a keyspace that others have dropped and created again. It sends its
 //! clients' writes with the number of the old one. Partitions refuse them: nothing is acknowledged that the new keyspace lacks
 //! (`old-map-taken`).
 
@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use trandb_client::{
     Client, Compression, Error, KeyKind, KeyspaceRequest, KeyspaceSettings, NewKeyspace, Placement,
 };
+use trandb_runtime::fault::{Happens, choose, take_back};
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -27,7 +28,10 @@ const SHOP: &str = "shop";
 /// Enough that each partition has some.
 const KEYS: usize = 24;
 
-/// How long a change of keyspaces may take while a node is cut off from another one.
+/// How long the router takes for one message: longer than the drop, the creation and the writes together.
+const STALL: Duration = Duration::from_secs(5);
+
+/// How long a change of keyspaces may take while a node does not confirm it.
 const CHANGED_MAX: Duration = Duration::from_secs(10);
 
 /// How long a write is waited for: some partitions cannot be reached by the node that is behind.
@@ -43,7 +47,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         let user = cluster.client(behind, plan.seed + 300 + round)?.with_keyspace(SHOP);
         change(&operator, make()).await?;
         user.put("before", "it knows the keyspace").await?;
-        cluster.part(system, behind);
+        let router = cluster.host(behind).member();
+        choose(router, "router", Happens::Slow(STALL));
         sleep(Duration::from_secs(1)).await;
         change(&operator, KeyspaceRequest::Drop { name: SHOP.to_owned() }).await?;
         change(&operator, make()).await?;
@@ -53,7 +58,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
                 return Err(format!("{key} was acknowledged in round {round}, and is not there").into());
             }
         }
-        cluster.heal_all();
+        take_back(router, "router", Happens::Slow(STALL));
+        sleep(STALL).await;
         liveness.whole("with the keyspace made anew").await?;
         change(&operator, KeyspaceRequest::Drop { name: SHOP.to_owned() }).await?;
     }
