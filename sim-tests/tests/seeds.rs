@@ -199,27 +199,13 @@ fn storms_find_a_keyspace_drop_that_ignores_intents() {
     assert!(code == Some(1) && report.contains("\nverdict    violated"), "{report}");
 }
 
-/// Only storms in which one node grows to several voters can find this fault, so the others are not run.
+/// Only storms in which one node grows to several voters can find this fault. The first seed is such a storm.
 #[test]
 #[cfg(debug_assertions)]
 fn storms_find_an_unsaved_commit_index() {
-    let grows = |&seed: &u64| {
-        let plan = trandb_sim::draw::storm(seed);
-        plan.founders() == 1 && plan.awaits_votes
-    };
-    let finds = |seed: u64| {
-        let (code, report) = exit_of(&[
-            "--seed",
-            &seed.to_string(),
-            "--workload",
-            "counter",
-            "--plant",
-            "commit-index-unsaved",
-        ]);
-        assert_ne!(code, Some(2), "{report}");
-        code == Some(1)
-    };
-    assert!((2..400).filter(grows).any(finds));
+    let flags = "--seeds 20..200 --jobs 1 --fail-fast --workload counter --plant commit-index-unsaved";
+    let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
+    assert!(code == Some(1) && report.contains("\nverdict    violated"), "{report}");
 }
 
 /// Searches seeds from `first` on until one violates an invariant with this fault planted. Any change of code changes what a seed does, so

@@ -45,7 +45,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// See the [module](self).
+/// The SQL sessions of a node.
 #[derive(Default)]
 pub struct Sessions {
     entries: Mutex<BTreeMap<i32, Arc<Entry>>>,
