@@ -238,9 +238,14 @@ fn dropping_truncating_and_deleting_free_the_memory_of_a_full_node() {
 
     for way_out in ["DELETE FROM big", "TRUNCATE spare; DROP TABLE big"] {
         run(&mut client, "CREATE TABLE IF NOT EXISTS big (v text); CREATE TABLE IF NOT EXISTS spare ()");
-        eventually("room for twenty statements", || {
-            (0..20).try_for_each(|_| succeeds(&mut client, &fill("big")))
-        });
+        // Each statement is retried by itself. Repeating all of them after one refusal would fill the node.
+        for number in 0..20 {
+            eventually(&format!("room for statement {number} before {way_out}"), || {
+                let allocated = || cluster.nodes[0].metric("trandb_memory_allocated_bytes", &[]);
+                succeeds(&mut client, &fill("big"))
+                    .map_err(|state| format!("{state}, {} bytes allocated", allocated()))
+            });
+        }
         eventually("a full node", || {
             while succeeds(&mut client, &fill("big")).is_ok() {}
             while succeeds(&mut client, "INSERT INTO big VALUES (repeat('x', 64000))").is_ok() {}
