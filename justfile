@@ -28,7 +28,7 @@ differential SEED="1" COUNT="10000" NODES="1":
 
 # One run of the simulation, or what else it can do
 simulate *ARGS:
-    cargo run --config .ci/simulation.toml --bin trandb-sim -- {{ARGS}}
+    cargo run --release --config .ci/simulation.toml --bin trandb-sim -- {{ARGS}}
 
 # The documentation, of private modules too
 doc *ARGS:

@@ -41,8 +41,6 @@ pub enum Planted {
     ResolveWrongTimestamp,
     /// A replica answers reads of the past that it has not come to.
     ReadAheadOfLog,
-    /// A leader that votes no more counts what its followers acknowledged as a lease.
-    LearnerLease,
     /// A new segment of the log is used before its name is durable.
     SegmentWithoutName,
     /// The storage engine's files are not synced when it commits.
@@ -92,6 +90,8 @@ pub enum Planted {
     LockWeakensChecks,
     /// A dropped keyspace's partitions are removed while other partitions still need their decisions.
     DropIgnoresIntents,
+    /// The oracle measures elapsed time with its wall clock, so timestamps leap when that clock is corrected.
+    WallClockElapsed,
 }
 
 /// All of them, by name.
@@ -111,7 +111,6 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("pass-intent", Planted::PassIntent),
     ("resolve-wrong-timestamp", Planted::ResolveWrongTimestamp),
     ("read-ahead-of-log", Planted::ReadAheadOfLog),
-    ("learner-lease", Planted::LearnerLease),
     ("segment-without-name", Planted::SegmentWithoutName),
     ("engine-without-sync", Planted::EngineWithoutSync),
     ("forget-in-flight", Planted::ForgetInFlight),
@@ -136,6 +135,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("commit-index-unsaved", Planted::CommitIndexUnsaved),
     ("lock-weakens-checks", Planted::LockWeakensChecks),
     ("drop-ignores-intents", Planted::DropIgnoresIntents),
+    ("wall-clock-elapsed", Planted::WallClockElapsed),
 ];
 
 #[cfg(debug_assertions)]

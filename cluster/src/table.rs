@@ -8,6 +8,7 @@ use crate::limits::KEYSPACE_BYTES_MAX;
 use crate::partition_map::PartitionMap;
 use crate::system::{DEFAULT_KEYSPACE, NodeInfo, SystemState};
 use crate::times::Lifetime;
+use crate::timestamp::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,6 +20,8 @@ pub struct RoutingTable {
     /// The nodes that should hold a replica of each partition, most preferred leader first.
     replicas: BTreeMap<PartitionId, Vec<NodeId>>,
     keyspaces: BTreeMap<String, KeyspaceId>,
+    /// Every keyspace, with the earliest timestamp at which it may be read.
+    readable_from: BTreeMap<KeyspaceId, Timestamp>,
     /// Of the keyspaces whose values end by themselves.
     lifetimes: BTreeMap<KeyspaceId, Lifetime>,
     /// Of the keyspaces that have limits.
@@ -32,11 +35,13 @@ pub struct RoutingTable {
 impl RoutingTable {
     /// The table of a state.
     pub fn from_state(state: &SystemState) -> Self {
+        let readable_from = |&id| (id, state.readable_from.get(&id).copied().unwrap_or_default());
         Self {
             epoch: state.epoch,
             map: state.partition_map(),
             replicas: state.partitions.iter().map(|(&id, info)| (id, info.replicas.clone())).collect(),
             keyspaces: state.keyspaces.clone(),
+            readable_from: state.keyspaces.values().map(readable_from).collect(),
             lifetimes: state.lifetimes().collect(),
             limits: state.limits().collect(),
             nodes: state.members().map(|(id, info)| (id, info.clone())).collect(),
@@ -92,6 +97,24 @@ impl RoutingTable {
             .get(name)
             .copied()
             .ok_or_else(|| Error::not_found(format!("there is no keyspace called {name}")))
+    }
+
+    /// Whether the keyspace exists.
+    pub fn has_keyspace(&self, keyspace: KeyspaceId) -> bool {
+        self.readable_from.contains_key(&keyspace)
+    }
+
+    /// Checks that a keyspace can answer for its name at a time in the past.
+    ///
+    /// # Errors
+    /// `invalid` if the name may have referred to a keyspace that was dropped since.
+    pub fn check_readable(&self, keyspace: KeyspaceId, at: Timestamp) -> Result<(), Error> {
+        match self.readable_from.get(&keyspace) {
+            Some(&from) if at < from => Err(Error::invalid(format!(
+                "the keyspace was created after {at}, and the history of dropped keyspaces is not kept; it can be read from {from} on"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// How long a value stays whose writer has said nothing of it; none: for ever.

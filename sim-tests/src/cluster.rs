@@ -104,6 +104,11 @@ impl Cluster {
         self.names.len()
     }
 
+    /// How many nodes have clients: the first ones.
+    pub fn clients(&self) -> usize {
+        self.clients
+    }
+
     /// Names of the hosts, by index.
     pub fn names(&self) -> &[String] {
         &self.names

@@ -108,7 +108,12 @@ fn settings(random: &mut StdRng) -> Vec<Settings> {
 
 fn workloads(random: &mut StdRng) -> Vec<usize> {
     // `register` reads most often from leaders, so a stale read shows there first.
-    let share = |place: usize| if WORKLOADS[place].name == "register" { 0.75 } else { 0.2 };
+    let share = |place: usize| match WORKLOADS[place].name {
+        "register" => 0.75,
+        // Its faults show only where a node fails within milliseconds of a commit.
+        "keyspaces" => 0.35,
+        _ => 0.2,
+    };
     loop {
         let drawn: Vec<usize> =
             (0..WORKLOADS.len()).filter(|&place| random.random_bool(share(place))).collect();

@@ -7,9 +7,8 @@ use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, Planted};
 
 /// The scenario that looks for a fault, where storms hardly ever come upon it.
-const SCENARIOS: [(Planted, &str); 19] = [
+const SCENARIOS: [(Planted, &str); 18] = [
     (Planted::VoteAfterRestart, "lenders"),
-    (Planted::LearnerLease, "demoted"),
     (Planted::ForgetInFlight, "forsaken"),
     (Planted::LeaseWhenGivenAway, "heir"),
     (Planted::LeadWithoutVote, "unseated"),

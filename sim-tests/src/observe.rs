@@ -10,6 +10,9 @@ use tracing::field::{Field, Visit};
 /// What a leader logs when it has changed the members of its group.
 pub const MEMBERSHIP_CHANGED: &str = "membership changed";
 
+/// What a leader logs when it is asked to transfer leadership.
+pub const TRANSFER_BEGINS: &str = "leadership transfer begins";
+
 /// Lines kept for a run that stands still.
 const LAST_LINES: usize = 20;
 
@@ -40,6 +43,11 @@ impl Observer {
     /// How often a group's voters differed from those of its previous membership change.
     pub fn voter_changes(&self) -> u64 {
         self.seen().voter_changes
+    }
+
+    /// Whether a leader has logged a membership change of this group, such as `p0`.
+    pub fn has_changed(&self, partition: &str) -> bool {
+        self.seen().voters.contains_key(partition)
     }
 
     /// All leaders that were seen of each group in each term.

@@ -28,11 +28,18 @@ struct Issuing {
     leading: Option<u64>,
     /// Leadership is being handed over.
     is_paused: bool,
+    /// For [`Planted::WallClockElapsed`]: the last reading of the wall clock, and the sum of its advances.
+    wall_ms: Option<(u64, u64)>,
 }
 
 impl Default for Timestamps {
     fn default() -> Self {
-        Self(Mutex::new(Issuing { core: Oracle::new(WINDOW_MS), leading: None, is_paused: false }))
+        Self(Mutex::new(Issuing {
+            core: Oracle::new(WINDOW_MS),
+            leading: None,
+            is_paused: false,
+            wall_ms: None,
+        }))
     }
 }
 
@@ -64,7 +71,9 @@ impl NodeContext {
         if issuing.is_paused {
             return Grant::NotLeader;
         }
-        let Some(time) = self.oracle_time(now).filter(|_| may_issue) else { return Grant::Wait };
+        let Some(time) = self.oracle_time(&mut issuing, now).filter(|_| may_issue) else {
+            return Grant::Wait;
+        };
 
         if issuing.leading.replace(term) != Some(term) {
             let reused = if is_planted(Planted::ReuseWindow) { REUSED_MS } else { 0 };
@@ -93,7 +102,7 @@ impl NodeContext {
         let from = if is_planted(Planted::ReuseWindow) { Timestamp(0) } else { from };
         let mut issuing = self.timestamps.lock();
         issuing.core.reservation_took(took.as_millis() as u64);
-        if let Some(time) = self.oracle_time(self.now()) {
+        if let Some(time) = self.oracle_time(&mut issuing, self.now()) {
             issuing.core.reserved(from, until, time);
         }
     }
@@ -111,14 +120,20 @@ impl NodeContext {
     }
 
     /// None until cluster time is known.
-    fn oracle_time(&self, now: Duration) -> Option<Time> {
+    fn oracle_time(&self, issuing: &mut Issuing, now: Duration) -> Option<Time> {
         let clock_ms = match () {
             // The clock would be ahead of most that was issued before.
             () if is_planted(Planted::ReuseWindow) => 0,
             () if is_planted(Planted::TrustOwnClock) => self.clock.now_ms(),
             () => self.cluster_clock.at(now)?,
         };
-        Some(Time { clock_ms, uptime_ms: now.as_millis() as u64 })
+        let mut uptime_ms = now.as_millis() as u64;
+        if is_planted(Planted::WallClockElapsed) {
+            let wall_ms = self.clock.now_ms();
+            uptime_ms = issuing.wall_ms.map_or(uptime_ms, |(last, sum)| sum + wall_ms.saturating_sub(last));
+            issuing.wall_ms = Some((wall_ms, uptime_ms));
+        }
+        Some(Time { clock_ms, uptime_ms })
     }
 }
 

@@ -40,6 +40,7 @@ impl Database {
                 let is_there = |system: &SystemState, id| system.keyspaces.values().any(|known| *known == id);
                 let id = self.change_keyspace(SystemCommand::MakeKeyspace(new), is_there, context).await?;
                 self.until_led(id, context).await?;
+                self.until_readable(id, context).await?;
                 Ok(KeyspaceResponse::Is(view(&self.context.system(), &name, id)))
             }
             KeyspaceRequest::Alter { name, settings } => {
@@ -114,6 +115,23 @@ impl Database {
             _ => Err(Error::unavailable(
                 "the keyspace is there, but not all of its partitions have a leader yet",
             )),
+        }
+    }
+
+    /// Waits until the versions of a new keyspace's first writes can be read. If its name was dropped just now, that takes up to one
+    /// timestamp window.
+    async fn until_readable(&self, id: KeyspaceId, context: &RequestContext) -> Result<(), Error> {
+        let Some(from) = self.context.system().readable_from.get(&id).copied() else { return Ok(()) };
+        loop {
+            let now = self.timestamp(context).await?;
+            if now >= from {
+                return Ok(());
+            }
+            let due = Instant::now() + Duration::from_millis(from.millis() - now.millis() + 1);
+            if due > context.deadline {
+                return Err(Error::unavailable("the keyspace exists, but is not ready yet"));
+            }
+            tokio::time::sleep_until(due).await;
         }
     }
 

@@ -57,6 +57,9 @@ impl Database {
         if at > now {
             return Err(Error::invalid(format!("{at} is in the future, it is {now} now")));
         }
+        if let Some(at) = scan.at {
+            self.check_readable(keyspace, at)?;
+        }
         self.scan_range(&range, limit, at, scan.keys_only, context).await.map_err(Error::of_chosen_past)
     }
 
@@ -163,7 +166,15 @@ impl Database {
         if latest > now {
             return Err(Error::invalid(format!("{latest} is in the future, it is {now} now")));
         }
-        Ok(())
+        ops.iter().try_for_each(|op| match op {
+            KeyOp::Get { key, at: Some(at) } => self.check_readable(key.keyspace(), *at),
+            _ => Ok(()),
+        })
+    }
+
+    /// See [`RoutingTable::check_readable`].
+    pub(super) fn check_readable(&self, keyspace: KeyspaceId, at: Timestamp) -> Result<(), Error> {
+        self.routes.borrow().table.check_readable(keyspace, at)
     }
 }
 

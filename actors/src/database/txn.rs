@@ -180,7 +180,7 @@ impl Database {
         let plan = plan.ok_or_else(no_map)?;
 
         // Once its own partitions are removed, the keys of a dropped keyspace map to shared ones, which know nothing of the drop.
-        if !used.take().into_iter().all(|used| routes.table.keyspaces().any(|(_, id)| id == used)) {
+        if !used.take().into_iter().all(|used| routes.table.has_keyspace(used)) {
             return Err(Error::conflict(Conflict::Dropped.to_string()));
         }
 

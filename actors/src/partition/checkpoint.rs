@@ -165,6 +165,10 @@ impl Partition {
 
     /// Lets entries of the log go up to that one.
     pub(super) fn purge(&mut self, upto: u64) {
+        // A state that replaces a damaged one may be older, and then needs the log.
+        if self.fetching.is_some() && !self.is_sound() {
+            return;
+        }
         let needed_from = self.loans.needed_from().unwrap_or(u64::MAX);
         let upto = upto.min(self.replica.purgeable().unwrap_or(0)).min(needed_from);
         let purged = self.core(|core| {

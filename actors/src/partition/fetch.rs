@@ -99,13 +99,14 @@ impl Partition {
         let Some(fetched) = &self.audit.rebuild.waiting else { return };
         let at = fetched.at.id;
         let (needs, applied, is_suspect) =
-            self.core(|core| (core.group().needs(at), core.group().applied(), core.is_suspect()));
+            self.core(|core| (core.group().needs(&fetched.at), core.group().applied(), core.is_suspect()));
         let leads_on = self.replica.journal.stored().term_at(at.index) == Some(at.term);
-        if !needs && is_suspect && at.index > applied.index {
+        let is_member = fetched.at.membership.contains(self.context.node);
+        if !needs && is_suspect && is_member && at.index > applied.index {
             return;
         }
         let fetched = self.audit.rebuild.waiting.take().expect("just seen");
-        if !(needs || is_suspect && leads_on) {
+        if !(needs || is_suspect && is_member && leads_on) {
             self.fetching = None;
             return;
         }
@@ -146,8 +147,8 @@ impl Partition {
         if was_suspect {
             self.is_right_again(from);
         }
-        self.request_turn();
-        Ok(())
+        // Until its next turn, the group reports the applied index of the old state.
+        self.turn()
     }
 }
 

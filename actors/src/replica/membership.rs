@@ -11,7 +11,6 @@ use tokio::time::Instant;
 use trandb_cluster::placement::{Members, is_overtaken};
 use trandb_cluster::raft::{Group, Membership};
 use trandb_cluster::{Epoch, NodeId, PartitionId};
-use trandb_runtime::fault::{Planted, is_planted};
 
 /// How long a new member may take to catch up before a membership change is given up (and tried again).
 const CATCH_UP_MAX: Duration = Duration::from_secs(60);
@@ -103,6 +102,7 @@ pub(crate) async fn hand_over(context: &NodeContext, id: PartitionId, to: NodeId
         // The partition would stand still until it has them.
         return Err(format!("{to} is {behind} entries behind"));
     }
+    tracing::debug!(partition = %id, %to, "leadership transfer begins");
     ask_group(
         context,
         id,
@@ -131,8 +131,7 @@ pub(crate) async fn reconfigure(
     wait_for_new(context, id, map, &voters).await?;
     let wanted = Members { voters: voters.clone(), learners: learners.clone() };
     let me = context.node;
-    // The fault was possible because this is not what was done.
-    if !voters.contains(&me) && !is_planted(Planted::LearnerLease) {
+    if !voters.contains(&me) {
         let voting = context.standing(id)?.membership.voters;
         let heirs: Vec<NodeId> = voting.intersection(&voters).copied().collect();
         if !heirs.is_empty() {

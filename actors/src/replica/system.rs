@@ -215,8 +215,11 @@ impl SystemMachine {
         let at = received.at.clone();
         {
             let mut applied = self.applied_now();
-            *applied = received;
-            self.publish(&applied);
+            // The log may have overtaken it since it was offered.
+            if at.id.index > applied.at.id.index {
+                *applied = received;
+                self.publish(&applied);
+            }
         }
         self.checkpoint().await?;
         Ok(at)

@@ -224,7 +224,7 @@ impl System {
 
     /// Takes the leader's state, once it is durable here.
     fn restore(&mut self, offer: &SnapshotOffer) {
-        if self.is_restoring || !self.group(|group| group.needs(offer.at.id)) {
+        if self.is_restoring || !self.group(|group| group.needs(&offer.at)) {
             return;
         }
         self.is_restoring = true;

@@ -3,6 +3,7 @@
 use crate::figures::Figures;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,6 +24,7 @@ const EXAMPLES: usize = 3;
 /// What one writer was told. Its keys are numbered from zero.
 #[derive(Default)]
 struct Told {
+    writer: usize,
     written: u64,
     /// Writes that were not acknowledged: they may be there or not.
     open: BTreeSet<u64>,
@@ -42,9 +44,14 @@ impl Writers {
     /// `clients` clients of their own connections. Each knows all of `addrs`; every other one asks the leaders
     /// directly, the rest all nodes in turn.
     pub(crate) fn start(runtime: &Runtime, addrs: &[String], clients: usize) -> Self {
+        Self::numbered(runtime, addrs, 0..clients)
+    }
+
+    /// The same for clients with these numbers, which are part of their keys.
+    pub(crate) fn numbered(runtime: &Runtime, addrs: &[String], numbers: Range<usize>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged = Arc::new(AtomicU64::new(0));
-        let tasks = (0..clients)
+        let tasks = numbers
             .map(|writer| {
                 let mut addrs = addrs.to_vec();
                 let first = writer % addrs.len();
@@ -80,7 +87,7 @@ impl Writers {
 }
 
 async fn write(client: Client, writer: usize, stop: Arc<AtomicBool>, acknowledged: Arc<AtomicU64>) -> Told {
-    let mut told = Told::default();
+    let mut told = Told { writer, ..Told::default() };
     while !stop.load(Ordering::Relaxed) {
         let number = told.written;
         told.written += 1;
@@ -153,8 +160,7 @@ impl Record {
         let readers: Vec<_> = self
             .told
             .iter()
-            .enumerate()
-            .map(|(writer, told)| {
+            .map(|told| {
                 let _within = runtime.enter();
                 let client = Client::builder()
                     .connections_per_node(1)
@@ -163,7 +169,7 @@ impl Record {
                     .expect("there are addresses");
                 let numbers: Vec<u64> =
                     (0..told.written).filter(|number| !told.open.contains(number)).collect();
-                runtime.spawn(read(client, writer, numbers))
+                runtime.spawn(read(client, told.writer, numbers))
             })
             .collect();
         let mut total = 0;

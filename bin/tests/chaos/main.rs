@@ -11,6 +11,8 @@
 //! | `TRANDB_CHAOS_SEED` | what random choices follow from | drawn, and printed |
 //! | `TRANDB_CHAOS_KILLS` | rounds of the kill loop | 20 |
 //! | `TRANDB_CHAOS_ROUNDS` | rounds with large values in the mix | 200 |
+//! | `TRANDB_CHAOS_GROWTH_ROUNDS` | rounds of growing, killing, restarting and shrinking | 50 |
+//! | `TRANDB_CHAOS_MISSED_MB` | megabytes written while each node of a rolling restart is down | 400 |
 //! | `TRANDB_CHAOS_CLIENTS` | clients that write at the same time | 64 |
 //! | `TRANDB_CHAOS_SECONDS` | how long measurements under steady load take | 20 |
 //! | `TRANDB_CHAOS_OVERWRITES` | how often one of 100,000 keys is overwritten | 10000000 |
@@ -38,6 +40,7 @@ mod cut;
 mod disk;
 mod engines;
 mod figures;
+mod growth;
 mod idle;
 mod kill_loop;
 mod kill_rounds;
@@ -48,6 +51,7 @@ mod probe;
 mod process;
 mod register;
 mod restart;
+mod rolling_restart;
 mod settings;
 mod stop;
 mod terminate;

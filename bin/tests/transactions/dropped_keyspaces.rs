@@ -94,6 +94,37 @@ fn a_snapshot_does_not_continue_in_a_keyspace_of_the_same_name() {
 }
 
 #[test]
+fn the_past_of_a_dropped_keyspace_is_refused_under_its_name() {
+    let mut cluster = Cluster::start(1, &[]);
+    let node = &mut cluster.nodes[0];
+    let load = |name: &str| {
+        create(node, name, &json!({}));
+        node.client().with_keyspace(name).put("a", "v").expect("is written").version
+    };
+    let old = load("prices");
+    drop_keyspace(node, "prices");
+    let new = load("prices");
+    load("unused");
+    node.kill9();
+    node.restart();
+
+    let statuses = |keyspace: &str, at: String| {
+        let txn = call(node, "POST", "/txn", &json!({"read_only": true, "at": at})).1["id"].clone();
+        let txn = txn.as_str().expect("is text");
+        [
+            format!("/keys/a?keyspace={keyspace}&at={at}"),
+            format!("/keys?keyspace={keyspace}&at={at}"),
+            format!("/txn/{txn}/keys/a?keyspace={keyspace}"),
+            format!("/txn/{txn}/keys?keyspace={keyspace}"),
+        ]
+        .map(|path| get(node, &path).0)
+    };
+    assert_eq!(statuses("prices", old.to_string()), [400; 4]);
+    assert_eq!(statuses("prices", new.to_string()), [200; 4]);
+    assert_eq!(statuses("unused", old.to_string()), [404, 200, 404, 200]);
+}
+
+#[test]
 fn a_keyspace_whose_only_replica_is_lost_can_be_dropped() {
     let mut cluster = Cluster::start(3, &["--partitions", "1"]);
     let own = create(&cluster.nodes[0], "cache", &json!({"replicas": 1}))["partitions"][0].clone();

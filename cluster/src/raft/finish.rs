@@ -134,6 +134,12 @@ impl Group {
         }
         self.raw.mut_store().applied = last;
         self.raw.advance_apply_to(last.index);
+        if self.leads() && !self.membership().contains(self.options.me) {
+            // Raft lets a removed leader continue, and panics when it next syncs or commits an entry.
+            self.give_up_without_vote();
+            let term = self.term();
+            self.raw.raft.become_follower(term, ::raft::INVALID_ID);
+        }
         if self.leads() {
             self.tell_commit.get_or_insert(now + TELL_COMMIT_AFTER);
         }

@@ -18,8 +18,7 @@ impl Group {
     /// lead, or has no vote of its own.
     pub fn heard_majority(&self, now: Duration) -> Option<Duration> {
         let membership = self.membership();
-        let votes = membership.votes(self.options.me) || is_planted(Planted::LearnerLease);
-        if !self.leads() || !votes {
+        if !self.leads() || !membership.votes(self.options.me) {
             return None;
         }
         let heard = |voters: &BTreeSet<NodeId>| {

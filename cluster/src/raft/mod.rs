@@ -189,7 +189,7 @@ impl Group {
             self.heard = Some(Heard { leader: from.0, term, at: now, stamp });
             self.election.heard(now, self.options.lease, self.options.spread);
             match offer {
-                Some(offer) if self.needs(offer.at.id) => self.offer = Some(*offer),
+                Some(offer) if self.needs(&offer.at) => self.offer = Some(*offer),
                 // It is offered again because the answer was lost. Without another one, the leader would send no entries any more.
                 Some(offer) => self.restore(&offer.at),
                 None => {}
@@ -224,7 +224,10 @@ impl Group {
     }
 
     fn propose_entry(&mut self, entry: ::raft::eraftpb::Entry) -> Result<LogId, RaftError> {
-        if !self.leads() {
+        // A sole voter is elected before its term is durable. After a crash it would reuse the term for other entries than its learners have.
+        let may_repeat_term =
+            self.synced_term < self.term() && self.is_alone() && !self.membership().is_single();
+        if !self.leads() || may_repeat_term {
             return Err(RaftError::NotLeader);
         }
         let mut message = Message::default();
@@ -283,7 +286,7 @@ impl Group {
             self.released.extend(unsynced.messages);
         }
         if self.unsynced.is_empty() {
-            self.synced_term = self.term();
+            self.synced_term = self.raw.store().vote.term;
         }
     }
 
@@ -297,10 +300,11 @@ impl Group {
         raft.leader_id = leader;
     }
 
-    /// Whether the state up to that entry is of use here: the log does not lead there.
-    pub fn needs(&self, id: LogId) -> bool {
-        let log = &self.raw.raft.raft_log;
-        id.index > log.committed && !log.match_term(id.index, id.term) && !self.leads()
+    /// Whether Raft would take this snapshot: the log does not lead there, and this replica is a member as of it.
+    pub fn needs(&self, at: &MembershipAt) -> bool {
+        let (log, id) = (&self.raw.raft.raft_log, at.id);
+        let is_ahead = id.index > log.committed && !log.match_term(id.index, id.term);
+        is_ahead && at.membership.contains(self.options.me) && !self.leads()
     }
 
     /// The link to a node broke.
@@ -396,7 +400,7 @@ impl Group {
     /// Has another replica lead where this one votes no more, and so has no lease. It is elected if it knows that it is to vote no
     /// more, but not that this is committed.
     fn give_up_without_vote(&mut self) {
-        let goes_on = is_planted(Planted::LeadWithoutVote) || is_planted(Planted::LearnerLease);
+        let goes_on = is_planted(Planted::LeadWithoutVote);
         let membership = self.membership();
         if goes_on || membership.is_joint() || membership.voters.contains(&self.options.me) {
             return;

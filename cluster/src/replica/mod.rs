@@ -456,7 +456,7 @@ impl<C: Caller> Replica<C> {
     /// Takes a received state that reaches further than the log leads, and is durable. One that is not needed comes back.
     #[must_use]
     pub fn install(&mut self, at: &MembershipAt, state: PartitionState) -> Option<PartitionState> {
-        if !self.group.needs(at.id) {
+        if !self.group.needs(at) {
             return Some(state);
         }
         self.state = state;

@@ -9,7 +9,7 @@ use super::apply::Refusal;
 use super::{DEFAULT_KEYSPACE, PARTITION_NUMBER_MAX, PartitionInfo, SystemState};
 use crate::ids::{Epoch, KeyspaceId, NodeId, PartitionId};
 use crate::key::{Token, after_prefix};
-use crate::keyspace::{KeyspaceSettings, NUMBER_MAX, NewKeyspace, Placement, check_name};
+use crate::keyspace::{KeyspaceSettings, NUMBER_MAX, NewKeyspace, Placement, SQL_PREFIX, check_name};
 use crate::limits::{KEYSPACES_MAX, PARTITIONS_MAX};
 use crate::partition_map::{PartitionMap, Territory};
 use crate::placement::{self, Seat};
@@ -106,6 +106,9 @@ impl SystemState {
         }
         self.add_partitions(territories);
         self.last_keyspace = number;
+        if let Some(from) = self.dropped_names.used_before(&name).filter(|_| may_be_reused(&name)) {
+            self.readable_from.insert(id, from);
+        }
         self.keyspaces.insert(name, id);
         self.epoch = epoch;
         Ok(id)
@@ -248,6 +251,10 @@ impl SystemState {
         }
         let id = self.keyspaces.remove(name).ok_or_else(|| format!("there is no keyspace called {name}"))?;
         self.dropped_keyspaces.insert(id);
+        self.readable_from.remove(&id);
+        if may_be_reused(name) && self.version() >= ClusterVersion::V2 {
+            self.dropped_names.insert(name, self.timestamp_window);
+        }
         self.epoch = epoch;
         Ok(id)
     }
@@ -263,6 +270,11 @@ impl SystemState {
             self.epoch = epoch;
         }
     }
+}
+
+/// SQL gives every table and index a new name, and its catalog knows when they existed.
+fn may_be_reused(name: &str) -> bool {
+    !name.starts_with(SQL_PREFIX)
 }
 
 /// The first keys of the partitions of a keyspace in order, but the first: those that are asked for, and where its prefixes begin and end.

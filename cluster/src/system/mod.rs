@@ -2,9 +2,11 @@
 
 mod admission;
 mod apply;
+mod dropped_names;
 mod keyspaces;
 
 pub use admission::{Admission, Guest, Invitation, Shown, TokenDigest};
+pub use dropped_names::DroppedNames;
 
 use crate::access::{Access, AccessCommand};
 use crate::ids::{ClusterId, Epoch, InstanceId, KeyspaceId, NodeId, PartitionId};
@@ -104,6 +106,12 @@ pub struct SystemState {
     /// Transactions that began before this may have been decided in a partition that was removed since, together with their outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcomes_lost_before: Option<Timestamp>,
+    /// Recorded from cluster version 2 on.
+    #[serde(default, skip_serializing_if = "DroppedNames::is_empty")]
+    pub dropped_names: DroppedNames,
+    /// For each keyspace that reuses a name, the earliest timestamp at which it may be read.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub readable_from: BTreeMap<KeyspaceId, Timestamp>,
     /// See [`SystemState::version`].
     #[serde(default, skip_serializing_if = "ClusterVersion::is_first")]
     pub active_version: ClusterVersion,

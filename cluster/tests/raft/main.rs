@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod contract;
 mod node;
 mod replica;
 mod schedules;

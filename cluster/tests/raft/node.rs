@@ -165,7 +165,7 @@ impl Node {
 
     /// Takes another replica's state in place of its own.
     pub(crate) fn install(&mut self, state: State) -> bool {
-        let Some(group) = self.group.as_mut().filter(|group| group.needs(state.at.id)) else { return false };
+        let Some(group) = self.group.as_mut().filter(|group| group.needs(&state.at)) else { return false };
         self.checkpoint = state.clone();
         self.state = state;
         let leader = group.leader();

@@ -142,6 +142,19 @@ impl World {
         group.change_members(&members).unwrap();
     }
 
+    /// Has the leader leave the group while it takes writes, as one does that was elected during a joint change.
+    pub(crate) fn remove_busy_leader(&mut self) {
+        let leader = self.leader();
+        let group = self.nodes.get_mut(&leader).unwrap().group.as_mut().unwrap();
+        let mut members = group.membership().members();
+        members.voters.remove(&leader);
+        group.change_members(&members).unwrap();
+        for _ in 0..1_000 {
+            let _ = self.nodes.get_mut(&leader).unwrap().group.as_mut().unwrap().propose(vec![1].into());
+            self.step();
+        }
+    }
+
     /// Only the leader and one follower are left. The follower takes the leader's state, and its answer is lost.
     pub(crate) fn lose_answer_to_snapshot(&mut self) {
         let leader = self.leader();

@@ -1,7 +1,8 @@
 //! No two writes share a version, and one that began after another was acknowledged has a higher one: on any two
-//! keys, whoever led the system group, and however wrong its clock was.
+//! keys, whoever led the system group, and however wrong its clock was. While most clocks are right, no version is far ahead of them.
 
 use super::Evidence;
+use crate::clock;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_client::Timestamp;
@@ -9,8 +10,26 @@ use trandb_client::Timestamp;
 /// An acknowledged write: its key, version, beginning and end.
 type Write<'a> = (&'a str, Timestamp, Duration, Duration);
 
+/// How far a version may be ahead of the latest correct clock, beyond the plan's own error.
+const LEAD_MAX: Duration = Duration::from_secs(1);
+
 pub(super) fn violations(evidence: &Evidence<'_>) -> Vec<String> {
-    check(&evidence.history.written().collect::<Vec<_>>())
+    let writes: Vec<Write<'_>> = evidence.history.written().collect();
+    let mut violations = check(&writes);
+    if let Some(error) = clock::error_max(evidence.plan) {
+        let ahead_ms = evidence.plan.clocks_ms.iter().copied().max().unwrap_or_default();
+        let begin = Duration::from_millis(clock::BEGIN_MS.saturating_add_signed(ahead_ms));
+        violations.extend(leap(&writes, begin + error + LEAD_MAX));
+    }
+    violations
+}
+
+/// The first write whose version is later than `begin` plus the simulated time of its end.
+fn leap(writes: &[Write<'_>], begin: Duration) -> Option<String> {
+    writes.iter().find_map(|write @ &(_, version, _, ended)| {
+        let lead = Duration::from_millis(version.millis()).checked_sub(begin + ended)?;
+        Some(format!("{write:?} has a version that is {lead:?} too far ahead of the clocks"))
+    })
 }
 
 fn check(writes: &[Write<'_>]) -> Vec<String> {
@@ -47,6 +66,14 @@ mod tests {
 
     fn write(key: &'static str, version: u64, began: u64, ended: u64) -> Write<'static> {
         (key, Timestamp(version), Duration::from_millis(began), Duration::from_millis(ended))
+    }
+
+    #[test]
+    fn a_version_from_the_future_is_found() {
+        let at = |ms| write("a", Timestamp::from_millis(ms).0, 0, 5);
+        let begin = Duration::from_secs(1);
+        assert_eq!(leap(&[at(1_004)], begin), None);
+        assert!(leap(&[at(1_004), at(1_006)], begin).is_some());
     }
 
     #[test]

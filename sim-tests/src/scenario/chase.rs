@@ -43,11 +43,13 @@ fn plan(seed: u64) -> Plan {
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
-    let liveness = Liveness::new(&cluster, &plan, board)?;
+    let liveness = Liveness::new(&cluster, &plan, board.clone())?;
     let mut random = StdRng::seed_from_u64(!plan.seed);
     liveness.whole("after forming").await?;
     for _ in 0..ROUNDS {
         let first = random.random_range(0..NODES);
+        // Clients need timestamps, and each reservation of them stores the system group's commit index.
+        board.rest(true);
         cluster.crash(first).await;
         cluster.host(first).move_peer_door();
         cluster.bounce(first).await;
@@ -62,6 +64,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         for node in others {
             cluster.bounce(node).await;
         }
+        board.rest(false);
         liveness.whole("after all have moved").await?;
     }
     liveness.ends_well().await

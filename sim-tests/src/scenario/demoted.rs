@@ -1,12 +1,6 @@
-//! Seven nodes found a cluster in which five vote, so that some group's leader is soon one that votes no more.
+//! Seven nodes found a cluster in which five vote, so that some group's leader is soon to lose its vote.
 //!
-//! Two bugs were found so, by storms of this shape. A system leader that had been made a learner counted its last
-//! acknowledged heartbeats as a lease, and issued timestamps beside its successor: a write got a lower version than one
-//! acknowledged before it, and scans missed what had been written (to be had back by planting `learner-lease`). And one
-//! whose Raft refused proposals asked itself for another window of timestamps at once, without end, and did nothing else.
-//!
-//! Leaders hand over by now before they lose their vote, which the planted fault leaves out: one that goes on as a learner leads
-//! without a lease, and nobody stands for election.
+//! It must transfer leadership first, and must not issue timestamps beside its successor.
 
 use super::{Scenario, Script, storm};
 use crate::draw;

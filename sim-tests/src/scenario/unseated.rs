@@ -1,22 +1,22 @@
-//! Of seven nodes that found a cluster two soon vote no more; before a checkpoint says so, all lose their power at once.
+//! Seven nodes found a cluster, and all lose their power while two of them leave the system group's voters.
 //!
-//! A node that restarts knows from its log who votes, but not how much of that is committed, and what it took over before said
-//! that it votes itself: Raft lets it stand, and it may be elected. It has no lease, for it has no vote, so that nobody got a
-//! timestamp, and nobody else stood, since there was a leader. Storm 8720 of ten thousand found it. To be had back by
-//! planting `lead-without-vote`.
+//! A node whose log holds that change without knowing it committed can be elected. It then has no vote and so no lease, and must
+//! transfer its leadership: otherwise nobody gets a timestamp, and nobody else stands for election (`lead-without-vote`).
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::liveness::Liveness;
 use crate::plan::{NODES_MAX as NODES, Plan};
 use crate::workload::{Board, places};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "unseated",
-    about: "seven nodes of which five vote lose their power as soon as it is so",
+    about: "seven nodes of which five vote lose their power during that change",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
@@ -24,8 +24,14 @@ pub(super) const SCENARIO: Scenario = Scenario {
 /// Between two looks at who votes.
 const LOOK: Duration = Duration::from_millis(20);
 
+/// A joint membership ends with the leader's next heartbeat, at most this long after it began.
+const JOINT_MAX: Duration = Duration::from_millis(270);
+
+/// How long the old leader stays down. It alone may know that the change is committed.
+const LEADER_DOWN: Duration = Duration::from_secs(3);
+
 /// How much earlier those come back that vote no more.
-const LEAD: Duration = Duration::from_millis(100);
+const LEAD: Duration = Duration::from_millis(400);
 
 /// Nodes that go on voting in the system group: the first ones.
 const VOTERS: usize = 5;
@@ -35,19 +41,22 @@ fn plan(seed: u64) -> Plan {
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
-    let liveness = Liveness::new(&cluster, &plan, board)?;
-    while cluster.groups().await.is_none_or(|groups| groups[0].replicas.len() != VOTERS) {
+    let liveness = Liveness::new(&cluster, &plan, board.clone())?;
+    while !board.observer.has_changed("p0") {
         sleep(LOOK).await;
     }
-    for node in 0..NODES {
-        cluster.crash(node).await;
+    let delay = StdRng::seed_from_u64(!plan.seed).random_range(Duration::ZERO..JOINT_MAX);
+    let (leader, ()) = futures_util::join!(cluster.leader_of(0), sleep(delay));
+    futures_util::future::join_all((0..NODES).map(|node| cluster.crash(node))).await;
+
+    for (nodes, pause) in [(VOTERS..NODES, LEAD), (0..VOTERS, LEADER_DOWN)] {
+        for node in nodes.filter(|&node| Some(node) != leader) {
+            cluster.bounce(node).await;
+        }
+        sleep(pause).await;
     }
-    for node in VOTERS..NODES {
-        cluster.bounce(node).await;
-    }
-    sleep(LEAD).await;
-    for node in 0..VOTERS {
-        cluster.bounce(node).await;
+    if let Some(leader) = leader {
+        cluster.bounce(leader).await;
     }
     liveness.whole("with power again").await?;
     liveness.ends_well().await

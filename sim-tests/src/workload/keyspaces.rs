@@ -2,12 +2,14 @@
 //!
 //! Each client has a chain of them. It creates the next one, commits transactions that write to both, and drops the older one, in which
 //! those transactions were decided. The newer one must keep the writes, their outcome must stay true, and a reused name must start empty.
+//! In half of the rounds more transactions commit during the drop.
 
 use super::{Board, Kind, Work, Workload};
 use crate::cluster::Cluster;
 use crate::history::History;
-use rand::RngExt;
+use futures_util::future::join_all;
 use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -27,6 +29,12 @@ pub(super) const KIND: Kind = Kind {
 /// The most transactions between two drops.
 const TRANSACTIONS_MAX: u32 = 12;
 
+/// The most clients that commit during a drop.
+const RACERS_MAX: usize = 6;
+
+/// Such a client stops after this many transactions, so that the keys fit in one page.
+const RACED_MAX: u32 = 10;
+
 struct Keyspaces {
     board: Board,
     /// How many names have been used.
@@ -45,21 +53,32 @@ struct Keyspace {
 struct Writes {
     /// The acknowledged ones, by the key that they wrote.
     committed: BTreeMap<String, TxnId>,
-    /// The key of one with an unknown outcome.
-    unknown: Option<String>,
+    /// The keys of those with an unknown outcome.
+    unknown: BTreeSet<String>,
 }
 
 impl Workload for Keyspaces {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             // Creating a keyspace waits for an election, which takes longer than most plans' clients wait.
-            let operator = cluster.client(node, random.random())?;
+            // The operator uses another node, so that a drop goes on while the transactions' coordinator is down.
+            let operator = cluster.client((node + 1) % cluster.clients(), random.random())?;
             let user = cluster.user(node, random.random()).await?;
             let (mut older, mut free_name) = (self.create(&operator, None).await?, None);
             while self.board.goes_on(&mut random).await {
                 let newer = self.create(&operator, free_name).await?;
-                let writes = self.write(&user, [&older.name, &newer.name], &mut random).await;
-                free_name = self.remove(&operator, older).await?;
+                let names = [older.name.clone(), newer.name.clone()];
+                let count = random.random_range(1..=TRANSACTIONS_MAX);
+                let mut writes = write(&user, &names, count, random.random()).await;
+
+                let racers = if random.random_bool(0.5) { random.random_range(1..=RACERS_MAX) } else { 0 };
+                let racers = join_all((0..racers).map(|_| write(&user, &names, RACED_MAX, random.random())));
+                let (removed, raced) = futures_util::join!(self.remove(&operator, older), racers);
+                free_name = removed?;
+                for Writes { committed, unknown } in raced {
+                    writes.committed.extend(committed);
+                    writes.unknown.extend(unknown);
+                }
                 self.check(&operator, &newer.name, writes).await?;
                 tracing::debug!("a keyspace was dropped beside another");
                 older = newer;
@@ -115,42 +134,13 @@ impl Keyspaces {
         Ok((is_reusable && is_answered && attempts == 1).then_some(name))
     }
 
-    /// Commits some transactions that write to both keyspaces. Stops at the first failure, so that the drop meets the same fault.
-    async fn write(&self, user: &Client, names: [&str; 2], random: &mut StdRng) -> Writes {
-        let mut writes = Writes::default();
-        for _ in 0..random.random_range(1..=TRANSACTIONS_MAX) {
-            // A second write of a key would resolve the intent that the first one may have left.
-            let key = format!("{:x}", random.random::<u64>());
-            let prepare = async {
-                let txn = user.begin().await?;
-                for name in names {
-                    txn.with_keyspace(name).put(&key, "written").await?;
-                }
-                Ok::<_, Error>(txn)
-            };
-            let Ok(txn) = prepare.await else { break };
-            let id = txn.id();
-            match txn.commit().await {
-                Ok(_) => drop(writes.committed.insert(key, id)),
-                Err(error) => {
-                    let is_unknown = matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal);
-                    writes.unknown = is_unknown.then_some(key);
-                    break;
-                }
-            }
-            tokio::time::sleep(Duration::from_millis(random.random_range(0..30))).await;
-        }
-        writes
-    }
-
     /// Checks the remaining keyspace after the other one was dropped.
     async fn check(&self, operator: &Client, name: &str, writes: Writes) -> Result<(), String> {
         let found = self.keys(operator, name).await?;
         if let Some(key) = writes.committed.keys().find(|&key| !found.contains(key)) {
             return Err(format!("keyspace {name} lacks the committed key {key} after a drop"));
         }
-        let is_explained =
-            |key: &String| writes.committed.contains_key(key) || writes.unknown.as_ref() == Some(key);
+        let is_explained = |key: &String| writes.committed.contains_key(key) || writes.unknown.contains(key);
         if let Some(key) = found.iter().find(|key| !is_explained(key)) {
             return Err(format!("keyspace {name} holds {key}, whose transaction failed"));
         }
@@ -170,4 +160,33 @@ impl Keyspaces {
         let page = page.map_err(|error| format!("keyspace {name} stays unreadable: {error}"))?;
         Ok(page.entries.iter().map(|entry| String::from_utf8_lossy(&entry.key).into_owned()).collect())
     }
+}
+
+/// Commits `count` transactions that write to both keyspaces. Stops at the first failure, so that the drop meets the same fault.
+async fn write(user: &Client, names: &[String; 2], count: u32, seed: u64) -> Writes {
+    let (mut writes, mut random) = (Writes::default(), StdRng::seed_from_u64(seed));
+    for _ in 0..count {
+        tokio::time::sleep(Duration::from_millis(random.random_range(0..30))).await;
+        // A second write of a key would resolve the intent that the first one may have left.
+        let key = format!("{:x}", random.random::<u64>());
+        let prepare = async {
+            let txn = user.begin().await?;
+            for name in names {
+                txn.with_keyspace(name).put(&key, "written").await?;
+            }
+            Ok::<_, Error>(txn)
+        };
+        let Ok(txn) = prepare.await else { break };
+        let id = txn.id();
+        match txn.commit().await {
+            Ok(_) => drop(writes.committed.insert(key, id)),
+            Err(error) => {
+                if matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal) {
+                    writes.unknown.insert(key);
+                }
+                break;
+            }
+        }
+    }
+    writes
 }

@@ -57,12 +57,14 @@ pub(super) struct SnapshotKeyspaces {
     at_begin: Option<Arc<RoutingTable>>,
     /// Keyspaces that were created since, as they were first resolved.
     later: BTreeMap<String, KeyspaceId>,
+    /// The snapshot, if the client chose one in the past.
+    past: Option<Timestamp>,
 }
 
 impl SnapshotKeyspaces {
     pub(super) fn new(database: &Database, core: &Coordinator) -> Self {
         let at_begin = (!core.wants_own_snapshots()).then(|| database.routes.borrow().table.clone());
-        Self { at_begin, later: BTreeMap::new() }
+        Self { at_begin, later: BTreeMap::new(), past: core.reads_chosen_past().then(|| core.read_at()) }
     }
 
     fn check(&mut self, name: &str, current: KeyspaceId) -> Result<(), Error> {
@@ -102,6 +104,9 @@ impl Storage for ClusterStorage<'_> {
         let current = self.database.keyspace(name)?;
         if let Some(name) = name {
             self.keyspaces.check(name, current).inspect_err(|error| count_conflict("dropped", error))?;
+        }
+        if let Some(at) = self.keyspaces.past {
+            self.database.check_readable(current, at)?;
         }
         Ok(current)
     }
