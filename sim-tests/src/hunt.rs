@@ -10,7 +10,7 @@ use trandb_runtime::fault::{PLANTED, Planted};
 const SCENARIOS: [(Planted, &str); 18] = [
     (Planted::VoteAfterRestart, "lenders"),
     (Planted::ForgetInFlight, "forsaken"),
-    (Planted::LeaseWhenGivenAway, "heir"),
+    (Planted::LeaseWhenGivenAway, "transfer"),
     (Planted::LeadWithoutVote, "unseated"),
     (Planted::PeersForgotten, "newcomers"),
     (Planted::MovingForgotten, "newcomers"),

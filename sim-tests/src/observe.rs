@@ -11,7 +11,7 @@ use tracing::field::{Field, Visit};
 pub const MEMBERSHIP_CHANGED: &str = "membership changed";
 
 /// What a leader logs when it is asked to transfer leadership.
-pub const TRANSFER_BEGINS: &str = "leadership transfer begins";
+const TRANSFER_BEGINS: &str = "leadership transfer begins";
 
 /// Lines kept for a run that stands still.
 const LAST_LINES: usize = 20;
@@ -31,6 +31,8 @@ struct Seen {
     /// The voters of each group, as its leader last logged them.
     voters: BTreeMap<String, String>,
     voter_changes: u64,
+    /// The number of the group whose leadership transfer began last.
+    transfer: Option<usize>,
     last: VecDeque<String>,
 }
 
@@ -48,6 +50,11 @@ impl Observer {
     /// Whether a leader has logged a membership change of this group, such as `p0`.
     pub fn has_changed(&self, partition: &str) -> bool {
         self.seen().voters.contains_key(partition)
+    }
+
+    /// The number of a group whose leadership transfer has begun since the last call.
+    pub fn take_transfer(&self) -> Option<usize> {
+        self.seen().transfer.take()
     }
 
     /// All leaders that were seen of each group in each term.
@@ -83,6 +90,9 @@ impl Observer {
             && seen.voters.insert(partition, voters.clone()).is_some_and(|before| before != voters)
         {
             seen.voter_changes += 1;
+        }
+        if fields.message == TRANSFER_BEGINS {
+            seen.transfer = fields.get("partition").and_then(|id| id.strip_prefix('p')?.parse().ok());
         }
         if seen.last.len() >= LAST_LINES {
             seen.last.pop_front();

@@ -137,6 +137,7 @@ fn named_scenarios_hold() {
         "orphans",
         "reborn",
         "heir",
+        "transfer",
         "lenders",
         "unseated",
         "newcomers",
@@ -178,6 +179,8 @@ fn named_scenarios_find_their_bugs() {
     ] {
         find(planted, 1);
     }
+    find("lead-without-vote", 5);
+    find("log-overlooked", 3);
     find("peers-forgotten", 5);
     find("moving-forgotten", 10);
 }

@@ -1,6 +1,6 @@
 //! What statements cost that the sessions of this node have run. Clients read it in `pg_stat_statements`.
 //!
-//! Statements that differ only in their constants count as one, so no values are kept.
+//! Statements that differ only in their constants count as one, so no values are kept. Each user's runs are counted separately.
 
 use crate::catalog::ObjectId;
 use std::collections::{BTreeMap, HashMap};
@@ -60,7 +60,18 @@ impl Cost {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub struct Statements(Mutex<HashMap<u64, (Arc<str>, Cost)>>);
+pub struct Statements(Mutex<HashMap<u64, Counted>>);
+
+/// One user's runs of one statement.
+#[derive(Debug, Clone)]
+pub struct Counted {
+    /// The statement without its constants.
+    pub text: Arc<str>,
+    /// The user.
+    pub user: Arc<str>,
+    /// The cost so far.
+    pub cost: Cost,
+}
 
 /// The indexes that this node is building, each with its table and the number of rows that are done.
 #[derive(Debug, Default)]
@@ -81,29 +92,32 @@ pub struct Text {
 }
 
 impl Statements {
-    fn all(&self) -> MutexGuard<'_, HashMap<u64, (Arc<str>, Cost)>> {
+    fn all(&self) -> MutexGuard<'_, HashMap<u64, Counted>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts a run.
-    pub fn count(&self, text: &Text, cost: Cost) {
+    pub fn count(&self, text: &Text, user: &str, cost: Cost) {
+        let mut hasher = DefaultHasher::new();
+        (text.hash, user).hash(&mut hasher);
+        let key = hasher.finish();
         let mut all = self.all();
-        if let Some((_, known)) = all.get_mut(&text.hash) {
-            return known.add(cost);
+        if let Some(known) = all.get_mut(&key) {
+            return known.cost.add(cost);
         }
         if all.len() >= STATEMENTS_MAX {
-            let mut calls: Vec<u64> = all.values().map(|(_, cost)| cost.calls).collect();
+            let mut calls: Vec<u64> = all.values().map(|known| known.cost.calls).collect();
             let (_, middle, _) = calls.select_nth_unstable(STATEMENTS_MAX / 2);
             let few = *middle;
-            all.retain(|_, (_, cost)| cost.calls > few);
+            all.retain(|_, known| known.cost.calls > few);
         }
-        all.insert(text.hash, (text.text.clone(), cost));
+        all.insert(key, Counted { text: text.text.clone(), user: user.into(), cost });
     }
 
     /// All that are known, by their texts.
-    pub fn list(&self) -> Vec<(Arc<str>, Cost)> {
+    pub fn list(&self) -> Vec<Counted> {
         let mut all: Vec<_> = self.all().values().cloned().collect();
-        all.sort_by(|(left, _), (right, _)| left.cmp(right));
+        all.sort_by(|left, right| (&left.text, &left.user).cmp(&(&right.text, &right.user)));
         all
     }
 
@@ -148,13 +162,13 @@ mod tests {
         let statements = Statements::default();
         let cost = Cost::of_run(Duration::from_millis(2), 1, Some(3));
         let often = without_constants("often");
-        (0..10).for_each(|_| statements.count(&often, cost));
+        (0..10).for_each(|_| statements.count(&often, "ada", cost));
         for number in 0..3 * STATEMENTS_MAX {
-            statements.count(&without_constants(&format!("t{number}")), cost);
+            statements.count(&without_constants(&format!("t{number}")), "ada", cost);
         }
         let all = statements.list();
         assert!(all.len() <= STATEMENTS_MAX);
-        let (_, kept) = all.iter().find(|(text, _)| *text == often.text).expect("is kept");
+        let kept = all.iter().find(|known| known.text == often.text).expect("is kept").cost;
         assert_eq!((kept.calls, kept.rows, kept.total), (10, 30, Duration::from_millis(20)));
     }
 }

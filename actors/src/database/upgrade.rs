@@ -76,6 +76,8 @@ impl Database {
             Ok(Err(why)) => why,
             Err(error) => error.to_string(),
         };
-        Err(Error::unavailable(format!("the upgrade is not finalized: {node} did not confirm: {why}")))
+        Err(Error::unavailable(format!(
+            "the upgrade is not finalized: {node} did not confirm: {why}. Finalize again; other nodes may already refuse the previous release"
+        )))
     }
 }

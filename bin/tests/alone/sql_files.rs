@@ -1,6 +1,6 @@
 //! `trandb sql` with files and pipes, and the file formats of `COPY`.
 
-use crate::harness::{Cluster, program};
+use crate::harness::{Cluster, program, trandb};
 use std::io::{Seek, Write};
 
 struct Database(Cluster);
@@ -45,6 +45,14 @@ fn failed((code, _, messages): (i32, String, String), expected: &str) {
 }
 
 #[test]
+fn sql_does_not_guess_between_two_clusters() {
+    let (one, other) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
+    let addrs = format!("{},{}", one.addrs(), other.addrs());
+    let (sql, get) = (trandb(&addrs, &["sql", "-c", "SELECT 1"]), trandb(&addrs, &["get", "k"]));
+    assert!(sql.0 == get.0 && sql.0 != 0 && sql.2.contains("cluster"), "{sql:?}, {get:?}");
+}
+
+#[test]
 fn a_file_may_have_a_byte_order_mark_and_the_rows_of_a_copy() {
     let database = Database::start();
     assert_eq!(succeeded(database.file("\u{feff}SELECT 1 AS n;\n", &[])), "n\n1\n");
@@ -61,7 +69,10 @@ fn a_file_may_have_a_byte_order_mark_and_the_rows_of_a_copy() {
     assert_eq!(succeeded(copied), "1\tit's; fine\n2\t\\N\n");
     failed(database.run(&["-c", "SELECT * FROM t"], b""), "42P01");
 
-    succeeded(database.file("CREATE TABLE piped (i int);\nCOPY piped FROM STDIN;\n", &[]));
+    succeeded(database.file("CREATE TABLE piped (i int);\nCOPY piped FROM STDIN;\n\\.", &[]));
+    for truncated in ["", "1\n", "1\n2"] {
+        failed(database.file(format!("COPY piped FROM STDIN;\n{truncated}"), &[]), "truncated");
+    }
     assert_eq!(database.query("SELECT count(*) FROM piped"), "count\n0\n");
     let row = database.query("SELECT NULL AS a, '-' AS b, '=1+1' AS c, '' AS d, -1 AS e");
     assert_eq!(row, "a,b,c,d,e\n,-,'=1+1,\"\",-1\n");

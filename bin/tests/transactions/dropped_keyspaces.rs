@@ -99,7 +99,8 @@ fn the_past_of_a_dropped_keyspace_is_refused_under_its_name() {
     let node = &mut cluster.nodes[0];
     let load = |name: &str| {
         create(node, name, &json!({}));
-        node.client().with_keyspace(name).put("a", "v").expect("is written").version
+        let written = node.http("PUT", &format!("/keys/a?keyspace={name}"), &[], b"v");
+        written.header("etag").trim_matches('"').to_owned()
     };
     let old = load("prices");
     drop_keyspace(node, "prices");
@@ -108,7 +109,7 @@ fn the_past_of_a_dropped_keyspace_is_refused_under_its_name() {
     node.kill9();
     node.restart();
 
-    let statuses = |keyspace: &str, at: String| {
+    let statuses = |keyspace: &str, at: &str| {
         let txn = call(node, "POST", "/txn", &json!({"read_only": true, "at": at})).1["id"].clone();
         let txn = txn.as_str().expect("is text");
         [
@@ -119,9 +120,9 @@ fn the_past_of_a_dropped_keyspace_is_refused_under_its_name() {
         ]
         .map(|path| get(node, &path).0)
     };
-    assert_eq!(statuses("prices", old.to_string()), [400; 4]);
-    assert_eq!(statuses("prices", new.to_string()), [200; 4]);
-    assert_eq!(statuses("unused", old.to_string()), [404, 200, 404, 200]);
+    assert_eq!(statuses("prices", &old), [400; 4]);
+    assert_eq!(statuses("prices", &new), [200; 4]);
+    assert_eq!(statuses("unused", &old), [404, 200, 404, 200]);
 }
 
 #[test]

@@ -1,17 +1,16 @@
-//! A leader's disk fills up, so it transfers its leadership. In half of the rounds it then hears nothing more.
+//! The disk of a node that leads fills up; it hands over, and is the last to know.
 //!
-//! The successor waits for no lease, so the old leader must give up its own when the transfer begins (`lease-when-given-away`).
+//! Storms found so, as soon as their disks took time, that a leader whose log waited for room counted its lease on when another
+//! one led already: Raft cannot note the new term without room, and who is told of a transfer waits for no lease. Its timestamps
+//! were below what had been acknowledged, so that transactions and scans did not see it.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::liveness::Liveness;
-use crate::observe::TRANSFER_BEGINS;
 use crate::plan::Plan;
 use crate::workload::{Board, places};
-use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 use trandb_runtime::disk::Full;
 
 /// The scenario.
@@ -47,8 +46,7 @@ fn plan(seed: u64) -> Plan {
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
-    let liveness = Liveness::new(&cluster, &plan, board.clone())?;
-    let mut random = StdRng::seed_from_u64(!plan.seed);
+    let liveness = Liveness::new(&cluster, &plan, board)?;
     liveness.whole("after forming").await?;
     for round in 0..ROUNDS {
         sleep(CALM).await;
@@ -56,18 +54,8 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         let group = if round % 2 == 0 { 0 } else { round };
         let Some(leader) = cluster.leader_of(group).await else { continue };
         let disk = cluster.host(leader).disk();
-        let (transfers, until) = (board.observer.count(TRANSFER_BEGINS), Instant::now() + FULL);
         disk.fill(Some(Full::ToChange));
-        if random.random_bool(0.5) {
-            while board.observer.count(TRANSFER_BEGINS) == transfers && Instant::now() < until {
-                sleep(Duration::from_millis(1)).await;
-            }
-            // Its request to take over may have left by then, and no answer has arrived.
-            sleep(random.random_range(Duration::ZERO..=plan.latency_max)).await;
-            (0..NODES).filter(|&other| other != leader).for_each(|other| cluster.silence(other, leader));
-        }
-        sleep_until(until).await;
-        cluster.heal_all();
+        sleep(FULL).await;
         disk.fill(None);
         liveness.whole("with room again").await?;
     }

@@ -21,6 +21,7 @@ mod relapse;
 mod slow_links;
 mod storm;
 mod strangers;
+mod transfer;
 mod uneven;
 mod unseated;
 mod wrong_clock;
@@ -60,6 +61,7 @@ pub const SCENARIOS: &[Scenario] = &[
     orphans::SCENARIO,
     reborn::SCENARIO,
     heir::SCENARIO,
+    transfer::SCENARIO,
     lenders::SCENARIO,
     unseated::SCENARIO,
     newcomers::SCENARIO,

@@ -23,7 +23,10 @@ use trandb_client::{
 pub(super) const KIND: Kind = Kind {
     name: "keyspaces",
     about: "keyspaces are dropped and created again while transactions span them",
-    make: |board| Rc::new(Keyspaces { board, names: Cell::new(0) }),
+    make: |board| {
+        board.drops_partitions.set(true);
+        Rc::new(Keyspaces { board, names: Cell::new(0) })
+    },
 };
 
 /// The most transactions between two drops.

@@ -111,6 +111,8 @@ pub struct Board {
     pub entries: Entries,
     /// What nodes log meanwhile.
     pub observer: Observer,
+    /// Whether a workload drops keyspaces that have their own partitions.
+    drops_partitions: Rc<Cell<bool>>,
     stopped_at: Rc<Cell<Option<Duration>>>,
     is_resting: watch::Sender<bool>,
 }

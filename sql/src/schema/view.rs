@@ -7,12 +7,34 @@ use crate::error::{Result, SqlError, state};
 use sqlparser::ast::{self, SchemaName};
 use std::sync::Arc;
 
+/// Refuses the options of a view that would have an effect in PostgreSQL. Ignoring them would expose rows.
+fn check_options(options: &ast::CreateTableOptions) -> Result<()> {
+    let ast::CreateTableOptions::With(options) = options else { return Ok(()) };
+    options.iter().try_for_each(|option| {
+        let (name, value) = match option {
+            ast::SqlOption::KeyValue { key, value } => (ident(key), value.to_string().to_lowercase()),
+            other => (other.to_string().to_lowercase(), "true".to_owned()),
+        };
+        match (name.as_str(), value.trim_matches('\'')) {
+            ("security_invoker" | "security_barrier", "false" | "off" | "no" | "0") => Ok(()),
+            ("security_invoker" | "security_barrier" | "check_option", _) => {
+                Err(SqlError::unsupported(format!("the view option {name}")))
+            }
+            _ => Err(SqlError::new(
+                state::INVALID_PARAMETER_VALUE,
+                format!("unrecognized parameter \"{name}\""),
+            )),
+        }
+    })
+}
+
 impl Schema<'_> {
     /// Makes a view, or replaces one.
     ///
     /// # Errors
     /// Those of the query, and `42P07`.
     pub async fn create_view(&mut self, create: &ast::CreateView) -> Result<()> {
+        check_options(&create.options)?;
         let name = object_name(&create.name)?;
         let fields = {
             let binder = Binder::new(self.environment, Vec::new());

@@ -344,7 +344,7 @@ impl Session {
             Answer::Empty | Answer::CopyIn(_) => 0,
         });
         let plans = prepared.plans.swap(0, Ordering::Relaxed);
-        self.shared.of_node.statements.count(prepared.text(), Cost::of_run(took, plans, rows));
+        self.shared.of_node.statements.count(prepared.text(), &self.user, Cost::of_run(took, plans, rows));
         plans
     }
 }

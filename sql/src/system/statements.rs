@@ -5,6 +5,7 @@ use super::{SystemTable, id, text};
 use crate::catalog::ObjectId;
 use crate::expr::Environment;
 use crate::expr::functions::system::OWNER;
+use crate::statistics::Counted;
 use crate::types::Type::{Float8, Int8, Oid, Text};
 use crate::value::Value;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -14,13 +15,14 @@ fn rows(environment: &Environment) -> Vec<Vec<Value>> {
     let ms = |time: Duration| Value::Float(time.as_secs_f64() * 1000.0);
     let int = |number: u64| Value::Int(number as i64);
     let all = environment.statements.list().into_iter();
-    all.map(|(query, cost)| {
+    all.map(|Counted { text: query, user, cost }| {
+        let is_visible = environment.authority.rights().is_owner || *user == *environment.user;
         let mut hasher = DefaultHasher::new();
         query.hash(&mut hasher);
         vec![
             id(OWNER),
-            int(hasher.finish()),
-            text(&*query),
+            if is_visible { int(hasher.finish()) } else { Value::Null },
+            text(if is_visible { &*query } else { "<insufficient privilege>" }),
             int(cost.plans),
             int(cost.calls),
             int(cost.failures),

@@ -71,9 +71,19 @@ impl Target {
 
     /// The file at `path`, or what an interrupted export has left of it.
     pub(super) fn file(path: &Path, place: Place) -> Result<Self, Failure> {
+        // The finished file replaces the one that a link points to.
+        let path = &path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let replaced = path.metadata().ok();
+        if replaced.as_ref().is_some_and(|replaced| !replaced.is_file()) {
+            let why = "is not a regular file: leave it out, and redirect standard output";
+            return Err(Failure::new(IO, format!("{} {why}", path.display())));
+        }
         let part = with_ending(path, PART);
         let named = |error: io::Error| Failure::new(IO, format!("{}: {error}", part.display()));
         let file = OpenOptions::new().create(true).truncate(false).write(true).open(&part).map_err(named)?;
+        if let Some(replaced) = replaced.filter(|replaced| !replaced.permissions().readonly()) {
+            file.set_permissions(replaced.permissions()).map_err(named)?;
+        }
         let length = file.metadata().map_err(named)?.len();
         let saved = std::fs::read(with_ending(path, STATE)).ok();
         let saved = saved.and_then(|bytes| serde_json::from_slice::<Saved>(&bytes).ok());
@@ -239,6 +249,25 @@ mod tests {
     fn write(target: &mut Target, key: &'static str, cursor: Option<&'static str>) {
         let row = Row { key: key.into(), value: "1".into(), lifetime: None };
         target.write(&[row], cursor.map(Bytes::from).as_ref()).expect("is written");
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn an_export_follows_links_keeps_permissions_and_replaces_only_files() {
+        use std::os::unix::fs::{PermissionsExt, symlink};
+        let folder = tempfile::tempdir().expect("a folder");
+        let [file, link, socket] = ["file", "link", "socket"].map(|name| folder.path().join(name));
+        std::fs::write(&file, "old").expect("is written");
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).expect("is ours");
+        symlink(&file, &link).expect("is created");
+        let mut target = Target::file(&link, place("")).expect("a file");
+        target.start(false).and_then(|()| target.finish()).expect("is written");
+        assert!(link.is_symlink());
+        assert_eq!(std::fs::read_to_string(&file).expect("is there"), "key,value\n");
+        assert_eq!(file.metadata().expect("is there").permissions().mode() & 0o777, 0o600);
+
+        let _listener = std::os::unix::net::UnixListener::bind(&socket).expect("is created");
+        assert!(Target::file(&socket, place("")).is_err());
     }
 
     #[test]

@@ -174,7 +174,8 @@ async fn progress(global: &Global, args: &Args, client: &Client) -> Result<Optio
     }
     let cluster = client.cluster_status().await?.cluster_id.map_or_else(String::new, |id| id.to_string());
     let keyspace = global.keyspace.clone().unwrap_or_else(|| "default".to_owned());
-    Progress::open(&args.file, args.resume.as_ref(), args.restart, cluster, keyspace).map(Some)
+    let id = client.topology().await?.keyspace(global.keyspace.as_deref());
+    Progress::open(&args.file, args.resume.as_ref(), args.restart, cluster, (keyspace, id)).map(Some)
 }
 
 /// An import under way.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use trandb_client::KeyspaceId;
 
 /// Put behind the input's name.
 const ENDING: &str = ".trandb-import";
@@ -16,6 +17,9 @@ struct Saved {
     /// Where the rows went: progress in one database says nothing about another.
     cluster: String,
     keyspace: String,
+    /// A keyspace that is created again has another id. Earlier releases did not record it.
+    #[serde(default)]
+    keyspace_id: Option<KeyspaceId>,
     /// Rows that are stored, from the first on.
     rows: u64,
     /// Over these rows.
@@ -37,14 +41,14 @@ impl Progress {
         path: Option<&PathBuf>,
         restart: bool,
         cluster: String,
-        keyspace: String,
+        (keyspace, keyspace_id): (String, Option<KeyspaceId>),
     ) -> Result<Self, Failure> {
         let path = path.cloned().unwrap_or_else(|| {
             let mut name = input.as_os_str().to_owned();
             name.push(ENDING);
             name.into()
         });
-        let new = Saved { cluster, keyspace, rows: 0, digest: 0 };
+        let new = Saved { cluster, keyspace, keyspace_id, rows: 0, digest: 0 };
         let refuse = |why: String| {
             Failure::new(FAILED, format!("{}: {why}: --restart imports all rows", path.display()))
         };
@@ -59,6 +63,12 @@ impl Progress {
                     let (cluster, keyspace) = (saved.cluster, saved.keyspace);
                     return Err(refuse(format!(
                         "an import into another database was interrupted (cluster {cluster}, keyspace {keyspace})"
+                    )));
+                }
+                if saved.keyspace_id.is_some() && saved.keyspace_id != keyspace_id {
+                    return Err(refuse(format!(
+                        "the keyspace {} was dropped since the interruption",
+                        new.keyspace
                     )));
                 }
                 saved

@@ -69,14 +69,16 @@ fn the_first_bad_row_ends_it_unless_they_are_left_out() {
 fn progress_is_of_one_file_in_one_database() {
     let folder = tempfile::tempdir().expect("a folder");
     let input = folder.path().join("a.csv");
-    let open = |cluster: &str, restart| {
-        Progress::open(&input, None, restart, cluster.to_owned(), "default".to_owned())
-    };
+    let keyspace = |id| ("prices".to_owned(), Some(trandb_client::KeyspaceId(id)));
+    let open =
+        |cluster: &str, restart| Progress::open(&input, None, restart, cluster.to_owned(), keyspace(7));
     let mut progress = open("one", false).expect("nothing is there");
     assert_eq!(progress.from(), None);
     progress.save(Mark { rows: 7, digest: u64::MAX, ..Mark::default() }).expect("is written");
     assert_eq!(open("one", false).expect("it is of this one").from(), Some((7, u64::MAX)));
     assert!(open("other", false).expect_err("it is of another").message.contains("--restart"));
+    let recreated = Progress::open(&input, None, false, "one".to_owned(), keyspace(8));
+    assert!(recreated.expect_err("its rows are gone").message.contains("was dropped"));
     let progress = open("other", true).expect("it does not matter");
     assert_eq!(progress.from(), None);
     progress.finish().expect("is removed");

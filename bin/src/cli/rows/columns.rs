@@ -239,7 +239,7 @@ fn default_key(names: &[String]) -> Result<usize, String> {
             "`{first}` looks like a key, not like the name of a column: give --no-header, --skip-lines, or --key-column if this is the header"
         ));
     }
-    if first.eq_ignore_ascii_case("value") {
+    if first.eq_ignore_ascii_case("value") || first == EXPIRY {
         return Err(format!("the first column is `{first}`, and none is `key`: give --key-column"));
     }
     Ok(0)

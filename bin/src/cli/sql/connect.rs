@@ -2,7 +2,7 @@
 
 use super::super::args::Global;
 use super::super::failure::{FAILED, Failure, UNAVAILABLE, USAGE};
-use futures_util::future::{Ready, ready};
+use futures_util::future::{Ready, ready, select_ok};
 use postgres::config::SslMode;
 use postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 use postgres::{Client, Config, Socket};
@@ -121,9 +121,25 @@ fn split(addr: &str) -> Option<(&str, Option<u16>)> {
     }
 }
 
+/// One of the addresses in `--addr`. Of several, it is the first to answer for the cluster that other commands would use.
+fn choose_node(global: &Global) -> Result<&str, Failure> {
+    let addrs: Vec<&str> = global.addr.split(',').map(str::trim).filter(|addr| !addr.is_empty()).collect();
+    if addrs.len() < 2 {
+        return Ok(addrs.first().copied().unwrap_or_default());
+    }
+    crate::cli::runtime()?.block_on(async {
+        let cluster = crate::cli::connect(global).await?.cluster_status().await?.cluster_id;
+        let probe = async |addr| {
+            let found = crate::cli::builder(global)?.connect(addr).await?.cluster_status().await?.cluster_id;
+            let foreign = || Failure::new(UNAVAILABLE, format!("{addr} belongs to another cluster"));
+            if found == cluster { Ok(addr) } else { Err(foreign()) }
+        };
+        Ok(select_ok(addrs.into_iter().map(|addr| Box::pin(probe(addr)))).await?.0)
+    })
+}
+
 /// Opens a connection as the user of the command line.
 pub(super) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Result<(Client, Tls), Failure> {
-    let first = global.addr.split(',').next().unwrap_or_default();
     let split = |addr| split(addr).ok_or_else(|| Failure::new(USAGE, format!("{addr} has no valid port")));
     let (host, port) = match pg {
         Some(addr) => {
@@ -131,7 +147,7 @@ pub(super) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Resu
             (host, port.unwrap_or(NATIVE_PORT + PORT_OFFSET))
         }
         None => {
-            let (host, port) = split(first)?;
+            let (host, port) = split(choose_node(global)?)?;
             (host, port.unwrap_or(NATIVE_PORT).saturating_add(PORT_OFFSET))
         }
     };

@@ -19,7 +19,7 @@ use std::process::ExitCode;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Address of a node's door for SQL. By default that of the first node in --addr: its port and five.
+    /// A node's address for SQL. By default that of a node in --addr, with five added to its port.
     #[arg(long, env = "TRANDB_PG", value_name = "ADDR")]
     pg: Option<String>,
     /// The database to connect to.

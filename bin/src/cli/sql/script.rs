@@ -94,7 +94,7 @@ impl<R: BufRead> Script<R> {
         Ok(self.input.fill_buf()?.is_empty())
     }
 
-    /// Passes on the rows that follow a `COPY ... FROM STDIN`: from the next line up to a line `\.`, or to the end.
+    /// Passes on the rows that follow a `COPY ... FROM STDIN`: from the next line up to a line `\.`.
     pub(super) fn copy_rows(&mut self, out: &mut dyn Write) -> io::Result<()> {
         self.text.clear();
         self.rest_of_line()?;
@@ -107,7 +107,10 @@ impl<R: BufRead> Script<R> {
             self.text.clear();
             self.input.by_ref().take(STATEMENT_BYTES_MAX as u64).read_until(line_end, &mut self.text)?;
             self.line += u64::from(self.text.last() == Some(&line_end));
-            if self.text.is_empty() || self.text.trim_ascii_end() == b"\\." {
+            if self.text.is_empty() {
+                return Err(invalid("the rows of COPY do not end with a line \\.: is the file truncated?"));
+            }
+            if self.text.trim_ascii_end() == b"\\." {
                 return Ok(());
             }
             out.write_all(&self.text)?;

@@ -15,8 +15,10 @@ const PROGRAMS: &str = "/usr/lib/postgresql/15/bin";
 const NOBODY: u32 = 65_534;
 
 /// Whether a statement that shifts unique keys succeeds depends on the order of its rows. Without sequential and bitmap scans PostgreSQL
-/// visits a range of primary keys in ascending order, as TranDB does.
-const SETTINGS: [&str; 6] = [
+/// visits a range of primary keys in ascending order, as TranDB does. A custom plan of a cascade casts the new key even if no row refers to
+/// the old one, so with such plans an error depends on how often the cascade has run.
+const SETTINGS: [&str; 7] = [
+    "plan_cache_mode=force_generic_plan",
     "listen_addresses=",
     "fsync=off",
     "jit=off",

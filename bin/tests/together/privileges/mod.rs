@@ -61,6 +61,31 @@ const PAY: &str = "CREATE TABLE pay (id serial PRIMARY KEY, card text NOT NULL);
     CREATE VIEW ids AS SELECT id FROM pay; CREATE USER eve PASSWORD 'example'; CREATE USER bob PASSWORD 'example'";
 
 #[test]
+fn views_and_statement_statistics_expose_nothing() {
+    let cluster = Cluster::start(1, &[]);
+    let mut ada = superuser(&cluster.nodes[0]);
+    run(&mut ada, PAY);
+    for (options, expected) in [
+        ("security_invoker = true", "0A000"),
+        ("security_barrier = 'on'", "0A000"),
+        ("security_barrier = false, check_option = local", "0A000"),
+        ("nonsense = 1", "22023"),
+        ("security_invoker = false", ""),
+    ] {
+        expect(
+            &mut ada,
+            &[(&format!("CREATE VIEW cards WITH ({options}) AS SELECT card FROM pay"), expected)],
+        );
+    }
+
+    let mut eve = sign_in(&cluster.nodes[0], "eve");
+    run(&mut eve, "SELECT 1 AS own");
+    let seen = "SELECT query FROM pg_stat_statements WHERE query LIKE 'ANALYZE%' OR query LIKE '% AS own'";
+    expect(&mut eve, &[(seen, "SELECT ? AS own")]);
+    expect(&mut ada, &[(seen, "ANALYZE pay\nSELECT ? AS own")]);
+}
+
+#[test]
 fn a_grant_gives_only_what_it_names_on_every_node() {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let mut ada = superuser(&cluster.nodes[0]);
