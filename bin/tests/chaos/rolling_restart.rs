@@ -1,7 +1,7 @@
 //! The rolling restart of docs/operations.md, with much data written while each node is down. Writes to every partition must go on.
 
 use crate::figures::Figures;
-use crate::harness::{Cluster, StopOnDrop};
+use crate::harness::{Cluster, StopOnDrop, request, within};
 use crate::{probe, settings};
 use rand::RngExt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,6 +10,9 @@ use trandb_client::blocking::Client;
 
 /// The longest that a partition may acknowledge no write.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// How long a node may take to catch up. Snapshots are throttled, and the last node receives all the data.
+const CATCH_UP_MAX: Duration = Duration::from_secs(300);
 
 /// Between two timed writes to a partition.
 const REST: Duration = Duration::from_millis(10);
@@ -21,7 +24,7 @@ const VALUE_BYTES: usize = 100_000;
 const FILLERS: usize = 4;
 
 #[test]
-#[ignore = "takes two minutes and 5 GB of memory: just chaos rolling_restart"]
+#[ignore = "takes five minutes and 5 GB of memory: just chaos rolling_restart"]
 fn rolling_restart() {
     let values = settings::number("TRANDB_CHAOS_MISSED_MB", 400_usize) * 1_000_000 / VALUE_BYTES;
     let mut cluster = Cluster::start(3, &[]);
@@ -38,7 +41,14 @@ fn rolling_restart() {
             assert_eq!(cluster.nodes[place].wait_exit(), Some(0));
             fill(&cluster, place, values);
             let began = Instant::now();
-            cluster.nodes[place].restart();
+            cluster.nodes[place].restart_with(&[]);
+            let http = &cluster.nodes[place].ports.http;
+            within(CATCH_UP_MAX, || match request(http, "GET", "/readyz", &[], b"") {
+                Ok(answer) if answer.status == 200 => Ok(()),
+                Ok(answer) => Err(answer.text()),
+                Err(error) => Err(error.to_string()),
+            })
+            .expect("the node becomes ready");
             figures.note(format!("node {place}, ready after"), format_args!("{:.1?}", began.elapsed()));
         }
         drop(stopper);

@@ -91,6 +91,11 @@ impl Deferred {
         self.state().waiting.is_empty()
     }
 
+    /// Whether a check of this foreign key is deferred.
+    pub(crate) fn has_waiting(&self, key: &ForeignKey) -> bool {
+        self.state().waiting.iter().any(|waiting| waiting.key == key.id)
+    }
+
     pub(super) fn push(&self, waiting: Waiting) -> Result<()> {
         let mut state = self.state();
         if state.waiting.len() >= WAITING_MAX {

@@ -319,6 +319,17 @@ impl Schema<'_> {
 
     /// Makes sure that all rows that are there keep to the table's rules.
     pub(crate) async fn check_rows(&mut self, table: &Table, how: Reading) -> Result<()> {
+        self.check_converted_rows(table, how, &[]).await
+    }
+
+    /// The same after the values of these columns were converted. A foreign key of other columns is skipped if a check of it is deferred:
+    /// it need not hold before the commit.
+    pub(super) async fn check_converted_rows(
+        &mut self,
+        table: &Table,
+        how: Reading,
+        converted: &[u32],
+    ) -> Result<()> {
         let rules = crate::bind::rules(table, self.environment)?;
         let mut start = Some(Bytes::new());
         while let Some(next) = start {
@@ -332,7 +343,11 @@ impl Schema<'_> {
             start = page.next;
         }
         for key in &table.foreign_keys {
-            self.check_foreign_key(table, key, how).await?;
+            let own_targets = if key.to == table.id { &key.to_columns[..] } else { &[] };
+            let is_converted = key.columns.iter().chain(own_targets).any(|column| converted.contains(column));
+            if is_converted || !self.environment.deferred.has_waiting(key) {
+                self.check_foreign_key(table, key, how).await?;
+            }
         }
         Ok(())
     }

@@ -76,7 +76,8 @@ impl Schema<'_> {
             return Ok(());
         }
         self.write_anew(&before, table, &sources).await?;
-        self.check_rows(table, Reading::Checked).await
+        let converted: Vec<u32> = changed.iter().map(|&place| table.columns[place].id).collect();
+        self.check_converted_rows(table, Reading::Checked, &converted).await
     }
 
     /// The expression that computes a column's new value from the old row.

@@ -110,7 +110,7 @@ impl Pair {
 
         let found = execute(session, statement);
         // The automatic `ANALYZE` writes to the catalog at a time of its own choosing, which can fail a transaction with DDL.
-        if history.may_abandon && found.1.contains("could not serialize access") {
+        if history.may_abandon && matches!(&found.0, Outcome::Failed(state) if state == "40001") {
             println!("seed {}: starting again after {}", history.seed, found.1);
             for client in [session, &mut self.reference] {
                 client.batch_execute("ROLLBACK").expect("always succeeds");
