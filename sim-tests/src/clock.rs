@@ -50,5 +50,5 @@ pub fn error_max(plan: &Plan) -> Option<Duration> {
         }
     }
     // The faults of a scenario file are not analysed.
-    plan.steps.is_empty().then_some(error)
+    (plan.steps.is_empty() && !plan.steps_most_clocks).then_some(error)
 }

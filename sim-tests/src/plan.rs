@@ -39,6 +39,8 @@ pub struct Plan {
     pub sync_max: Duration,
     /// How far each node's clock is ahead, or behind.
     pub clocks_ms: Vec<i64>,
+    /// Whether the scenario sets most clocks wrong, so that timestamps may follow them.
+    pub steps_most_clocks: bool,
     /// What clients do, by place in [`WORKLOADS`].
     pub workloads: Vec<usize>,
     /// The keyspace that they do it in; none: `default`.
@@ -171,6 +173,7 @@ impl Plan {
             latency_max,
             sync_max: Duration::ZERO,
             clocks_ms: vec![0; nodes],
+            steps_most_clocks: false,
             workloads: vec![0],
             keyspace: None,
             clients: nodes,

@@ -33,6 +33,7 @@ const CALM: Duration = Duration::from_millis(500);
 fn plan(seed: u64) -> Plan {
     Plan {
         workloads: places(&["bank", "lists", "skew", "fork", "cycle", "steps"]),
+        steps_most_clocks: true,
         ..Plan::calm(seed, NODES)
     }
 }
