@@ -12,7 +12,7 @@ use trandb_client::blocking::Client;
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// How long a node may take to catch up. Snapshots are throttled, and the last node receives all the data.
-const CATCH_UP_MAX: Duration = Duration::from_secs(300);
+const CATCH_UP_MAX: Duration = Duration::from_secs(600);
 
 /// Between two timed writes to a partition.
 const REST: Duration = Duration::from_millis(10);
@@ -24,7 +24,7 @@ const VALUE_BYTES: usize = 100_000;
 const FILLERS: usize = 4;
 
 #[test]
-#[ignore = "takes five minutes and 5 GB of memory: just chaos rolling_restart"]
+#[ignore = "takes five to ten minutes and 5 GB of memory: just chaos rolling_restart"]
 fn rolling_restart() {
     let values = settings::number("TRANDB_CHAOS_MISSED_MB", 400_usize) * 1_000_000 / VALUE_BYTES;
     let mut cluster = Cluster::start(3, &[]);

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 /// Names that are remembered. At the limit: the oldest is forgotten, and every new keyspace is treated as if it had that name.
 const NAMES_MAX: usize = 256;
 
-/// See the [module](self).
+/// A bounded record of dropped names, with the times of their drops.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DroppedNames {
     /// Oldest first, each with a timestamp above all that were issued before its drop.

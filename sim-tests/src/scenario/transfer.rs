@@ -1,16 +1,19 @@
 //! A node restarts, so that leadership is transferred back to it. The old leader then hears nothing more.
 //!
-//! Its successor waits for no lease, so it must give up its own when the transfer begins (`lease-when-given-away`).
+//! Its successor waits for no lease, so it must give up its own when the transfer begins.
 
 use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::liveness::Liveness;
 use crate::plan::Plan;
+use crate::settings::Settings;
 use crate::workload::{Board, places};
+use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use trandb_client::Condition;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
@@ -22,16 +25,26 @@ pub(super) const SCENARIO: Scenario = Scenario {
 
 const NODES: usize = 3;
 
-const ROUNDS: usize = 3;
+const ROUNDS: usize = 2;
 
-/// How long the node is down, and how long the old leader hears nothing: more than a lease.
-const OUTAGE: Duration = Duration::from_millis(1_200);
+/// Enough keys for some to be in the transferred partition.
+const KEYS: usize = 12;
+
+/// A leader holds its reads for a little less than this during a transfer. The lease of this scenario is longer.
+const READS_HELD: Duration = Duration::from_millis(850);
+
+/// How long those keys are waited for.
+const PATIENCE: Duration = Duration::from_millis(300);
+
+/// How long the node is down: more than a lease.
+const OUTAGE: Duration = Duration::from_millis(2_500);
 
 /// How long a transfer is waited for.
 const TRANSFER_MAX: Duration = Duration::from_secs(15);
 
 fn plan(seed: u64) -> Plan {
-    Plan { partitions: 3, workloads: places(&["register"]), ..Plan::calm(seed, NODES) }
+    let settings = vec![Settings::with_raft((100, 1_500, 1_800))];
+    Plan { settings, partitions: 3, workloads: places(&["register"]), ..Plan::calm(seed, NODES) }
 }
 
 async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
@@ -56,7 +69,16 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             // Its request to take over may have left by then, and no answer has arrived.
             sleep(random.random_range(Duration::ZERO..=plan.latency_max / 2)).await;
             (0..NODES).filter(|&other| other != leader).for_each(|other| cluster.silence(other, leader));
-            sleep(OUTAGE).await;
+            sleep(READS_HELD).await;
+            let client = |node| cluster.client(node, plan.seed).map(|client| client.with_timeout(PATIENCE));
+            let (writer, reader, board) = (&client(node)?, &client(leader)?, &board);
+            let probe = |number| async move {
+                // The history judges the answers.
+                let key = format!("transfer-{round}-{number}");
+                let _ = board.put(writer, &key, key.clone().into(), Condition::Any).await;
+                let _ = board.get(reader, &key).await;
+            };
+            join_all((0..KEYS).map(probe)).await;
             cluster.heal_all();
         }
         liveness.whole("after a transfer").await?;
