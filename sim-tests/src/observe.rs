@@ -10,7 +10,7 @@ use tracing::field::{Field, Visit};
 /// What a leader logs when it has changed the members of its group.
 pub const MEMBERSHIP_CHANGED: &str = "membership changed";
 
-/// What a leader logs when it is asked to transfer leadership.
+/// The log message of a leader that is asked to transfer leadership.
 const TRANSFER_BEGINS: &str = "leadership transfer begins";
 
 /// Lines kept for a run that stands still.
