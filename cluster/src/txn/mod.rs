@@ -18,7 +18,8 @@ pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};
 pub use sql_op::{Keep, SqlOp};
 pub use step::{
-    Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied, TxnEntry, TxnPut, TxnStep,
+    ABORTED_BY_INQUIRY, Blocker, Conflict, Effects, Prepare, ReadKey, ReadRange, Reference, TxnApplied,
+    TxnEntry, TxnPut, TxnStep,
 };
 
 pub use waits::{DEADLOCK, PROBE_MAX, Probe, Probed, Tickets, Waits, describe_cycle};

@@ -185,6 +185,9 @@ pub struct Prepare {
     pub effects: Effects,
 }
 
+/// The reason that a partition records when it gets a [`TxnStep::Inquire`] about a transaction that it does not know.
+pub const ABORTED_BY_INQUIRY: &str = "it was asked for before it was committed";
+
 /// What a transaction read and writes in one partition.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Effects {

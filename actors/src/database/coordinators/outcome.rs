@@ -5,7 +5,7 @@ use crate::database::{Database, RequestContext};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::txn::{TxnApplied, TxnOutcome, TxnStep};
+use trandb_cluster::txn::{ABORTED_BY_INQUIRY, TxnApplied, TxnOutcome, TxnStep};
 use trandb_cluster::{Error, TxnId};
 
 /// How long until an undecided transaction is asked for again.
@@ -32,10 +32,12 @@ impl Database {
                 if may_be_lost || answers.iter().any(|answer| matches!(answer, TxnApplied::Forgotten)) {
                     return Ok(TxnOutcome::Unknown);
                 }
-                let why = answers.into_iter().find_map(|answer| match answer {
+                let reasons = answers.into_iter().filter_map(|answer| match answer {
                     TxnApplied::Aborted(why) => Some(why),
                     _ => None,
                 });
+                // Only the anchor knows the cause. The other partitions have recorded an inquiry.
+                let why = reasons.min_by_key(|why| why == ABORTED_BY_INQUIRY);
                 return Ok(TxnOutcome::Aborted(why.unwrap_or_else(|| "nobody has heard of it".into())));
             };
             match self.txn_step(anchor, TxnStep::Push { txn, expires }, request).await? {

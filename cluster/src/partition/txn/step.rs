@@ -12,7 +12,8 @@ use crate::limits::{TXN_LEASE_MS, TXN_LIFE_MS_MAX};
 use crate::mvcc::VersionView;
 use crate::timestamp::Timestamp;
 use crate::txn::{
-    Blocker, Conflict, Effects, Prepare, ReadKey, Reference, TxnApplied, TxnEntry, TxnId, TxnPut, TxnStep,
+    ABORTED_BY_INQUIRY, Blocker, Conflict, Effects, Prepare, ReadKey, Reference, TxnApplied, TxnEntry, TxnId,
+    TxnPut, TxnStep,
 };
 use crate::wire::{RangeScan, Versioned};
 use std::collections::BTreeSet;
@@ -283,7 +284,7 @@ impl PartitionState {
         if now.millis().saturating_sub(txn.begin.millis()) <= TXN_LIFE_MS_MAX {
             let outcome = match may_have_committed {
                 true => Outcome::Forgotten,
-                false => Outcome::Aborted("it was asked for before it was committed".into()),
+                false => Outcome::Aborted(ABORTED_BY_INQUIRY.into()),
             };
             self.keep_outcome(txn, &outcome, now);
             return outcome.answer();
