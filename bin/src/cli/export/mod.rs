@@ -6,7 +6,7 @@
 mod source;
 mod target;
 
-use super::args::Global;
+use super::args::{Format, Global};
 use super::confirm::Confirm;
 use super::failure::{Failure, INTERRUPTED};
 use super::rows::{Meter, RowFormat};
@@ -52,6 +52,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
         (true, None) => RowFormat::Json,
         (_, asked) => RowFormat::of(&args.file, asked)?,
     };
+    if global.output == Format::Csv && format != RowFormat::Csv {
+        eprintln!("warning: --output does not apply to exported rows; use --format csv");
+    }
     if !to_stdout && args.file.exists() {
         args.confirm.ask(&format!("{} exists. Replace it?", args.file.display()))?;
     }

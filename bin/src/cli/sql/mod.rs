@@ -41,6 +41,9 @@ pub(crate) struct Args {
 
 /// Runs statements, or lets a person type them.
 pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
+    if global.keyspace.is_some() {
+        eprintln!("warning: --keyspace does not apply to SQL, whose tables have keyspaces of their own");
+    }
     let mut files = Vec::new();
     for path in &args.file {
         files.push(open(path.display().to_string(), File::open(path))?);
