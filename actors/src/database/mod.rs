@@ -47,6 +47,7 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use trandb_cluster::compression::{self, Compression};
+use trandb_cluster::replica::keyspace_dropped;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{ClusterId, EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
@@ -343,6 +344,9 @@ impl Database {
                     Err(error) => self.judge(error, leader, call)?,
                 },
             };
+            if self.context.system().is_dropped(partition) {
+                return Err(keyspace_dropped());
+            }
             if Instant::now() + RETRY >= wait_until {
                 return Err(why);
             }

@@ -1,6 +1,7 @@
 //! Keyspaces: made, used through every node at once, and dropped with all their keys.
 
 use crate::harness::{Cluster, eventually, trandb};
+use std::time::Duration;
 use trandb_client::blocking::Client;
 use trandb_client::{Batch, ErrorCode, KeyspaceRequest, ScanRequest};
 
@@ -136,6 +137,24 @@ fn a_dropped_keyspace_leaves_nothing_behind() {
     for name in ["shared", "own"] {
         assert_eq!(all(&client(&cluster, 0, name), ""), ["new"]);
     }
+}
+
+#[test]
+fn a_request_that_waits_in_a_dropped_partition_fails_long_before_its_deadline() {
+    let cluster = Cluster::start(1, &[]);
+    let (node, addr) = (&cluster.nodes[0], &cluster.nodes[0].ports.native);
+    assert_eq!(trandb(addr, &["keyspace", "create", "own", "--placement", "range"]).0, 0);
+    tokio::runtime::Runtime::new().expect("starts").block_on(async {
+        let client = trandb_client::Client::connect(addr.as_str()).await.expect("connects");
+        let client = client.with_keyspace("own").with_timeout(Duration::from_secs(60));
+        let (holder, waiter) = (client.begin().await.expect("begins"), client.begin().await.expect("begins"));
+        holder.lock("k").await.expect("is free");
+        let mut waits = std::pin::pin!(waiter.lock("k"));
+        tokio::time::timeout(Duration::from_millis(300), &mut waits).await.expect_err("waits");
+        assert_eq!(trandb(&node.ports.native, &["keyspace", "drop", "own", "--yes"]).0, 0);
+        let refused = tokio::time::timeout(Duration::from_secs(20), waits).await.expect("is answered");
+        assert_eq!(refused.expect_err("the keyspace is gone").code, ErrorCode::NotFound);
+    });
 }
 
 #[test]

@@ -50,7 +50,8 @@ struct Pushed {
     push: u64,
 }
 
-/// Those who wait for one transaction.
+/// The requests that wait for one transaction. It is kept until the transaction is resolved: a read that meets several
+/// transactions needs the results of all their pushes at once.
 #[derive(Debug)]
 struct Waiting<C> {
     reads: Vec<Read<C>>,
@@ -81,6 +82,10 @@ impl<C> Default for Waiting<C> {
 impl<C> Waiting<C> {
     fn look_again(&mut self, at: Duration) {
         self.look_at.get_or_insert(at);
+    }
+
+    fn is_idle(&self) -> bool {
+        self.reads.is_empty() && self.writes.is_empty() && !self.is_pushing && self.look_at.is_none()
     }
 }
 
@@ -131,7 +136,7 @@ impl<C> Blocked<C> {
 
     /// Whether somebody waits for the transaction here.
     pub(super) fn is_waited_for(&self, txn: TxnId) -> bool {
-        self.by.contains_key(&txn)
+        self.by.get(&txn).is_some_and(|waiting| !waiting.is_idle())
     }
 
     pub(super) fn next_due(&self) -> Option<Duration> {
@@ -241,8 +246,6 @@ impl<C: Caller> Replica<C> {
                     if let Some(waiting) = self.blocked.by.get_mut(&txn) {
                         waiting.look_again(now.time + pause);
                     }
-                } else {
-                    self.forget_if_idle(txn);
                 }
                 return;
             }
@@ -256,19 +259,6 @@ impl<C: Caller> Replica<C> {
         waiting.look_again(now.time + RESOLVE_MAX);
         let step = TxnStep::Resolve { txn, committed };
         self.writes.push_step(CallerStep { step, caller: None }, effects);
-    }
-
-    /// Forgets a transaction that nobody waits for and about which nothing is under way.
-    fn forget_if_idle(&mut self, txn: TxnId) {
-        let is_idle = |waiting: &Waiting<C>| {
-            waiting.reads.is_empty()
-                && waiting.writes.is_empty()
-                && !waiting.is_pushing
-                && waiting.look_at.is_none()
-        };
-        if self.blocked.by.get(&txn).is_some_and(is_idle) {
-            self.blocked.by.remove(&txn);
-        }
     }
 
     /// The transaction's outcome is known. Gets can be answered from its intents, so they need not wait for its resolution.

@@ -5,6 +5,8 @@
 //! first request of a term ──▶ gather: ask all nodes for their locks; requests wait ──▶ known: grant locks
 //! ```
 //!
+//! A grant is reported under the same condition as a read: with a lease, or after a majority has confirmed the leader.
+//!
 //! A node that does not answer loses its locks. That is safe: a transaction that relied on one is checked when it commits.
 
 use super::answer::{Answer, LockAnswer, LockAsk, Refusal, Reply};
@@ -26,11 +28,22 @@ pub(super) struct KeyLocks<C> {
     gathering: Option<Vec<(TxnId, LockAsk, C)>>,
     core: Locks,
     waiting: BTreeMap<(EncodedKey, TxnId), C>,
+    /// Grants of this turn, with the number of keys.
+    granted: Vec<(C, usize)>,
+    /// Grants of earlier turns that wait for a majority to confirm the leader, and since when.
+    unconfirmed: Vec<(Duration, C, usize)>,
 }
 
 impl<C> Default for KeyLocks<C> {
     fn default() -> Self {
-        Self { term: None, gathering: None, core: Locks::default(), waiting: BTreeMap::new() }
+        Self {
+            term: None,
+            gathering: None,
+            core: Locks::default(),
+            waiting: BTreeMap::new(),
+            granted: Vec::new(),
+            unconfirmed: Vec::new(),
+        }
     }
 }
 
@@ -42,6 +55,10 @@ impl<C> KeyLocks<C> {
         } else {
             self.core.next_due_ms().map(|ms| Duration::from_millis(ms + 1))
         }
+    }
+
+    pub(super) fn awaits_majority(&self) -> bool {
+        !self.unconfirmed.is_empty()
     }
 
     pub(super) fn held(&self) -> usize {
@@ -109,7 +126,10 @@ impl<C: Caller> Replica<C> {
                     Err(error) => answer = Answer::Failed(error),
                 }
             }
-            LockAsk::Free { keys, mode } => answer = Answer::Done(self.take_free(txn, &keys, mode, now.time)),
+            LockAsk::Free { keys, mode } => {
+                let count = self.take_free(txn, &keys, mode, now.time);
+                return self.locks.granted.push((caller, count));
+            }
             LockAsk::Lower(keys) => {
                 for (key, mode) in keys {
                     events.extend(self.locks.core.lower(&key, txn, mode));
@@ -131,20 +151,50 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Takes the locks of keys in order, up to the first one that it would have to wait for.
-    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> LockAnswer {
+    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> usize {
         let take = |key: &&EncodedKey| self.locks.core.take_free(key, txn, mode, now.as_millis() as u64);
-        LockAnswer::Granted { count: keys.iter().take_while(take).count(), term: self.group.term() }
+        keys.iter().take_while(take).count()
     }
 
-    /// Does a [`LockAsk::Free`] without a turn. None if this replica does not lead, or has to gather the locks first.
+    /// Reports grants if this replica is known to lead, and otherwise asks a majority. A deposed leader would confirm a lock that its
+    /// successor has granted to another transaction.
+    pub(super) fn report_grants(&mut self, now: &Now, effects: &mut Effects<C>) {
+        if self.locks.granted.is_empty() && self.locks.unconfirmed.is_empty() {
+            return;
+        }
+        self.forget_old_locks(effects);
+        let has_lease = self.group.has_lease(now.time, now.lease);
+        let heard = self.group.heard_majority(now.time);
+        let (term, is_cut_off) = (self.group.term(), self.group.is_cut_off(now.time));
+        let granted = std::mem::take(&mut self.locks.granted);
+        let granted = granted.into_iter().map(|(caller, count)| (now.time, caller, count));
+        for (since, caller, count) in std::mem::take(&mut self.locks.unconfirmed).into_iter().chain(granted) {
+            if has_lease || heard >= Some(since) {
+                effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::Granted { count, term })));
+            } else if is_cut_off {
+                effects.answer(caller, Reply::Lock(self.cut_off().answer()));
+            } else {
+                if self.locks.unconfirmed.last().is_none_or(|(last, ..)| *last < since) && since == now.time {
+                    effects.confirmations += 1;
+                    self.group.ask_majority();
+                }
+                self.locks.unconfirmed.push((since, caller, count));
+            }
+        }
+    }
+
+    /// Does a [`LockAsk::Free`] without a turn. None if this replica has no lease, or has to gather the locks first.
     pub fn lock_at_once(
         &mut self,
         txn: TxnId,
         keys: &[EncodedKey],
         mode: LockMode,
         now: Duration,
+        lease: Duration,
     ) -> Option<LockAnswer> {
-        self.knows_locks().then(|| self.take_free(txn, keys, mode, now))
+        let term = self.group.term();
+        (self.knows_locks() && self.group.has_lease(now, lease))
+            .then(|| LockAnswer::Granted { count: self.take_free(txn, keys, mode, now), term })
     }
 
     /// Does a [`LockAsk::Release`] without a turn. False, and nothing is done, in the same cases or if a waiter has to be answered.
@@ -172,18 +222,19 @@ impl<C: Caller> Replica<C> {
     }
 
     fn lock_events(&mut self, events: Vec<LockEvent>, effects: &mut Effects<C>) {
-        let term = self.group.term();
         for event in events {
-            let (key, txn, answer) = match event {
-                LockEvent::Granted { key, txn } => (key, txn, LockAnswer::Granted { count: 1, term }),
-                LockEvent::TimedOut { key, txn, holder } => (key, txn, LockAnswer::TimedOut { holder }),
-                LockEvent::Behind { txn, behind, tickets } => {
-                    effects.lock_waits.push((txn, behind, tickets));
-                    continue;
+            match event {
+                LockEvent::Granted { key, txn } => {
+                    self.locks
+                        .granted
+                        .extend(self.locks.waiting.remove(&(key, txn)).map(|caller| (caller, 1)));
                 }
-            };
-            if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {
-                effects.answer(caller, Reply::Lock(Answer::Done(answer)));
+                LockEvent::TimedOut { key, txn, holder } => {
+                    if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {
+                        effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::TimedOut { holder })));
+                    }
+                }
+                LockEvent::Behind { txn, behind, tickets } => effects.lock_waits.push((txn, behind, tickets)),
             }
         }
     }
@@ -193,10 +244,13 @@ impl<C: Caller> Replica<C> {
         if self.locks.term.is_none_or(|term| term == self.group.term() && self.leads().is_ok()) {
             return;
         }
-        let KeyLocks { gathering, waiting, .. } = std::mem::take(&mut self.locks);
+        let KeyLocks { gathering, waiting, granted, unconfirmed, .. } = std::mem::take(&mut self.locks);
         let leader = self.leads().err().flatten();
-        for caller in waiting.into_values().chain(gathering.into_iter().flatten().map(|(.., caller)| caller))
-        {
+        let callers = (waiting.into_values())
+            .chain(gathering.into_iter().flatten().map(|(.., caller)| caller))
+            .chain(granted.into_iter().map(|(caller, _)| caller))
+            .chain(unconfirmed.into_iter().map(|(_, caller, _)| caller));
+        for caller in callers {
             effects.answer(caller, Reply::Lock(Answer::NotLeader { leader }));
         }
     }

@@ -31,6 +31,7 @@ mod writes;
 
 pub use answer::{Answer, LockAnswer, LockAsk, Reply};
 pub use turn::{Caller, Effects, Input, Now, Patience, Push, Stepped};
+pub use writes::keyspace_dropped;
 
 use crate::command::Write;
 use crate::error::Error;
@@ -120,6 +121,7 @@ impl<C: Caller> Replica<C> {
             self.take(input, now, &mut effects);
         }
         self.do_what_is_due(now, &mut effects);
+        self.report_grants(now, &mut effects);
         self.pump(&mut effects);
         loop {
             let output = self.group.finish(now.time)?;
@@ -221,7 +223,10 @@ impl<C: Caller> Replica<C> {
 
     /// What need not begin a turn until there is something else to do.
     pub fn patience(&self) -> Patience {
-        let waits = !self.reads.is_empty() || self.hand_over.is_some() || self.changing.is_some();
+        let waits = !self.reads.is_empty()
+            || self.locks.awaits_majority()
+            || self.hand_over.is_some()
+            || self.changing.is_some();
         Patience {
             with_writes: self.writes.is_stamping(),
             with_syncs: !waits && !self.group.waits_for_sync(),

@@ -80,8 +80,8 @@ impl<C> CallerWrites<C> {
     }
 }
 
-/// Of a request for a keyspace that somebody has dropped, from a node that has not heard of it.
-pub(super) fn keyspace_dropped() -> Error {
+/// The error for a request whose keyspace was dropped after the request was routed.
+pub fn keyspace_dropped() -> Error {
     Error::not_found("the keyspace was dropped")
 }
 

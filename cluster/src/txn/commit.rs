@@ -469,8 +469,8 @@ fn patience(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration
     let is_reference = read.is_some_and(|read| read.reference.is_some() || read.only_exists);
     let is_younger = by.begin < txn.begin;
     if is_reference || is_locked && !may_be_skew {
-        // If the two may be waiting for each other, the older one gives up well before their leases expire.
-        if is_younger || !(may_be_skew || unlocked.writes) { LOCKED_MAX } else { OLDER_MAX }
+        // The blocker may be waiting for any key that this transaction accesses without a lock. Then the older of the two gives up.
+        if is_younger || !(unlocked.reads || unlocked.writes) { LOCKED_MAX } else { OLDER_MAX }
     } else if is_younger {
         OLDER_MAX
     } else if !writes || write.is_some_and(|write| write.since == Timestamp::MAX) {

@@ -194,3 +194,13 @@ fn a_locked_write_does_not_wait_long_in_a_write_skew() {
         assert_eq!(waits(false, false), LOCKED_MAX);
     }
 }
+
+/// The older one has read a key without a lock, and locked one that the younger one writes without a lock.
+#[test]
+fn of_two_commits_that_may_block_each_other_the_older_gives_up_soon() {
+    let mut effects = effects();
+    effects.writes[0].is_locked = true;
+    let step = TxnStep::Commit { txn: TxnId::default(), participants: Vec::new(), effects, before: None };
+    assert_eq!(patience(&blocked(true), &step, Unlocked { reads: true, writes: false }), OLDER_MAX);
+    assert_eq!(patience(&blocked(true), &step, Unlocked::default()), LOCKED_MAX);
+}

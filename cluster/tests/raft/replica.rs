@@ -12,9 +12,10 @@ use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::{
     EntryLog, Group, GroupMessage, LogId, Membership, MembershipAt, NoArchive, Options, Record, Start, Vote,
 };
-use trandb_cluster::replica::{Answer, Effects, Input, Now, Replica, Reply};
-use trandb_cluster::wire::{KeyOp, KeyResult};
-use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp};
+use trandb_cluster::replica::{Answer, Effects, Input, LockAsk, Now, Replica, Reply};
+use trandb_cluster::txn::{self, LockMode, Prepare, TxnApplied, TxnPut, TxnStep};
+use trandb_cluster::wire::{KeyOp, KeyResult, RangeScan};
+use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
 
 const LEASE: Duration = Duration::from_millis(600);
 
@@ -43,6 +44,8 @@ struct Runner {
     nodes: BTreeMap<NodeId, Node>,
     /// From, to, what.
     sent: VecDeque<(NodeId, NodeId, GroupMessage)>,
+    /// A node that takes no turns and loses all messages.
+    frozen: Option<NodeId>,
     time: Duration,
     next_caller: u64,
 }
@@ -69,7 +72,8 @@ impl Default for Runner {
             let replica = Replica::new(PartitionId(1), me, group, state, 1000);
             (me, Node { replica, syncing: VecDeque::new(), inputs: Vec::new() })
         });
-        Self { nodes: nodes.into(), sent: VecDeque::new(), time: Duration::from_secs(1), next_caller: 1 }
+        let time = Duration::from_secs(1);
+        Self { nodes: nodes.into(), sent: VecDeque::new(), frozen: None, time, next_caller: 1 }
     }
 }
 
@@ -83,6 +87,11 @@ fn node(text: &str) -> Result<NodeId, Box<dyn Error>> {
 
 fn key(text: &str) -> EncodedKey {
     EncodedKey::from_parts(KeyspaceId::DEFAULT, text.as_bytes())
+}
+
+/// A transaction that begins at the timestamp `text`.
+fn txn(text: &str) -> Result<TxnId, Box<dyn Error>> {
+    Ok(TxnId { begin: Timestamp(text.parse()?), node: NodeId(1) })
 }
 
 fn show_record(record: &Record) -> String {
@@ -134,6 +143,9 @@ impl Runner {
     }
 
     fn turn(&mut self, id: NodeId) -> String {
+        if self.frozen == Some(id) {
+            return String::new();
+        }
         let now =
             Now { time: self.time, clock_ms: self.time.as_millis() as u64, lease: LEASE, ..Now::default() };
         let node = self.at(id);
@@ -153,6 +165,13 @@ impl Runner {
         }
         if let Some(count) = effects.stamps {
             let _ = writeln!(text, "{id} wants timestamps: {count}");
+        }
+        for push in effects.pushes {
+            let _ = writeln!(text, "{id} pushes {} (push {})", push.by.txn.begin, push.number);
+        }
+        if let Some(term) = effects.gather_locks {
+            self.at(id).inputs.push(Input::LocksGathered { term, locks: Vec::new() });
+            text += &self.turn(id);
         }
         if let Some(number) = effects.number {
             let records: Vec<String> = effects.records.iter().map(show_record).collect();
@@ -182,6 +201,9 @@ impl Runner {
     fn deliver(&mut self, wanted: impl Fn(NodeId, NodeId) -> bool) -> String {
         let mut text = String::new();
         for (from, to, message) in std::mem::take(&mut self.sent) {
+            if self.frozen == Some(to) {
+                continue;
+            }
             if wanted(from, to) {
                 text += &self.give(to, Input::Peer(from, message));
             } else {
@@ -215,9 +237,13 @@ impl Runner {
     }
 
     fn keys(&mut self, id: NodeId, ops: Vec<KeyOp>) -> String {
+        self.call(id, |caller| Input::Keys { ops: Arc::new(ops), refused: None, caller })
+    }
+
+    fn call(&mut self, id: NodeId, input: impl FnOnce(u64) -> Input<u64>) -> String {
         let caller = self.next_caller;
         self.next_caller += 1;
-        self.give(id, Input::Keys { ops: Arc::new(ops), refused: None, caller })
+        self.give(id, input(caller))
     }
 }
 
@@ -278,6 +304,11 @@ impl goldenscript::Runner for Runner {
                 self.sent.retain(|(from, to, _)| *from != id && *to != id);
                 String::new()
             }
+            "freeze" | "wake" => {
+                let id = node(&next(&mut args)?)?;
+                self.frozen = (command.name == "freeze").then_some(id);
+                String::new()
+            }
             "settle" => self.settle(),
             // pass MS: those that have something to do by then do it.
             "pass" => {
@@ -287,9 +318,41 @@ impl goldenscript::Runner for Runner {
             // hand_over FROM TO
             "hand_over" => {
                 let (from, to) = (node(&next(&mut args)?)?, node(&next(&mut args)?)?);
-                let caller = self.next_caller;
-                self.next_caller += 1;
-                self.give(from, Input::HandOver { to, caller })
+                self.call(from, |caller| Input::HandOver { to, caller })
+            }
+            // lock NODE TXN KEY. Says so if it could be granted without a turn.
+            "lock" => {
+                let (id, txn) = (node(&next(&mut args)?)?, txn(&next(&mut args)?)?);
+                let (keys, mode, time) = (vec![key(&next(&mut args)?)], LockMode::Exclusive, self.time);
+                match self.at(id).replica.lock_at_once(txn, &keys, mode, time, LEASE) {
+                    Some(answer) => format!("{id} answers at once: {answer:?}\n"),
+                    None => {
+                        self.call(id, |caller| Input::Lock { txn, ask: LockAsk::Free { keys, mode }, caller })
+                    }
+                }
+            }
+            // prepare NODE TXN KEY: a write, which another partition decides.
+            "prepare" => {
+                let (id, txn) = (node(&next(&mut args)?)?, txn(&next(&mut args)?)?);
+                let key = key(&next(&mut args)?);
+                let put =
+                    TxnPut { key, value: None, since: Timestamp::MAX, lifetime: None, is_locked: false };
+                let effects = txn::Effects { writes: vec![put], ..Default::default() };
+                let step = TxnStep::Prepare(Prepare { txn, anchor: PartitionId(2), part: 0, effects });
+                self.call(id, |caller| Input::Step { step, caller })
+            }
+            // scan NODE SNAPSHOT
+            "scan" => {
+                let (id, at) = (node(&next(&mut args)?)?, Timestamp(next(&mut args)?.parse()?));
+                let (start, end) = (key(""), Some(key("z")));
+                let scan = RangeScan { start, end, at, limit: 10, bytes_max: 1000, keys_only: false };
+                self.call(id, |caller| Input::Scan { scan, caller })
+            }
+            // pushed NODE TXN PUSH TIMESTAMP: the transaction is open, and will commit above that timestamp.
+            "pushed" => {
+                let (id, txn) = (node(&next(&mut args)?)?, txn(&next(&mut args)?)?);
+                let (number, above) = (next(&mut args)?.parse()?, Timestamp(next(&mut args)?.parse()?));
+                self.give(id, Input::Pushed { txn, number, answer: Ok(TxnApplied::Pushed(above)) })
             }
             name => return Err(format!("no command {name}").into()),
         };

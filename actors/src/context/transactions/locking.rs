@@ -95,7 +95,8 @@ pub(crate) async fn gather_locks(context: &NodeContext, partition: PartitionId, 
     let others = context.hub.peers().into_keys().filter(|node| *node != context.node);
     let answers =
         join_all(others.map(|node| context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make))).await;
-    let mut locks = context.transactions.locking().held.report(partition, term);
-    locks.extend(answers.into_iter().filter_map(Result::ok).flatten());
+    let mut locks: Vec<HeldLock> = answers.into_iter().filter_map(Result::ok).flatten().collect();
+    // The first claim to a key wins. Leadership returns to a node after its outage, during which its own locks may have expired.
+    locks.extend(context.transactions.locking().held.report(partition, term));
     locks
 }

@@ -110,8 +110,9 @@ impl Database {
         let context = self.context();
         context.transactions.locking().held.asks(txn, partition);
         let here = context.replica(partition);
+        let (now, lease) = (context.now(), context.granted_lease());
         let answer = match here
-            .and_then(|here| here.change_now(|core| core.lock_at_once(txn, keys, mode, context.now()))?)
+            .and_then(|here| here.change_now(|core| core.lock_at_once(txn, keys, mode, now, lease))?)
         {
             Some(answer) => answer,
             None => {
