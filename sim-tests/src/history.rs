@@ -10,6 +10,7 @@
 //! Versions need no search: this is why a history of any length is checked in one pass per key.
 
 use bytes::Bytes;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_client::{Error, ErrorCode, Timestamp, Versioned, Written};
@@ -125,9 +126,20 @@ impl History {
     }
 }
 
-/// Simulated time.
+thread_local! {
+    /// What [`now`] returned last.
+    static LAST: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Simulated time, made to increase with every call. Otherwise a read that directly follows a write would count as concurrent with it.
 pub fn now() -> Duration {
-    turmoil::sim_elapsed().unwrap_or_default()
+    LAST.set(turmoil::sim_elapsed().unwrap_or_default().max(LAST.get() + Duration::from_nanos(1)));
+    LAST.get()
+}
+
+/// Resets [`now`] for a new simulation on this thread.
+pub fn reset_time() {
+    LAST.set(Duration::ZERO);
 }
 
 /// A value, or what stands for it.

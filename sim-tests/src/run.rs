@@ -56,6 +56,7 @@ pub fn run(
     invariant::watch_panics();
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(plan.seed));
     let _clocks = mad_turmoil::time::SimClocksGuard::init();
+    crate::history::reset_time();
     let board = Board::new(witnesses.entries.clone(), witnesses.observer.clone());
     let (mut sim, cluster, crew) = Cluster::new(plan, park);
     let workloads: Vec<_> = plan.kinds().map(|kind| (kind.make)(board.clone())).collect();
