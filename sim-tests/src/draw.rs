@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 use trandb_client::{Compression, KeyKind, KeyspaceSettings, NewKeyspace, Placement};
+use trandb_runtime::config::Transport;
 
 /// The seed's storm.
 pub fn storm(seed: u64) -> Plan {
@@ -35,7 +36,7 @@ fn with_nodes(seed: u64, nodes_min: usize) -> Plan {
     let mut plan = Plan {
         partitions: random.random_range(2..=5),
         replication: pick(random, &[1, 3, 3, 3, 5]),
-        settings: settings(random),
+        settings: settings(random).into_iter().map(|one| one.with_transport(transport(seed))).collect(),
         latency_max: millis(random, 2..9),
         // No delay, a good disk and a bad one.
         sync_max: Duration::from_millis(pick(random, &[0, 4, 4, 20])),
@@ -104,6 +105,11 @@ fn settings(random: &mut StdRng) -> Vec<Settings> {
         3..8 => vec![Settings::draw(random)],
         _ => (0..random.random_range(2..=3)).map(|_| Settings::draw(random)).collect(),
     }
+}
+
+/// Half of the storms send everything over ractor_cluster.
+fn transport(seed: u64) -> Transport {
+    if seed.is_multiple_of(2) { Transport::Auto } else { Transport::Ractor }
 }
 
 fn workloads(random: &mut StdRng) -> Vec<usize> {

@@ -4,7 +4,7 @@
 use rand::RngExt;
 use rand::rngs::StdRng;
 use std::fmt;
-use trandb_runtime::config::Config;
+use trandb_runtime::config::{Config, Transport};
 
 /// Settings that a seed draws.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +21,7 @@ pub struct Settings {
     /// Heartbeat, and shortest and longest election timeout.
     raft_ms: (u64, u64, u64),
     kept_entries: u64,
+    transport: Transport,
 }
 
 impl Default for Settings {
@@ -39,6 +40,7 @@ impl Default for Settings {
             in_flight_per_connection: config.limits.in_flight_per_connection,
             raft_ms: (config.raft.heartbeat_ms, config.raft.election_min_ms, config.raft.election_max_ms),
             kept_entries: config.raft.kept_entries,
+            transport: config.peer.transport,
         }
     }
 }
@@ -64,6 +66,11 @@ impl Settings {
         Self { peer_heartbeat_ms, ..self }
     }
 
+    /// The same with this transport.
+    pub fn with_transport(self, transport: Transport) -> Self {
+        Self { transport, ..self }
+    }
+
     /// What the seed wants.
     pub fn draw(random: &mut StdRng) -> Self {
         let default = Self::default();
@@ -80,6 +87,7 @@ impl Settings {
             raft_ms: pick(random, &[(100, 300, 400), default.raft_ms, (100, 1_200, 1_500)]),
             kept_entries: pick(random, &[0, 0, 20, default.kept_entries]),
             wal_lz4_bytes: pick(random, &[default.wal_lz4_bytes, 64, 4096]),
+            transport: default.transport,
         }
     }
 
@@ -97,6 +105,7 @@ impl Settings {
         config.storage.history_ms = self.history_ms;
         config.peer.heartbeat_ms = self.peer_heartbeat_ms;
         config.peer.calls_in_flight = self.calls_in_flight;
+        config.peer.transport = self.transport;
         config.limits.leader_wait_ms = self.leader_wait_ms;
         config.limits.in_flight_per_connection = self.in_flight_per_connection;
         (config.raft.heartbeat_ms, config.raft.election_min_ms, config.raft.election_max_ms) = self.raft_ms;
@@ -109,14 +118,14 @@ impl fmt::Display for Settings {
         let Self { checkpoint_interval_ms, checkpoint_log_bytes, wal_segment_bytes, history_ms, .. } = self;
         let Self { peer_heartbeat_ms, calls_in_flight, leader_wait_ms, in_flight_per_connection, .. } = self;
         let (heartbeat, election_min, election_max) = self.raft_ms;
-        let Self { kept_entries, wal_lz4_bytes, .. } = self;
+        let Self { kept_entries, wal_lz4_bytes, transport, .. } = self;
         write!(
             f,
             "checkpoints every {checkpoint_interval_ms} ms or {checkpoint_log_bytes} bytes, segments of \
              {wal_segment_bytes} bytes, history of {history_ms} ms, links beat each {peer_heartbeat_ms} ms, \
              {calls_in_flight} calls to a peer, {in_flight_per_connection} requests of a client, leaders \
              waited for {leader_wait_ms} ms, raft {heartbeat}/{election_min}/{election_max} ms, \
-             {kept_entries} entries kept, compressed from {wal_lz4_bytes} bytes"
+             {kept_entries} entries kept, compressed from {wal_lz4_bytes} bytes, transport {transport:?}"
         )
     }
 }

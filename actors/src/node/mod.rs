@@ -172,6 +172,7 @@ async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
             heartbeats_missed: config.peer.heartbeats_missed,
             calls_in_flight: config.peer.calls_in_flight as usize,
             bytes_in_flight: config.peer.bytes_in_flight as usize,
+            transport: config.peer.transport,
             ask: Arc::new(move |ask| {
                 let (receptionist, seeds) = (receptionist.clone(), seeds.clone());
                 Box::pin(async move { receptionist.answer(identity, seeds, ask).await })

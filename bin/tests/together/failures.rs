@@ -52,7 +52,7 @@ impl Writers {
         &self,
         cluster: &mut Cluster,
         clients: usize,
-        nodes: [usize; 2],
+        nodes: impl IntoIterator<Item = usize>,
         fall: impl Fn(&mut Node),
     ) {
         let clients: Vec<_> = (0..clients).map(|_| cluster.client()).collect();
@@ -117,6 +117,35 @@ fn killing_one_of_three_loses_nothing() {
     for error in &*writers.errors.lock().expect("no panic") {
         assert!(matches!(error.code, ErrorCode::Unknown | ErrorCode::Unavailable), "{error}");
     }
+}
+
+#[test]
+fn ractor_and_sled_lose_nothing_in_three_kills() {
+    kill_with_ractor_and_sled(3);
+}
+
+#[test]
+#[ignore = "takes a minute: .ci/run ractor-sled"]
+fn ractor_and_sled_lose_nothing_in_twenty_kills() {
+    kill_with_ractor_and_sled(20);
+}
+
+fn kill_with_ractor_and_sled(kills: usize) {
+    let config = concat!(env!("CARGO_MANIFEST_DIR"), "/../config/ractor-sled.toml");
+    let checkpoints = vec![("TRANDB_STORAGE__CHECKPOINT_INTERVAL_MS", "500".to_owned())];
+    let mut cluster = Cluster::start_with(3, &["--config", config], checkpoints);
+    let large = vec![7; 1 << 20];
+    cluster.client().put("large", large.clone()).expect("is written");
+    for node in &cluster.nodes {
+        let sent = |transport| node.metric("trandb_peer_messages_total", &[transport]);
+        assert_eq!((sent("ractor") > 0.0, sent("direct"), sent("bulk")), (true, 0.0, 0.0));
+    }
+
+    let writers = Writers::new();
+    writers.go_on_while(&mut cluster, 2, (0..3).cycle().take(kills), Node::kill9);
+    cluster.wait_identical(3);
+    writers.check(&cluster);
+    assert_eq!(cluster.client().get("large").expect("is read").expect("exists").value, large);
 }
 
 #[test]

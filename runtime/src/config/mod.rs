@@ -29,6 +29,6 @@ pub use secret::Secret;
 pub use sections::{
     AuditConfig, ClientCertificates, Config, EngineChoice, EngineKind, HttpConfig, JwtConfig, LimitsConfig,
     LogFormat, MemoryConfig, NativeConfig, NodeConfig, PeerConfig, RaftConfig, RespConfig, ShutdownConfig,
-    StorageConfig, TlsConfig,
+    StorageConfig, TlsConfig, Transport,
 };
 pub use size::MemorySize;

@@ -161,6 +161,19 @@ pub struct PeerConfig {
     pub calls_in_flight: u32,
     /// Bytes of calls in flight to one peer; beyond it a call is refused as overloaded.
     pub bytes_in_flight: u64,
+    /// How this node sends its messages.
+    pub transport: Transport,
+}
+
+/// How a node sends messages to its peers. Every node receives on all transports, so nodes may differ.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Transport {
+    /// Heartbeats use ractor_cluster. Other messages bypass it, large ones on a second connection.
+    #[default]
+    Auto,
+    /// All messages use ractor_cluster.
+    Ractor,
 }
 
 impl Default for PeerConfig {
@@ -173,6 +186,7 @@ impl Default for PeerConfig {
             heartbeats_missed: 5,
             calls_in_flight: 4096,
             bytes_in_flight: 64 << 20,
+            transport: Transport::default(),
         }
     }
 }

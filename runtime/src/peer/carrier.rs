@@ -1,6 +1,6 @@
 //! One connection for two things: a ractor_cluster session, and frames of messages beside it.
 //!
-//! A frame that travels through the session passes ten mailboxes on its way. That cost a quarter of what nodes do for a write, so only
+//! A frame that travels through the session passes ten mailboxes on its way. That cost a quarter of what nodes do for a write, so by default only
 //! heartbeats go there, and the session itself says which nodes and actors there are. What the connection carries comes in parts:
 //!
 //! ```text
@@ -15,7 +15,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, ReadHalf, WriteHalf};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 /// Largest part: a frame that is just not full, and one message of the largest size more.
 const PART_BYTES_MAX: usize = 1 << 20;
@@ -36,6 +36,8 @@ const FRAME: u8 = 1;
 pub(super) struct Carrier {
     frames: mpsc::UnboundedSender<Vec<u8>>,
     waiting_bytes: Arc<AtomicUsize>,
+    /// Bytes of frames that were given to the session and have not left it. Its own mailboxes have no bound.
+    session_bytes: watch::Sender<usize>,
 }
 
 impl Carrier {
@@ -53,13 +55,15 @@ impl Carrier {
             let _ = kill.run_until_cancelled(take_parts(&hub, &reader, read, to_session)).await;
             reader.cut();
         });
-        let (writer, waiting) = (link.clone(), waiting_bytes.clone());
+        let session_bytes = watch::Sender::new(0);
+        let (writer, waiting, backlog) = (link.clone(), waiting_bytes.clone(), session_bytes.clone());
         tokio::spawn(async move {
             let kill = writer.kill.clone();
-            let _ = kill.run_until_cancelled(send_parts(from_session, to_send, &waiting, write)).await;
+            let _ =
+                kill.run_until_cancelled(send_parts(from_session, &backlog, to_send, &waiting, write)).await;
             writer.cut();
         });
-        (Self { frames, waiting_bytes }, Box::new(session))
+        (Self { frames, waiting_bytes, session_bytes }, Box::new(session))
     }
 
     /// Sends a frame, unless the peer leaves too much untaken.
@@ -67,10 +71,23 @@ impl Carrier {
         let waiting = self.waiting_bytes.fetch_add(frame.len(), Ordering::Relaxed);
         waiting <= WAITING_BYTES_MAX && self.frames.send(frame).is_ok()
     }
+
+    /// Counts a frame that is about to enter the session. False if the session's backlog is over the limit.
+    pub(super) fn admit_to_session(&self, bytes: usize) -> bool {
+        self.session_bytes.send_modify(|backlog| *backlog += bytes);
+        *self.session_bytes.borrow() <= WAITING_BYTES_MAX
+    }
+
+    /// Waits until the session's backlog is less than one write.
+    pub(super) async fn session_drained(&self) {
+        // It cannot fail while `self` holds the sender.
+        let _ = self.session_bytes.subscribe().wait_for(|&backlog| backlog < WRITE_BYTES).await;
+    }
 }
 
 async fn send_parts(
     mut session: ReadHalf<DuplexStream>,
+    session_bytes: &watch::Sender<usize>,
     mut frames: mpsc::UnboundedReceiver<Vec<u8>>,
     waiting_bytes: &AtomicUsize,
     mut stream: WriteHalf<BoxedStream>,
@@ -82,7 +99,11 @@ async fn send_parts(
             biased;
             read = session.read(&mut said) => match read? {
                 0 => return Ok(()),
-                bytes => put(&mut out, SESSION, &said[..bytes]),
+                bytes => {
+                    // The session adds bytes of its own.
+                    session_bytes.send_modify(|backlog| *backlog = backlog.saturating_sub(bytes));
+                    put(&mut out, SESSION, &said[..bytes]);
+                }
             },
             frame = frames.recv() => {
                 let mut next = frame;

@@ -5,11 +5,12 @@ use super::calls::Registered;
 use super::complaints::Complaints;
 use super::envelope::{Envelope, Kind, Port, port_name};
 use super::handshake::{Identity, VERSION_MIN, session_cookie};
-use super::link::{Link, Peer, lock};
+use super::link::{Link, Peer, Sender, lock};
 use super::options::{PeerError, PeerOptions, PeerState, Reverted};
 use super::stream::LinkStream;
 use super::{beat, connect, relay, timing};
 use crate::clock::Clock;
+use crate::config::Transport;
 use crate::fault::{Planted, is_planted};
 use crate::net::{BoxedStream, Net};
 use crate::random::Random;
@@ -86,6 +87,7 @@ pub(super) struct Hub {
     park: SocketAddr,
     calls_in_flight: usize,
     bytes_in_flight: usize,
+    transport: Transport,
     cluster: Mutex<Option<ClusterId>>,
     member: OnceLock<Member>,
     /// Held while the node takes its id, so that it takes one only.
@@ -138,6 +140,7 @@ impl Hub {
             park: options.park,
             calls_in_flight: options.calls_in_flight,
             bytes_in_flight: options.bytes_in_flight,
+            transport: options.transport,
             cluster: Mutex::new(options.cluster),
             member: OnceLock::new(),
             identifying: tokio::sync::Mutex::default(),
@@ -200,9 +203,10 @@ impl Hub {
         self.member.get().map(|member| member.node)
     }
 
-    /// What a link needs to send: this node's id, and who is told that there is something.
-    pub(super) fn sender(&self) -> (NodeId, Arc<Notify>) {
-        (self.node().expect("only members have links"), self.flush.clone())
+    /// This node's side of a new link.
+    pub(super) fn sender(&self) -> Sender {
+        let me = self.node().expect("only members have links");
+        Sender { me, flush: self.flush.clone(), transport: self.transport }
     }
 
     pub(super) fn set_cluster(&self, cluster: ClusterId) {

@@ -5,9 +5,11 @@ use super::carrier::Carrier;
 use super::envelope::{self, Envelope, Head, Kind};
 use super::handshake::Identity;
 use super::hub::Hub;
-use super::metrics::PeerMetrics;
+use super::metrics::{PeerMetrics, Route};
+use super::parts::{self, Assembly};
 use super::reassembly::CHUNK_BYTES;
 use super::timing::Timing;
+use crate::config::Transport;
 use crate::net::BoxedStream;
 use crate::rpc::RpcError;
 use bytes::Bytes;
@@ -153,9 +155,21 @@ pub(super) struct Link {
     /// Has frames sent.
     flush: Arc<Notify>,
     me: NodeId,
+    transport: Transport,
+    /// Held while a large message is sent in parts.
+    sending_parts: tokio::sync::Mutex<()>,
+    assembly: Mutex<Assembly>,
     lane: watch::Sender<Option<Arc<Lane>>>,
     pending: Mutex<Pending>,
     next_call: AtomicU64,
+}
+
+/// This node's side of a link.
+pub(super) struct Sender {
+    pub(super) me: NodeId,
+    /// Notified when a frame has its first message.
+    pub(super) flush: Arc<Notify>,
+    pub(super) transport: Transport,
 }
 
 /// How the connection of a link came about.
@@ -178,7 +192,7 @@ struct Pending {
 
 impl Link {
     pub(super) fn new(
-        (me, flush): (NodeId, Arc<Notify>),
+        Sender { me, flush, transport }: Sender,
         peer: Arc<Peer>,
         id: u64,
         them: Identity,
@@ -201,6 +215,9 @@ impl Link {
             frame: Mutex::default(),
             flush,
             me,
+            transport,
+            sending_parts: tokio::sync::Mutex::default(),
+            assembly: Mutex::default(),
             lane: watch::Sender::new(None),
             pending: Mutex::default(),
             next_call: AtomicU64::new(1),
@@ -260,6 +277,7 @@ impl Link {
         let pushed = envelope::push(&mut frame, kind, gossip)
             .and_then(|()| timing.map_or(Ok(()), |timing| envelope::push(&mut frame, &timing, &[])));
         if pushed.is_ok() {
+            self.peer.metrics.message_sent(Route::Session);
             self.send_by_session(frame);
         }
     }
@@ -272,6 +290,13 @@ impl Link {
         let mut frame = lock(&self.frame);
         let was_empty = frame.is_empty();
         envelope::push(&mut frame, kind, body)?;
+        if !matches!(kind, Kind::Part { offset: 1.., .. }) {
+            self.peer.metrics.message_sent(if self.direct().is_some() {
+                Route::Direct
+            } else {
+                Route::Session
+            });
+        }
         if frame.len() >= FRAME_BYTES {
             self.send_frame(next_frame(&mut frame));
         } else if was_empty {
@@ -288,21 +313,35 @@ impl Link {
         }
     }
 
+    /// The carrier, if frames bypass the session.
+    fn direct(&self) -> Option<&Carrier> {
+        self.carrier.get().filter(|_| self.transport == Transport::Auto)
+    }
+
     fn send_frame(&self, frame: Vec<u8>) {
-        let Some(carrier) = self.carrier.get() else { return self.send_by_session(frame) };
+        let Some(carrier) = self.direct() else { return self.send_by_session(frame) };
         self.peer.metrics.sent();
-        if !carrier.send(frame) && !self.kill.is_cancelled() {
-            tracing::warn!(peer = %self.peer.id, "peer takes nothing, link cut");
-            self.cut();
+        if !carrier.send(frame) {
+            self.cut_stalled();
         }
     }
 
     fn send_by_session(&self, frame: Vec<u8>) {
+        if self.carrier.get().is_some_and(|carrier| !carrier.admit_to_session(frame.len())) {
+            return self.cut_stalled();
+        }
         let envelope = Envelope { from: self.me, link: self.id, frame };
         if let (Some(port), Ok(message)) = (self.port.get(), envelope.seal()) {
             self.peer.metrics.sent();
             // A session that has just ended is noticed by its end.
             let _ = port.send_serialized(message);
+        }
+    }
+
+    fn cut_stalled(&self) {
+        if !self.kill.is_cancelled() {
+            tracing::warn!(peer = %self.peer.id, "peer takes nothing, link cut");
+            self.cut();
         }
     }
 
@@ -339,6 +378,9 @@ impl Link {
         if body.len() <= CHUNK_BYTES {
             return self.send(&kind, &body).map(|()| None);
         }
+        if self.transport == Transport::Ractor && self.them.version >= parts::SINCE_VERSION {
+            return self.send_in_parts(&kind, body).await.map(|()| None);
+        }
         let mut lane = self.lane.subscribe();
         let usable = |lane: &Option<Arc<Lane>>| lane.as_ref().is_some_and(|lane| !lane.closed.is_cancelled());
         let lane = tokio::time::timeout(APPEAR_MAX, lane.wait_for(usable))
@@ -348,7 +390,28 @@ impl Link {
             .and_then(|lane| lane.clone())
             .ok_or(RpcError::Unreachable)?;
         lane.send(Head { from: self.me, link: self.id, kind }, Bytes::from(body)).await?;
+        self.peer.metrics.message_sent(Route::Bulk);
         Ok(Some(lane.closed.clone()))
+    }
+
+    async fn send_in_parts(&self, kind: &Kind, body: Vec<u8>) -> Result<(), RpcError> {
+        let carrier = self.carrier.get().ok_or(RpcError::Unreachable)?;
+        let _turn = self.sending_parts.lock().await;
+        let mut frame = Vec::new();
+        envelope::push(&mut frame, kind, &body)?;
+        drop(body);
+
+        for (kind, part) in parts::split(&frame) {
+            self.kill.run_until_cancelled(carrier.session_drained()).await;
+            self.send(&kind, part)?;
+            self.flush();
+        }
+        Ok(())
+    }
+
+    /// See [`Assembly::add`].
+    pub(super) fn assemble(&self, offset: usize, total: usize, part: &[u8]) -> Option<Bytes> {
+        lock(&self.assembly).add(offset, total, part)
     }
 
     /// The bulk lane has come (or gone, with None). One from before is closed, on both sides, so that they

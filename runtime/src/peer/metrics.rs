@@ -6,6 +6,17 @@ use metrics::{Counter, Gauge, Histogram};
 use std::time::Duration;
 use trandb_cluster::ids::NodeId;
 
+/// The way that a message takes to a peer.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Route {
+    /// The ractor_cluster session.
+    Session,
+    /// Beside the session, on its connection.
+    Direct,
+    /// The connection for large messages.
+    Bulk,
+}
+
 /// One peer's metrics.
 pub(super) struct PeerMetrics {
     peer: String,
@@ -15,6 +26,8 @@ pub(super) struct PeerMetrics {
     relayed: Gauge,
     round_trip: Gauge,
     frames: Counter,
+    /// By [`Route`], for all peers together.
+    messages: [Counter; 3],
     seconds: Histogram,
 }
 
@@ -28,6 +41,8 @@ impl PeerMetrics {
             relayed: metrics::gauge!("trandb_peer_relayed", "peer" => peer.clone()),
             round_trip: metrics::gauge!("trandb_peer_round_trip_seconds", "peer" => peer.clone()),
             frames: metrics::counter!("trandb_peer_frames_total", "peer" => peer.clone()),
+            messages: ["ractor", "direct", "bulk"]
+                .map(|transport| metrics::counter!("trandb_peer_messages_total", "transport" => transport)),
             seconds: metrics::histogram!("trandb_peer_rpc_seconds", "peer" => peer.clone()),
             peer,
         }
@@ -47,6 +62,10 @@ impl PeerMetrics {
 
     pub(super) fn sent(&self) {
         self.frames.increment(1);
+    }
+
+    pub(super) fn message_sent(&self, route: Route) {
+        self.messages[route as usize].increment(1);
     }
 
     pub(super) fn redialed(&self) {

@@ -12,6 +12,8 @@
 //!           └── bulk lane   a second connection: whatever is above one chunk
 //! ```
 //!
+//! With `peer.transport = "ractor"` a node sends all of its messages through the session instead, large ones in parts.
+//!
 //! **Life of a link.** The dialer connects, both prove that they know the peer secret
 //! ([`Refusal`] lists what can go wrong), and the stream goes to ractor_cluster on both sides. Once the session
 //! is ready and shows the peer's port actor, the peer is `Up`. It goes `Down` at once when the session ends,
@@ -62,6 +64,7 @@ mod hub;
 mod link;
 mod metrics;
 mod options;
+mod parts;
 mod reassembly;
 mod relay;
 mod stream;

@@ -3,6 +3,7 @@
 use super::ask::AskHandler;
 use super::handshake::HandshakeError;
 use crate::clock::Clock;
+use crate::config::Transport;
 use crate::net::{Listener, Net};
 use crate::random::Random;
 use crate::strangers::Places;
@@ -49,6 +50,8 @@ pub struct PeerOptions {
     pub calls_in_flight: usize,
     /// Bytes of requests to one peer under way at a time; above that `Overloaded`.
     pub bytes_in_flight: usize,
+    /// How this node sends its messages.
+    pub transport: Transport,
     /// Where clients are sent that come here by mistake.
     pub places: Places,
     /// Answers what others ask.

@@ -298,6 +298,12 @@ pub const METRICS: &[Metric] = &[
         &["peer"],
         "Frames sent to the peer; one carries all that gathers within a moment.",
     ),
+    row(
+        "trandb_peer_messages_total",
+        Counter,
+        &["transport"],
+        "Messages sent to peers: over ractor_cluster (ractor), beside it (direct) or on the connection for large ones (bulk).",
+    ),
     row("trandb_peer_relayed", Gauge, &["peer"], "1 while this node dials the peer through a third node."),
     row(
         "trandb_peer_round_trip_seconds",

@@ -70,7 +70,12 @@ async fn nodes_of_the_release_with_another_raft_library_are_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_messages_and_answers_arrive_whole() {
-    let (a, b) = pair().await;
+    exchange_large_messages(Transport::Auto).await;
+    exchange_large_messages(Transport::Ractor).await;
+}
+
+async fn exchange_large_messages(transport: Transport) {
+    let (a, b) = pair_with(transport).await;
     let sizes = [(64 << 10) - 100, 64 << 10, (64 << 10) + 1, 4 << 20];
     for bytes in sizes {
         let sent = pattern(bytes);
@@ -141,7 +146,12 @@ async fn a_full_budget_refuses_at_once_and_empties_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_message_given_up_half_way_frees_its_place() {
-    let (a, b) = pair().await;
+    abandon_large_messages(Transport::Auto).await;
+    abandon_large_messages(Transport::Ractor).await;
+}
+
+async fn abandon_large_messages(transport: Transport) {
+    let (a, b) = pair_with(transport).await;
     assert_eq!(a.call(&b, Request::Length(vec![0; 1 << 20])).await, Ok(Response::Number(1 << 20)));
     let body = vec![0; MESSAGE_BYTES_MAX - 100];
     for deadline_ms in 0..20 {

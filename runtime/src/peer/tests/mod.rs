@@ -7,6 +7,7 @@ mod relay;
 mod strangers;
 
 use super::{Answer, Ask, AskHandler, PeerHub, PeerOptions, PeerState, Reverted, VERSION};
+use crate::config::Transport;
 use crate::net::{Listener, Net, RealNet};
 use crate::random::Random;
 use crate::rpc::{Reply, RpcError};
@@ -108,6 +109,7 @@ struct Setup {
     cluster: Option<ClusterId>,
     calls: usize,
     bytes: usize,
+    transport: Transport,
     addr: String,
 }
 
@@ -124,6 +126,7 @@ impl Default for Setup {
             cluster: Some(ClusterId(1)),
             calls: 1024,
             bytes: 64 << 20,
+            transport: Transport::Auto,
             addr: "127.0.0.1:0".into(),
         }
     }
@@ -189,6 +192,7 @@ fn options(id: Option<NodeId>, listener: Box<dyn Listener>, setup: &Setup) -> Pe
         heartbeats_missed: setup.missed,
         calls_in_flight: setup.calls,
         bytes_in_flight: setup.bytes,
+        transport: setup.transport,
         places: Places::default(),
         ask: discovered(id.unwrap_or_default()),
     }
@@ -216,8 +220,13 @@ fn introduce(nodes: &[&TestNode]) {
 
 /// Two nodes with a link between them.
 async fn pair() -> (TestNode, TestNode) {
+    pair_with(Transport::Auto).await
+}
+
+/// Two linked nodes, of which the first sends with this transport.
+async fn pair_with(transport: Transport) -> (TestNode, TestNode) {
     let [a, b] = fresh_ids();
-    let (a, b) = (start(a, Setup::default()).await, start(b, Setup::default()).await);
+    let (a, b) = (start(a, Setup { transport, ..Setup::default() }).await, start(b, Setup::default()).await);
     introduce(&[&a, &b]);
     a.sees(&b, PeerState::is_up).await;
     b.sees(&a, PeerState::is_up).await;
