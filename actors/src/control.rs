@@ -57,7 +57,9 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
             crate::database::tell_clients(context, &announcements);
             Ok(ControlAnswer::Done)
         }
-        ControlCall::Sessions(request) => Ok(ControlAnswer::Sessions(context.sql_sessions.serve(request))),
+        ControlCall::Sessions(request) => {
+            Ok(ControlAnswer::Sessions(context.sql_sessions.serve(request).await))
+        }
         ControlCall::Errand(call) => {
             Ok(ControlAnswer::Errand(crate::database::serve_errand(context, call).await))
         }

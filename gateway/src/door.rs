@@ -35,8 +35,8 @@ const REFUSALS_MAX: usize = 64;
 pub(crate) trait Protocol: Send + Sync + 'static {
     /// The door's name in logs and metrics.
     fn name(&self) -> &'static str;
-    /// Serves one connection to its end.
-    fn serve(&self, connection: Connection) -> BoxFuture<'static, Closed>;
+    /// Serves one connection to its end, as the pump of `actor`.
+    fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed>;
     /// Tells a connection that it cannot come in, and closes it.
     fn refuse(&self, stream: BoxedStream, error: Error) -> BoxFuture<'static, ()>;
 }
@@ -110,7 +110,8 @@ impl Actor for Door {
             DoorMessage::Accepted { client: (stream, peer, certified), slot } => {
                 let (close, closed) = oneshot::channel();
                 let connection = Connection { stream, from: peer.ip(), certified, close: closed, slot };
-                let pump = state.protocol.serve(connection);
+                let protocol = state.protocol.clone();
+                let pump = Box::new(move |actor| protocol.serve(connection, actor));
                 let arguments =
                     SessionArguments { pump, close, door: state.protocol.name(), peer: peer.to_string() };
                 // A session has no way to fail its start; were it so, its connection ends here and others go on.

@@ -1,14 +1,18 @@
-//! The actor that owns one connection's life. Its pump, one task, moves the bytes; the actor tells it when
-//! to end and why, notes how it ended, and takes it down when itself is stopped.
+//! The actor that owns one connection's lifetime. Its pump, one task, does the I/O and runs the requests. Everything else is a message to
+//! the actor: closing the connection, and listing, cancelling or terminating its SQL session. The pump ends with the actor.
 
 use super::connection::Closed;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use ractor::{Actor, ActorProcessingErr, ActorRef};
+use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
+use trandb_sql::store::{Activity, Signal};
 
 /// See the module.
 pub(crate) struct Session;
@@ -19,14 +23,43 @@ pub(crate) enum SessionMessage {
     Close(Error),
     /// By its pump: the connection is over.
     Ended(Closed),
+    /// By its pump: the client has opened an SQL session.
+    Opened(Arc<SqlControl>),
+    /// Returns the SQL session's row of `pg_stat_activity`, after delivering the signal if there is one. The sender has checked the privilege.
+    Inspect(Option<Signal>, RpcReplyPort<Activity>),
+    /// A cancel request of the PostgreSQL protocol. Returns whether the secret is this session's.
+    Cancel(i32, RpcReplyPort<bool>),
 }
+
+/// The state of an SQL session that the actor shares with its pump.
+pub(crate) struct SqlControl {
+    /// Written by the pump at the start and the end of each statement.
+    pub(crate) activity: Mutex<Activity>,
+    /// Makes the running statement fail.
+    pub(crate) is_cancelled: Arc<AtomicBool>,
+    /// Makes the pump roll back and close the connection.
+    pub(crate) terminated: CancellationToken,
+    /// Authorizes cancel requests.
+    pub(crate) secret: i32,
+}
+
+impl SqlControl {
+    fn signal(&self, signal: Signal) {
+        if signal == Signal::Terminate {
+            self.terminated.cancel();
+        }
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Creates the pump of a session actor, which serves the connection to its end.
+pub(crate) type CreatePump = Box<dyn FnOnce(ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> + Send>;
 
 impl ractor::Message for SessionMessage {}
 
 /// What a session starts with.
 pub(crate) struct SessionArguments {
-    /// Serves the connection to its end.
-    pub(crate) pump: BoxFuture<'static, Closed>,
+    pub(crate) pump: CreatePump,
     /// Tells the pump to end.
     pub(crate) close: oneshot::Sender<Error>,
     /// The door's name and the client's address, for the log.
@@ -38,6 +71,7 @@ pub(crate) struct SessionState {
     close: Option<oneshot::Sender<Error>>,
     door: &'static str,
     peer: String,
+    sql: Option<Arc<SqlControl>>,
     _pump: Pump,
 }
 
@@ -61,12 +95,13 @@ impl Actor for Session {
         arguments: SessionArguments,
     ) -> Result<SessionState, ActorProcessingErr> {
         let SessionArguments { pump, close, door, peer } = arguments;
+        let pump = pump(myself.clone());
         let task = tokio::spawn(async move {
             let closed = AssertUnwindSafe(pump).catch_unwind().await.unwrap_or(Closed::Panicked);
             // The actor is gone only when it was stopped, and then nobody wants to know.
             let _ = myself.cast(SessionMessage::Ended(closed));
         });
-        Ok(SessionState { close: Some(close), door, peer, _pump: Pump(task) })
+        Ok(SessionState { close: Some(close), door, peer, sql: None, _pump: Pump(task) })
     }
 
     async fn handle(
@@ -85,6 +120,18 @@ impl Actor for Session {
             SessionMessage::Ended(closed) => {
                 note(state.door, &state.peer, &closed);
                 myself.stop(None);
+            }
+            SessionMessage::Opened(sql) => state.sql = Some(sql),
+            // A reply fails only if its caller has stopped waiting.
+            SessionMessage::Inspect(signal, reply) => {
+                if let Some(sql) = &state.sql {
+                    signal.into_iter().for_each(|signal| sql.signal(signal));
+                    let _ = reply.send(sql.activity.lock().unwrap_or_else(PoisonError::into_inner).clone());
+                }
+            }
+            SessionMessage::Cancel(secret, reply) => {
+                let sql = state.sql.as_ref().filter(|sql| sql.secret == secret);
+                let _ = reply.send(sql.inspect(|sql| sql.signal(Signal::Cancel)).is_some());
             }
         }
         Ok(())

@@ -19,7 +19,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Vec<Activity>, Error> {
         if node == self.node() {
-            return Ok(self.context.sql_sessions.serve(request));
+            return Ok(self.context.sql_sessions.serve(request).await);
         }
         if self.context.system().version() < ClusterVersion::V2 {
             return Err(Error::unavailable(format!(

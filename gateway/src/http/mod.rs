@@ -39,12 +39,14 @@ use super::listen::{BoxedStream, Listener};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
 use super::rules;
+use super::session::SessionMessage;
 use super::waiting::Startup;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
+use ractor::ActorRef;
 use serde::Serialize;
 use session::Sessions;
 use std::fmt;
@@ -178,7 +180,7 @@ impl Protocol for HttpProtocol {
         "http"
     }
 
-    fn serve(&self, connection: Connection) -> BoxFuture<'static, Closed> {
+    fn serve(&self, connection: Connection, _: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
         Box::pin(server::serve(connection, Arc::clone(&self.http), self.router.clone()))
     }
 

@@ -28,8 +28,10 @@ use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
+use super::session::SessionMessage;
 use futures_util::future::BoxFuture;
 use output::Output;
+use ractor::ActorRef;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -65,7 +67,7 @@ impl Protocol for NativeProtocol {
         "native"
     }
 
-    fn serve(&self, connection: Connection) -> BoxFuture<'static, Closed> {
+    fn serve(&self, connection: Connection, _: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
         Box::pin(pump::Pump::new(connection, Arc::clone(&self.0)).run())
     }
 

@@ -14,11 +14,13 @@ use super::watch::Limits;
 use crate::backend::Backend;
 use crate::connection::{Closed, Connection, farewell};
 use crate::listen::{BoxedStream, CertifiedUser};
+use crate::session::SessionMessage;
 use bytes::{Buf, BytesMut};
 use futures_util::FutureExt;
 use pgwire::messages::copy::CopyInResponse;
 use pgwire::messages::response::EmptyQueryResponse;
 use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Message};
+use ractor::ActorRef;
 use std::borrow::Cow;
 use std::io;
 use std::net::IpAddr;
@@ -256,7 +258,11 @@ async fn until_terminated(registered: Option<&Registered>) {
 }
 
 /// Serves a connection to its end.
-pub(super) async fn serve(connection: Connection, postgres: Arc<Postgres>) -> Closed {
+pub(super) async fn serve(
+    connection: Connection,
+    actor: ActorRef<SessionMessage>,
+    postgres: Arc<Postgres>,
+) -> Closed {
     let Connection { stream, from, certified, close, slot } = connection;
     let mut wire = Wire {
         stream,
@@ -270,7 +276,7 @@ pub(super) async fn serve(connection: Connection, postgres: Arc<Postgres>) -> Cl
         announcements: None,
         registered: None,
     };
-    let end = match run(&mut wire, from, certified, &postgres).await {
+    let end = match run(&mut wire, from, certified, actor, &postgres).await {
         Ok(()) => End::Closed(Closed::ByClient),
         Err(end) => end,
     };
@@ -301,13 +307,13 @@ async fn run(
     wire: &mut Wire,
     from: IpAddr,
     certified: Option<CertifiedUser>,
+    actor: ActorRef<SessionMessage>,
     postgres: &Arc<Postgres>,
 ) -> Result<(), End> {
-    let begun = tokio::time::timeout(STARTUP_MAX, begin(wire, from, certified, postgres)).await;
+    let begun = tokio::time::timeout(STARTUP_MAX, begin(wire, from, certified, actor, postgres)).await;
     let begun = begun.map_err(|_| violation("the client did not say in time who it is"))??;
     // The place among a user's connections is kept until the end.
-    let Some((mut session, _cancellable, _place)) = begun else { return Ok(()) };
-    wire.registered = Some(postgres.sessions.register(&session, from.to_string()));
+    let Some((mut session, _place)) = begun else { return Ok(()) };
     let ended = session.zone.clone().within(answer(wire, &mut session)).await;
     session.end().await;
     wire.registered = None;

@@ -33,10 +33,10 @@ use super::connection::{Closed, Connection, farewell};
 use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
 use super::options::GatewayOptions;
+use super::session::SessionMessage;
 use futures_util::future::BoxFuture;
-use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock};
+use ractor::ActorRef;
+use std::sync::{Arc, OnceLock};
 use store::{Source, User};
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
@@ -69,8 +69,6 @@ struct Postgres {
     /// What all sessions share that were opened while there were no users.
     open: OnceLock<Arc<Shared>>,
     sessions: Arc<Sessions>,
-    /// For each connection the secret with which its statement can be cancelled.
-    running: Mutex<BTreeMap<i32, (i32, Arc<AtomicBool>)>>,
 }
 
 impl Postgres {
@@ -99,8 +97,8 @@ impl Protocol for PostgresProtocol {
         "postgres"
     }
 
-    fn serve(&self, connection: Connection) -> BoxFuture<'static, Closed> {
-        Box::pin(connection::serve(connection, self.0.clone()))
+    fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
+        Box::pin(connection::serve(connection, actor, self.0.clone()))
     }
 
     fn refuse(&self, mut stream: BoxedStream, error: Error) -> BoxFuture<'static, ()> {
@@ -127,7 +125,6 @@ pub fn serve_postgres(
             options,
             of_node: Arc::default(),
             open: OnceLock::new(),
-            running: Mutex::default(),
         };
         let postgres = Arc::new(postgres);
         let protocol = Arc::new(PostgresProtocol(postgres.clone()));

@@ -3,10 +3,13 @@
 //! A session's process ID holds its node's number above a counter, so it is unique in the cluster and tells which node to ask.
 
 use super::store::{Source, translated};
+use crate::session::{SessionMessage, SqlControl};
 use futures_util::future::join_all;
+use ractor::ActorRef;
+use ractor::rpc::CallResult;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -35,41 +38,39 @@ pub enum SessionRequest {
     Signal(i32, Signal),
 }
 
-struct Entry {
-    activity: Mutex<Activity>,
-    is_cancelled: Arc<AtomicBool>,
-    terminated: CancellationToken,
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The SQL sessions of a node.
+/// The actors of a node's SQL sessions, by process ID.
 #[derive(Default)]
 pub struct Sessions {
-    entries: Mutex<BTreeMap<i32, Arc<Entry>>>,
+    entries: Mutex<BTreeMap<i32, ActorRef<SessionMessage>>>,
     counter: AtomicU32,
 }
 
 impl Sessions {
-    /// Answers a request from this node or another one.
-    pub fn serve(&self, request: SessionRequest) -> Vec<Activity> {
-        let entries = lock(&self.entries);
-        let concerned: Vec<&Arc<Entry>> = match request {
-            SessionRequest::List => entries.values().collect(),
-            SessionRequest::Find(pid) | SessionRequest::Signal(pid, _) => {
-                entries.get(&pid).into_iter().collect()
-            }
+    /// Passes a request from this node or another one to the sessions concerned. A session that ends meanwhile is left out.
+    pub async fn serve(&self, request: SessionRequest) -> Vec<Activity> {
+        let (actors, signal): (Vec<_>, _) = match request {
+            SessionRequest::List => (lock(&self.entries).values().cloned().collect(), None),
+            SessionRequest::Find(pid) => (self.actor(pid).into_iter().collect(), None),
+            SessionRequest::Signal(pid, signal) => (self.actor(pid).into_iter().collect(), Some(signal)),
         };
+        let inspect = |reply| SessionMessage::Inspect(signal, reply);
+        let replies = join_all(actors.iter().map(|actor| actor.call(inspect, Some(NODE_WAIT)))).await;
+        replies.into_iter().filter_map(|reply| reply.ok()?.success_or(()).ok()).collect()
+    }
 
-        if let (SessionRequest::Signal(_, signal), [entry]) = (request, &concerned[..]) {
-            if signal == Signal::Terminate {
-                entry.terminated.cancel();
-            }
-            entry.is_cancelled.store(true, Ordering::Relaxed);
-        }
-        concerned.into_iter().map(|entry| lock(&entry.activity).clone()).collect()
+    /// Cancels the statement of the session with this key. False if this node has no such session.
+    pub(super) async fn cancel(&self, pid: i32, secret: i32) -> bool {
+        let Some(actor) = self.actor(pid) else { return false };
+        let reply = actor.call(|reply| SessionMessage::Cancel(secret, reply), Some(NODE_WAIT)).await;
+        matches!(reply, Ok(CallResult::Success(true)))
+    }
+
+    fn actor(&self, pid: i32) -> Option<ActorRef<SessionMessage>> {
+        lock(&self.entries).get(&pid).cloned()
     }
 
     /// An unused process ID. A node has fewer connections than the counter has values.
@@ -84,15 +85,26 @@ impl Sessions {
         }
     }
 
-    pub(super) fn register(self: &Arc<Self>, session: &Session, client: String) -> Registered {
+    /// Gives an actor control of its SQL session, and lists it.
+    pub(super) fn register(
+        self: &Arc<Self>,
+        actor: ActorRef<SessionMessage>,
+        session: &Session,
+        client: String,
+        secret: i32,
+    ) -> Registered {
         let activity = session.activity(client);
         let pid = activity.pid;
-        let entry = Arc::new(Entry {
+        let entry = Arc::new(SqlControl {
             activity: Mutex::new(activity),
             is_cancelled: session.is_cancelled.clone(),
             terminated: CancellationToken::new(),
+            secret,
         });
-        lock(&self.entries).insert(pid, entry.clone());
+
+        // If the actor has stopped, the calling pump is being aborted.
+        let _ = actor.cast(SessionMessage::Opened(entry.clone()));
+        lock(&self.entries).insert(pid, actor);
         Registered { sessions: self.clone(), pid, entry }
     }
 }
@@ -105,7 +117,7 @@ fn slot_of(node: NodeId) -> u32 {
 pub(super) struct Registered {
     sessions: Arc<Sessions>,
     pid: i32,
-    entry: Arc<Entry>,
+    entry: Arc<SqlControl>,
 }
 
 impl Registered {

@@ -2,15 +2,16 @@
 
 use super::Postgres;
 use super::authentication::SignIn;
-use super::cancel::Cancellable;
 use super::connection::{End, Wire, violation};
 use super::store::User;
 use crate::backend::Place;
 use crate::listen::CertifiedUser;
+use crate::session::SessionMessage;
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
 };
 use pgwire::messages::{PgWireFrontendMessage as Message, SslNegotiationMetaMessage as Negotiation};
+use ractor::ActorRef;
 use std::net::IpAddr;
 use std::sync::Arc;
 use trandb_sql::session::Session;
@@ -26,8 +27,9 @@ pub(super) async fn begin(
     wire: &mut Wire,
     from: IpAddr,
     certified: Option<CertifiedUser>,
+    actor: ActorRef<SessionMessage>,
     postgres: &Arc<Postgres>,
-) -> Result<Option<(Session, Cancellable, Place)>, End> {
+) -> Result<Option<(Session, Place)>, End> {
     let Some(startup) = receive(wire, postgres).await? else { return Ok(None) };
     let extensions: Vec<String> =
         startup.parameters.keys().filter(|name| name.starts_with(EXTENSION)).cloned().collect();
@@ -61,12 +63,13 @@ pub(super) async fn begin(
     }
     apply_settings(&mut session, &startup).map_err(End::Fatal)?;
 
-    let cancellable = postgres.register(number, session.is_cancelled.clone());
+    let secret = postgres.options.random.next_u64() as i32;
+    wire.registered = Some(postgres.sessions.register(actor, &session, from.to_string(), secret));
     wire.output.push(&Authentication::Ok);
     wire.output.report_settings(session.settings());
-    wire.output.push(&BackendKeyData::new(number, SecretKey::I32(cancellable.secret)));
+    wire.output.push(&BackendKeyData::new(number, SecretKey::I32(secret)));
     wire.output.ready(session.status());
-    Ok(Some((session, cancellable, place)))
+    Ok(Some((session, place)))
 }
 
 async fn receive(wire: &mut Wire, postgres: &Postgres) -> Result<Option<Startup>, End> {
