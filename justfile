@@ -40,11 +40,11 @@ coverage *ARGS:
 
 # Measures what is promised, on optimised programs, with one table at the end; estimated at three quarters of an hour
 proof *PATTERN:
-    .ci/proof {{PATTERN}}
+    bench/proof {{PATTERN}}
 
-# TranDB beside etcd and Redis, with one table at the end; a quarter of an hour (.ci/race has the options)
+# TranDB beside etcd and Redis, with one table at the end; a quarter of an hour (bench/race has the options)
 race *ARGS:
-    .ci/race {{ARGS}}
+    bench/race {{ARGS}}
 
 # What a person downloads, in target/dist: an archive, a Debian package, checksums; installed and run once
 dist:

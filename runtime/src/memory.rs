@@ -1,10 +1,11 @@
-//! Memory: how much this machine lets the process have, and how much it takes. A door to `/proc` and `/sys`.
+//! Memory: how much this machine lets the process have, and how much it takes.
 //!
 //! A container's memory is its control group's, not the machine's, and a group has no more than those around it. So the
 //! least counts of the machine's memory and the limits of all groups that the process is in, in either version of the
 //! kernel's interface.
 
 use std::path::Path;
+use sysinfo::{MemoryRefreshKind, System};
 use trandb_cluster::memory::Usage;
 
 /// Says what the process uses.
@@ -29,27 +30,23 @@ pub struct SystemMeter;
 
 impl Meter for SystemMeter {
     fn usage(&self) -> Option<Usage> {
-        Some(Usage { allocated: None, resident: crate::telemetry::resident_bytes()? })
+        Some(Usage { allocated: None, resident: memory_stats::memory_stats()?.physical_mem as u64 })
     }
 }
 
 /// Bytes of memory that this process may have by its machine and its control groups; none where neither says.
 pub fn available() -> Option<u64> {
-    available_by(|path| std::fs::read_to_string(path).ok())
+    let mut system = System::new();
+    system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
+    let machine = Some(system.total_memory()).filter(|&bytes| bytes > 0);
+    available_by(machine, |path| std::fs::read_to_string(path).ok())
 }
 
-/// The same, from files that `read` has.
-fn available_by(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let machine = read(Path::new("/proc/meminfo")).and_then(|text| total_of(&text));
+/// The same, from the machine's memory and the files that `read` returns.
+fn available_by(machine: Option<u64>, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     let group = groups.lines().filter_map(Group::of).filter_map(|group| group.limit(&read)).min();
     machine.into_iter().chain(group).min()
-}
-
-/// `MemTotal` of `/proc/meminfo`, which counts in KiB.
-fn total_of(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
 /// A control group that limits memory.
@@ -93,37 +90,33 @@ mod tests {
     const GIB: u64 = 1 << 30;
 
     fn available(files: &[(&str, &str)]) -> Option<u64> {
-        available_by(|path| {
+        available_by(Some(8 * GIB), |path| {
             let found = files.iter().find(|(name, _)| Path::new(name) == path)?;
             Some(found.1.to_owned())
         })
     }
 
-    const MACHINE: (&str, &str) =
-        ("/proc/meminfo", "MemTotal:        8388608 kB\nMemFree:          100 kB\n");
-
     #[test]
     fn the_machine_counts_where_no_group_says_less() {
-        assert_eq!(available(&[]), None);
-        assert_eq!(available(&[MACHINE]), Some(8 * GIB));
-        assert_eq!(available(&[("/proc/meminfo", "MemTotal: some\n")]), None);
+        assert_eq!(available_by(None, |_| None), None);
+        assert_eq!(available(&[]), Some(8 * GIB));
         let group = ("/proc/self/cgroup", "0::/a/b\n");
-        assert_eq!(available(&[MACHINE, group, ("/sys/fs/cgroup/a/b/memory.max", "max\n")]), Some(8 * GIB));
+        assert_eq!(available(&[group, ("/sys/fs/cgroup/a/b/memory.max", "max\n")]), Some(8 * GIB));
         let more = ("/sys/fs/cgroup/a/b/memory.max", "17179869184\n");
-        assert_eq!(available(&[MACHINE, group, more]), Some(8 * GIB));
+        assert_eq!(available(&[group, more]), Some(8 * GIB));
     }
 
     #[test]
     fn the_least_of_a_group_and_those_around_it_counts() {
         let group = ("/proc/self/cgroup", "0::/a/b\n");
         let (own, around) = ("/sys/fs/cgroup/a/b/memory.max", "/sys/fs/cgroup/a/memory.max");
-        assert_eq!(available(&[MACHINE, group, (own, "1073741824\n")]), Some(GIB));
-        assert_eq!(available(&[MACHINE, group, (own, "max\n"), (around, "2147483648\n")]), Some(2 * GIB));
+        assert_eq!(available(&[group, (own, "1073741824\n")]), Some(GIB));
+        assert_eq!(available(&[group, (own, "max\n"), (around, "2147483648\n")]), Some(2 * GIB));
         let high = "/sys/fs/cgroup/a/memory.high";
-        assert_eq!(available(&[MACHINE, group, (own, "2147483648\n"), (high, "1073741824\n")]), Some(GIB));
-        assert_eq!(available(&[MACHINE, group, (own, "1073741824\n"), (high, "max\n")]), Some(GIB));
+        assert_eq!(available(&[group, (own, "2147483648\n"), (high, "1073741824\n")]), Some(GIB));
+        assert_eq!(available(&[group, (own, "1073741824\n"), (high, "max\n")]), Some(GIB));
         // A container that sees its own group as the root, whatever it is called outside.
-        assert_eq!(available(&[MACHINE, group, ("/sys/fs/cgroup/memory.max", "1073741824\n")]), Some(GIB));
+        assert_eq!(available(&[group, ("/sys/fs/cgroup/memory.max", "1073741824\n")]), Some(GIB));
         assert_eq!(available(&[group, (own, "1073741824\n")]), Some(GIB), "the machine says nothing");
     }
 
@@ -131,10 +124,10 @@ mod tests {
     fn version_one_has_a_hierarchy_for_memory() {
         let groups = ("/proc/self/cgroup", "9:cpu,cpuacct:/c\n4:memory:/docker/x:y\n0::/\n");
         let own = "/sys/fs/cgroup/memory/docker/x:y/memory.limit_in_bytes";
-        assert_eq!(available(&[MACHINE, groups, (own, "536870912\n")]), Some(GIB / 2));
-        assert_eq!(available(&[MACHINE, groups, (own, "9223372036854771712\n")]), Some(8 * GIB), "no limit");
+        assert_eq!(available(&[groups, (own, "536870912\n")]), Some(GIB / 2));
+        assert_eq!(available(&[groups, (own, "9223372036854771712\n")]), Some(8 * GIB), "no limit");
         let cpu = "/sys/fs/cgroup/memory/c/memory.limit_in_bytes";
-        assert_eq!(available(&[MACHINE, groups, (cpu, "1\n")]), Some(8 * GIB), "not a group of this process");
+        assert_eq!(available(&[groups, (cpu, "1\n")]), Some(8 * GIB), "not a group of this process");
     }
 
     #[test]

@@ -26,9 +26,7 @@ const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
 
 /// The machine's own name, as its administrator has set it; empty if that cannot be told.
 pub fn machine_name() -> String {
-    // The kernel's own, since there may be no `/etc/hostname`.
-    std::fs::read_to_string("/proc/sys/kernel/hostname")
-        .map_or_else(|_| String::new(), |name| name.trim().to_owned())
+    sysinfo::System::host_name().unwrap_or_default()
 }
 
 /// A connected, bidirectional byte stream.

@@ -1,4 +1,4 @@
-//! Load against etcd, for `.ci/race`. It does not ship.
+//! Load against etcd, for `bench/race`. It does not ship.
 //!
 //! Debian packages no load generator for etcd, and its JSON gateway costs the server extra. So this one speaks gRPC as
 //! etcd's own clients do: each simulated client has one HTTP/2 connection with one request in flight. The few bytes of
