@@ -36,9 +36,11 @@ impl Meter for SystemMeter {
 
 /// Bytes of memory that this process may have by its machine and its control groups; none where neither says.
 pub fn available() -> Option<u64> {
-    let mut system = System::new();
-    system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
-    let machine = Some(system.total_memory()).filter(|&bytes| bytes > 0);
+    let machine = System::new().ok().map(|mut system| {
+        system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
+        system.total_memory()
+    });
+    let machine = machine.filter(|&bytes| bytes > 0);
     available_by(machine, |path| std::fs::read_to_string(path).ok())
 }
 

@@ -19,6 +19,7 @@ use crate::harness::Cluster;
 use crate::sql::connect;
 use pair::{History, Pair};
 use reference::Postgres;
+use std::time::Duration;
 use templates::Generator;
 use workload::{ALONE, CREATE, DDL, DML, FILL, INDEXES, QUERIES, TABLES, foreign_key_options};
 
@@ -33,6 +34,8 @@ const ROUND_TRANSACTIONS: u64 = 20;
 
 /// A round starts again after a serialization failure. In its last attempt, that is a difference.
 const ATTEMPTS_MAX: u32 = 4;
+
+const ANALYZE_PAUSE: Duration = Duration::from_millis(100);
 
 const TRANSACTION_STEPS_MAX: usize = 8;
 
@@ -153,6 +156,8 @@ fn transactions_agree_with_postgresql() {
             let mut round = Round::start(&mut pair, seed, attempt < ATTEMPTS_MAX);
             let mut committed = 0;
             for _ in 0..ROUND_TRANSACTIONS.min(count - done) {
+                // The same statements start the same automatic `ANALYZE`, so a repeated round gives it time to finish.
+                std::thread::sleep(ANALYZE_PAUSE * (attempt - 1));
                 committed += u64::from(round.transaction());
                 round.rotate();
                 round.compare_tables();
