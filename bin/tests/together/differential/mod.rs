@@ -35,7 +35,7 @@ const ROUND_TRANSACTIONS: u64 = 20;
 /// A round starts again after a serialization failure. In its last attempt, that is a difference.
 const ATTEMPTS_MAX: u32 = 4;
 
-const ANALYZE_PAUSE: Duration = Duration::from_millis(100);
+const ANALYZE_PAUSE: Duration = Duration::from_millis(300);
 
 const TRANSACTION_STEPS_MAX: usize = 8;
 

@@ -43,6 +43,24 @@ fn is_row_error(state: &str) -> bool {
     ["21", "22", "23"].contains(&&state[..2])
 }
 
+/// Each foreign key of the workload, with a query for the rows that violate it.
+const ORPHANS: [(&str, &str); 4] = [
+    ("to_parent", "SELECT k FROM child WHERE p NOT IN (SELECT k FROM parent)"),
+    ("to_self", "SELECT k FROM child WHERE up NOT IN (SELECT k FROM child)"),
+    ("to_child", "SELECT k FROM item WHERE c NOT IN (SELECT k FROM child)"),
+    ("to_code", "SELECT k FROM item WHERE code NOT IN (SELECT code FROM parent WHERE code IS NOT NULL)"),
+];
+
+/// When a statement or a cascade updates a row that its transaction has written before, PostgreSQL checks all foreign keys of the row. That
+/// fails if a cascade has yet to reach the row. TranDB checks after all cascades, so it may succeed if it leaves no orphan.
+fn is_early_check(statement: &str, error: &str, session: &mut Client) -> bool {
+    let may_cascade = ["DELETE", "UPDATE"].iter().any(|word| statement.contains(word));
+    let orphans = ORPHANS.iter().find(|(key, _)| error.contains(&format!("constraint \"{key}\"")));
+    may_cascade
+        && error.starts_with("ERROR: insert or update on table")
+        && orphans.is_some_and(|(_, query)| execute(session, query).0 == Outcome::Done(Vec::new(), 0))
+}
+
 fn describe((outcome, message): &(Outcome, String), other: &Outcome) -> String {
     match (outcome, other) {
         (Outcome::Failed(state), _) => format!("{state} {message}"),
@@ -117,6 +135,12 @@ impl Pair {
             }
             history.is_abandoned = true;
             return true;
+        }
+
+        if matches!(found.0, Outcome::Done(..)) && is_early_check(statement, &expected.1, session) {
+            println!("seed {}: only PostgreSQL checks a foreign key before a cascade", history.seed);
+            session.batch_execute("SELECT 1 / 0").expect_err("divides by zero");
+            return false;
         }
 
         let agree = match (&expected.0, &found.0) {
