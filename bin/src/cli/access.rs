@@ -14,25 +14,25 @@ use trandb_cluster::times::parse_ms;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum UserCommand {
-    /// Make a user. The first one needs the role admin; from then on everybody has to sign in.
+    /// Create a user. The first user must have the admin role; creating it enables authentication.
     Create {
-        /// Its name.
+        /// The user name.
         name: String,
         #[command(flatten)]
         settings: UserSettings,
     },
-    /// Give a user another password, or other roles.
+    /// Change a user's password, roles or limits.
     Alter {
-        /// Its name.
+        /// The user name.
         name: String,
         #[command(flatten)]
         settings: UserSettings,
     },
-    /// All users.
+    /// List users.
     List,
-    /// Remove a user, with its tokens.
+    /// Drop a user and its tokens.
     Drop {
-        /// Its name.
+        /// The user name.
         name: String,
         #[command(flatten)]
         confirm: Confirm,
@@ -41,53 +41,54 @@ pub(crate) enum UserCommand {
 
 #[derive(clap::Args)]
 pub(crate) struct UserSettings {
-    /// Its roles, with commas between them: reader, writer, operator, admin, or those made with `trandb role grant`.
+    /// Comma-separated roles: reader, writer, operator, admin, or roles created with `trandb role grant`.
     #[arg(long, value_name = "ROLES", value_delimiter = ',')]
     roles: Option<Vec<String>>,
-    /// File with its password, whose last line end does not count. A user without a password signs in with tokens.
+    /// File containing the password; a trailing newline is ignored. A user without a password authenticates
+    /// with tokens.
     #[arg(long, value_name = "FILE")]
     new_password_file: Option<PathBuf>,
-    /// Whether somebody else may say who it is: a client's certificate in its name (`trandb cert create --client NAME`), or a token of the
-    /// issuer that the nodes know (jwt.issuer).
+    /// Allow external authentication: a client certificate for this user
+    /// (`trandb cert create --client NAME`), or a token from the configured issuer (jwt.issuer).
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     external: Option<bool>,
-    /// Operations that it may ask of one node in a second; 0 lifts this limit, as it does the others.
+    /// Maximum operations per second on each node. For this and the other limits, 0 means unlimited.
     #[arg(long, value_name = "N")]
     requests_per_second: Option<u64>,
-    /// Bytes of keys and values, written and read, at one node in a second: 10MiB, or bytes.
+    /// Maximum bytes of keys and values read and written per second on each node: 10MiB, or bytes.
     #[arg(long, value_name = "SIZE", value_parser = super::keyspace::size)]
     bytes_per_second: Option<u64>,
-    /// Connections that it may have to one node.
+    /// Maximum connections to each node.
     #[arg(long, value_name = "N")]
     connections: Option<u32>,
-    /// Bytes that its open transactions may hold on one node: 64MiB, or bytes.
+    /// Maximum memory of the user's open transactions on each node: 64MiB, or bytes.
     #[arg(long, value_name = "SIZE", value_parser = super::keyspace::size)]
     memory: Option<u64>,
 }
 
 #[derive(clap::Subcommand)]
 pub(crate) enum RoleCommand {
-    /// Allow a role something more; it is made if there is none.
+    /// Grant rights to a role, creating the role if it does not exist.
     Grant(Granted),
-    /// Allow a role something no more.
+    /// Revoke rights from a role.
     Revoke(Granted),
-    /// All roles, and their key-value rights. Their privileges on SQL tables are shown by `\dp` in psql.
+    /// List roles and their key-value rights. For privileges on SQL tables, use `\dp` in psql.
     List,
-    /// Remove a role that nobody has.
+    /// Drop a role that is not granted to any user.
     Drop {
-        /// Its name.
+        /// The role name.
         name: String,
     },
 }
 
 #[derive(clap::Args)]
 pub(crate) struct Granted {
-    /// The role.
+    /// The role name.
     role: String,
-    /// With commas between them: read, write, delete, scan, admin, users.
+    /// Comma-separated rights: read, write, delete, scan, admin, users.
     #[arg(value_parser = parse_rights)]
     rights: BTreeSet<Right>,
-    /// On which keyspace, and on the keys in it with which prefix; on all if it is left out.
+    /// The keyspace, and optionally a key prefix, that the rights apply to; all keyspaces if omitted.
     #[arg(value_name = "KEYSPACE[/PREFIX]")]
     on: Option<String>,
 }
@@ -98,19 +99,19 @@ fn parse_rights(text: &str) -> Result<BTreeSet<Right>, String> {
 
 #[derive(clap::Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Make a token, with which a program signs in as a user. It is printed this once.
+    /// Create a token that authenticates a program as a user. It is printed only once.
     Create {
         /// The user.
         user: String,
-        /// How long it is good for: 12h, 90d, never.
+        /// Validity period: 12h, 90d, never.
         #[arg(long, default_value = "90d", value_name = "TIME", value_parser = parse_end)]
         expires: u64,
     },
-    /// All tokens.
+    /// List tokens.
     List,
-    /// Remove a token.
+    /// Revoke a token.
     Drop {
-        /// Its number.
+        /// The token id.
         id: u64,
     },
 }

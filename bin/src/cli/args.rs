@@ -7,9 +7,10 @@ use super::{
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
-/// Talk to a TranDB cluster: keys, cluster state, benchmarks, a local cluster to try.
+/// Command-line client for TranDB: keys, SQL, administration, benchmarks and local clusters.
 ///
-/// Without a command it is a prompt, or runs the lines that it is given: trandb < commands.txt
+/// Without a command, starts an interactive prompt or runs commands from standard input: trandb <
+/// commands.txt
 #[derive(Parser)]
 #[command(name = "trandb", version = trandb::build::LONG_VERSION, arg = yes())]
 pub(crate) struct Cli {
@@ -31,29 +32,30 @@ pub(crate) const ADDR_DEFAULT: &str = "127.0.0.1:7400";
 /// Options of every command.
 #[derive(Args, Clone)]
 pub(crate) struct Global {
-    /// Address of one or more nodes, with commas between them; the port is 7400 if it is left out.
+    /// Comma-separated node addresses; the default port is 7400.
     #[arg(long, global = true, env = "TRANDB_ADDR", default_value = ADDR_DEFAULT, value_parser = addresses)]
     pub(crate) addr: String,
-    /// Encrypt connections: directory with ca.pem and, where nodes ask for one, a client's certificate (see `trandb cert create`).
+    /// Use TLS: directory with ca.pem and, if nodes require one, a client certificate (see
+    /// `trandb cert create`).
     #[arg(long, global = true, env = "TRANDB_CERTS", value_name = "DIR")]
     pub(crate) tls_dir: Option<PathBuf>,
-    /// Sign in as this user, with the password from --password-file or the variable TRANDB_PASSWORD.
+    /// Authenticate as this user, with the password from --password-file or the variable TRANDB_PASSWORD.
     #[arg(long = "user", global = true, env = "TRANDB_USER", value_name = "NAME")]
     pub(crate) login: Option<String>,
-    /// File with the password, whose last line end does not count.
+    /// File containing the password; a trailing newline is ignored.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// File with a token to sign in with, instead of a user; else the variable TRANDB_TOKEN.
+    /// File containing a token to authenticate with instead of a user; defaults to the variable TRANDB_TOKEN.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
-    /// How results are printed.
+    /// Output format.
     #[arg(long, short, global = true, value_enum, default_value = "table")]
     pub(crate) output: Format,
-    /// How long a request may take, retries included: 500ms, 2s, 1m.
+    /// Request timeout, including retries: 500ms, 2s, 1m.
     #[arg(long = "timeout", global = true, default_value = "10s", value_name = "TIME",
           value_parser = trandb_cluster::times::parse_ms)]
     pub(crate) timeout_ms: u64,
-    /// The keyspace; `default` if it is left out.
+    /// The keyspace; `default` if omitted.
     #[arg(long, global = true, value_parser = keyspace)]
     pub(crate) keyspace: Option<String>,
     /// Results are lines among others, as in the REPL: each ends with a line break, values too.
@@ -75,11 +77,11 @@ fn keyspace(name: &str) -> Result<String, String> {
 /// How results are printed.
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     Table,
-    /// For programs.
+    /// Machine-readable JSON.
     Json,
-    /// For spreadsheets; text that would be a formula gets an apostrophe before it.
+    /// CSV for spreadsheets; text that would be read as a formula is prefixed with an apostrophe.
     Csv,
 }
 
@@ -89,29 +91,30 @@ pub(crate) enum Command {
     Online(Online),
     Import(import::Args),
     Export(export::Args),
-    /// See it at work: three nodes with sample data, and a prompt where they can be killed and started.
+    /// Start a temporary three-node cluster with sample data, and a prompt that can kill and restart nodes.
     Demo(demo::Args),
-    /// Start a cluster on this machine and stop it with ctrl-c; its data stays.
+    /// Run a cluster on this machine until ctrl-c; its data is kept.
     Local(local::Args),
-    /// Judge a recorded history of transactions; exit 1 if no database that keeps its promise could have had it.
+    /// Check a recorded transaction history; exit 1 if it violates the isolation level.
     Check(check::Args),
-    /// Start a cluster on this machine, kill and pause its nodes while clients work, and judge what they were told.
+    /// Run a local cluster under load, kill and pause its nodes, and check the results that clients received.
     Soak(soak::Args),
     /// Measure throughput and latency.
     Bench(bench::Args),
     /// Run SQL statements: at a prompt with history and completion, from a file (-f), or from the command line (-c).
     Sql(sql::Args),
-    /// A prompt with history and completion; runs the lines of a file or program if standard input is one.
+    /// Start an interactive prompt with history and completion, or run commands from redirected standard
+    /// input.
     Repl(repl::Args),
-    /// Certificates, so that connections can be encrypted.
+    /// Manage TLS certificates.
     #[command(subcommand)]
     Cert(cert::Command),
-    /// Look at the configuration that a node would start with.
+    /// Check or show the configuration that a node would start with.
     #[command(subcommand)]
     Config(Box<config::Command>),
     /// Print shell completions.
     Completions {
-        /// For which shell.
+        /// The shell.
         shell: clap_complete::Shell,
     },
     /// Print the manual page, in roff.
@@ -127,39 +130,39 @@ pub(crate) enum Command {
 pub(crate) enum Online {
     /// Print a key's value.
     Get(data::Get),
-    /// Set a key; prints the new version.
+    /// Set a key's value and print the new version.
     Put(data::Put),
-    /// Add to the number that a key's value is; prints the sum. An absent key counts as zero.
+    /// Add to a key's integer value and print the result. A missing key counts as zero.
     Increment(data::Increment),
-    /// Add text at the end of a key's value; prints how many bytes it has then.
+    /// Append text to a key's value and print the new length in bytes.
     Append(data::Append),
-    /// Remove a key; an absent one is fine, too.
+    /// Delete a key; a missing key is not an error.
     #[command(aliases = ["delete", "rm", "remove"])]
     Del(data::Del),
-    /// Print the version of a key's value; exit 1 if it has none.
+    /// Print a key's version; exit 1 if the key does not exist.
     Exists(data::Exists),
     /// Print keys and values in key order.
     Scan(data::Scan),
-    /// Look at transactions; the prompt runs them.
+    /// Inspect transactions. To run one, use the interactive prompt.
     #[command(subcommand)]
     Txn(txn::Command),
-    /// Look at the cluster.
+    /// Inspect and manage the cluster.
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Keyspaces: each has keys of its own, and says which of them lie together.
+    /// Manage keyspaces: named sets of keys, each with its own placement.
     #[command(subcommand)]
     Keyspace(Box<keyspace::Command>),
-    /// Have every replica write a checkpoint now, so that a restart has little to replay; exit 1 if one does not.
+    /// Force a checkpoint on every replica, to shorten log replay at restart; exit 1 if any fails.
     Checkpoint,
-    /// Users: who may sign in. As long as there are none, everybody may do everything.
+    /// Manage users. Authentication is disabled until the first user is created.
     #[command(subcommand)]
     User(access::UserCommand),
-    /// Roles: what users may do.
+    /// Manage roles and their rights.
     #[command(subcommand)]
     Role(access::RoleCommand),
-    /// Tokens, with which programs sign in.
+    /// Manage authentication tokens for programs.
     #[command(subcommand)]
     Token(access::TokenCommand),
-    /// Whether every partition takes reads and writes now; exit 69 if not.
+    /// Check that every partition accepts reads and writes; exit 69 if not.
     Health,
 }

@@ -20,24 +20,25 @@ const CLIENT_DEFAULT: &str = "admin";
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Make certificates for nodes and clients, and the authority that signs them if there is none. Run it again to renew them: nodes take
-    /// new ones without a restart.
+    /// Create node and client certificates, and a certificate authority if none exists. Run it again to renew
+    /// them: nodes reload certificates without a restart.
     Create(Create),
 }
 
 #[derive(clap::Args)]
 pub(crate) struct Create {
-    /// Directory for all files.
+    /// Output directory.
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Host names and IP addresses under which clients reach the nodes, with commas between them; this machine's are included.
-    /// By default those of the existing certificate.
+    /// Comma-separated host names and IP addresses that clients use to reach the nodes; this machine's are
+    /// always included. Defaults to those of the existing certificate.
     #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Name of the client. If DIR/client.pem is another user's, the files go into DIR/clients/NAME, and the others stay as they are.
+    /// Client name. If DIR/client.pem belongs to another user, the files are written to DIR/clients/NAME and
+    /// existing files are unchanged.
     #[arg(long, value_name = "NAME", value_parser = client_name)]
     client: Option<String>,
-    /// How many days the certificates are good for.
+    /// Validity period of the certificates, in days.
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
 }

@@ -12,9 +12,9 @@ use trandb_judge::{Anomaly, History, Kind, Level, Malformed};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The history: JSON lines, as docs/testing.md describes them; `-` for standard input.
+    /// The history file, in the JSON lines format of docs/testing.md; `-` for standard input.
     file: PathBuf,
-    /// What it is held to: read_committed, snapshot, serializable or strict_serializable.
+    /// Isolation level to check: read_committed, snapshot, serializable or strict_serializable.
     #[arg(long, default_value_t = Level::default())]
     level: Level,
 }

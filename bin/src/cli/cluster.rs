@@ -14,24 +14,24 @@ use trandb_cluster::health::{Health, PartitionsHealth};
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Nodes and partitions in short.
+    /// Show a summary of nodes and partitions.
     Status,
-    /// Every node.
+    /// List nodes.
     Nodes,
-    /// Every partition: leader, replicas, progress.
+    /// List partitions with their leaders, replicas and progress.
     Partitions,
     /// Compare all replicas by digest; exit 1 if they differ.
     Verify,
-    /// Let a new node come in: nobody becomes a member without an invitation.
+    /// Invite a new node. A node cannot join without an invitation.
     Invite(Invite),
-    /// List the invitations, or take one back.
+    /// List invitations, or revoke one.
     Invitations(Invitations),
     /// Show or finalize a rolling upgrade.
     #[command(subcommand)]
     Upgrade(upgrade::Command),
-    /// Remove a member that is gone for good: it must be down, and is not let in again.
+    /// Remove a member permanently. It must be down, and cannot rejoin.
     Remove {
-        /// Its id, as `cluster nodes` shows it: 3, or n3.
+        /// The node id, as shown by `cluster nodes`: 3 or n3.
         node: NodeId,
         #[command(flatten)]
         confirm: Confirm,

@@ -12,9 +12,9 @@ use trandb_runtime::config::{Config, EX_CONFIG};
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Say whether a node would start with it; exit 78 if not.
+    /// Validate the configuration; exit 78 if it is invalid.
     Check(Args),
-    /// Print every key with its value, secrets hidden.
+    /// Print every setting with its value; secrets are hidden.
     Show(Args),
 }
 

@@ -6,7 +6,7 @@ use std::io::{BufRead, IsTerminal, Write};
 /// An option of each command that destroys something, and of no other.
 #[derive(clap::Args)]
 pub(crate) struct Confirm {
-    /// Do not ask first.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     yes: bool,
 }

@@ -18,7 +18,7 @@ pub(crate) struct Get {
     /// Read as of this version.
     #[arg(long, value_name = "VERSION")]
     pub(crate) at: Option<Timestamp>,
-    /// Lock the key until the transaction ends, then read its newest value; only within one.
+    /// Lock the key until the transaction ends, then read its latest value. Requires an open transaction.
     #[arg(long, conflicts_with = "at")]
     pub(crate) for_update: bool,
 }
@@ -56,13 +56,13 @@ pub(crate) struct Put {
     /// The value; `-` reads it from stdin.
     #[arg(allow_hyphen_values = true)]
     pub(crate) value: String,
-    /// Only if the key's value has this version.
+    /// Write only if the key has this version.
     #[arg(long, value_name = "VERSION", conflicts_with = "if_absent")]
     pub(crate) if_version: Option<Timestamp>,
-    /// Only if the key has no value.
+    /// Write only if the key does not exist.
     #[arg(long)]
     pub(crate) if_absent: bool,
-    /// How long the value stays: 500ms, 2s, 5m, 1h, 7d; 0 is for ever. As the keyspace says if it is left out.
+    /// Time to live: 500ms, 2s, 5m, 1h, 7d; 0 means no expiry. Defaults to the keyspace's TTL.
     #[arg(long, value_name = "TIME", value_parser = lifetime)]
     pub(crate) ttl: Option<Lifetime>,
 }
@@ -101,7 +101,7 @@ pub(crate) async fn put(
 pub(crate) struct Increment {
     /// The key.
     pub(crate) key: String,
-    /// How much; may be negative.
+    /// The amount to add; may be negative.
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     pub(crate) by: i64,
 }
@@ -120,7 +120,7 @@ pub(crate) async fn increment(
 pub(crate) struct Append {
     /// The key.
     pub(crate) key: String,
-    /// The text.
+    /// The text to append.
     #[arg(allow_hyphen_values = true)]
     pub(crate) value: String,
 }
@@ -153,7 +153,7 @@ fn changed(
 pub(crate) struct Del {
     /// The key.
     pub(crate) key: String,
-    /// Only if the key's value has this version.
+    /// Delete only if the key has this version.
     #[arg(long, value_name = "VERSION")]
     pub(crate) if_version: Option<Timestamp>,
 }
@@ -201,26 +201,26 @@ pub(crate) async fn exists(
 
 #[derive(clap::Args)]
 pub(crate) struct Scan {
-    /// Only keys that start with this.
+    /// Return only keys with this prefix.
     #[arg(long, default_value = "")]
     pub(crate) prefix: String,
-    /// Only keys at or after this.
+    /// Start of the key range (inclusive).
     #[arg(long)]
     pub(crate) start: Option<String>,
-    /// Only keys before this.
+    /// End of the key range (exclusive).
     #[arg(long)]
     pub(crate) end: Option<String>,
-    /// Keys at the most.
+    /// Maximum number of keys.
     #[arg(long, default_value_t = SCAN_PAGE_ENTRIES_DEFAULT as u32, conflicts_with = "all",
           value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) limit: u32,
-    /// Leave the values out.
+    /// Omit the values.
     #[arg(long)]
     pub(crate) keys_only: bool,
-    /// Every key, however many.
+    /// Return all keys, without a limit.
     #[arg(long)]
     pub(crate) all: bool,
-    /// Go on where an earlier scan stopped.
+    /// Continue from the cursor of an earlier scan.
     #[arg(long, value_parser = output::unhex)]
     pub(crate) cursor: Option<bytes::Bytes>,
     /// Read as of this version.

@@ -9,20 +9,20 @@ use trandb_client::{Client, Error, InstanceId, InvitationRequest, InvitationResp
 
 #[derive(clap::Args)]
 pub(crate) struct Invite {
-    /// The number that a waiting node says in its log; without one, prints how to start a new node.
+    /// The instance id that a waiting node logs. If omitted, prints the command that starts a new node.
     #[arg(value_name = "NODE")]
     directory: Option<InstanceId>,
-    /// How long the invitation is good for: 30m, 2h, never.
+    /// Validity period of the invitation: 30m, 2h, never.
     #[arg(long, default_value = "1h", value_name = "TIME", value_parser = parse_end)]
     expires: u64,
-    /// How many nodes may come in by it: a number, or any.
+    /// Number of nodes that may join with the invitation, or `any`.
     #[arg(long, default_value = "1", value_name = "N", value_parser = parse_uses)]
     uses: u32,
 }
 
 #[derive(clap::Args)]
 pub(crate) struct Invitations {
-    /// Take this one back. Nodes that have come in by it stay.
+    /// Revoke this invitation. Nodes that have already joined remain members.
     #[arg(long, value_name = "ID")]
     revoke: Option<u64>,
 }

@@ -16,23 +16,23 @@ use trandb_runtime::config::MemorySize;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Make a keyspace. Where its keys lie cannot be changed later.
+    /// Create a keyspace. Its placement is permanent.
     Create(Create),
     /// Change the named settings of a keyspace, and keep the others. Without any option, all settings but --audit are reset.
     Alter {
-        /// Its name.
+        /// The keyspace name.
         name: String,
         #[command(flatten)]
         settings: Settings,
-        /// Settings that return to their defaults, with commas between them.
+        /// Comma-separated settings to reset to their defaults.
         #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
         reset: Vec<Setting>,
     },
-    /// All keyspaces.
+    /// List keyspaces.
     List,
-    /// Remove a keyspace with all its keys.
+    /// Drop a keyspace and all its keys.
     Drop {
-        /// Its name.
+        /// The keyspace name.
         name: String,
         #[command(flatten)]
         confirm: Confirm,
@@ -41,22 +41,23 @@ pub(crate) enum Command {
 
 #[derive(clap::Args)]
 pub(crate) struct Create {
-    /// Its name: letters, digits, dots, hyphens and underscores.
+    /// The keyspace name: letters, digits, dots, hyphens and underscores.
     name: String,
-    /// Which keys lie together: those with the same {tag} (hash), the same first component (prefix), or neighbours (range); or neighbours,
-    /// with prefixes on groups of nodes (directory).
+    /// How keys are partitioned: by their {tag} (hash), by their first component (prefix), by key range
+    /// (range), or by key range with prefixes assigned to node groups (directory).
     #[arg(long, default_value = "hash", value_parser = ["hash", "prefix", "range", "directory"])]
     placement: String,
-    /// What ends the first component, with the placement prefix; / if it is left out.
+    /// Character that ends the first key component, for prefix placement; defaults to /.
     #[arg(long, value_name = "CHARACTER")]
     separator: Option<char>,
-    /// What keys are: UTF-8 of up to 1 KiB, or any bytes, up to 16 KiB.
+    /// Key type: UTF-8 text of up to 1 KiB, or arbitrary bytes of up to 16 KiB.
     #[arg(long, default_value = "text", value_parser = ["text", "bytes"])]
     keys: String,
-    /// How values are stored.
+    /// Compression of stored values.
     #[arg(long, default_value = "none", value_parser = ["none", "lz4"])]
     compression: String,
-    /// The first keys of its partitions but the first, with commas between them, with the placements range and directory.
+    /// Comma-separated split keys (the first key of each partition after the first), for range and directory
+    /// placement.
     #[arg(long, value_name = "KEYS", value_delimiter = ',')]
     bounds: Vec<String>,
     #[command(flatten)]
@@ -65,31 +66,32 @@ pub(crate) struct Create {
 
 #[derive(clap::Args)]
 pub(crate) struct Settings {
-    /// Replicas of its partitions, instead of as many as others have. To be chosen when it is made.
+    /// Replication factor, instead of the cluster's. Must be chosen when the keyspace is created.
     #[arg(long, value_name = "N")]
     replicas: Option<u32>,
-    /// For how long the past can be read, instead of storage.history_ms: 5m, 1h, 30d. To be chosen when it is made.
+    /// History retention, instead of storage.history_ms: 5m, 1h, 30d. Must be chosen when the keyspace is
+    /// created.
     #[arg(long = "history", value_name = "TIME", value_parser = parse_ms)]
     history_ms: Option<u64>,
-    /// A group of nodes for the keys with a prefix, with the placement directory. To be given several times.
+    /// Assign a key prefix to a node group, for directory placement. May be repeated.
     #[arg(long = "place", value_name = "PREFIX=GROUP", value_parser = place)]
     places: Vec<(String, String)>,
-    /// How long values stay that are put without a time of their own: 500ms, 2s, 5m, 1h, 7d; for ever if it is left out.
+    /// Default time to live of values: 500ms, 2s, 5m, 1h, 7d; no expiry if omitted.
     #[arg(long = "ttl", value_name = "TIME", value_parser = parse_ms)]
     ttl_ms: Option<u64>,
-    /// Keys that may be in it.
+    /// Maximum number of keys.
     #[arg(long, value_name = "N")]
     keys_limit: Option<u64>,
-    /// What its keys and values may take, each counted once: 512MiB, 2GiB, or bytes.
+    /// Maximum size of keys and values, not counting replication: 512MiB, 2GiB, or bytes.
     #[arg(long, value_name = "SIZE", value_parser = size)]
     memory_limit: Option<u64>,
-    /// Operations on its keys that may be asked of one node in a second.
+    /// Maximum operations per second on each node.
     #[arg(long, value_name = "N")]
     requests_per_second: Option<u64>,
-    /// Bytes of its keys and values that one node takes and gives in a second: 10MiB, or bytes.
+    /// Maximum bytes of keys and values read and written per second on each node: 10MiB, or bytes.
     #[arg(long, value_name = "SIZE", value_parser = size)]
     bytes_per_second: Option<u64>,
-    /// Have the audit log tell of every operation on its keys.
+    /// Record every operation on the keyspace's keys in the audit log.
     #[arg(long)]
     audit: bool,
 }

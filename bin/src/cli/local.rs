@@ -26,24 +26,25 @@ const NODES_DEFAULT: u16 = 3;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// How many nodes; by default as many as the data is of, or 3.
+    /// Number of nodes; defaults to the number in the existing data, or 3.
     #[arg(long, short, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: Option<u16>,
-    /// Where data and logs go, and come from if they are there; by default trandb/local-PORT in the user's data directory.
+    /// Directory for data and logs, reused if it exists; defaults to trandb/local-PORT in the user's data
+    /// directory.
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// The first node's first port; the second node's are ten higher, and so on.
+    /// First port of the first node; each further node's ports are ten higher.
     #[arg(long, default_value_t = 7400, value_parser = clap::value_parser!(u16).range(1..=65_400))]
     port_base: u16,
-    /// Begin with no data: remove what an earlier start has left.
+    /// Delete the data of earlier runs before starting.
     #[arg(long)]
     fresh: bool,
-    /// Encrypt all connections, with certificates that are made in the directory `tls` beside the data.
+    /// Use TLS for all connections, with certificates created in the directory `tls` beside the data.
     #[arg(long)]
     secure: bool,
     #[command(flatten)]
     confirm: Confirm,
-    /// Further options for each node.
+    /// Additional options for each node.
     #[arg(last = true)]
     node_options: Vec<String>,
 }

@@ -19,16 +19,16 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 /// Words for nodes.
 #[derive(clap::Subcommand)]
 pub(crate) enum NodeCommand {
-    /// Show the nodes: which run, and how many partitions each leads.
+    /// List the nodes, their state, and how many partitions each leads.
     Nodes,
     /// Crash a node, as `kill -9` does: `kill 2`.
     Kill {
-        /// Its number.
+        /// The node number.
         node: u16,
     },
-    /// Start a node again: `start 2`.
+    /// Restart a node: `start 2`.
     Start {
-        /// Its number.
+        /// The node number.
         node: u16,
     },
 }

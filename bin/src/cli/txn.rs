@@ -10,10 +10,10 @@ use trandb_client::{Client, Isolation, Timestamp, Txn, TxnId, TxnOptions, TxnOut
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Print what became of a transaction, which is kept for up to 24 hours. One that nobody knows can never be committed
-    /// afterwards.
+    /// Print a transaction's outcome, which is retained for up to 24 hours. Querying an unknown transaction
+    /// prevents it from ever committing.
     Outcome {
-        /// Its id, as `begin` prints it.
+        /// The transaction id, as printed by `begin`.
         id: TxnId,
     },
 }

@@ -7,85 +7,86 @@ use trandb_runtime::config::{Setting, Sources};
 
 /// A node of TranDB, a distributed, durable, transactional key-value database.
 ///
-/// Without flags: a durable database of one node in ./trandb-data, on this machine's loopback only.
+/// Without flags, runs a durable single-node database in ./trandb-data that listens on loopback only.
 #[derive(Debug, Default, Parser)]
 #[command(name = "trandb-node", version = LONG_VERSION, after_help = AFTER_HELP)]
 pub struct Args {
     /// Configuration file (TOML); config/node.toml lists every key
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Directory of log, checkpoints and identity [default: trandb-data]
+    /// Data directory for the write-ahead log, checkpoints and node identity [default: trandb-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
-    /// Peer addresses of the first members, this node among them
+    /// Peer addresses of the initial members, including this node
     #[arg(long, value_name = "A,B,C")]
     seeds: Option<String>,
-    /// Token of an invitation to the seeds' cluster, as `trandb cluster invite` prints it
+    /// Invitation token for joining the seeds' cluster, as printed by `trandb cluster invite`
     #[arg(long, value_name = "TOKEN", conflicts_with = "join_file")]
     join: Option<String>,
-    /// File that holds the token
+    /// File containing the invitation token
     #[arg(long, value_name = "FILE")]
     join_file: Option<String>,
-    /// Address of the native protocol [default: 127.0.0.1:7400]
+    /// Listen address for the native protocol [default: 127.0.0.1:7400]
     #[arg(long, value_name = "ADDR")]
     native: Option<String>,
-    /// Address for other nodes [default: 127.0.0.1:7401]
+    /// Listen address for other nodes [default: 127.0.0.1:7401]
     #[arg(long, value_name = "ADDR")]
     peer: Option<String>,
-    /// Address of HTTP: data, admin, metrics [default: 127.0.0.1:7402]
+    /// Listen address for HTTP: data, administration, metrics [default: 127.0.0.1:7402]
     #[arg(long, value_name = "ADDR")]
     http: Option<String>,
-    /// Address of SQL over the PostgreSQL protocol, or off [default: the native one's port and five]
+    /// Listen address for the PostgreSQL protocol, or off [default: the native port plus 5]
     #[arg(long, value_name = "ADDR")]
     pg: Option<String>,
-    /// Address of the Redis protocol (not built yet)
-    #[arg(long, value_name = "ADDR")]
+    /// Listen address for the Redis protocol (not implemented)
+    #[arg(long, value_name = "ADDR", hide = true)]
     resp: Option<String>,
-    /// First port: native N, peer N+1, HTTP N+2, PostgreSQL N+5; 0 takes free ones
+    /// First port: native N, peer N+1, HTTP N+2, PostgreSQL N+5; 0 picks free ports
     #[arg(long, value_name = "N")]
     port_base: Option<u16>,
-    /// Host under which others reach this node [default: the hosts bound to]
+    /// Host name to advertise to clients and other nodes [default: the hosts of the listen addresses]
     #[arg(long, value_name = "HOST")]
     advertise: Option<String>,
-    /// Group of nodes that this one belongs to, for keyspaces that ask for one: a place, a kind of machine
+    /// This node's group, such as a region or machine type, for keyspace placement
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
-    /// Keep everything in memory
+    /// Keep all data in memory only
     #[arg(long)]
     ephemeral: bool,
-    /// Data partitions, when this starts a new cluster [default: one for each node and two cores, at least 3]
+    /// Number of data partitions of a new cluster [default: one per two cores of each node, at least 3]
     #[arg(long, value_name = "N")]
     partitions: Option<String>,
-    /// Replicas of each partition [default: 3]
+    /// Replicas per partition [default: 3]
     #[arg(long, value_name = "N")]
     replication: Option<String>,
-    /// What the process may use: 512MiB, 2GiB, or a share of what the machine has [default: 70%]
+    /// Memory limit: 512MiB, 2GiB, or a percentage of the machine's memory [default: 70%]
     #[arg(long, value_name = "SIZE")]
     memory_limit: Option<String>,
-    /// Secret that the nodes of a cluster share; others on this machine can see it, prefer the file
+    /// Shared secret of the cluster's nodes; visible to other local users, so prefer --peer-secret-file
     #[arg(long, value_name = "SECRET", conflicts_with = "peer_secret_file")]
     peer_secret: Option<String>,
-    /// File that holds the secret
+    /// File containing the peer secret
     #[arg(long, value_name = "FILE")]
     peer_secret_file: Option<String>,
-    /// auto, human or json [default: auto]
+    /// Log format: auto, human or json [default: auto]
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<String>,
-    /// Where log or checkpoints are found damaged, put them aside and rebuild this node's replicas from the other nodes:
-    /// it is taken in by the seeds' cluster as a new node in place of the old one
+    /// If the write-ahead log or checkpoints are corrupt, move them aside and rebuild this node's replicas
+    /// from the other nodes. The node rejoins the seeds' cluster as a new member that replaces the old one
     #[arg(long)]
     repair: bool,
-    /// After the majority of the cluster is lost for good: say what this node's data could go on with, and change nothing. With
-    /// the id of the cluster, make this node the only member of a new one with that data, and end
+    /// After permanent loss of quorum: report what can be recovered from this node's data, and change
+    /// nothing. Given the cluster id, make this node the only member of a new cluster with that data, and
+    /// exit
     #[arg(long, value_name = "CLUSTER", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     recover_from_minority: Option<String>,
-    /// Encrypt all connections: directory with ca.pem, node.pem and node.key, as `trandb cert create` makes it
+    /// Use TLS for all connections: directory with ca.pem, node.pem and node.key from `trandb cert create`
     #[arg(long, value_name = "DIR")]
     tls_dir: Option<String>,
-    /// Serve addresses beyond this machine although nobody is authenticated
+    /// Allow listening on non-loopback addresses without authentication
     #[arg(long)]
     insecure: bool,
-    /// Stop in order when the process that started this one is gone
+    /// Shut down cleanly when the parent process exits
     #[arg(long, hide = true)]
     end_with_parent: bool,
 }

@@ -35,7 +35,7 @@ struct Arguments {
     /// Run these seeds, each in its own process. TO is excluded.
     #[arg(long, value_name = "FROM..TO", value_parser = seeds, conflicts_with = "minimise")]
     seeds: Option<Range<u64>>,
-    /// Processes at a time for `--seeds` [default: 2].
+    /// Number of parallel processes for `--seeds` [default: 2].
     #[arg(long, value_parser = RangedU64ValueParser::<usize>::new().range(1..=1024))]
     jobs: Option<usize>,
     /// Stop after the first seed that fails; with `--hunt`, after the first that finds each fault.
@@ -53,31 +53,32 @@ struct Arguments {
     /// Run this workload instead of the plan's. May be repeated.
     #[arg(long, value_name = "NAME", value_parser = workload_names())]
     workload: Vec<String>,
-    /// Leave out this workload.
+    /// Omit this workload.
     #[arg(long, value_name = "NAME", value_parser = workload_names())]
     without_workload: Vec<String>,
     /// Replace every fault of a storm by this one.
     #[arg(long, value_name = "NAME")]
     only_fault: Option<String>,
-    /// Leave out the storm's fault with this number.
+    /// Omit the storm's fault with this number.
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["seeds", "minimise"])]
     without_fault: Vec<usize>,
     /// Start all nodes of a storm together.
     #[arg(long)]
     without_joins: bool,
-    /// Lose or corrupt no disk in a storm.
+    /// Do not lose or corrupt disks in a storm.
     #[arg(long)]
     without_disk_loss: bool,
-    /// Leave out a storm's small disturbances: lost segments, slow syncs and late messages.
+    /// Omit a storm's background faults: lost segments, slow syncs and delayed messages.
     #[arg(long)]
     without_weather: bool,
-    /// Leave out another part of a storm.
+    /// Omit another part of a storm.
     #[arg(long, value_name = "PART")]
     without: Vec<Part>,
-    /// Plant a known fault in the nodes (debug builds only). `--list` names them.
+    /// Inject a known bug into the nodes (debug builds only). `--list` names them.
     #[arg(long, value_name = "NAME")]
     plant: Option<String>,
-    /// Plant each known fault in turn, or the one of `--plant`, and count the seeds that find it (debug builds only).
+    /// Inject each known bug in turn, or that of `--plant`, and count the seeds that detect it (debug builds
+    /// only).
     #[arg(long, conflicts_with_all = ["scenario", "file", "workload", "without_workload"])]
     hunt: bool,
     /// List the scenarios, workloads, faults and planted faults.
@@ -86,7 +87,7 @@ struct Arguments {
     /// Write every event to this file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "minimise"])]
     trace: Option<PathBuf>,
-    /// Show the nodes' logs from this level on: error, warn, info, debug.
+    /// Show the nodes' logs at this level and above: error, warn, info, debug.
     #[arg(long, value_name = "LEVEL", conflicts_with_all = ["seeds", "minimise"])]
     log: Option<tracing::Level>,
 }

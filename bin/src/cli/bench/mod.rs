@@ -44,56 +44,58 @@ const CONNECTIONS_MAX: i64 = 10_000;
 
 #[derive(clap::Args, Clone)]
 pub(crate) struct Args {
-    /// One of YCSB's core workloads, with records of 1000 bytes. It stands for --mix, --distribution, --scan-limit and
-    /// --value-bytes; all but the first can be given beside it.
+    /// A YCSB core workload, with 1000-byte records. Sets --mix, --distribution, --scan-limit and
+    /// --value-bytes; all but --mix can be overridden.
     #[arg(long, value_enum, conflicts_with = "mix")]
     workload: Option<Workload>,
-    /// Shares of the kinds of requests [default: get:50,put:50].
-    /// An insert puts a key that is not there yet, modify is a get and then a put of the same key, increment adds one to a number. Transactions are single
-    /// (two puts on one partition, in one request), cross (on two partitions), and rmw (begin, get, put, commit).
+    /// Relative weights of the request types [default: get:50,put:50].
+    /// insert puts a new key, modify gets and then puts the same key, increment adds one to a number. The
+    /// transaction types are single (two puts on one partition, in one request), cross (on two partitions)
+    /// and rmw (begin, get, put, commit).
     #[arg(long, value_name = "KIND:N,KIND:N,…")]
     mix: Option<Mix>,
-    /// What transactions may see of each other: read_committed, snapshot, serializable.
+    /// Transaction isolation level: read_committed, snapshot, serializable.
     #[arg(long, default_value = "serializable", value_parser = super::txn::isolation)]
     isolation: Isolation,
-    /// Connections, spread over the addresses in turn.
+    /// Number of connections, distributed round-robin over the addresses.
     #[arg(long, short, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=CONNECTIONS_MAX))]
     connections: u32,
-    /// Each connection goes to the leader of a partition and asks only for keys that this node leads, as the client library does.
-    /// Otherwise nodes pass on what others lead. Inserts go anywhere.
+    /// Connect to partition leaders and request only the keys that each node leads, as the client library
+    /// does. Otherwise nodes forward requests to the leaders. Inserts go to any node.
     #[arg(long)]
     to_leaders: bool,
-    /// Requests in flight on each connection. Without --rate, new ones are sent together when all of them are answered.
+    /// Requests in flight per connection. Without --rate, the next batch is sent when the previous one
+    /// completes.
     #[arg(long, short, default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=PIPELINE_MAX))]
     pipeline: u32,
     /// Size of each value [default: 100].
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=VALUE_BYTES_MAX as i64))]
     value_bytes: Option<u32>,
-    /// Distinct keys. Inserts add to them.
+    /// Number of distinct keys. Inserts add more.
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     keys: u64,
-    /// How long to measure.
+    /// Duration of the measurement.
     #[arg(long, short, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
-    /// How long to run before measuring.
+    /// Duration of the warm-up before the measurement.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(0..=3_600))]
     warm_up_seconds: u64,
-    /// Requests per second over all connections; without it as fast as answers come.
+    /// Requests per second over all connections; unlimited if omitted.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     rate: Option<u64>,
-    /// Which keys are asked for [default: uniform].
+    /// Key distribution [default: uniform].
     #[arg(long, value_enum)]
     distribution: Option<Distribution>,
-    /// Keys of one scan, or a range to draw their number from: 1-100 [default: 100].
+    /// Keys per scan, or a range to choose the number from, such as 1-100 [default: 100].
     #[arg(long, value_name = "N")]
     scan_limit: Option<ScanLimit>,
-    /// Do not write all keys first. They are written when the mix reads.
+    /// Do not preload the keys. By default they are preloaded if the mix includes reads.
     #[arg(long)]
     no_fill: bool,
-    /// Threads of the generator.
+    /// Number of load generator threads.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
     threads: u16,
-    /// Makes the choice of keys repeatable.
+    /// Random seed for the choice of keys.
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }
@@ -101,11 +103,11 @@ pub(crate) struct Args {
 /// Which keys are asked for.
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Distribution {
-    /// Each as often as any other.
+    /// All keys are equally likely.
     Uniform,
-    /// A few very often: Zipf's law with exponent 0.99, as YCSB has it.
+    /// Zipf distribution with exponent 0.99, as in YCSB.
     Zipf,
-    /// The same, with the newest keys as the popular ones.
+    /// Zipf distribution in which the newest keys are the most popular.
     Latest,
 }
 

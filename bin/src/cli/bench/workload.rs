@@ -15,18 +15,18 @@ const RECORD_BYTES: u32 = 1000;
 /// The core workloads of YCSB.
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Workload {
-    /// Half reads, half updates, Zipf: sessions of users.
+    /// 50 % reads, 50 % updates, Zipf (session store).
     A,
-    /// 95 % reads, 5 % updates, Zipf: tags of photos.
+    /// 95 % reads, 5 % updates, Zipf (photo tagging).
     B,
-    /// Only reads, Zipf: profiles of users.
+    /// 100 % reads, Zipf (user profiles).
     C,
-    /// 95 % reads, mostly of the newest records, 5 % inserts: news.
+    /// 95 % reads, mostly of the newest records, 5 % inserts (status updates).
     D,
-    /// 95 % scans of 1 to 100 records, 5 % inserts, Zipf: conversations.
+    /// 95 % scans of 1 to 100 records, 5 % inserts, Zipf (threaded conversations).
     E,
-    /// Half reads, half read-modify-writes, Zipf. These are a get and then a put on the same connection, as in YCSB: `modify`, not
-    /// the transaction `rmw`.
+    /// 50 % reads, 50 % read-modify-writes, Zipf. As in YCSB, each is a get and then a put on the same
+    /// connection: `modify`, not the transaction `rmw`.
     F,
 }
 

@@ -23,7 +23,7 @@ const TIMEOUT_MS_MAX: u64 = 5_000;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The first node's first port; by default 7400, or some hundreds more where that is in use.
+    /// First port of the first node; defaults to 7400, or a few hundred higher if that is in use.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=65_400))]
     port_base: Option<u16>,
 }

@@ -20,25 +20,25 @@ use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 /// Other keyspaces that the closing message names; the rest are counted.
 const KEYSPACES_NAMED_MAX: usize = 10;
 
-/// Write the keys, values and expiry times of one keyspace to a file, all as of one moment.
+/// Export a consistent snapshot of one keyspace's keys, values and expiry times to a file.
 ///
 /// Other keyspaces, SQL tables, users and settings are not included.
 ///
-/// `trandb import` reads the file back bit for bit. The file gets its name when it is whole; until then it is FILE.part.
-/// If the export is interrupted, the same command goes on where it was, as long as the database still keeps the moment.
+/// `trandb import` restores the data exactly. The file is named FILE.part until it is complete. Repeating the
+/// command resumes an interrupted export, provided that the snapshot is still within the retained history.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The file; `-` for standard output, as in: trandb export | gzip > all.jsonl.gz
     #[arg(default_value = "-")]
     file: PathBuf,
-    /// How rows stand in the file; told by the ending .csv, .json, .jsonl or .ndjson if not given. JSON lines on standard
-    /// output.
+    /// File format; by default inferred from the extension .csv, .json, .jsonl or .ndjson. Standard output
+    /// defaults to JSON lines.
     #[arg(long, value_enum)]
     format: Option<RowFormat>,
-    /// Only keys that start with this.
+    /// Export only keys with this prefix.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
     prefix: String,
-    /// Leave out expiry times, which makes the export several times as fast.
+    /// Omit expiry times, which makes the export several times faster.
     #[arg(long)]
     no_ttl: bool,
     #[command(flatten)]

@@ -41,45 +41,46 @@ const CHUNKS_AHEAD: usize = 4;
 /// Between two updates of the progress file.
 const SAVE: Duration = Duration::from_secs(2);
 
-/// Store the rows of a file as keys and values.
+/// Import the rows of a file as keys and values.
 ///
-/// CSV needs a line with the names of the columns first (or --no-header). JSON lines look like {"key":"k","value":"v"},
-/// with "value_base64" for a value that is not text; an array of such objects works, too. Text is UTF-8 or UTF-16.
-/// What `trandb export` writes is read back bit for bit, with its expiry times.
+/// CSV needs a header line (or --no-header). JSON lines look like {"key":"k","value":"v"}, with
+/// "value_base64" for a binary value; an array of such objects is also accepted. Text must be UTF-8 or
+/// UTF-16. The output of `trandb export` is restored exactly, including expiry times.
 ///
-/// If it is interrupted, the same command goes on where it was: it keeps its progress in FILE.trandb-import until it is
-/// done. A key in several rows ends with the value of the last.
+/// Repeating the command resumes an interrupted import: progress is saved in FILE.trandb-import until it
+/// completes. If a key occurs in several rows, the last row wins.
 #[derive(clap::Args, Clone)]
 pub(crate) struct Args {
     /// The file; `-` for standard input, as in: zcat users.csv.gz | trandb import - --format csv
     file: PathBuf,
-    /// How rows stand in the file; told by the ending .csv, .tsv, .json, .jsonl or .ndjson if not given.
+    /// File format; by default inferred from the extension .csv, .tsv, .json, .jsonl or .ndjson.
     #[arg(long, value_enum)]
     format: Option<RowFormat>,
     #[command(flatten)]
     columns: ColumnArgs,
-    /// Put this before each key.
+    /// Prefix to add to each key.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
     prefix: String,
-    /// What to do about a key that has a value already.
+    /// Action when a key already exists.
     #[arg(long, value_enum, default_value = "overwrite")]
     on_conflict: OnConflict,
-    /// Leave out rows that cannot be taken, and name each, instead of stopping at the first.
+    /// Skip and report invalid rows instead of stopping at the first.
     #[arg(long)]
     skip_bad: bool,
-    /// Keep the progress in this file. Standard input is only resumed with it, and must bring the same rows again.
+    /// Save progress in this file. Required to resume from standard input, which must supply the same rows
+    /// again.
     #[arg(long, value_name = "FILE")]
     resume: Option<PathBuf>,
-    /// Import all rows, whatever an interrupted import has stored.
+    /// Import all rows, ignoring the progress of an interrupted import.
     #[arg(long)]
     restart: bool,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 enum OnConflict {
-    /// The file's value replaces it.
+    /// Replace the existing value.
     Overwrite,
-    /// It stays. Slower.
+    /// Keep the existing value (slower).
     Skip,
 }
 

@@ -18,15 +18,15 @@ struct Line {
 pub(crate) enum LineCommand {
     #[command(flatten)]
     Online(Online),
-    /// Open a transaction: `begin snapshot`, `begin read only`; serializable unless told otherwise.
+    /// Begin a transaction: `begin snapshot`, `begin read only`; serializable by default.
     Begin {
         /// `read_committed`, `snapshot` or `serializable`; `read only`.
         #[arg(trailing_var_arg = true)]
         words: Vec<String>,
     },
-    /// Do all that the transaction has written; prints when.
+    /// Commit the transaction and print its commit timestamp.
     Commit,
-    /// End the transaction without effect.
+    /// Roll back the transaction.
     #[command(alias = "rollback")]
     Abort,
     /// Lock a key until the transaction ends.
@@ -36,21 +36,21 @@ pub(crate) enum LineCommand {
     },
     #[command(flatten)]
     Nodes(NodeCommand),
-    /// Choose how results are printed.
+    /// Set the output format.
     Output {
-        /// How.
+        /// The format.
         #[arg(value_enum, ignore_case = true)]
         format: Format,
     },
     /// List the commands, or explain one: `help scan`.
     #[command(alias = "?")]
     Help {
-        /// Which.
+        /// The command to explain.
         words: Vec<String>,
     },
-    /// Clear the screen; so does ctrl-l.
+    /// Clear the screen (also ctrl-l).
     Clear,
-    /// Leave; so does ctrl-d.
+    /// Exit (also ctrl-d).
     #[command(aliases = ["quit", "\\q"])]
     Exit,
 }

@@ -23,7 +23,7 @@ use std::process::ExitCode;
 
 #[derive(clap::Args, Default)]
 pub(crate) struct Args {
-    /// Where lines are remembered; by default trandb/history in the user's state directory.
+    /// Command history file; defaults to trandb/history in the user's state directory.
     #[arg(long, env = "TRANDB_HISTORY")]
     history: Option<PathBuf>,
 }

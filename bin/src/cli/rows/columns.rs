@@ -13,24 +13,25 @@ pub(super) const EXPIRY: &str = "trandb_expires_ms";
 /// The options for CSV.
 #[derive(clap::Args, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ColumnArgs {
-    /// CSV: the column that holds the keys, by its name, or by its number (from 1) with --no-header. Without it the
-    /// column `key`, or else the first.
+    /// CSV: the key column, by name, or by number (from 1) with --no-header. Defaults to the column `key`, or
+    /// else the first column.
     #[arg(long, value_name = "COLUMN")]
     pub(crate) key_column: Option<String>,
-    /// CSV: the column that holds the values; all others but the key's are left out. Without it the other column, or, if
-    /// there are several, a JSON object of all of them.
+    /// CSV: the value column; other columns except the key are ignored. Defaults to the remaining column or,
+    /// if there are several, a JSON object of all of them.
     #[arg(long, value_name = "COLUMN")]
     pub(crate) value_column: Option<String>,
-    /// CSV: the first line is a row, too, not the names of the columns.
+    /// CSV: treat the first line as data, not as a header.
     #[arg(long)]
     pub(crate) no_header: bool,
-    /// CSV: the character between fields, or `tab`. By default a comma, semicolon, tab or |, as found in the first line.
+    /// CSV: the field delimiter, or `tab`. By default a comma, semicolon, tab or | is detected from the first
+    /// line.
     #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
     pub(crate) delimiter: Option<u8>,
     /// CSV: skip this many lines at the start, such as a title.
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub(crate) skip_lines: u64,
-    /// CSV: store fields that are not UTF-8 as they are, instead of refusing them.
+    /// CSV: store fields that are not valid UTF-8 unchanged instead of rejecting them.
     #[arg(long)]
     pub(crate) binary: bool,
 }

@@ -37,7 +37,7 @@ const ROW_BYTES_MAX: u64 = 6 * VALUE_BYTES_MAX as u64 + (64 << 10);
 pub(crate) enum RowFormat {
     /// Comma-separated values (RFC 4180).
     Csv,
-    /// JSON lines: an object on each line.
+    /// JSON lines: one object per line.
     #[value(alias = "jsonl", alias = "ndjson")]
     Json,
 }

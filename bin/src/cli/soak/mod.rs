@@ -36,31 +36,31 @@ use trandb_runtime::random::Random;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// How many nodes.
+    /// Number of nodes.
     #[arg(long, short, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// How long: 30s, 5m.
+    /// Duration: 30s, 5m.
     #[arg(long = "time", default_value = "60s", value_name = "TIME", value_parser = trandb_cluster::times::parse_ms)]
     time_ms: u64,
-    /// Clients of each of the five kinds of work.
+    /// Number of clients for each of the five workloads.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=256))]
     clients: u16,
-    /// What faults come when, and what clients do, follows from this; random unless given.
+    /// Seed for the fault schedule and the clients' operations; random if omitted.
     #[arg(long)]
     seed: Option<u64>,
-    /// Where data, logs and histories go; by default a fresh folder in ./trandb-soak.
+    /// Directory for data, logs and histories; defaults to a new directory in ./trandb-soak.
     #[arg(long)]
     data_dir: Option<PathBuf>,
-    /// The first node's first port; the second node's are ten higher, and so on.
+    /// First port of the first node; each further node's ports are ten higher.
     #[arg(long, default_value_t = 7600, value_parser = clap::value_parser!(u16).range(1..=65_400))]
     port_base: u16,
-    /// Whether nodes get network namespaces of their own, and are cut off from the others at times. That takes root.
+    /// Run each node in its own network namespace and inject network partitions. Requires root.
     #[arg(long, value_enum, default_value = "auto", value_name = "WHEN")]
     network: When,
-    /// No faults, just work.
+    /// Run the workloads without faults.
     #[arg(long)]
     calm: bool,
-    /// Further options for each node.
+    /// Additional options for each node.
     #[arg(last = true)]
     node_options: Vec<String>,
 }
@@ -68,9 +68,9 @@ pub(crate) struct Args {
 /// When nodes have network namespaces of their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum When {
-    /// Where this machine allows it.
+    /// If this machine permits it.
     Auto,
-    /// Always: where it is not allowed, that is an error.
+    /// Always; fail if it is not permitted.
     Always,
     /// Never.
     Never,

@@ -19,22 +19,22 @@ use std::process::ExitCode;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// A node's address for SQL. By default that of a node in --addr, with five added to its port.
+    /// A node's SQL address. Defaults to an address from --addr, with its port plus 5.
     #[arg(long, env = "TRANDB_PG", value_name = "ADDR")]
     pg: Option<String>,
     /// The database to connect to.
     #[arg(long, short, env = "TRANDB_DATABASE", default_value = "trandb", value_name = "NAME")]
     database: String,
-    /// Commit each statement by itself, as psql does, instead of each file as a whole.
+    /// Commit each statement separately, as psql does, instead of running each file in one transaction.
     #[arg(long)]
     autocommit: bool,
-    /// Run these statements, and end. COPY ... FROM STDIN reads standard input.
+    /// Run these statements and exit. COPY ... FROM STDIN reads standard input.
     #[arg(long, short, value_name = "SQL")]
     command: Vec<String>,
-    /// Run the statements in this file, all or none of them, and end. It may be the output of pg_dump.
+    /// Run the statements in this file in one transaction and exit. Accepts the output of pg_dump.
     #[arg(long, short, value_name = "FILE")]
     file: Vec<PathBuf>,
-    /// Where statements are remembered; by default trandb/sql-history in the user's state directory.
+    /// Statement history file; defaults to trandb/sql-history in the user's state directory.
     #[arg(long, env = "TRANDB_SQL_HISTORY", value_name = "FILE")]
     history: Option<PathBuf>,
 }
