@@ -55,7 +55,7 @@ impl ProcessUsage {
             ("resident_memory_bytes", self.resident_bytes as f64, "Resident memory."),
             ("virtual_memory_bytes", self.virtual_bytes as f64, "Size of the address space."),
             ("open_fds", self.open_fds as f64, "Open file descriptors."),
-            ("max_fds", self.max_fds as f64, "File descriptors that may be open."),
+            ("max_fds", self.max_fds as f64, "Maximum number of open file descriptors."),
             ("threads", self.threads as f64, "Threads."),
             ("start_time_seconds", self.start_seconds, "Start of the process, in seconds since 1970."),
         ]

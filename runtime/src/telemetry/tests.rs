@@ -264,7 +264,7 @@ fn histograms_have_buckets_and_the_process_shows_itself() {
         Metrics::of(&recorder).render()
     });
     for line in [
-        "# HELP trandb_request_seconds Time from a request's arrival to its answer.",
+        "# HELP trandb_request_seconds Request latency, from arrival to response.",
         "# TYPE trandb_request_seconds histogram",
         "trandb_request_seconds_bucket{kind=\"get\",le=\"0.0002\"} 0",
         "trandb_request_seconds_bucket{kind=\"get\",le=\"0.0005\"} 1",
