@@ -56,7 +56,7 @@ impl LargeWrites {
                 tokio::spawn(watch(permit, self.pace.clone(), bytes as u64, is_over));
                 Ok(Turn { _over: over })
             }
-            Err(_) => Err(Error::overloaded("other large values were being written until the deadline")),
+            Err(_) => Err(Error::overloaded("timed out waiting for other writes of large values")),
         }
     }
 

@@ -185,7 +185,7 @@ impl OracleState {
         tokio::spawn(async move {
             let result = match propose(&context, SystemCommand::ReserveTimestamps { until }).await {
                 Ok(SystemApplied::Reserved { from, until }) => Ok((from, until)),
-                Ok(other) => Err(format!("a reservation was answered with {other:?}")),
+                Ok(other) => Err(format!("unexpected result of a timestamp reservation: {other:?}")),
                 Err(why) => Err(why),
             };
             let _ = me.cast(OracleMessage::Local(LocalOracle::Reserved(result)));
@@ -244,7 +244,7 @@ impl OracleState {
         let (now, wait_max) = (self.context.now(), WAIT_MAX + self.context.hub.round_trip() * ROUND_TRIPS);
         while self.waiting.front().is_some_and(|waiter| now > waiter.since + wait_max) {
             let waiter = self.waiting.pop_front().expect("just seen");
-            (waiter.sink)(Err(Error::unavailable("the system group has no leader to give timestamps")));
+            (waiter.sink)(Err(Error::unavailable("the system group has no leader to issue timestamps")));
         }
         if !self.waiting.is_empty() && !std::mem::replace(&mut self.retrying, true) {
             self.me.send_after(RETRY, || OracleMessage::Local(LocalOracle::Retry));

@@ -77,7 +77,7 @@ fn words_of_habit_and_settings_without_effect_are_refused_with_the_right_ones() 
     let output = trandb(&["config", "check"]).env("TRANDB_HTTP_ADDR", "127.0.0.1:1").output().expect("runs");
     let (code, _, err) = result(output);
     assert!(
-        code == 78 && err.contains("TRANDB_HTTP_ADDR sets nothing: http.addr is TRANDB_HTTP__ADDR"),
+        code == 78 && err.contains("TRANDB_HTTP_ADDR has no effect: http.addr is TRANDB_HTTP__ADDR"),
         "{err}"
     );
 }
@@ -154,7 +154,7 @@ fn a_local_cluster_without_its_program_says_so() {
     };
     let (code, out, err) = result(output);
     assert_eq!((code, out.as_str()), (1, ""));
-    assert!(err.contains("there is no ") && err.contains("trandb-node"), "{err}");
+    assert!(err.contains("cannot find ") && err.contains("trandb-node"), "{err}");
     assert!(!folder.path().join("trandb-local").exists(), "nothing is left behind");
 }
 

@@ -11,7 +11,7 @@ const PORT_DEFAULT: u16 = 7400;
 /// # Errors
 /// `invalid` for what is no address, a URL for one.
 pub fn parse_address(text: &str) -> Result<String, Error> {
-    let refused = |why: &str| Error::invalid(format!("{text:?} is no address of a node: {why}"));
+    let refused = |why: &str| Error::invalid(format!("{text:?} is not a valid node address: {why}"));
     if text.contains("://") {
         return Err(refused("give host:port of its native protocol, by default port 7400, not a URL"));
     }
@@ -30,7 +30,7 @@ pub fn parse_address(text: &str) -> Result<String, Error> {
         None => !host.is_empty() && !host.contains(|c: char| c.is_whitespace() || "[]:/,@".contains(c)),
     };
     if !is_host {
-        return Err(refused("host:port is wanted, as in localhost:7400 or [::1]:7400"));
+        return Err(refused("expected host:port, as in localhost:7400 or [::1]:7400"));
     }
     match port.map(str::parse::<u16>) {
         None => Ok(format!("{host}:{PORT_DEFAULT}")),
@@ -62,11 +62,11 @@ mod tests {
     fn what_is_no_address_is_refused() {
         for (text, wanted) in [
             ("http://127.0.0.1:7402", "not a URL"),
-            ("", "host:port is wanted"),
-            (":7400", "host:port is wanted"),
-            ("a b", "host:port is wanted"),
-            ("a:b:c", "host:port is wanted"),
-            ("[localhost]:7400", "host:port is wanted"),
+            ("", "expected host:port"),
+            (":7400", "expected host:port"),
+            ("a b", "expected host:port"),
+            ("a:b:c", "expected host:port"),
+            ("[localhost]:7400", "expected host:port"),
             ("localhost:", "from 1 to 65535"),
             ("localhost:http", "from 1 to 65535"),
             ("localhost:70000", "from 1 to 65535"),

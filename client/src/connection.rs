@@ -138,7 +138,7 @@ impl Connection {
             ServerFrame::Refused(error) => {
                 return Err(ConnectionError::Refused { addr: addr.to_owned(), error });
             }
-            other => return Err(garbled(addr, format!("a welcome was due, got {}", name_of(&other)))),
+            other => return Err(garbled(addr, format!("expected a welcome, got {}", name_of(&other)))),
         }
         Ok(connection)
     }
@@ -155,7 +155,7 @@ impl Connection {
             ServerFrame::Response { result: Err(error), .. } | ServerFrame::Refused(error) => {
                 Err(ConnectionError::Refused { addr: self.addr.clone(), error })
             }
-            other => Err(garbled(&self.addr, format!("a response was due, got {}", name_of(&other)))),
+            other => Err(garbled(&self.addr, format!("expected a response, got {}", name_of(&other)))),
         }
     }
 
@@ -276,8 +276,11 @@ impl Connection {
             let read = pin!(self.stream.read_buf(&mut self.inbox)).poll(cx);
             match read {
                 Poll::Ready(Ok(0)) => {
-                    let reason =
-                        if self.inbox.is_empty() { "closed by the node" } else { "cut within a frame" };
+                    let reason = if self.inbox.is_empty() {
+                        "closed by the node"
+                    } else {
+                        "connection closed in the middle of a frame"
+                    };
                     return Poll::Ready(Err(broken(&self.addr, reason)));
                 }
                 Poll::Ready(Ok(_)) => {}
@@ -326,7 +329,7 @@ fn garbled(addr: &str, reason: impl ToString) -> ConnectionError {
 
 fn name_of(frame: &ServerFrame) -> &'static str {
     match frame {
-        ServerFrame::Welcome(_) => "a welcome without room for requests",
+        ServerFrame::Welcome(_) => "the node's welcome allows no requests in flight",
         ServerFrame::Refused(_) => "a refusal",
         ServerFrame::Response { .. } => "a response",
     }

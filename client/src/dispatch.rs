@@ -247,7 +247,7 @@ impl Dispatch {
                 }
             }
             CallError::Full => Failure {
-                error: Error::overloaded(format!("no room among the requests in flight to {}", node.addr())),
+                error: Error::overloaded(format!("too many requests in flight to {}", node.addr())),
                 again: true,
             },
             CallError::TooLarge(bytes) => Failure {
@@ -439,7 +439,7 @@ pub(crate) fn mismatch(response: &Response) -> Error {
         Response::NodeRemoved => "node removed",
         Response::Changed { .. } => "changed",
     };
-    Error::internal(format!("the node answered with another kind of response: {kind}"))
+    Error::internal(format!("unexpected response from the node: {kind}"))
 }
 
 /// Whether a request that may have been done can be sent again: it changes nothing, or the same when done twice. A

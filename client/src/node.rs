@@ -241,7 +241,7 @@ impl Node {
             if let Some(credentials) = &options.credentials {
                 let late = |_| ConnectionError::Broken {
                     addr: self.addr.clone(),
-                    reason: "it did not say in time whether the user may come in".to_owned(),
+                    reason: "authentication timed out".to_owned(),
                 };
                 timeout_at(asked + timeout, connection.sign_in(credentials)).await.map_err(late)??;
             }

@@ -73,7 +73,7 @@ pub fn decide(instance: InstanceId, seeds: &[String], answers: &[SeedState]) -> 
     }
     for (seed, answer) in seeds.iter().zip(answers) {
         if let SeedState::Rejoins { cluster } = answer {
-            return Decision::Wait(format!("{seed} is of cluster {cluster}, of which no member is up"));
+            return Decision::Wait(format!("{seed} belongs to cluster {cluster}, of which no member is up"));
         }
     }
     let mut me = None;
@@ -103,7 +103,7 @@ pub fn decide(instance: InstanceId, seeds: &[String], answers: &[SeedState]) -> 
     match me {
         None => Decision::Wait("no seed is this node, and none knows a cluster yet".into()),
         Some(_) if fresh < majority => {
-            Decision::Wait(format!("{fresh} of {} seeds are there, {majority} are needed", seeds.len()))
+            Decision::Wait(format!("{fresh} of {} seeds are up, {majority} are needed", seeds.len()))
         }
         Some(me) => {
             let founders = seeds
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn a_minority_waits() {
         let decision = decide(InstanceId(8), &seeds(), &[SeedState::Silent, SeedState::Silent, fresh(8)]);
-        assert_eq!(decision, Decision::Wait("1 of 3 seeds are there, 2 are needed".into()));
+        assert_eq!(decision, Decision::Wait("1 of 3 seeds are up, 2 are needed".into()));
     }
 
     #[test]
@@ -216,7 +216,7 @@ mod tests {
     fn nobody_founds_beside_a_node_that_belongs_to_a_cluster() {
         let answers = [fresh(7), fresh(8), SeedState::Rejoins { cluster: ClusterId(5) }];
         let Decision::Wait(why) = decide(InstanceId(8), &seeds(), &answers) else { panic!("there was one") };
-        assert_eq!(why, format!("c:1 is of cluster {}, of which no member is up", ClusterId(5)));
+        assert_eq!(why, format!("c:1 belongs to cluster {}, of which no member is up", ClusterId(5)));
     }
 
     #[test]

@@ -127,12 +127,12 @@ impl PartitionsHealth {
         }
         let [leaderless, cut_off, full, stalled] = lacking.map(|ids| (!ids.is_empty()).then(|| names(&ids)));
         let reasons = [
-            leaderless.map(|ids| format!("no leader can be reached of {ids}")),
-            cut_off.map(|ids| format!("no majority of the replicas can be reached of {ids}")),
-            full.map(|ids| format!("the leader's disk takes no writes of {ids}")),
+            leaderless.map(|ids| format!("no leader can be reached for {ids}")),
+            cut_off.map(|ids| format!("no majority of the replicas can be reached for {ids}")),
+            full.map(|ids| format!("the leader's disk is not writable for {ids}")),
             stalled
                 .map(|ids| format!("replication is stalled in {ids}: the leader cannot commit its entries")),
-            system.map(|_| "the system group gives out no timestamps, which writes need".to_owned()),
+            system.map(|_| "the system group is not issuing timestamps, which writes need".to_owned()),
         ];
         (health, reasons.into_iter().flatten().collect())
     }
@@ -199,8 +199,8 @@ mod tests {
         assert_eq!(
             reasons,
             [
-                "no majority of the replicas can be reached of p0, p1, p2",
-                "the system group gives out no timestamps, which writes need"
+                "no majority of the replicas can be reached for p0, p1, p2",
+                "the system group is not issuing timestamps, which writes need"
             ]
         );
     }
@@ -210,11 +210,11 @@ mod tests {
         let (health, reasons) = assess(None, &[Some(LEADER), None]);
         assert_eq!((health.reads_and_writes, health.reads_only, health.nothing), (0, 1, 1));
         assert_eq!(health.affected[0].lacks, Lack::Timestamps);
-        assert_eq!(reasons[0], "no leader can be reached of p0, p2");
+        assert_eq!(reasons[0], "no leader can be reached for p0, p2");
         let full = Leader { takes_writes: false, ..LEADER };
         let (health, reasons) = assess(Some(LEADER), &[Some(LEADER), Some(full)]);
         assert_eq!((health.reads_and_writes, health.reads_only, health.nothing), (1, 1, 0));
-        assert_eq!(reasons, ["the leader's disk takes no writes of p2"]);
+        assert_eq!(reasons, ["the leader's disk is not writable for p2"]);
     }
 
     #[test]
@@ -226,7 +226,7 @@ mod tests {
         assert_eq!(
             reasons,
             [
-                "no majority of the replicas can be reached of p3",
+                "no majority of the replicas can be reached for p3",
                 "replication is stalled in p2: the leader cannot commit its entries"
             ]
         );
@@ -246,6 +246,6 @@ mod tests {
     fn an_answer_names_so_many_partitions_and_counts_the_others() {
         let (health, reasons) = assess(Some(LEADER), &[None; 1000]);
         assert_eq!((health.total, health.nothing, health.affected.len()), (1000, 1000, PARTITIONS_NAMED_MAX));
-        assert_eq!(reasons, ["no leader can be reached of p1, p2, p3, p4, p5, p6, p7, p8 and 992 more"]);
+        assert_eq!(reasons, ["no leader can be reached for p1, p2, p3, p4, p5, p6, p7, p8 and 992 more"]);
     }
 }

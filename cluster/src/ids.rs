@@ -37,7 +37,7 @@ impl std::str::FromStr for NodeId {
         number
             .filter(|&number| number > 0)
             .map(Self)
-            .ok_or_else(|| format!("not a node's id: {text}, expected n1 or 1"))
+            .ok_or_else(|| format!("not a node id: {text}, expected n1 or 1"))
     }
 }
 

@@ -233,7 +233,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
     }
     if !name.bytes().all(is_plain) || !name.as_bytes()[0].is_ascii_alphanumeric() {
         return Err(format!(
-            "{name:?} is no keyspace's name: it has letters, digits, dots, hyphens and underscores, and begins with one of the first two"
+            "{name:?} is not a valid keyspace name: it must consist of letters, digits, dots, hyphens and underscores, and begin with a letter or a digit"
         ));
     }
     Ok(())
@@ -338,7 +338,7 @@ impl KeyspaceSettings {
     pub fn check(&self) -> Result<(), String> {
         self.lifetime().check().map_err(|error| error.message)?;
         if self.requests_per_second == Some(0) || self.bytes_per_second == Some(0) {
-            return Err("a limit of 0 a second; the least is 1".to_owned());
+            return Err("a rate limit must be at least 1 per second".to_owned());
         }
         if let Some(history_ms) = self.history_ms
             && !(HISTORY_MS_MIN..=HISTORY_MS_MAX).contains(&history_ms)
@@ -352,7 +352,7 @@ impl KeyspaceSettings {
         }
         for (prefix, group) in &self.directory {
             check_name(group)
-                .map_err(|_| format!("{group:?}, for the prefix {prefix:?}, is no group's name"))?;
+                .map_err(|_| format!("{group:?}, for the prefix {prefix:?}, is not a valid group name"))?;
         }
         match self.replicas {
             Some(replicas) if !(1..=REPLICATION_MAX).contains(&(replicas as usize)) => {

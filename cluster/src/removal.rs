@@ -31,7 +31,7 @@ pub fn check(
     group: impl Fn(PartitionId) -> Group,
 ) -> Result<(), Error> {
     match state.nodes.get(&node) {
-        None => return Err(Error::not_found(format!("{node} is no member of this cluster"))),
+        None => return Err(Error::not_found(format!("{node} is not a member of this cluster"))),
         Some(info) if info.removed => return Ok(()),
         Some(_) => {}
     }
@@ -40,7 +40,7 @@ pub fn check(
     }
     if is_up {
         return Err(Error::condition_failed(format!(
-            "{node} is up: stop it first, so that it hands over what it leads"
+            "{node} is up: stop it first, so that it transfers leadership of its partitions"
         )));
     }
     let needs_it = |id: PartitionId, replicas: &[NodeId]| {
@@ -55,7 +55,7 @@ pub fn check(
         return Ok(());
     }
     Err(Error::condition_failed(format!(
-        "{node} may have what no other node has of {}, of which no majority can be reached without it: start it again",
+        "{node} may hold the only copy of data in {}, where no majority can be reached without it: start it again",
         crate::health::names(&needing)
     )))
 }
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn nobody_else_goes() {
         let three = state(&[1, 2, 3]);
-        assert_eq!(refused(&three, 9, false, led), "not_found: n9 is no member of this cluster");
+        assert_eq!(refused(&three, 9, false, led), "not_found: n9 is not a member of this cluster");
         let mut gone = three.clone();
         gone.nodes.get_mut(&NodeId(3)).expect("is there").removed = true;
         assert_eq!(check(&gone, NodeId(3), false, led), Ok(()), "it was asked for twice");
@@ -120,10 +120,10 @@ mod tests {
         // Nobody leads the partition whose only replica is on the third node.
         let second = |id: PartitionId| if id.0 == 1 { led(id) } else { Group::default() };
         let why = refused(&three, 3, false, second);
-        assert!(why.contains("n3 may have what no other node has of p2,"), "{why}");
+        assert!(why.contains("n3 may hold the only copy of data in p2,"), "{why}");
         assert_eq!(check(&three, NodeId(1), false, second), Ok(()), "it is no replica of that one");
         let cut_off = |id| Group { leader: Some(Leader { has_majority: false, ..LEADER }), ..led(id) };
         let why = refused(&three, 1, false, cut_off);
-        assert!(why.contains("of p1, p2, of which no majority"), "{why}");
+        assert!(why.contains("in p1, p2, where no majority"), "{why}");
     }
 }

@@ -49,7 +49,7 @@ impl Lifetime {
             Self::Millis(ms) if ms > TTL_MS_MAX => {
                 let days = TTL_MS_MAX / 86_400_000;
                 Err(Error::invalid(format!(
-                    "a value can stay for {days} days, or for ever; {ms} ms were asked for"
+                    "a TTL can be at most {days} days, or unlimited; {ms} ms was requested"
                 )))
             }
             _ => Ok(()),
@@ -64,7 +64,7 @@ impl Lifetime {
 pub fn parse_ms(text: &str) -> Result<u64, String> {
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
-    let number: f64 = number.parse().map_err(|_| format!("not a length of time: {text:?}"))?;
+    let number: f64 = number.parse().map_err(|_| format!("not a duration: {text:?}"))?;
     let unit_ms = match unit {
         "ms" => 1.0,
         "" | "s" => 1_000.0,

@@ -84,7 +84,7 @@ pub trait Backend: Send + Sync + 'static {
     fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>>;
     /// The partitions that can have keys of a range, and who leads them, as far as that is known.
     fn placed(&self, _scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
-        Err(Error::unavailable("nobody knows yet where keys lie"))
+        Err(Error::unavailable("the partition map is not loaded yet"))
     }
     /// Has another node do an errand of SQL: see [`run_errand`](crate::run_errand).
     fn errand(
@@ -189,7 +189,7 @@ pub trait Backend: Send + Sync + 'static {
         _announcements: Vec<Announcement>,
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<(), Error>> {
-        Box::pin(async { Err(Error::unavailable("nobody can be told anything yet")) })
+        Box::pin(async { Err(Error::unavailable("notifications cannot be sent yet")) })
     }
     /// Announces a cancel request, from a client that does not sign in, on all nodes.
     fn relay_cancel(&self, _request: Announcement, _context: RequestContext) -> BoxFuture<'static, ()> {

@@ -57,7 +57,7 @@ fn check_write(value: Option<&Bytes>, condition: Condition) -> Result<(), Error>
 pub(crate) fn txn(request: &TxnRequest, backend: &dyn Backend) -> Result<(), Error> {
     match request {
         TxnRequest::Begin { read_only: false, at: Some(_), .. } => {
-            Err(Error::invalid("only a read-only transaction can read the past"))
+            Err(Error::invalid("only a read-only transaction can read at a past timestamp"))
         }
         TxnRequest::Op { op, .. } => txn_op(op, backend),
         TxnRequest::Batch(batch) if batch.ops.is_empty() => {
@@ -95,7 +95,7 @@ fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
             if scan.at.is_some() =>
         {
             Err(Error::invalid(
-                "a scan within a transaction reads as of the transaction, not at another time",
+                "a scan within a transaction reads at the transaction's timestamp and cannot specify another",
             ))
         }
         TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {

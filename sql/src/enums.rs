@@ -123,7 +123,10 @@ impl Enum {
         };
         let between = (number + next) / 2;
         if self.labels.contains_key(&between) {
-            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "there is no room for a label there"));
+            return Err(SqlError::new(
+                state::PROGRAM_LIMIT_EXCEEDED,
+                "no sort position is left for an enum label at that place",
+            ));
         }
         Ok(between)
     }

@@ -22,7 +22,7 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
     let all: Result<Vec<_>, _> =
         CertificateDer::pem_file_iter(path).map_err(|error| wrong(path, error))?.collect();
     match all.map_err(|error| wrong(path, error))? {
-        none if none.is_empty() => Err(wrong(path, "there is no certificate in it")),
+        none if none.is_empty() => Err(wrong(path, "the file contains no certificate")),
         all => Ok(all),
     }
 }

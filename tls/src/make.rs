@@ -106,9 +106,12 @@ fn authority(directory: &Path, now: SystemTime) -> Result<Issuer<'static, KeyPai
         }
         (true, false) => KeyPair::generate().map_err(|error| wrong(directory, error))?,
         (false, false) => {
-            return Err(wrong(&certificate, "it has to sign others, and its key ca.key is not there"));
+            return Err(wrong(
+                &certificate,
+                "its private key ca.key, which is needed to sign certificates, is missing",
+            ));
         }
-        (true, true) => return Err(wrong(&key, "its certificate ca.pem is not there")),
+        (true, true) => return Err(wrong(&key, "its certificate ca.pem is missing")),
     };
     let unfit = |error: rcgen::Error| wrong(directory, error);
     let mut authority = params(&[], &authority_name(&signer), AUTHORITY_DAYS, now).map_err(unfit)?;

@@ -89,7 +89,7 @@ impl Made {
         let chain = files::own(directory, "node")?.chain;
         if !is_node(&chain) {
             return Err(unfit(format!(
-                "node.pem is not valid for {NODE_NAME}, by which nodes know each other"
+                "node.pem is not valid for {NODE_NAME}, the name that nodes verify for each other"
             )));
         }
         Ok(Self {
@@ -170,7 +170,7 @@ impl NodeTls {
         let stream = acceptor.accept(stream.compat()).await.map_err(explained)?;
         let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
         if asks == Asks::Nodes && !is_node(shown) {
-            let why = "TLS: the certificate is not one of a node";
+            let why = "TLS: the certificate is not a node certificate";
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
         let user = shown.first().and_then(user_of);

@@ -55,16 +55,16 @@ pub(crate) fn explained(error: io::Error) -> io::Error {
     let Some(inner) = inner else { return error };
     let why = match inner {
         rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
-            "another authority has signed the other side's certificate than the one in ca.pem".to_owned()
+            "the peer's certificate is not signed by the certificate authority in ca.pem".to_owned()
         }
         rustls::Error::AlertReceived(AlertDescription::UnknownCA) => {
-            "the other side does not know the authority that has signed our certificate".to_owned()
+            "the peer does not trust the certificate authority that signed our certificate".to_owned()
         }
         rustls::Error::AlertReceived(AlertDescription::CertificateRequired)
         | rustls::Error::NoCertificatesPresented => {
-            "a client's certificate is asked for, client.pem with client.key".to_owned()
+            "a client certificate is required: client.pem with client.key".to_owned()
         }
-        rustls::Error::InvalidMessage(_) => "the other side speaks no TLS".to_owned(),
+        rustls::Error::InvalidMessage(_) => "the peer does not use TLS".to_owned(),
         other => other.to_string(),
     };
     io::Error::new(error.kind(), format!("TLS: {why}"))

@@ -66,12 +66,12 @@ async fn clients_and_nodes_know_each_other_by_their_authority() {
         fine(client(&node, Asks::Clients, ours.path(), host).await);
     }
     refused(&client(&node, Asks::Clients, ours.path(), "other.example.org").await, "not valid for name");
-    refused(&client(&node, Asks::Clients, others.path(), "localhost").await, "another authority");
+    refused(&client(&node, Asks::Clients, others.path(), "localhost").await, "is not signed by");
 
     let stranger = tempfile::tempdir().expect("a folder");
     std::fs::copy(ours.path().join("ca.pem"), stranger.path().join("ca.pem")).expect("is copied");
     fine(client(&node, Asks::Nobody, stranger.path(), "localhost").await);
-    refused(&client(&node, Asks::Clients, stranger.path(), "localhost").await, "certificate is asked for");
+    refused(&client(&node, Asks::Clients, stranger.path(), "localhost").await, "certificate is required");
 }
 
 #[tokio::test]
@@ -80,7 +80,7 @@ async fn a_certificate_of_a_client_opens_no_link_between_nodes() {
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
     let (near, far) = duplex(4096);
     fine(talk(&node, Asks::Nodes, node.dial(near), far).await);
-    refused(&client(&node, Asks::Nodes, ours.path(), NODE_NAME).await, "not one of a node");
+    refused(&client(&node, Asks::Nodes, ours.path(), NODE_NAME).await, "not a node certificate");
     // Nor does a node start with it.
     for kind in ["pem", "key"] {
         let file = |name: &str| ours.path().join(format!("{name}.{kind}"));
@@ -101,7 +101,7 @@ async fn what_has_expired_is_refused() {
 async fn new_certificates_count_without_a_restart() {
     let (ours, next) = (directory(now()), directory(now()));
     let node = NodeTls::from_directory(ours.path()).expect("certificates");
-    refused(&client(&node, Asks::Clients, next.path(), "localhost").await, "another authority");
+    refused(&client(&node, Asks::Clients, next.path(), "localhost").await, "is not signed by");
     let take = |name: &str| {
         std::fs::copy(next.path().join(name), ours.path().join(name)).expect("is copied");
     };
@@ -109,7 +109,7 @@ async fn new_certificates_count_without_a_restart() {
     take("node.key");
     tokio::time::advance(Duration::from_secs(2)).await;
     assert!(node.renew().is_some());
-    refused(&client(&node, Asks::Clients, next.path(), "localhost").await, "another authority");
+    refused(&client(&node, Asks::Clients, next.path(), "localhost").await, "is not signed by");
     take("node.pem");
     take("ca.pem");
     tokio::time::advance(Duration::from_secs(2)).await;

@@ -42,8 +42,7 @@ impl Fatal {
     /// The cluster goes on without this node, and has given its replicas to others. It can only come back as another one.
     pub(crate) fn removed(node: NodeId) -> Self {
         let message = format!(
-            "{node} was removed from its cluster: to have this machine take part again, move its data directory away, \
-             invite it, and start it as a new node"
+            "{node} was removed from its cluster: to add this machine again, move its data directory away, invite it, and start it as a new node"
         );
         Self { message, exit_code: 77, rebuild: false }
     }

@@ -133,7 +133,7 @@ impl Memory {
 impl NodeContext {
     /// Why no value can be put on this node for lack of memory.
     pub(crate) fn no_memory(&self) -> Option<Error> {
-        let why = || format!("{} takes no values: {}", self.node, self.memory.described());
+        let why = || format!("{} is out of memory and rejects puts: {}", self.node, self.memory.described());
         self.memory.is_full().then(|| Error::out_of_memory(why()))
     }
 
@@ -148,7 +148,7 @@ impl NodeContext {
         let full = |node| routes.full.contains(&node) && peers.get(&node).is_some_and(|peer| peer.is_up());
         let node = routes.voters(partition)?.iter().copied().find(|&node| full(node))?;
         Some(Error::out_of_memory(format!(
-            "{partition} takes no values: {node}, which keeps it, has no memory left"
+            "{partition} rejects puts: {node}, which holds a replica, has no memory left"
         )))
     }
 
@@ -187,7 +187,7 @@ impl NodeContext {
         let refused = match self.no_memory_at(partition) {
             None if self.memory.admit(count, bytes) => return Ok(()),
             None => self.no_memory().unwrap_or_else(|| {
-                let why = "takes no more values for the moment, its memory is nearly used up";
+                let why = "temporarily rejects puts because its memory is nearly used up";
                 Error::out_of_memory(format!("{} {why}: {}", self.node, self.memory.described()))
             }),
             Some(elsewhere) => elsewhere,

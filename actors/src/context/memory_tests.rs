@@ -113,7 +113,7 @@ async fn a_node_without_memory_refuses_values_and_nothing_else() {
     assert!(matches!(results[1], Ok(KeyResult::Write(_))), "{:?}", results[1]);
     assert!(matches!(results[2], Ok(KeyResult::Value(Some(_)))), "{:?}", results[2]);
     let readiness = node.database().health();
-    assert!(readiness.ready && readiness.details[0].contains("takes no values"), "{readiness:?}");
+    assert!(readiness.ready && readiness.details[0].contains("rejects puts"), "{readiness:?}");
 
     // A transaction puts nothing more, may delete, and what it had put before is committed.
     let refused = ask(TxnRequest::Op { txn, op: put("four", Some(b"v")) }).await.unwrap_err();

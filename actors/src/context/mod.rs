@@ -208,7 +208,7 @@ impl NodeContext {
             }
         }
         let is_free = self.changing.lock().expect("no holder of the lock panics").insert(group);
-        if is_free { Ok(Turn(self, group)) } else { Err("a membership change is under way".into()) }
+        if is_free { Ok(Turn(self, group)) } else { Err("a membership change is in progress".into()) }
     }
 
     /// Milliseconds since the node started.
@@ -237,7 +237,7 @@ impl NodeContext {
     /// Why this node can write nothing now; nothing is promised that is not written.
     pub(crate) fn no_room(&self) -> Option<Error> {
         let full = self.log_full.borrow();
-        full.as_ref().map(|why| Error::unavailable(format!("{} takes no writes: {why}", self.node)))
+        full.as_ref().map(|why| Error::unavailable(format!("{} is not accepting writes: {why}", self.node)))
     }
 
     /// Whether the disk takes no changes, as far as the log has found out.

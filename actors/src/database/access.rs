@@ -31,7 +31,7 @@ pub(super) struct Asked {
 }
 
 pub(super) fn wrong() -> Error {
-    Error::unauthenticated("there is no such user, or it has another password")
+    Error::unauthenticated("invalid user name or password")
 }
 
 impl Database {
@@ -70,7 +70,7 @@ impl Database {
         let now_ms = self.context.clock.now_ms();
         let Some(issuer) = self.context.issuer.as_ref().filter(|_| token.contains('.')) else {
             let signed = rules.by_token(Token::new(token).digest(), now_ms);
-            return signed.ok_or_else(|| Error::unauthenticated("there is no such token, or it has ended"));
+            return signed.ok_or_else(|| Error::unauthenticated("the token is invalid or has expired"));
         };
         let vouched = issuer.check(&token, now_ms).await;
         let vouched = vouched.map_err(|why| Error::unauthenticated(format!("the token: {why}")))?;
@@ -93,7 +93,9 @@ impl Database {
             return Ok(signed);
         }
         let turn = timeout(CHECK_WAIT, sign_ins.turn()).await;
-        let _turn = turn.map_err(|_| Error::overloaded("many sign in at once: try again in a moment"))?;
+        let _turn = turn.map_err(|_| {
+            Error::overloaded("too many concurrent authentication attempts: try again in a moment")
+        })?;
         if !password::is_right(kept, text).await {
             return Err(wrong());
         }
@@ -127,7 +129,7 @@ impl Database {
         match self.context.meters.enter(signed.user, limits.connections) {
             Some(entered) => Ok(Box::new(entered)),
             None => Err(Error::overloaded(format!(
-                "the user {name} has {} connections to {}, as many as it may",
+                "the user {name} has {} connections to {}, which is the limit",
                 limits.connections.unwrap_or_default(),
                 self.node()
             ))),

@@ -23,7 +23,7 @@ impl Database {
             .flat_map(|id| table.replicas(id).iter().map(move |&node| (id, node)))
             .collect();
         if places.is_empty() {
-            return Err(Error::unavailable("the partition map is not known yet"));
+            return Err(Error::unavailable("the partition map is not loaded yet"));
         }
         let asked = places.into_iter().map(|(id, node)| async move {
             (id, node, self.checkpoint_at(node, id, context.deadline).await)

@@ -43,9 +43,11 @@ impl Database {
         let make = |reply| ControlMessage::Control(ControlCall::Errand(call), reply);
         match self.context.hub.call(node, "control", within, weight, make).await {
             Ok(Ok(ControlAnswer::Errand(done))) => done,
-            Ok(Ok(other)) => Err(Error::internal(format!("an errand was answered with {other:?}"))),
+            Ok(Ok(other)) => {
+                Err(Error::internal(format!("unexpected response to a plan fragment: {other:?}")))
+            }
             Ok(Err(error)) => Err(Error::internal(error)),
-            Err(error) => Err(Error::unavailable(format!("{node} did not do an errand: {error}"))),
+            Err(error) => Err(Error::unavailable(format!("{node} did not execute a plan fragment: {error}"))),
         }
     }
 }

@@ -218,7 +218,7 @@ impl Database {
         let limited = |what: String, wait: std::time::Duration| {
             let wait_ms = wait.as_millis().max(1);
             Error::overloaded(format!(
-                "{what} has asked {} for as much as it may: try again in {wait_ms} ms",
+                "{what} has reached its rate limit on {}: try again in {wait_ms} ms",
                 self.node()
             ))
         };
@@ -230,7 +230,7 @@ impl Database {
         for (id, cost) in of_keyspaces {
             let Some(keyspace) = rules.keyspace(id) else { continue };
             let taken = self.context.meters.take(Whose::Keyspace(id), keyspace.rate, now, cost);
-            taken.map_err(|wait| limited(format!("who uses the keyspace {}", keyspace.name), wait))?;
+            taken.map_err(|wait| limited(format!("the keyspace {}", keyspace.name), wait))?;
         }
         if let Some((id, (name, limits))) = user.and_then(|user| Some((user, rules.about(user)?))) {
             let cost = (asked.len() as u64, asked.iter().map(|one| one.bytes as u64).sum());

@@ -113,7 +113,7 @@ impl Database {
         match tokio::time::timeout_at(context.deadline, led).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(Error::unavailable(
-                "the keyspace is there, but not all of its partitions have a leader yet",
+                "the keyspace exists, but not all of its partitions have a leader yet",
             )),
         }
     }

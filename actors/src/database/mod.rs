@@ -248,7 +248,7 @@ impl Database {
                     write.value.take().map(|value| compression::stored(write.key.keyspace(), value));
             }
             let Some(partition) = routes.table.map().partition_of(op.key()) else {
-                return Err((total, Error::unavailable("the partition map is not known yet")));
+                return Err((total, Error::unavailable("the partition map is not loaded yet")));
             };
             let writes = op.is_write();
             let (ops, places, bytes) = parts.entry((partition, writes)).or_default();
@@ -362,7 +362,9 @@ impl Database {
             RpcError::Unreachable => {
                 Ok(Error::unavailable(format!("{leader}, which leads {partition}, is not reachable")))
             }
-            RpcError::Overloaded => Err(Error::overloaded(format!("too much is under way to {leader}"))),
+            RpcError::Overloaded => {
+                Err(Error::overloaded(format!("too many requests in flight to {leader}")))
+            }
             RpcError::TooLarge => Err(Error::too_large(format!("a message to {leader} is over the limit"))),
             RpcError::Decode => Err(Error::internal(format!(
                 "cannot decode messages exchanged with {leader} (different versions?)"

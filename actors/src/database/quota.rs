@@ -42,7 +42,7 @@ impl Database {
             if let Some(max) = max.filter(|&max| growth > 0 && used + growth > max) {
                 let name = self.keyspace_name(keyspace);
                 return Err(Error::over_limit(format!(
-                    "the keyspace {name} takes no more values: it has {used} {unit} and would get {growth} more, the limit is {max}"
+                    "the keyspace {name} would exceed its quota: it has {used} {unit} and would get {growth} more, the limit is {max}"
                 )));
             }
         }

@@ -26,7 +26,7 @@ impl Database {
         let make = |reply| ControlMessage::Control(call, reply);
         match self.context.hub.call(leader, "control", within, 64, make).await {
             Ok(Ok(ControlAnswer::Removal(result))) => result,
-            Ok(Ok(_)) => Err(Error::internal(format!("{leader} gave an answer to another question"))),
+            Ok(Ok(_)) => Err(Error::internal(format!("unexpected response from {leader}"))),
             Ok(Err(why)) => Err(Error::unavailable(why)),
             Err(error) => Err(Error::unavailable(format!("{leader}, which leads the system group: {error}"))),
         }

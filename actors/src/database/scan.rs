@@ -55,7 +55,7 @@ impl Database {
             (None, None) => now,
         };
         if at > now {
-            return Err(Error::invalid(format!("{at} is in the future, it is {now} now")));
+            return Err(Error::invalid(format!("{at} is in the future, the current timestamp is {now}")));
         }
         if let Some(at) = scan.at {
             self.check_readable(keyspace, at)?;
@@ -164,7 +164,7 @@ impl Database {
         let Some(latest) = latest.max() else { return Ok(()) };
         let now = self.timestamp(context).await?;
         if latest > now {
-            return Err(Error::invalid(format!("{latest} is in the future, it is {now} now")));
+            return Err(Error::invalid(format!("{latest} is in the future, the current timestamp is {now}")));
         }
         ops.iter().try_for_each(|op| match op {
             KeyOp::Get { key, at: Some(at) } => self.check_readable(key.keyspace(), *at),
@@ -214,9 +214,9 @@ impl Range {
         let mut at = None;
         if let Some(cursor) = &scan.cursor {
             let cursor: Cursor = wire::decode(cursor)
-                .map_err(|_| Error::invalid("the cursor was not made by this database"))?;
+                .map_err(|_| Error::invalid("the cursor was not issued by this database"))?;
             if scan.at.is_some_and(|asked| asked != cursor.at) {
-                return Err(Error::invalid("the cursor belongs to another point in time"));
+                return Err(Error::invalid("the cursor belongs to another snapshot"));
             }
             if cursor.keyspace.is_some_and(|first| first != keyspace) {
                 return Err(Error::not_found(
@@ -361,7 +361,7 @@ mod tests {
         assert_eq!(bounds(scan("a", Some("Z"), Some("a5"))), ("a".into(), Some((1, "a5".into()))));
         let error =
             Range::of(&ScanRequest { cursor: Some("?".into()), ..ScanRequest::default() }, KeyspaceId(1));
-        assert_eq!(error.err().expect("refused").message, "the cursor was not made by this database");
+        assert_eq!(error.err().expect("refused").message, "the cursor was not issued by this database");
     }
 
     proptest! {

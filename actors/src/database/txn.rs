@@ -47,7 +47,7 @@ impl Database {
             Ok(answer) => answer,
             Err(RpcError::Unreachable) => Box::pin(self.without_coordinator(&request, txn, context)).await,
             Err(RpcError::Overloaded) => {
-                Err(Error::overloaded(format!("too much is under way to {}", txn.node)))
+                Err(Error::overloaded(format!("too many requests in flight to {}", txn.node)))
             }
             Err(RpcError::TooLarge) => Err(Error::too_large("the message is over the limit between nodes")),
             Err(RpcError::Decode) => {
@@ -101,7 +101,7 @@ impl Database {
             Known::Open(_) => return Err(Error::denied(format!("{txn} is the transaction of another user"))),
             Known::Ended(outcome) => return ended(request, txn, outcome),
             Known::Batch if matches!(request, TxnRequest::Op { .. }) => {
-                return Err(Error::invalid(format!("{txn} is a batch, which takes nothing more")));
+                return Err(Error::invalid(format!("{txn} is a batch and accepts no further operations")));
             }
             Known::Batch => return Ok(TxnResponse::Outcome(TxnOutcome::Open)),
             Known::Nothing => return Box::pin(self.without_coordinator(request, txn, context)).await,
@@ -151,7 +151,7 @@ impl Database {
     ) -> Result<TxnResponse, Error> {
         let now = self.timestamp(context).await?;
         if txn.begin > now {
-            return Err(Error::invalid(format!("{txn} has not begun: it is {now} now")));
+            return Err(Error::invalid(format!("{txn} has not begun: the current timestamp is {now}")));
         }
         let outcome = self.inquire(txn, context).await?;
         ended(request, txn, outcome)
@@ -164,7 +164,7 @@ impl Database {
     pub(crate) fn plan(&self, core: &Coordinator) -> Result<Plan, Error> {
         let routes = self.routes.borrow().clone();
         let map = routes.table.map();
-        let no_map = || Error::unavailable("the partition map is not known yet");
+        let no_map = || Error::unavailable("the partition map is not loaded yet");
         let used = RefCell::new(BTreeSet::new());
         let note = |key: &EncodedKey| used.borrow_mut().insert(key.keyspace());
         let plan = core.plan(
@@ -303,8 +303,8 @@ pub(crate) fn ended(request: &TxnRequest, txn: TxnId, outcome: TxnOutcome) -> Re
         }
         (_, TxnOutcome::Committed(_)) => Err(Error::invalid(format!("transaction {txn} has ended"))),
         (TxnRequest::Commit { .. } | TxnRequest::Batch(_), _) => {
-            Err(Error::unknown(format!("transaction {txn} ended longer ago than outcomes are kept")))
+            Err(Error::unknown(format!("the outcome of transaction {txn} is no longer retained")))
         }
-        (_, _) => Err(Error::not_found(format!("transaction {txn} ended longer ago than outcomes are kept"))),
+        (_, _) => Err(Error::not_found(format!("the outcome of transaction {txn} is no longer retained"))),
     }
 }

@@ -18,7 +18,7 @@ impl Database {
         let partitions: Vec<(PartitionId, Vec<NodeId>)> =
             table.partitions().map(|id| (id, table.replicas(id).to_vec())).collect();
         if partitions.is_empty() {
-            return Err(Error::unavailable("the partition map is not known yet"));
+            return Err(Error::unavailable("the partition map is not loaded yet"));
         }
         let deadline = context.deadline.min(Instant::now() + REPLICA_DEADLINE * 2);
         let verified = partitions

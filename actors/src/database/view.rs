@@ -120,7 +120,7 @@ impl Database {
         let leaders = GroupHealth::now(&self.context);
         // Who leads what may be heard before.
         if leaders.routes.table.partitions().len() == 0 {
-            reasons.push("the partition map is not known yet".to_owned());
+            reasons.push("the partition map is not loaded yet".to_owned());
         }
         let partitions = state.partitions.keys().map(|&id| (id, leaders.of(id)));
         let (partitions, lacking) = PartitionsHealth::assess(leaders.of(PartitionId::SYSTEM), partitions);
@@ -134,7 +134,7 @@ impl Database {
         details
             .extend(leaders.routes.full.iter().map(|node| format!("{node} has no memory for more values")));
         for ((node, why), ids) in leaders.missing_replicas(&state) {
-            details.push(format!("{node} {why}: a replica is missing of {}", names(&ids)));
+            details.push(format!("{node} {why}: a replica is missing for {}", names(&ids)));
         }
         for (peer, relay) in self.context.hub.relayed() {
             details.push(format!("{peer} cannot be reached directly: its link is relayed through {relay}"));

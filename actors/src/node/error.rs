@@ -48,7 +48,7 @@ pub enum StartError {
     #[error("storage engine: {0}")]
     Checkpoint(io::Error),
     /// A port is in use or an address is not ours.
-    #[error("cannot listen on {addr} for the {door} door: {error}")]
+    #[error("cannot listen on {addr} for {door} connections: {error}")]
     Bind {
         /// Which door.
         door: &'static str,

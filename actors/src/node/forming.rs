@@ -261,11 +261,11 @@ async fn join(hub: &PeerHub, seed: String, newcomer: &Newcomer) -> Result<Formed
             Answer::NotFormed => format!("{at} has no cluster yet"),
             Answer::Refused(why) => format!("{at} refuses: {why}"),
             Answer::Removed => format!("{at} says that this node was removed"),
-            Answer::Discovered { .. } => format!("{at} gave an answer to another question"),
+            Answer::Discovered { .. } => format!("unexpected response from {at}"),
         };
         return Err(Waits::Soon(why));
     }
-    Err(Waits::Soon(format!("sent on {HOPS_MAX} times, last to {at}")))
+    Err(Waits::Soon(format!("redirected {HOPS_MAX} times, last to {at}")))
 }
 
 /// What a node answers while it starts; the running node takes over once there is one.

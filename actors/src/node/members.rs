@@ -65,7 +65,7 @@ pub(super) async fn admit(
         match system.admission(instance, &peer, &shown, now_ms) {
             Err(why) => return Answer::Uninvited(how_to_invite(context, &system, instance, &why)),
             Ok(Admission::Successor(id) | Admission::Invited(_, Some(id))) if is_up(context, id) => {
-                return Answer::Refused(format!("it would take the place of {id}, which is up"));
+                return Answer::Refused(format!("it would replace {id}, which is up"));
             }
             Ok(_) => SystemCommand::Admit { instance, addresses, shown, now_ms },
         }
@@ -92,7 +92,7 @@ fn how_to_invite(context: &NodeContext, system: &SystemState, instance: Instance
     if system.nodes.values().any(|info| info.instance == instance) {
         return format!("{why}. A node with an empty data directory can be invited: {invite}");
     }
-    let advice = format!("{why}. To let it in: {invite} {instance}");
+    let advice = format!("{why}. To admit it: {invite} {instance}");
     // An invitation adds a member, so the founder would remain a voter that never votes.
     match system.members().find(|(_, info)| info.instance == InstanceId::default()) {
         Some((founder, NodeInfo { addresses: NodeAddresses { peer, .. }, .. })) => format!(

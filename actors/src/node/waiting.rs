@@ -117,7 +117,7 @@ fn why(error: &StartError, directory: &Path) -> String {
     }
     let mib = ENGINE_ROOM >> 20;
     format!(
-        "the node waits for {mib} MiB of room on the disk of its data directory {shown} before it starts: {error}"
+        "the node waits for {mib} MiB of free space on the disk of its data directory {shown} before it starts: {error}"
     )
 }
 

@@ -41,11 +41,11 @@ async fn who_waits_says_why_and_goes_on_when_there_is_room() {
     let told = tokio::time::timeout(Duration::from_secs(20), ask(&addr, "/readyz"));
     let told = told.await.expect("an answer");
     assert!(told.starts_with("HTTP/1.1 503"), "{told}");
-    for part in ["64 MiB of room", "no storage space", &*directory.to_string_lossy()] {
+    for part in ["64 MiB of free space", "no storage space", &*directory.to_string_lossy()] {
         assert!(told.contains(part), "{told}");
     }
     let refused = ask(&addr, "/keys/k").await;
-    assert!(refused.starts_with("HTTP/1.1 503") && refused.contains("64 MiB of room"), "{refused}");
+    assert!(refused.starts_with("HTTP/1.1 503") && refused.contains("64 MiB of free space"), "{refused}");
     assert!(ask(&addr, "/healthz").await.starts_with("HTTP/1.1 200"));
     assert!(!waiting.is_finished());
 

@@ -203,7 +203,7 @@ pub(crate) async fn checkpoint_now(
             return Ok(index);
         }
         if replica.checkpoints_stopped() {
-            return Err(format!("{id} writes no checkpoints until its node is started anew"));
+            return Err(format!("{id} writes no checkpoints until its node is restarted"));
         }
         if replica.is_suspect() {
             return Err(format!("the replica of {id} is wrong and is being rebuilt"));

@@ -64,7 +64,7 @@ impl Partition {
         match call {
             LendCall::Open { by } => self.open_loan(by),
             LendCall::Chunk { loan, after } => {
-                let unknown = || format!("there is no loan {loan} of {}", self.id);
+                let unknown = || format!("there is no snapshot transfer {loan} of {}", self.id);
                 let open = self.loans.open.get_mut(&loan).ok_or_else(unknown)?;
                 open.used = Instant::now();
                 let (index, sending) = (open.index, open.sending);
@@ -95,7 +95,7 @@ impl Partition {
         // A borrower that begins anew has died over the last one.
         self.end_loans(|loan| loan.by == by);
         if self.loans.open.len() >= LOANS_MAX {
-            return Err(format!("{} is lent {LOANS_MAX} times already, the limit", self.id));
+            return Err(format!("{} is already sending {LOANS_MAX} snapshots, the limit", self.id));
         }
         let (header, at) = self.core(|core| {
             let header = core.state_mut().pin_snapshot();

@@ -64,10 +64,10 @@ async fn what_is_lent_is_the_whole_state_and_loans_are_few() {
     let dead = open(&actor, 2).await.unwrap();
     let first = open(&actor, 2).await.unwrap();
     let lost = ask(&actor, LendCall::Chunk { loan: dead.loan, after: None }).await.unwrap_err();
-    assert!(lost.contains("there is no loan"), "{lost}");
+    assert!(lost.contains("there is no snapshot transfer"), "{lost}");
     let second = open(&actor, 3).await.unwrap();
     let refused = open(&actor, 4).await.unwrap_err();
-    assert!(refused.contains("2 times already, the limit"), "{refused}");
+    assert!(refused.contains("already sending 2 snapshots, the limit"), "{refused}");
 
     let mut restore = PartitionState::restore_from_snapshot(second.header);
     let (mut after, mut chunks) = (None, 0);
@@ -91,7 +91,7 @@ async fn what_is_lent_is_the_whole_state_and_loans_are_few() {
     ask(&actor, LendCall::Close { loan: first.loan }).await.unwrap();
     ask(&actor, LendCall::Close { loan: first.loan }).await.unwrap();
     let closed = ask(&actor, LendCall::Chunk { loan: first.loan, after: None }).await.unwrap_err();
-    assert!(closed.contains("there is no loan"), "{closed}");
+    assert!(closed.contains("there is no snapshot transfer"), "{closed}");
     open(&actor, 4).await.unwrap();
     node.shutdown().await;
 }

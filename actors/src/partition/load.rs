@@ -41,7 +41,7 @@ impl StoredMeta {
         let Level { level } = wire::decode(bytes)?;
         if level > LEVEL {
             return Err(Error::invalid(format!(
-                "a later release has written it, in a form of level {level}; this one reads up to {LEVEL}"
+                "a later release wrote it in format level {level}; this release reads up to {LEVEL}"
             )));
         }
         wire::decode(bytes)
@@ -61,7 +61,7 @@ pub(super) async fn load(
             let (generation, meta) = slot::valid_meta(engine, id)?;
             let Some(meta) = meta else { return Ok((generation, None)) };
             let damaged = |error: &dyn std::fmt::Display| {
-                let what = format!("the checkpoint of {id} is not what was written: {error}");
+                let what = format!("the checkpoint of {id} is corrupt: {error}");
                 io::Error::new(io::ErrorKind::InvalidData, what)
             };
             let meta = StoredMeta::read(&meta).map_err(|error| damaged(&error))?;

@@ -142,7 +142,7 @@ pub(crate) async fn reconfigure(
         members.voters.insert(me);
         members.learners.remove(&me);
         change(context, id, members).await?;
-        return Err("its leader votes along until it has handed over".into());
+        return Err("its leader remains a voter until it has transferred leadership".into());
     }
     change(context, id, wanted).await?;
     tracing::info!(partition = %id, ?voters, ?learners, "membership changed");
@@ -154,7 +154,7 @@ async fn hand_over_to_any(context: &NodeContext, id: PartitionId, heirs: &[NodeI
     let mut why = String::new();
     for &heir in heirs {
         match hand_over(context, id, heir).await {
-            Ok(()) => return format!("{heir} leads now, and is to be asked"),
+            Ok(()) => return format!("{heir} is now the leader: retry there"),
             Err(refusal) => why = refusal,
         }
     }
@@ -189,7 +189,7 @@ async fn wait_for_new(
         if let Some(info) = system.partitions.get(&id)
             && is_overtaken(&new, map, &info.replicas, system.epoch)
         {
-            return Err(format!("{node} is waited for no longer, the map has moved on"));
+            return Err(format!("stopped waiting for {node}: the partition map has changed"));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

@@ -114,7 +114,7 @@ impl System {
         match message {
             SystemMessage::Propose(command, reply) => {
                 let proposed = match self.hand_over {
-                    Some(_) => Err("the system group is being handed over".to_owned()),
+                    Some(_) => Err("the system group's leadership is being transferred".to_owned()),
                     None => {
                         let command = Bytes::from(wire::encode(&command));
                         self.group(|group| group.propose(command)).map_err(|why| why.to_string())
@@ -200,11 +200,11 @@ impl System {
                 if let Some((proposed, reply)) =
                     self.proposals.pop_front_if(|(proposed, _)| proposed.index <= id.index)
                 {
-                    let overtaken = || "another leader's entry took its place".to_owned();
+                    let overtaken = || "the log entry was overwritten by another leader".to_owned();
                     let _ = reply.send(applied.filter(|_| proposed == id).ok_or_else(overtaken));
                 }
                 if let Some((change, reply)) = self.changing.take_if(|(change, _)| change.index <= id.index) {
-                    let overtaken = || "another leader's entry took its place".to_owned();
+                    let overtaken = || "the log entry was overwritten by another leader".to_owned();
                     let _ = reply.send((change == id).then_some(()).ok_or_else(overtaken));
                 }
             }
@@ -244,7 +244,8 @@ impl System {
     fn begin_to_hand_over(&mut self, to: NodeId, now: Duration, reply: RpcReplyPort<Result<(), String>>) {
         let can = self.group(|group| group.leads() && group.voters().contains(&to));
         if !can || self.hand_over.is_some() {
-            let _ = reply.send(Err(format!("the system group cannot be handed over to {to} now")));
+            let _ =
+                reply.send(Err(format!("the system group's leadership cannot be transferred to {to} now")));
             return;
         }
         // No timestamp is issued between two leaders.
@@ -261,7 +262,7 @@ impl System {
         let Some((_, reply)) = self.hand_over.take_if(|(until, _)| is_over || now >= *until) else { return };
         let outcome = if leads {
             self.group(Group::keep_leading);
-            Err(format!("nobody took over within {HAND_OVER_MAX:?}"))
+            Err(format!("no replica took over leadership within {HAND_OVER_MAX:?}"))
         } else {
             Ok(())
         };

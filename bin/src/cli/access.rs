@@ -120,7 +120,9 @@ pub(crate) enum TokenCommand {
 fn parse_end(text: &str) -> Result<u64, String> {
     match text {
         "never" => Ok(0),
-        text => parse_ms(text).and_then(|ms| if ms > 0 { Ok(ms) } else { Err("that is no time".to_owned()) }),
+        text => parse_ms(text).and_then(|ms| {
+            if ms > 0 { Ok(ms) } else { Err("the duration must be greater than zero".to_owned()) }
+        }),
     }
 }
 
@@ -171,7 +173,7 @@ pub(super) async fn make_first_user(global: &Global, addrs: &str) -> Result<(), 
 async fn all(client: &Client) -> Result<AccessView, Failure> {
     match client.access(AccessRequest::List).await? {
         AccessResponse::All(all) => Ok(all),
-        _ => Err(Failure::new(super::failure::FAILED, "the node gave an answer to another question")),
+        _ => Err(Failure::new(super::failure::FAILED, "unexpected response from the node")),
     }
 }
 
@@ -212,7 +214,7 @@ pub(crate) async fn user(
             if all(client).await?.users.iter().any(|user| user.name == name) {
                 return Err(Failure::new(
                     USAGE,
-                    format!("there is a user {name}: `trandb user alter` changes it"),
+                    format!("user {name} already exists: use `trandb user alter` to change it"),
                 ));
             }
             settings.into_request(name, UserLimits::default())?
@@ -224,7 +226,7 @@ pub(crate) async fn user(
             settings.into_request(name, user.limits)?
         }
         UserCommand::Drop { name, confirm } => {
-            confirm.ask(&format!("Remove the user {name} with all its tokens?"))?;
+            confirm.ask(&format!("Drop user {name} and all its tokens?"))?;
             AccessRequest::DropUser { name }
         }
     };

@@ -46,7 +46,7 @@ pub(crate) struct Create {
 /// The name becomes part of a path.
 fn client_name(name: &str) -> Result<String, String> {
     match name.is_empty() || name.starts_with('.') || name.contains('/') {
-        true => Err("a client's name is not empty, has no slash, and does not begin with a dot".to_owned()),
+        true => Err("a client name must not be empty, contain a slash, or begin with a dot".to_owned()),
         false => Ok(name.to_owned()),
     }
 }

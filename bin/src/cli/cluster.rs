@@ -52,7 +52,8 @@ pub(crate) async fn run(
         Command::Partitions => partitions(&client.cluster_status().await?).print(global.output, out)?,
         Command::Upgrade(command) => upgrade::run(command, global, client, out).await?,
         Command::Remove { node, confirm } => {
-            confirm.ask(&format!("Remove {node} for good? Its data directory is not let in again."))?;
+            confirm
+                .ask(&format!("Remove {node} permanently? Its data directory cannot rejoin the cluster."))?;
             client.remove_node(node).await?;
             eprintln!("trandb: {node} is removed; the other nodes take over its replicas");
         }
@@ -196,8 +197,7 @@ pub(crate) async fn health(
     let view = client.cluster_status().await?;
     let Health { ready, mut reasons, details, partitions } = view.health;
     if !ready && reasons.is_empty() {
-        reasons
-            .push(format!("{} does not say what it can serve: it runs an older version", view.answered_by));
+        reasons.push(format!("{} does not report its health: it runs an older version", view.answered_by));
     }
     // A missing node is worth saying, but keys can be served without it.
     let missing: Vec<_> = view

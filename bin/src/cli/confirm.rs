@@ -18,7 +18,10 @@ impl Confirm {
             return Ok(());
         }
         if !std::io::stdin().is_terminal() {
-            return Err(Failure::new(USAGE, format!("{question} Nobody can be asked here: say --yes")));
+            return Err(Failure::new(
+                USAGE,
+                format!("{question} Cannot ask for confirmation without a terminal: use --yes"),
+            ));
         }
         let mut terminal = std::io::stderr().lock();
         write!(terminal, "{question} [y/N] ")?;

@@ -32,7 +32,7 @@ fn parse_end(text: &str) -> Result<u64, String> {
     match text {
         "never" => Ok(0),
         text => match trandb_cluster::times::parse_ms(text)? {
-            0 => Err("an invitation lasts longer than that".to_owned()),
+            0 => Err("the duration must be greater than zero".to_owned()),
             ms => Ok(ms),
         },
     }
@@ -46,7 +46,7 @@ fn parse_uses(text: &str) -> Result<u32, String> {
             .parse()
             .ok()
             .filter(|uses| *uses > 0)
-            .ok_or_else(|| format!("{text} is neither a number from 1 on nor \"any\"")),
+            .ok_or_else(|| format!("{text} is neither a positive number nor \"any\"")),
     }
 }
 
@@ -68,7 +68,7 @@ pub(crate) async fn invite(
             eprintln!("trandb: invitation {}; start the new node like this:", made.id);
             writeln!(out, "{command}")?;
         }
-        None => eprintln!("trandb: invitation {}; the node is let in when it asks next", made.id),
+        None => eprintln!("trandb: invitation {}; the node will be admitted on its next attempt", made.id),
     }
     Ok(())
 }
@@ -100,7 +100,7 @@ pub(crate) async fn invitations(
 }
 
 fn mismatch() -> Failure {
-    Error::internal("the node gave an answer to another question").into()
+    Error::internal("unexpected response from the node").into()
 }
 
 #[cfg(test)]

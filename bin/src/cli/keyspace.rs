@@ -141,14 +141,14 @@ fn altered(mut old: KeyspaceSettings, named: KeyspaceSettings, reset: &[Setting]
 }
 
 fn place(text: &str) -> Result<(String, String), String> {
-    let (prefix, group) = text.rsplit_once('=').ok_or("a prefix, = and a group of nodes are wanted")?;
+    let (prefix, group) = text.rsplit_once('=').ok_or("expected PREFIX=GROUP")?;
     Ok((prefix.to_owned(), group.to_owned()))
 }
 
 pub(super) fn size(text: &str) -> Result<u64, String> {
     match text.parse()? {
         MemorySize::Bytes(bytes) => Ok(bytes),
-        MemorySize::Percent(_) => Err("a share of what? a size is wanted: 512MiB, 2GiB, or bytes".to_owned()),
+        MemorySize::Percent(_) => Err("expected a size, not a percentage: 512MiB, 2GiB, or bytes".to_owned()),
     }
 }
 
@@ -197,7 +197,7 @@ pub(crate) async fn run(
         }
         Command::List => KeyspaceRequest::List,
         Command::Drop { name, confirm } => {
-            confirm.ask(&format!("Remove the keyspace {name} with all its keys?"))?;
+            confirm.ask(&format!("Drop keyspace {name} and all its keys?"))?;
             KeyspaceRequest::Drop { name }
         }
     };

@@ -62,8 +62,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let nodes = match args.nodes {
         Some(nodes) if nodes != kept && kept > 0 && !args.fresh => {
             let message = format!(
-                "the data in {} is of {kept} nodes, not of {nodes}: leave --nodes out, give another --data-dir, \
-                 or remove the data with --fresh",
+                "the data in {} belongs to {kept} nodes, not {nodes}: omit --nodes, give another --data-dir, or remove the data with --fresh",
                 folder.display()
             );
             return Err(Failure::new(USAGE, message));
@@ -164,7 +163,7 @@ async fn introduce(
         (&global.tls_dir, &global.login, &global.password_file)
     {
         let (directory, password) = (directory.display(), password.display());
-        eprintln!("trandb: connections are encrypted, and everybody signs in. To use it from elsewhere:");
+        eprintln!("trandb: TLS and authentication are enabled. To connect from another terminal:");
         eprintln!("trandb: trandb --tls-dir {directory} --user {user} --password-file {password}");
     }
     match can_type {

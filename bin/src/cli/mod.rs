@@ -184,8 +184,9 @@ fn credentials(global: &args::Global) -> Result<Option<Credentials>, Failure> {
     };
     if let Some(user) = global.login.clone() {
         let password = text(&global.password_file, "TRANDB_PASSWORD")?.ok_or_else(|| {
-            let why =
-                format!("the password of {user} is wanted: --password-file, or the variable TRANDB_PASSWORD");
+            let why = format!(
+                "a password is required for {user}: use --password-file or the variable TRANDB_PASSWORD"
+            );
             Failure::new(failure::USAGE, why)
         })?;
         return Ok(Some(Credentials::Password { user, password: Hidden(password) }));

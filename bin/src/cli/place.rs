@@ -87,5 +87,5 @@ impl<'a> Place<'a> {
 }
 
 fn own_time() -> Failure {
-    Failure::new(USAGE, "the open transaction reads at its own point in time: no --at")
+    Failure::new(USAGE, "--at cannot be used in a transaction, which reads at its own timestamp")
 }

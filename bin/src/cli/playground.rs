@@ -53,7 +53,7 @@ pub(super) fn parse(line: &str) -> Result<Option<NodeCommand>, Failure> {
     }
     let words = line.split_whitespace().map(str::to_lowercase);
     let command = Line::try_parse_from(words).map_err(|_| {
-        let known = "here are `nodes`, `kill 2` and `start 2`; for data, run `trandb` in another terminal";
+        let known = "available commands are `nodes`, `kill 2` and `start 2`; for data, run `trandb` in another terminal";
         Failure::new(USAGE, format!("no such command: {line}; {known}"))
     })?;
     Ok(Some(command.command))
@@ -170,7 +170,7 @@ impl Playground {
         // It may have ended by itself just now.
         let _ = self.nodes.0[at].ended();
         if !self.nodes.0[at].exited {
-            return Err(Failure::new(USAGE, format!("node {node} runs already")));
+            return Err(Failure::new(USAGE, format!("node {node} is already running")));
         }
         let started = Instant::now();
         self.nodes.0[at] = self.cluster.start_node(at as u16)?;

@@ -16,7 +16,7 @@ pub(super) async fn check_free(cluster: &Cluster, command: &str) -> Result<(), F
     let mut who = "another program";
     for at in 0..cluster.nodes {
         if status(&*cluster.dialer, &cluster.addresses(at).http, "/version").await == Some(200) {
-            who = "a database that runs already, and is left alone";
+            who = "a database that is already running";
         }
     }
     let instead = match free_base(cluster.port_base, cluster.nodes) {

@@ -55,7 +55,7 @@ pub(super) fn program() -> Result<PathBuf, Failure> {
         false => Err(Failure::new(
             FAILED,
             format!(
-                "there is no {}, which this command starts its nodes with: install or build it, too",
+                "cannot find {}, which this command needs to start nodes: install or build it",
                 program.display()
             ),
         )),
@@ -127,7 +127,7 @@ pub(super) fn fresh_folder(parent: &Path) -> std::io::Result<PathBuf> {
             result => return result.map(|()| folder),
         }
     }
-    Err(std::io::Error::other("every number is taken"))
+    Err(std::io::Error::other("no unused directory name is left"))
 }
 
 impl Cluster {

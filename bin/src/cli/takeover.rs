@@ -85,7 +85,9 @@ pub(super) async fn watch(
     let lost = keys.iter().filter(|(key, version)| after.get(*key) != Some(version)).count();
     match lost {
         0 => writeln!(out, "All {} keys are there, unchanged.", keys.len())?,
-        _ => writeln!(out, "{lost} of {} keys are gone or changed: did somebody else write?", keys.len())?,
+        _ => {
+            writeln!(out, "{lost} of {} keys are missing or changed: did another client write?", keys.len())?
+        }
     }
     Ok(())
 }

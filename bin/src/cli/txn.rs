@@ -46,7 +46,7 @@ pub(crate) fn options(words: &[String]) -> Result<TxnOptions, Failure> {
     let isolation = if isolation.is_empty() { Ok(Isolation::default()) } else { self::isolation(isolation) };
     let isolation = isolation.map_err(|_| {
         let wanted = "begin [read_committed|snapshot|serializable] [read only]";
-        Failure::new(USAGE, format!("not `begin {}` but {wanted}", words.join(" ")))
+        Failure::new(USAGE, format!("invalid command `begin {}`: expected {wanted}", words.join(" ")))
     })?;
     Ok(TxnOptions { isolation, read_only, ..TxnOptions::default() })
 }
@@ -57,7 +57,7 @@ pub(crate) fn isolation(name: &str) -> Result<Isolation, String> {
         "serializable" => Ok(Isolation::Serializable),
         "snapshot" | "repeatable_read" => Ok(Isolation::Snapshot),
         "read_committed" | "read_uncommitted" => Ok(Isolation::ReadCommitted),
-        _ => Err(format!("{name} is none of read_committed, snapshot, serializable")),
+        _ => Err(format!("{name} is not one of read_committed, snapshot, serializable")),
     }
 }
 
@@ -103,7 +103,11 @@ mod tests {
         for text in ["read", "only", "chaos", "snapshot please", "read only snapshot"] {
             let failure = of(text).expect_err(text);
             assert_eq!(failure.exit, USAGE);
-            assert!(failure.message.starts_with(&format!("not `begin {text}`")), "{}", failure.message);
+            assert!(
+                failure.message.starts_with(&format!("invalid command `begin {text}`")),
+                "{}",
+                failure.message
+            );
         }
     }
 }

@@ -92,8 +92,8 @@ pub struct Args {
 }
 
 const AFTER_HELP: &str = "Every configuration key can also be set in the environment: \
-TRANDB_HTTP__ADDR is http.addr. Flags win over the environment, the environment over the file. \
-RUST_LOG sets what is logged, the OTEL_ variables where traces go.";
+TRANDB_HTTP__ADDR is http.addr. Flags override the environment, which overrides the file. \
+RUST_LOG sets the log level; the OTEL_ variables configure trace export.";
 
 impl Args {
     /// Whether damaged data is to be rebuilt. No setting, since nobody should ask for it once and for all.
@@ -186,7 +186,7 @@ mod tests {
     fn what_cannot_be_is_refused_by_flag_name() {
         assert_eq!(
             config("trandb-node --partitions many").expect_err("no number"),
-            "--partitions: node.partitions: \"many\" is no whole number"
+            "--partitions: node.partitions: \"many\" is not an integer"
         );
         assert_eq!(
             config("trandb-node --resp 127.0.0.1:7403").expect_err("not built"),

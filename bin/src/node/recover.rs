@@ -59,7 +59,7 @@ async fn recover(options: NodeOptions, confirmation: &str) -> Result<u8, Recover
     }
     let cluster = recovery.run().await?;
     say(&format!(
-        "Done: {} is the only member of the new cluster {cluster}. Start it as usual, then take in other nodes as new ones.\n",
+        "Done: {} is the only member of the new cluster {cluster}. Start it as usual, then add other nodes as new members.\n",
         survivor.node
     ));
     Ok(0)

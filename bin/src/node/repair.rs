@@ -46,7 +46,7 @@ impl<'a> Repair<'a> {
             }
             Err(error) => {
                 let code = error.exit_code();
-                Err(Failure::new(format!("{failure}; it cannot be put aside: {error}"), code))
+                Err(Failure::new(format!("{failure}; it cannot be moved aside: {error}"), code))
             }
         }
     }

@@ -112,7 +112,7 @@ fn slow_senders_are_cut_off() {
             still_serves(node);
         }
     });
-    node.wait_logged("the head took over 10 s");
+    node.wait_logged("the request headers took over 10 s");
     still_serves(node);
 }
 

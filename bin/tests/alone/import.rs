@@ -78,7 +78,7 @@ fn an_import_that_is_killed_goes_on_where_it_was() {
     input.write_all(format!("key,value\n{}", rows(0, ROWS)).as_bytes()).expect("it reads");
     drop(input);
     let said = end(second);
-    assert!(said.contains("going on after row "), "{said}");
+    assert!(said.contains("resuming an interrupted import after row "), "{said}");
     assert!(stored(node) == rows(1, ROWS), "other rows");
     assert!(!resume.exists(), "its progress is not needed any more");
 }
@@ -120,7 +120,7 @@ fn what_was_exported_is_imported_bit_for_bit() {
         assert_eq!((code, out.len()), (0, 0), "{said}");
         assert!(said.contains("exported 257 rows"), "{said}");
         let (code, _, said) = trandb(addr, &["export", file]);
-        assert!(code == 2 && said.contains("exists. Replace it? Nobody can be asked here"), "{said}");
+        assert!(code == 2 && said.contains("exists. Replace it? Cannot ask for confirmation"), "{said}");
 
         for (key, _) in before.iter().filter(|(key, _)| key.starts_with(b"k/")) {
             client.delete(key).expect("is deleted");

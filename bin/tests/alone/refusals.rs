@@ -19,7 +19,7 @@ fn a_port_in_use() {
     for (flag, door) in [("--native", "native"), ("--peer", "peer"), ("--http", "http")] {
         let (code, log) = refused_with(&folder.path().join("data"), &[flag, &addr]);
         assert_eq!(code, 69, "{log}");
-        assert!(log.contains(&format!("cannot listen on {addr} for the {door} door")), "{log}");
+        assert!(log.contains(&format!("cannot listen on {addr} for {door} connections")), "{log}");
     }
 }
 
@@ -102,7 +102,7 @@ fn settings_that_cannot_be() {
     let data_dir = folder.path().join("data");
     for (extra, wanted) in [
         (["--config", config], "node.toml:2: http.adr"),
-        (["--http", "0.0.0.0:0"], "others can reach"),
+        (["--http", "0.0.0.0:0"], "other machines can reach"),
         (["--replication", "2"], "node.replication is 2"),
     ] {
         let (code, log) = refused_with(&data_dir, &extra);

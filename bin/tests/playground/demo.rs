@@ -38,7 +38,7 @@ fn a_node_is_killed_and_nothing_is_lost() {
     terminal.wait_for("node 2 is back");
     terminal.wait_for_prompt();
     terminal.press("\u{4}");
-    terminal.wait_for("The demo is over");
+    terminal.wait_for("The demo has ended");
     assert_eq!(terminal.wait(), Some(0));
     let left: Vec<_> = std::fs::read_dir(folder.path())
         .expect("is there")

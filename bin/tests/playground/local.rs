@@ -26,7 +26,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
     let beside = local(home.path(), base).output().expect("the program runs");
     let error = String::from_utf8_lossy(&beside.stderr).into_owned();
     assert_eq!(beside.status.code(), Some(69), "{error}");
-    assert!(error.contains("is in use by a database that runs already, and is left alone"), "{error}");
+    assert!(error.contains("is in use by a database that is already running"), "{error}");
     assert!(error.contains("`trandb local --port-base "), "{error}");
     let data = home.path().join(format!("trandb/local-{base}"));
     let data = data.to_str().expect("is text");
@@ -53,7 +53,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
     assert_eq!(terminal.wait(), Some(0));
     let other = local(home.path(), base).args(["--nodes", "1"]).output().expect("the program runs");
     let error = String::from_utf8_lossy(&other.stderr).into_owned();
-    assert!(other.status.code() == Some(2) && error.contains("is of 3 nodes, not of 1"), "{error}");
+    assert!(other.status.code() == Some(2) && error.contains("belongs to 3 nodes, not 1"), "{error}");
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn it_begins_anew_only_when_that_is_confirmed() {
     assert_eq!(terminal.wait(), Some(0));
     let unsure = local(home.path(), base).arg("--fresh").output().expect("the program runs");
     let error = String::from_utf8_lossy(&unsure.stderr).into_owned();
-    assert!(unsure.status.code() == Some(2) && error.contains("say --yes"), "{error}");
+    assert!(unsure.status.code() == Some(2) && error.contains("use --yes"), "{error}");
     for (arguments, code) in [(&[][..], 0), (&["--fresh", "--yes"][..], 1)] {
         let terminal = start(arguments);
         assert_eq!(trandb(&addr, &["get", "a"]).0, code, "{arguments:?}");

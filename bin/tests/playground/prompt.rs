@@ -46,7 +46,7 @@ fn the_sql_prompt_reports_rollbacks_and_keeps_its_history_private() {
     for (typed, expected) in [
         ("help", "a table's columns and indexes"),
         ("\\d missing", "there is no table missing"),
-        ("copy missing from stdin;", "the prompt takes no rows"),
+        ("copy missing from stdin;", "is not available at the prompt"),
         ("begin; select 1/0;", "22012"),
         ("commit;", "the transaction was rolled back"),
         ("select 6 * 7007;", "42042"),

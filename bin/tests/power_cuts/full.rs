@@ -58,7 +58,7 @@ impl Drop for Mount {
 const VALUE_BYTES: usize = 300_000;
 
 /// What a node says that cannot start for lack of room.
-const WAITS: &str = "of room on the disk of its data directory";
+const WAITS: &str = "of free space on the disk of its data directory";
 
 /// A node that has met its full disk: what was acknowledged before, and what it says.
 fn full_node(engine: EngineKind) -> (TempDir, Mount, Node, Vec<String>, trandb_client::Error) {

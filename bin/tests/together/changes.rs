@@ -62,7 +62,7 @@ fn they_are_changed_at_the_command_line_and_in_transactions() {
     assert_eq!(out(&["increment", "visits", "-5"]), "-4\n");
     assert_eq!(out(&["append", "visits", " or so"]), "8\n");
     let (code, _, error) = trandb(addr, &["increment", "visits"]);
-    assert_eq!((code, error.contains("the value is no whole number of 64 bits")), (2, true), "{error}");
+    assert_eq!((code, error.contains("the value is not a 64-bit integer")), (2, true), "{error}");
 
     let client = cluster.nodes[0].client();
     let txn = client.begin().expect("begins");

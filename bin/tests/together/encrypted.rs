@@ -93,12 +93,12 @@ fn only_who_has_a_certificate_comes_in() {
     make_certificates(&others);
     let (code, _, error) = trandb(&one.ports.native, &["get", "key", "--tls-dir", text(&others)]);
     assert_ne!(code, 0);
-    assert!(error.contains("another authority has signed"), "{error}");
+    assert!(error.contains("is not signed by"), "{error}");
     std::fs::copy(cluster.certificates.join("ca.pem"), others.join("ca.pem")).expect("is copied");
     std::fs::remove_file(others.join("client.pem")).expect("is there");
     let (code, _, error) = trandb(&one.ports.native, &["get", "key", "--tls-dir", text(&others)]);
     assert_ne!(code, 0);
-    assert!(error.contains("certificate is asked for"), "{error}");
+    assert!(error.contains("certificate is required"), "{error}");
 
     // A node without certificates that fit.
     std::fs::copy(cluster.certificates.join("client.key"), others.join("node.key")).expect("is copied");

@@ -70,5 +70,5 @@ fn a_keyspace_says_how_long_its_values_stay() {
     std::thread::sleep(Duration::from_millis(1_100));
     assert_eq!(out(&["get", "short", "--keyspace", "cache"]), "5");
     let (code, _, error) = trandb(addr, &["put", "a", "b", "--ttl", "1000000d"]);
-    assert_eq!((code, error.contains("a value can stay for 36600 days")), (2, true), "{error}");
+    assert_eq!((code, error.contains("a TTL can be at most 36600 days")), (2, true), "{error}");
 }

@@ -38,7 +38,7 @@ fn the_last_node_of_three_that_were_stopped_in_order_is_not_ready() {
     stop(&mut cluster.nodes[1]);
     stop(&mut cluster.nodes[2]);
     let last = &cluster.nodes[0];
-    let health = wait_unready(last, "no majority of the replicas can be reached of p0, p1, p2, p3, p4");
+    let health = wait_unready(last, "no majority of the replicas can be reached for p0, p1, p2, p3, p4");
     assert_eq!((health.partitions.total, health.partitions.nothing), (4, 4));
     for method in ["PUT", "GET"] {
         assert_eq!(last.http_once(method, "/keys/k", &[], b"v").status, 503, "it says the truth");
@@ -74,7 +74,7 @@ fn partitions_that_keep_their_majority_answer_reads_without_the_system_group() {
     stop(&mut cluster.nodes[1]);
     stop(&mut cluster.nodes[2]);
     let last = &cluster.nodes[0];
-    let health = wait_unready(last, "the system group gives out no timestamps").partitions;
+    let health = wait_unready(last, "the system group is not issuing timestamps").partitions;
     assert!(health.reads_only > 0 && health.nothing > 0 && health.reads_and_writes == 0, "{health:?}");
     let answers = |method: &str, body: &[u8]| {
         (0..KEYS).filter(|&key| last.http_once(method, &path(key), &[], body).status == 200).count()
@@ -93,7 +93,7 @@ fn a_missing_node_is_reported_and_is_ready_again_only_with_all_that_it_missed() 
     wait_metric(first, "trandb_partitions_under_replicated", 3.0);
     let health = first.http("GET", "/readyz", &[], b"");
     assert_eq!(health.status, 200);
-    assert_eq!(health.json()["details"][0], format!("{id} is down: a replica is missing of p0, p1, p2"));
+    assert_eq!(health.json()["details"][0], format!("{id} is down: a replica is missing for p0, p1, p2"));
 
     let value = vec![7; 1 << 20];
     for key in 0..24 {

@@ -37,12 +37,12 @@ fn whoever_is_invited_comes_in_and_others_are_told_what_to_do() {
     let short = invited(&cluster, &["--expires", "1ms"]);
     let mut third = start(&folder, "third", &once);
     let fourth = start(&folder, "fourth", &short);
-    third.wait_logged("is used up. To let it in: trandb --addr ");
-    fourth.wait_logged("is expired. To let it in: trandb --addr ");
+    third.wait_logged("is used up. To admit it: trandb --addr ");
+    fourth.wait_logged("is expired. To admit it: trandb --addr ");
 
     // What the log says to type lets the node in that waits.
     let log = third.log();
-    let (_, command) = log.split_once("To let it in: trandb --addr ").expect("was waited for");
+    let (_, command) = log.split_once("To admit it: trandb --addr ").expect("was waited for");
     let words: Vec<&str> = command.split_whitespace().take(4).collect();
     let (code, _, error) = trandb(words[0], &words[1..]);
     assert_eq!(code, 0, "{words:?}: {error}");

@@ -95,7 +95,7 @@ fn a_node_that_lost_its_disk_comes_back_as_another_and_gets_its_replicas() {
     cluster.nodes[2].wipe();
     // It knows nothing that a stranger at its address would not.
     cluster.nodes[2].restart_with(&[]);
-    cluster.nodes[2].wait_logged("has another data directory. To let it in: trandb --addr");
+    cluster.nodes[2].wait_logged("has another data directory. To admit it: trandb --addr");
     cluster.nodes[2].kill9();
     let invitation = cluster.invite();
     cluster.nodes[2].restart_with(&invitation.each_ref().map(String::as_str));

@@ -202,7 +202,7 @@ fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
     };
     let error = fill(&small, "v");
     assert!(
-        error.out_of_memory && error.message.contains("the keyspace small takes no more values"),
+        error.out_of_memory && error.message.contains("the keyspace small would exceed its quota"),
         "{error}"
     );
     let error = fill(&light, &"v".repeat(1000));

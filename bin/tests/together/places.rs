@@ -126,7 +126,7 @@ fn a_keyspace_forgets_its_past_in_its_own_time() {
         let answer = get("short", first[0]);
         if answer.status == 200 { Err("it is still there".to_owned()) } else { Ok(()) }
     });
-    assert!(get("short", first[0]).text().contains("may be gone"));
+    assert!(get("short", first[0]).text().contains("no longer retained"));
     let answer = get("default", first[1]);
     assert_eq!((answer.status, &answer.body[..]), (200, &b"first"[..]));
 }

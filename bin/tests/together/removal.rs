@@ -17,11 +17,11 @@ fn a_member_that_is_down_is_removed_and_refused_when_it_comes_back() {
         (code, error)
     };
     let (code, error) = remove("n1", &[]);
-    assert!(code == 2 && error.contains("say --yes"), "{code}: {error}");
+    assert!(code == 2 && error.contains("use --yes"), "{code}: {error}");
     let (code, error) = remove("n1", &["--yes"]);
     assert!(code == 1 && error.contains("n1 is up: stop it first"), "{code}: {error}");
     let (code, error) = remove("n9", &["--yes"]);
-    assert!(code == 1 && error.contains("n9 is no member"), "{code}: {error}");
+    assert!(code == 1 && error.contains("n9 is not a member"), "{code}: {error}");
 
     cluster.nodes[gone].kill9();
     eventually("a member that is removed", || match remove("n1", &["--yes"]) {

@@ -210,8 +210,8 @@ fn the_audit_log_says_who_did_what_and_no_secrets() {
             "- users: done",
             "ada users: done",
             "ada keyspaces: done",
-            "rita keys: the user has no right to write here",
-            "rita sign in: there is no such user, or it has another password",
+            "rita keys: permission denied: the write right is required on these keys",
+            "rita sign in: invalid user name or password",
         ]
     );
     assert!(lines[2]["on"].as_str().is_some_and(|on| on.contains("orders")), "{text}");
@@ -323,7 +323,7 @@ fn who_asks_for_too_much_is_told_when_to_come_back() {
     };
     let _first = connect().expect("one is allowed");
     let error = connect().err().expect("another is not");
-    assert!(error.message.contains("as many as it may"), "{error}");
+    assert!(error.message.contains("which is the limit"), "{error}");
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn the_open_transactions_of_a_user_hold_so_much_together() {
     assert_eq!(put(&will, &first, "a").status, 200);
     let refused = put(&will, &second, "b");
     assert_eq!(refused.status, 429);
-    assert!(refused.text().contains("the user will may hold 1000 bytes"), "{}", refused.text());
+    assert!(refused.text().contains("the user will are limited to 1000 bytes"), "{}", refused.text());
     assert_eq!(put(&ada, &other, "b").status, 200, "others notice nothing");
     assert_eq!(status(node, &will, "POST", &format!("/txn/{first}/commit"), ""), 200);
     assert_eq!(put(&will, &second, "b").status, 200);

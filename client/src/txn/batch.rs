@@ -223,7 +223,7 @@ impl Client {
             }
             tokio::time::sleep_until(deadline.min(Instant::now() + OPEN_PAUSE)).await;
         }
-        let reason = format!("whether the batch {txn} was committed was not learned: {}", last.message);
+        let reason = format!("the outcome of batch {txn} is unknown: {}", last.message);
         Err(Error::unknown(reason))
     }
 
@@ -236,7 +236,7 @@ impl Client {
                 &mut write.key
             }
             TxnOp::Writes(_) | TxnOp::GetAll(_) | TxnOp::Sql(_) => {
-                return Err(Error::invalid("several operations within one"));
+                return Err(Error::invalid("a batch cannot contain compound operations"));
             }
             TxnOp::Scan(scan) => {
                 if scan.keyspace.is_none() {

@@ -42,7 +42,12 @@ impl Txn {
         let txn = self.id();
         self.inner.ended.store(true, Ordering::Relaxed);
         // Whether any commit may have been taken, and what was heard last.
-        let (mut doubt, mut last) = (false, Error::unavailable("no time was left to commit, so it was not"));
+        let (mut doubt, mut last) = (
+            false,
+            Error::unavailable(
+                "the deadline passed before the commit was sent; the transaction was not committed",
+            ),
+        );
         while Instant::now() < deadline {
             let attempt = deadline.min(Instant::now() + self.inner.dispatch.options.attempt_timeout);
             match self.inner.ask(TxnRequest::Commit { txn }, attempt).await.and_then(outcome) {
@@ -69,7 +74,7 @@ impl Txn {
             self.inner.ended.store(false, Ordering::Relaxed);
             return Err(last);
         }
-        let reason = format!("whether {txn} was committed was not learned in time: {}", last.message);
+        let reason = format!("the outcome of {txn} was still unknown at the deadline: {}", last.message);
         Err(Error::unknown(reason))
     }
 
@@ -82,7 +87,7 @@ impl Txn {
             }
             TxnOutcome::Open => Err(Error::unknown(format!("transaction {txn} is still open"))),
             TxnOutcome::Unknown => {
-                Err(Error::unknown(format!("transaction {txn} ended longer ago than outcomes are kept")))
+                Err(Error::unknown(format!("the outcome of transaction {txn} is no longer retained")))
             }
         }
     }

@@ -48,7 +48,7 @@ impl Ready {
 impl Names {
     /// The next one. Those who find none wait for one request together.
     pub(super) async fn take(&self, dispatch: &Arc<Dispatch>, deadline: Instant) -> Result<Timestamp, Error> {
-        let late = || Error::unavailable("no name for the batch was got in time");
+        let late = || Error::unavailable("timed out waiting for a batch id");
         let mut ready = timeout_at(deadline, self.0.lock()).await.map_err(|_| late())?;
         if let Some(name) = ready.pop() {
             return Ok(name);

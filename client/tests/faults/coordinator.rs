@@ -184,6 +184,6 @@ fn outcome(state: &mut State, txn: TxnId) -> TxnOutcome {
     if state.open.contains_key(&txn) {
         return TxnOutcome::Open;
     }
-    let never = || TxnOutcome::Aborted("nobody has heard of it".to_owned());
+    let never = || TxnOutcome::Aborted("no partition has a record of it".to_owned());
     state.ended.entry(txn).or_insert_with(never).clone()
 }

@@ -96,7 +96,7 @@ impl Access {
                     limits.unwrap_or_default();
                 let connections = connections.map(u64::from);
                 if [requests_per_second, bytes_per_second, connections, memory_bytes].contains(&Some(0)) {
-                    return Err("a limit of 0; the least is 1".to_owned());
+                    return Err("a limit must be at least 1".to_owned());
                 }
                 let user = next.put_user(name, password, roles)?;
                 user.external = external.unwrap_or(user.external);
@@ -113,7 +113,7 @@ impl Access {
                     return Err(format!("the user {user} has the role {name}"));
                 }
                 next.roles.remove(&name).ok_or_else(|| match next.has_role(&name) {
-                    true => format!("the role {name} is always there"),
+                    true => format!("the role {name} is built in and cannot be dropped"),
                     false => format!("there is no role {name}"),
                 })?;
                 next.acls.roles.remove(&name);
@@ -141,7 +141,7 @@ impl Access {
             && !next.users.values().filter(can_sign_in).any(|user| next.can_manage(user))
         {
             return Err(match had_users {
-                true => "nobody would be left who can sign in and manage users".to_owned(),
+                true => "no user would be left who can sign in and manage users".to_owned(),
                 false => "the first user must have a password and the role admin".to_owned(),
             });
         }
@@ -183,22 +183,23 @@ impl Access {
         grants: Vec<Grant>,
         was: Option<Vec<Grant>>,
     ) -> Result<(), String> {
-        check_name(&name).map_err(|_| format!("{name:?} is no role's name: {NAMES}"))?;
+        check_name(&name).map_err(|_| format!("{name:?} is not a valid role name: {NAMES}"))?;
         if READY.iter().any(|(ready, _)| *ready == name) {
-            return Err(format!("the role {name} is always there, as it is"));
+            return Err(format!("the role {name} is built in and cannot be changed"));
         }
         if was.is_some_and(|was| was != self.grants(&name)) {
-            return Err(format!("somebody else has changed the role {name} meanwhile"));
+            return Err(format!("the role {name} was changed concurrently"));
         }
         if grants.len() > GRANTS_MAX {
             return Err(format!("{} grants, a role has at most {GRANTS_MAX}", grants.len()));
         }
         for Grant { keyspace, prefix, .. } in &grants {
             if let Some(keyspace) = keyspace {
-                check_name(keyspace).map_err(|_| format!("{keyspace:?} is no keyspace's name: {NAMES}"))?;
+                check_name(keyspace)
+                    .map_err(|_| format!("{keyspace:?} is not a valid keyspace name: {NAMES}"))?;
             }
             if prefix.len() > KEY_BYTES_MAX {
-                return Err(format!("a prefix of {} bytes, it can have {KEY_BYTES_MAX}", prefix.len()));
+                return Err(format!("the prefix has {} bytes, the limit is {KEY_BYTES_MAX}", prefix.len()));
             }
         }
         if !self.roles.contains_key(&name) && self.roles.len() >= ROLES_MAX {
@@ -211,21 +212,19 @@ impl Access {
 
 fn check_user_name(name: &str, any_name: bool) -> Result<(), String> {
     if !any_name {
-        return check_name(name).map_err(|_| format!("{name:?} is no user's name: {NAMES}"));
+        return check_name(name).map_err(|_| format!("{name:?} is not a valid user name: {NAMES}"));
     }
     let is_printable = !name.chars().any(|sign| sign.is_control() || sign.is_whitespace());
     match is_printable && name.starts_with(char::is_alphanumeric) && name.len() <= USER_NAME_BYTES_MAX {
         true => Ok(()),
         false => Err(format!(
-            "{name:?} is no user's name: it has up to {USER_NAME_BYTES_MAX} bytes, no spaces or control characters, and begins with a \
-            letter or a digit"
+            "{name:?} is not a valid user name: it must have at most {USER_NAME_BYTES_MAX} bytes, no spaces or control characters, and begin with a letter or a digit"
         )),
     }
 }
 
 /// What names may be.
-const NAMES: &str =
-    "it has up to 64 letters, digits, dots, hyphens and underscores, and begins with one of the first two";
+const NAMES: &str = "it must have at most 64 letters, digits, dots, hyphens and underscores, and begin with a letter or a digit";
 
 #[cfg(test)]
 mod tests {
@@ -297,7 +296,7 @@ mod tests {
         assert_eq!(apply(put("ada", false, &["admin"])), first);
         assert_eq!(apply(put("ada", true, &["admin"])), Ok(()));
         assert_eq!(apply(put("bob", true, &["reader"])), Ok(()));
-        let left = Err("nobody would be left who can sign in and manage users".to_owned());
+        let left = Err("no user would be left who can sign in and manage users".to_owned());
         assert_eq!(apply(put("ada", true, &["reader"])), left);
         assert_eq!(apply(AccessCommand::DropUser { name: "ada".to_owned() }), left);
         assert_eq!(apply(put("bob", false, &["admin"])), Ok(()), "its password stays");
@@ -340,7 +339,9 @@ mod tests {
         let grants = vec![Grant::default()];
         let role = |was| AccessCommand::PutRole { name: "seller".to_owned(), grants: grants.clone(), was };
         assert_eq!(access.apply(2, role(Some(Vec::new()))), Ok(()));
-        assert!(access.apply(3, role(Some(Vec::new()))).is_err_and(|why| why.contains("somebody else")));
+        assert!(
+            access.apply(3, role(Some(Vec::new()))).is_err_and(|why| why.contains("changed concurrently"))
+        );
         access.apply(4, put("bob", false, &["seller"])).expect("a user");
         let token = |ends_ms, now_ms| AccessCommand::MakeToken {
             user: "bob".to_owned(),

@@ -79,7 +79,7 @@ impl std::str::FromStr for Right {
     fn from_str(text: &str) -> Result<Self, String> {
         let names = Self::ALL.map(Self::name).join(", ");
         let right = Self::ALL.into_iter().find(|right| right.name() == text);
-        right.ok_or_else(|| format!("{text:?} is no right: there are {names}"))
+        right.ok_or_else(|| format!("unknown right {text:?}: expected one of {names}"))
     }
 }
 

@@ -264,11 +264,11 @@ impl Rules {
         };
         result.map_err(|right| {
             let on = match need {
-                Need::Key(..) | Need::Range(..) => "here",
+                Need::Key(..) | Need::Range(..) => "on these keys",
                 Need::Keyspace(_) => "on the keyspace",
                 _ => "on the cluster",
             };
-            Error::denied(format!("the user has no right to {right} {on}"))
+            Error::denied(format!("permission denied: the {right} right is required {on}"))
         })
     }
 

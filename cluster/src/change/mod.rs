@@ -74,13 +74,13 @@ pub enum Misfit {
 impl From<Misfit> for Error {
     fn from(misfit: Misfit) -> Self {
         match misfit {
-            Misfit::NoNumber => Self::invalid("the value is no whole number of 64 bits"),
-            Misfit::OutOfRange => Self::invalid("the result does not fit a whole number of 64 bits"),
+            Misfit::NoNumber => Self::invalid("the value is not a 64-bit integer"),
+            Misfit::OutOfRange => Self::invalid("the result is out of range for a 64-bit integer"),
             Misfit::TooLong => {
                 Self::too_large(format!("the value would have more than {VALUE_BYTES_MAX} bytes, the limit"))
             }
             Misfit::OtherBytes => {
-                Self::condition_failed("the bytes to be replaced are not those that were expected")
+                Self::condition_failed("the bytes to be replaced do not match the expected bytes")
             }
             Misfit::Damaged => Self::internal("the value is damaged"),
         }

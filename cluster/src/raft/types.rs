@@ -101,10 +101,10 @@ pub struct Output {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RaftError {
     /// This replica does not lead, or hands over just now.
-    #[error("this replica does not lead")]
+    #[error("this replica is not the leader")]
     NotLeader,
     /// Another change of the members is not through.
-    #[error("another change of the members is under way")]
+    #[error("another membership change is in progress")]
     Changing,
     /// The command is too large to be replicated.
     #[error("the log entry has {0} bytes, the limit is {ENTRY_BYTES_MAX}")]

@@ -60,7 +60,7 @@ impl<C: Caller> Replica<C> {
         };
         effects.applied.push(id);
         if let Some((change, caller)) = self.changing.take_if(|(change, _)| change.index <= id.index) {
-            let overtaken = || "another leader's entry took its place".to_owned();
+            let overtaken = || "the log entry was overwritten by another leader".to_owned();
             effects.answer(caller, Reply::Group((change == id).then_some(()).ok_or_else(overtaken)));
         }
         while let Some(flight) = self.writes.in_flight.pop_front_if(|flight| flight.id.index <= id.index) {
@@ -75,7 +75,7 @@ impl<C: Caller> Replica<C> {
                 batch.refuse(&Refusal::NotLeader(self.group.leader()), effects);
             } else {
                 // This replica took another one's state, which may hold it.
-                let why = format!("{} lost its leader's place during the write", self.id);
+                let why = format!("{} lost leadership during the write", self.id);
                 batch.refuse(&Refusal::Failed(Error::unknown(why)), effects);
             }
         }
@@ -115,7 +115,7 @@ impl<C: Caller> Replica<C> {
             // Its timestamps were below those of an entry before it: it goes again with new ones.
             (Applied::StaleTimestamp(_), batch) => self.writes.again(batch),
             (applied, batch) => {
-                let error = Error::internal(format!("a proposal was answered with {applied:?}"));
+                let error = Error::internal(format!("unexpected result of a proposal: {applied:?}"));
                 batch.refuse(&Refusal::Failed(error), effects);
             }
         }

@@ -20,9 +20,9 @@ pub(super) struct HandOver<C> {
 impl<C: Caller> Replica<C> {
     pub(super) fn begin_to_hand_over(&mut self, to: NodeId, caller: C, now: &Now, effects: &mut Effects<C>) {
         let why = if !self.group.leads() {
-            Some("this replica does not lead".to_owned())
+            Some("this replica is not the leader".to_owned())
         } else if self.hand_over.is_some() {
-            Some("it is being handed over already".to_owned())
+            Some("a leadership transfer is already in progress".to_owned())
         } else if !self.group.voters().contains(&to) || to == self.me {
             Some(format!("{to} cannot take over"))
         } else {

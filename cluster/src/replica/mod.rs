@@ -166,7 +166,7 @@ impl<C: Caller> Replica<C> {
                 Ok(id) if id == self.group.applied() => effects.answer(caller, Reply::Group(Ok(()))),
                 Ok(id) => {
                     if let Some((_, before)) = self.changing.replace((id, caller)) {
-                        let overtaken = "another change of the members came after it";
+                        let overtaken = "a later membership change superseded it";
                         effects.answer(before, Reply::Group(Err(overtaken.into())));
                     }
                 }
@@ -263,7 +263,7 @@ impl<C: Caller> Replica<C> {
                     writes.push(write.clone());
                     None
                 }
-                _ => Some(Err(Error::invalid("reads and writes of one call must be sent apart"))),
+                _ => Some(Err(Error::invalid("reads and writes must be sent in separate calls"))),
             });
         }
         if writes.is_empty() {
@@ -403,7 +403,7 @@ impl<C: Caller> Replica<C> {
         for read in self.reads.take_unconfirmed() {
             read.refuse(&refusal, effects);
         }
-        let why = format!("{} lost touch with its other replicas during the write", self.id);
+        let why = format!("{} lost contact with its other replicas during the write", self.id);
         let unknown = Refusal::Failed(Error::unknown(why));
         for flight in &mut self.writes.in_flight {
             // It stays in flight: no snapshot above its timestamp may be read before its outcome is known.

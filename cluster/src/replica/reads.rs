@@ -257,7 +257,9 @@ impl<C: Caller> Replica<C> {
     fn check_snapshot(&self, at: Timestamp) -> Result<(), Error> {
         let floor = self.state.gc_floor();
         if at < floor {
-            return Err(Error::conflict(format!("versions before {floor} may be gone, {at} was asked for")));
+            return Err(Error::conflict(format!(
+                "versions before {floor} are no longer retained, {at} was requested"
+            )));
         }
         Ok(())
     }

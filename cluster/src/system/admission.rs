@@ -138,7 +138,7 @@ impl SystemState {
             Some(info) if info.removed => Err(format!("{node} is removed")),
             Some(info) if info.instance == InstanceId::default() => Ok(node),
             Some(info) => Err(format!("{node} is data directory {}, not this one", info.instance)),
-            None => Err(format!("{node} is no member of this cluster")),
+            None => Err(format!("{node} is not a member of this cluster")),
         }
     }
 
@@ -150,8 +150,8 @@ impl SystemState {
         now_ms: u64,
     ) -> Result<u64, String> {
         let mut why = match token {
-            Some(_) => "there is no invitation with the token that this node shows".to_owned(),
-            None => "nobody has invited this node".to_owned(),
+            Some(_) => "no invitation matches this node's token".to_owned(),
+            None => "this node has not been invited".to_owned(),
         };
         for (&id, invitation) in &self.invitations {
             let is_meant = match invitation.guest {

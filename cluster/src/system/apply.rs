@@ -167,10 +167,10 @@ impl SystemState {
 
     fn can_take_in(&self, instance: InstanceId) -> Result<(), Refusal> {
         if self.cluster_id.is_none() {
-            return Err("the cluster is not founded yet".to_owned());
+            return Err("the cluster is not bootstrapped yet".to_owned());
         }
         if instance == InstanceId::default() {
-            return Err("a data directory without a number cannot join".to_owned());
+            return Err("a data directory without an instance id cannot join".to_owned());
         }
         Ok(())
     }
@@ -225,10 +225,10 @@ impl SystemState {
             let mut seen = BTreeSet::new();
             for node in wanted {
                 if !seen.insert(node) {
-                    return Err(format!("{node} stands twice among the replicas of {id}"));
+                    return Err(format!("{node} is listed twice among the replicas of {id}"));
                 }
                 if self.nodes.get(node).is_none_or(|info| info.removed) {
-                    return Err(format!("{node}, wanted for {id}, is no member"));
+                    return Err(format!("{node}, planned for {id}, is not a member"));
                 }
             }
         }
@@ -245,7 +245,8 @@ impl SystemState {
 
     fn remove(&mut self, epoch: Epoch, node: NodeId) -> Result<(), Refusal> {
         let is_last = self.members().count() == 1;
-        let info = self.nodes.get_mut(&node).ok_or_else(|| format!("{node} is no member of this cluster"))?;
+        let info =
+            self.nodes.get_mut(&node).ok_or_else(|| format!("{node} is not a member of this cluster"))?;
         if info.removed {
             return Ok(());
         }
@@ -268,7 +269,7 @@ impl SystemState {
         lost: &BTreeSet<PartitionId>,
     ) -> Result<ClusterId, Refusal> {
         if self.members().all(|(node, _)| node != survivor) {
-            return Err(format!("{survivor} is no member of this cluster"));
+            return Err(format!("{survivor} is not a member of this cluster"));
         }
         for (&node, info) in &mut self.nodes {
             info.removed |= node != survivor;

@@ -65,7 +65,7 @@ impl SystemState {
     pub(super) fn make_keyspace(&mut self, epoch: Epoch, new: NewKeyspace) -> Result<KeyspaceId, Refusal> {
         let NewKeyspace { name, placement, keys, compression, bounds, settings } = new;
         if self.cluster_id.is_none() {
-            return Err("the cluster is not founded yet".to_owned());
+            return Err("the cluster is not bootstrapped yet".to_owned());
         }
         check_name(&name)?;
         settings.check()?;
@@ -73,14 +73,18 @@ impl SystemState {
             let is_same = (id.placement(), id.keys(), id.compression()) == (placement, keys, compression)
                 && self.settings_of(id) == settings
                 && (!placement.is_ordered() || self.bounds_of(id) == all_bounds(&bounds, &settings));
-            return if is_same { Ok(id) } else { Err(format!("there is another keyspace called {name}")) };
+            return if is_same {
+                Ok(id)
+            } else {
+                Err(format!("a different keyspace called {name} already exists"))
+            };
         }
         if self.keyspaces.len() + self.dropped_keyspaces.len() >= KEYSPACES_MAX {
             return Err(format!("the cluster has {KEYSPACES_MAX} keyspaces, which is the limit"));
         }
         let number = self.last_keyspace.max(KeyspaceId::DEFAULT.number()) + 1;
         if number > NUMBER_MAX {
-            return Err(format!("the cluster has made {NUMBER_MAX} keyspaces, which is the limit"));
+            return Err(format!("the cluster has created {NUMBER_MAX} keyspaces, which is the limit"));
         }
         let id = KeyspaceId::new(number, placement, keys).with_compression(compression);
         self.check_directory(id, &settings)?;
@@ -123,7 +127,7 @@ impl SystemState {
     ) -> Result<Vec<Territory>, Refusal> {
         if !id.placement().is_ordered() {
             if !bounds.is_empty() {
-                return Err("only a keyspace whose keys are in order has bounds".to_owned());
+                return Err("bounds require range or directory placement".to_owned());
             }
             // As many as there are for all others, each like one of these.
             let shared = self.partitions.values().filter(|info| info.territory.keyspace.is_none());
@@ -136,7 +140,7 @@ impl SystemState {
             return Err("the bounds are not in order".to_owned());
         }
         for bound in bounds {
-            id.keys().check(bound).map_err(|error| format!("a bound cannot be: {}", error.message))?;
+            id.keys().check(bound).map_err(|error| format!("invalid bound: {}", error.message))?;
         }
         let firsts = std::iter::once(Bytes::new()).chain(all_bounds(bounds, settings));
         Ok(firsts
@@ -176,12 +180,12 @@ impl SystemState {
         }
         // Else data that belongs on three nodes would begin on the one that was quickest to say where it stands.
         if let Some((node, _)) = self.members().find(|(_, info)| info.addresses.native.is_empty()) {
-            return Err(format!("{node} has not said yet which group it belongs to"));
+            return Err(format!("{node} has not reported its group yet"));
         }
         for (prefix, group) in &settings.directory {
             if !prefix.is_empty() {
                 let checked = id.keys().check(prefix.as_bytes());
-                checked.map_err(|error| format!("a prefix cannot be: {}", error.message))?;
+                checked.map_err(|error| format!("invalid prefix: {}", error.message))?;
             }
             if self.nodes_in(group).is_empty() {
                 return Err(format!(
@@ -228,7 +232,7 @@ impl SystemState {
         let has_own = self.partitions.values().any(|info| info.territory.keyspace == Some(id));
         if settings.want_own_partitions() && !has_own {
             return Err(format!(
-                "{name} shares its partitions with other keyspaces, and so the number of their replicas and their history"
+                "{name} shares its partitions with other keyspaces, so it cannot have its own replication factor or history retention"
             ));
         }
         let old = self.settings_of(id);
@@ -247,7 +251,7 @@ impl SystemState {
 
     pub(super) fn drop_keyspace(&mut self, epoch: Epoch, name: &str) -> Result<KeyspaceId, Refusal> {
         if name == DEFAULT_KEYSPACE {
-            return Err(format!("{DEFAULT_KEYSPACE} is always there"));
+            return Err(format!("{DEFAULT_KEYSPACE} is built in and cannot be dropped"));
         }
         let id = self.keyspaces.remove(name).ok_or_else(|| format!("there is no keyspace called {name}"))?;
         self.dropped_keyspaces.insert(id);

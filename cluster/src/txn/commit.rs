@@ -483,7 +483,7 @@ fn patience(conflict: &Conflict, step: &TxnStep, unlocked: Unlocked) -> Duration
 /// An answer that says nothing about the outcome.
 fn odd(what: &str, answer: Result<TxnApplied, Error>) -> Failure {
     Failure::Unknown(match answer {
-        Ok(other) => Error::internal(format!("{what} was answered with {other:?}")),
+        Ok(other) => Error::internal(format!("unexpected response to {what}: {other:?}")),
         Err(error) => error,
     })
 }

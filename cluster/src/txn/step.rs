@@ -369,7 +369,7 @@ impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Changed { key, version } => {
-                write!(f, "the key {} was changed meanwhile, at {version}", key.user_key().escape_ascii())
+                write!(f, "the key {} was changed concurrently, at {version}", key.user_key().escape_ascii())
             }
             Self::Blocked { key, by, writes: true } => {
                 write!(f, "the key {} is being written by transaction {by}", key.user_key().escape_ascii())
@@ -382,9 +382,9 @@ impl fmt::Display for Conflict {
                 )
             }
             Self::Dropped => f.write_str("the keyspace was dropped"),
-            Self::Ended => f.write_str("a value that the transaction has read has ended meanwhile"),
+            Self::Ended => f.write_str("a value that the transaction read has expired"),
             Self::TooOld => f.write_str(
-                "the transaction began longer ago than transactions may last, or than history is kept",
+                "the transaction is older than the maximum transaction duration or the history retention",
             ),
         }
     }

@@ -116,7 +116,7 @@ pub fn describe_cycle(cycle: &[TxnId]) -> String {
         let _ = write!(text, "{txn} waits for ");
     }
     if let Some(first) = cycle.first() {
-        let _ = write!(text, "{first}; the youngest gives way");
+        let _ = write!(text, "{first}; the youngest is aborted");
     }
     text
 }
@@ -238,7 +238,7 @@ mod tests {
         assert!(!nodes[&txn(2).node].confirms(&found[0]));
         assert_eq!(
             describe_cycle(&found[0]),
-            "deadlock: 2-2 waits for 1-1 waits for 2-2; the youngest gives way"
+            "deadlock: 2-2 waits for 1-1 waits for 2-2; the youngest is aborted"
         );
     }
 }

@@ -91,7 +91,7 @@ pub(super) async fn make_token(State(http): State<Arc<Http>>, request: Request) 
 
 pub(super) async fn drop_token(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let text = name(&request)?;
-    let id = text.parse().map_err(|_| Error::invalid(format!("{text:?} is no token's number")))?;
+    let id = text.parse().map_err(|_| Error::invalid(format!("{text:?} is not a valid token id")))?;
     done(&http, RequestInfo::of(&request), AccessRequest::DropToken { id }).await
 }
 
@@ -116,5 +116,5 @@ async fn ask(http: &Http, info: RequestInfo, request: AccessRequest) -> Result<A
 }
 
 fn mismatch() -> Failure {
-    Error::internal("the database gave an answer to another question").into()
+    Error::internal("unexpected response from the database").into()
 }

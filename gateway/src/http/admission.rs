@@ -52,7 +52,7 @@ impl Admission {
         let Some(host) = asked_for(request)? else { return Ok(()) };
         if !self.is_ours(host.host()) {
             let error = Error::denied(format!(
-                "this node is not known as {:?}; if it is meant, add the name to the setting http.hosts",
+                "this node is not known as {:?}; to allow the name, add it to the setting http.hosts",
                 host.host()
             ));
             return Err(Failure::from(error).with_status(StatusCode::MISDIRECTED_REQUEST));
@@ -173,7 +173,7 @@ fn asked_for<B>(request: &Request<B>) -> Result<Option<Authority>, Error> {
         None => Ok(None),
         Some(host) => match parse(host.as_bytes()) {
             Some(host) => Ok(Some(host)),
-            None => Err(Error::invalid(format!("the Host header is {host:?}, which is no host"))),
+            None => Err(Error::invalid(format!("the Host header {host:?} is not a valid host"))),
         },
     }
 }

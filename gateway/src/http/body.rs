@@ -90,7 +90,7 @@ async fn collect(
     // Copied out of the read buffers as it comes: keeping slices of those would keep all of them.
     let mut bytes: Vec<u8> = Vec::with_capacity(announced.unwrap_or_default());
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| Error::invalid(format!("the body broke off: {error}")))?;
+        let frame = frame.map_err(|error| Error::invalid(format!("the body is incomplete: {error}")))?;
         let Ok(mut data) = frame.into_data() else { continue };
         let total = bytes.len() + data.remaining();
         let (name, bytes_max) = (purpose.name(), purpose.bytes_max());
@@ -121,7 +121,7 @@ async fn collect(
 fn claim(http: &Http, bytes: usize) -> Result<OwnedSemaphorePermit, Error> {
     let budget: &Arc<Semaphore> = if bytes > LARGE_BYTES { &http.large } else { &http.small };
     let permits = u32::try_from(bytes).expect("checked against the largest body");
-    Arc::clone(budget)
-        .try_acquire_many_owned(permits)
-        .map_err(|_| Error::overloaded(format!("no room for a body of {bytes} bytes among those in flight")))
+    Arc::clone(budget).try_acquire_many_owned(permits).map_err(|_| {
+        Error::overloaded(format!("too many request bodies in flight to accept one of {bytes} bytes"))
+    })
 }

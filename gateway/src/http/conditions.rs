@@ -32,7 +32,7 @@ pub(super) fn of_write(headers: &HeaderMap) -> Result<Condition, Failure> {
         (None, Some(tag)) => {
             Err(Error::invalid(format!("if-none-match of a write is {tag:?}, it can only be *")).into())
         }
-        (Some(_), Some(_)) => Err(Error::invalid("if-match and if-none-match exclude each other").into()),
+        (Some(_), Some(_)) => Err(Error::invalid("if-match and if-none-match are mutually exclusive").into()),
     }
 }
 
@@ -59,7 +59,7 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else { return Ok(None) };
     if values.next().is_some() {
-        return Err(Error::invalid(format!("header {name} stands twice")).into());
+        return Err(Error::invalid(format!("header {name} is given more than once")).into());
     }
     match value.to_str() {
         Ok(text) => Ok(Some(text.trim())),

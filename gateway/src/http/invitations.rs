@@ -74,7 +74,7 @@ pub(super) async fn list(State(http): State<Arc<Http>>, request: Request) -> Res
 pub(super) async fn revoke(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let text = request.uri().path().rsplit('/').next().unwrap_or_default();
-    let id = text.parse().map_err(|_| Error::invalid(format!("{text:?} is no invitation's number")))?;
+    let id = text.parse().map_err(|_| Error::invalid(format!("{text:?} is not a valid invitation id")))?;
     ask(&http, RequestInfo::of(&request), InvitationRequest::Revoke { id }).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -105,5 +105,5 @@ async fn ask(
 }
 
 fn mismatch() -> Failure {
-    Error::internal("the database gave an answer to another question").into()
+    Error::internal("unexpected response from the database").into()
 }

@@ -152,5 +152,5 @@ fn mismatch(result: &KeyResult) -> Failure {
         KeyResult::Exists(_) => "an existence",
         KeyResult::Write(_) => "a write's outcome",
     };
-    Error::internal(format!("the operation was answered by {kind}")).into()
+    Error::internal(format!("unexpected response to the operation: {kind}")).into()
 }

@@ -178,5 +178,5 @@ async fn ask(http: &Http, info: RequestInfo, request: KeyspaceRequest) -> Result
 }
 
 fn mismatch() -> Failure {
-    Error::internal("the database gave an answer to another question").into()
+    Error::internal("unexpected response from the database").into()
 }

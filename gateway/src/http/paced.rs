@@ -78,7 +78,10 @@ impl PacedStream {
     fn poll_stalled(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         let timer = self.write.get_or_insert_with(|| sleep(WRITE_TIMEOUT));
         ready!(timer.as_mut().poll(cx));
-        Poll::Ready(timed_out(format!("no response was taken within {} s", WRITE_TIMEOUT.as_secs())))
+        Poll::Ready(timed_out(format!(
+            "the client did not read the response within {} s",
+            WRITE_TIMEOUT.as_secs()
+        )))
     }
 }
 
@@ -119,7 +122,10 @@ impl AsyncRead for PacedStream {
             Poll::Pending => match &mut this.head {
                 Some(timer) => {
                     ready!(timer.as_mut().poll(cx));
-                    Poll::Ready(Err(timed_out(format!("the head took over {} s", HEAD_TIMEOUT.as_secs()))))
+                    Poll::Ready(Err(timed_out(format!(
+                        "the request headers took over {} s",
+                        HEAD_TIMEOUT.as_secs()
+                    ))))
                 }
                 None => Poll::Pending,
             },

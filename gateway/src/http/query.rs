@@ -27,7 +27,9 @@ impl Query {
                 );
             }
             if parameters.iter().any(|(earlier, _)| *earlier == name) {
-                return Err(Error::invalid(format!("query parameter {name:?} stands twice")).into());
+                return Err(
+                    Error::invalid(format!("query parameter {name:?} is given more than once")).into()
+                );
             }
             let value = percent_decode(&value.replace('+', " "))
                 .map_err(|error| Error::invalid(format!("query parameter {name:?}: {}", error.message)))?;
@@ -146,7 +148,10 @@ mod tests {
             message(Query::parse(Some("limmit=7"), &["limit", "cursor"])),
             "unknown query parameter \"limmit\"; known here: limit, cursor"
         );
-        assert_eq!(message(Query::parse(Some("a=1&a=1"), &["a"])), "query parameter \"a\" stands twice");
+        assert_eq!(
+            message(Query::parse(Some("a=1&a=1"), &["a"])),
+            "query parameter \"a\" is given more than once"
+        );
         let query = Query::parse(Some("limit=many&text=%ff"), &["limit", "text"]).expect("valid");
         assert_eq!(
             message(query.parsed::<u32>("limit", "a number")),

@@ -113,6 +113,6 @@ async fn no_such_path(request: Request) -> Failure {
 }
 
 async fn no_such_method(request: Request) -> Failure {
-    let error = Error::invalid(format!("{} is not for this path", request.method()));
+    let error = Error::invalid(format!("method {} is not allowed for this path", request.method()));
     Failure::from(error).with_status(StatusCode::METHOD_NOT_ALLOWED)
 }

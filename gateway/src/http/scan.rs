@@ -58,7 +58,7 @@ fn encode_cursor(cursor: &[u8]) -> String {
 }
 
 fn decode_cursor(text: &str) -> Result<Bytes, Failure> {
-    cursor(text).ok_or_else(|| Error::invalid("query parameter \"cursor\" is none that was given out").into())
+    cursor(text).ok_or_else(|| Error::invalid("query parameter \"cursor\" is not a valid cursor").into())
 }
 
 /// A cursor as pages write it.

@@ -234,7 +234,7 @@ async fn pages_follow_their_cursor() {
     for (path, detail) in [
         ("/keys?limit=0", "query parameter \"limit\" is 0, not a number from 1 to 10000"),
         ("/keys?limit=10001", "query parameter \"limit\" is 10001, not a number from 1 to 10000"),
-        ("/keys?cursor=%21", "query parameter \"cursor\" is none that was given out"),
+        ("/keys?cursor=%21", "query parameter \"cursor\" is not a valid cursor"),
         ("/keys/k?tll=3", "unknown query parameter \"tll\"; known here: at, keyspace"),
         ("/healthz?x=", "unknown query parameter \"x\"; known here: none"),
     ] {
@@ -243,7 +243,7 @@ async fn pages_follow_their_cursor() {
         assert_eq!(answer.json()["detail"], detail);
     }
     let bad = send(&door, "PUT", "/keys/k?ttl=soon", &[], b"v").await;
-    assert_eq!(bad.json()["detail"], "query parameter \"ttl\": not a length of time: \"soon\"");
+    assert_eq!(bad.json()["detail"], "query parameter \"ttl\": not a duration: \"soon\"");
 }
 
 #[tokio::test]
@@ -536,7 +536,7 @@ async fn an_idle_client_may_stay_and_a_slow_head_may_not() {
     drop(stream);
     let closed = task.await.expect("no panic");
     assert!(
-        matches!(&closed, Closed::Fault(error) if error.message == "the head took over 10 s"),
+        matches!(&closed, Closed::Fault(error) if error.message == "the request headers took over 10 s"),
         "{closed:?}"
     );
 }

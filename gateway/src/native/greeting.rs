@@ -20,7 +20,7 @@ pub(super) fn greet(payload: &[u8], native: &Native) -> Result<Welcome, Error> {
         decode(payload).map_err(|error| Error::invalid(format!("not a hello: {}", error.message)))?;
     if hello.protocol != PROTOCOL {
         return Err(Error::invalid(format!(
-            "protocol {} is not spoken here, this node speaks {PROTOCOL}",
+            "protocol {} is not supported, this node speaks {PROTOCOL}",
             hello.protocol
         )));
     }

@@ -367,7 +367,7 @@ impl Pump {
                 // Nothing more can be written to it, so it is not told.
                 Closed::Io(std::io::Error::new(
                     std::io::ErrorKind::TimedOut,
-                    format!("no reply was taken within {} s", WRITE_TIMEOUT.as_secs()),
+                    format!("the client did not read a reply within {} s", WRITE_TIMEOUT.as_secs()),
                 ))
             });
         }

@@ -273,7 +273,7 @@ async fn faults_end_their_connection_with_a_reason_and_no_other() {
     client.send(&Hello { protocol: 99, client: String::new() }).await;
     assert_eq!(
         client.refusal().await.to_string(),
-        "invalid: protocol 99 is not spoken here, this node speaks 1"
+        "invalid: protocol 99 is not supported, this node speaks 1"
     );
 
     let mut client = Client::enter(door.addr).await;

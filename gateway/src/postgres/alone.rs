@@ -54,7 +54,11 @@ impl Alone {
             let named = self.source.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await;
             match named.map_err(translated)? {
                 TxnResponse::Names { first, .. } => self.at = Some(first.begin),
-                other => return Err(SqlError::internal(format!("names were answered with {other:?}"))),
+                other => {
+                    return Err(SqlError::internal(format!(
+                        "unexpected response to a request for transaction ids: {other:?}"
+                    )));
+                }
             }
         }
         Ok(self.at)
@@ -62,7 +66,7 @@ impl Alone {
 }
 
 fn only_reads<T>() -> Result<T> {
-    Err(SqlError::internal("a query that only reads wants more"))
+    Err(SqlError::internal("a read-only query attempted an operation other than a read"))
 }
 
 impl Store for Alone {
@@ -110,7 +114,7 @@ impl Store for Alone {
             found
                 .map(|result| match result {
                     KeyResult::Value(found) => Ok(found.map(|found| found.value)),
-                    other => Err(SqlError::internal(format!("a get was answered with {other:?}"))),
+                    other => Err(SqlError::internal(format!("unexpected response to a get: {other:?}"))),
                 })
                 .collect()
         })

@@ -102,7 +102,11 @@ impl Wire {
             match tokio::time::timeout(WRITE_MAX, sent).await {
                 Ok(sent) => sent?,
                 Err(_) => {
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, "the client takes no answers").into());
+                    return Err(io::Error::new(
+                        io::ErrorKind::TimedOut,
+                        "the client is not reading responses",
+                    )
+                    .into());
                 }
             }
             self.output.clear();
@@ -165,7 +169,7 @@ impl Wire {
         let length = self.input.get(offset..offset + 4).map(|mut length| length.get_u32() as usize);
         match length {
             Some(length) if length > MESSAGE_BYTES_MAX => {
-                Err(violation(format!("a message has {length} bytes, at most {MESSAGE_BYTES_MAX} are taken")))
+                Err(violation(format!("a message has {length} bytes, the limit is {MESSAGE_BYTES_MAX}")))
             }
             _ => Ok(()),
         }
@@ -304,7 +308,7 @@ async fn run(
     postgres: &Arc<Postgres>,
 ) -> Result<(), End> {
     let begun = tokio::time::timeout(STARTUP_MAX, begin(wire, from, certified, postgres)).await;
-    let begun = begun.map_err(|_| violation("the client did not say in time who it is"))??;
+    let begun = begun.map_err(|_| violation("canceling authentication due to timeout"))??;
     // The place among a user's connections is kept until the end.
     let Some((mut session, _cancellable, _place)) = begun else { return Ok(()) };
     wire.registered = Some(postgres.sessions.register(&session, from.to_string()));
@@ -339,7 +343,7 @@ async fn answer(wire: &mut Wire, session: &mut Session) -> Result<(), End> {
                 watched(watch.clone(), std::pin::pin!(extended.take(message, wire, session, &mut batch)))
                     .await?
             }
-            _ => return Err(violation("a message came that has no place here")),
+            _ => return Err(violation("unexpected message type")),
         }
         if batch.take_ended() {
             extended.close_portals();
@@ -492,7 +496,7 @@ pub(super) async fn copy_in(
             }
             // Drivers send these behind the statement, before they know that it wants rows.
             Some(Message::Flush(_) | Message::Sync(_)) => continue,
-            Some(_) => return Err(violation("rows of a COPY were due")),
+            Some(_) => return Err(violation("unexpected message type during COPY from stdin")),
         };
         match result {
             Ok(None) if session.is_cancelled.load(Ordering::Relaxed) => {

@@ -217,7 +217,7 @@ impl Answers for Coming {
             }
             // One who has not come to his end has left rows out.
             while let Some(ended) = self.workers.join_next().await {
-                ended.map_err(|error| SqlError::internal(format!("an errand has failed: {error}")))?;
+                ended.map_err(|error| SqlError::internal(format!("a plan fragment failed: {error}")))?;
             }
             Ok(None)
         })

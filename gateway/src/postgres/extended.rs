@@ -120,7 +120,7 @@ impl Extended {
                 Ok(())
             }
             Message::Flush(_) => return wire.flush().await,
-            _ => Err(SqlError::new(state::PROTOCOL_VIOLATION, "a message came that only servers send")),
+            _ => Err(SqlError::new(state::PROTOCOL_VIOLATION, "invalid frontend message type")),
         };
         if let Err(error) = result {
             Box::pin(batch.fail(wire, session, &error)).await;
@@ -138,9 +138,9 @@ impl Extended {
         let mut types = Vec::with_capacity(parse.type_oids.len());
         for oid in parse.type_oids {
             let ty = if oid == 0 { Some(Type::Unknown) } else { session.type_of(oid).await? };
-            types.push(ty.ok_or_else(|| {
-                SqlError::unsupported(format!("a parameter of the type with the number {oid}"))
-            })?);
+            types.push(
+                ty.ok_or_else(|| SqlError::unsupported(format!("a parameter of the type with OID {oid}")))?,
+            );
         }
         let limits = Limits::of_statement(&wire.backend, session);
         let prepared = limits.run(std::pin::pin!(session.prepare(&parse.query, types))).await;

@@ -18,7 +18,7 @@ impl OnDisk {
 }
 
 fn no_room(error: ScratchError) -> SqlError {
-    SqlError::new(state::DISK_FULL, "a statement needs more room than it gets on disk")
+    SqlError::new(state::DISK_FULL, "the statement exceeds the disk space available for temporary files")
         .detail(error.to_string())
 }
 

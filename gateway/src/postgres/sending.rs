@@ -35,7 +35,7 @@ impl<'a, 'w> Sending<'a, 'w> {
 
     fn failed(&mut self, end: End) -> SqlError {
         self.end = Some(end);
-        SqlError::new(state::QUERY_CANCELED, "the client takes no answers")
+        SqlError::new(state::QUERY_CANCELED, "the client is not reading responses")
     }
 }
 

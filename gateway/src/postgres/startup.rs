@@ -76,7 +76,7 @@ async fn receive(wire: &mut Wire, postgres: &Postgres) -> Result<Option<Startup>
             // Under TLS nobody asks for it again; without, the node has none to offer.
             Some(Message::SslNegotiation(Negotiation::PostgresSsl(_) | Negotiation::PostgresGss(_))) => {
                 if wire.has_input() {
-                    return Err(violation("bytes came before the answer about encryption"));
+                    return Err(violation("received unencrypted data after SSL request"));
                 }
                 wire.output.raw(b'N');
             }
@@ -91,7 +91,7 @@ async fn receive(wire: &mut Wire, postgres: &Postgres) -> Result<Option<Startup>
                 wire.context.awaiting_frontend_startup = false;
                 return Ok(Some(startup));
             }
-            Some(_) => return Err(violation("the client did not say who it is")),
+            Some(_) => return Err(violation("expected a startup packet")),
         }
     }
 }

@@ -332,5 +332,5 @@ impl Database for Source {
 }
 
 pub(super) fn unexpected(answer: impl Debug) -> SqlError {
-    SqlError::internal(format!("a write was answered with {answer:?}"))
+    SqlError::internal(format!("unexpected response to a write: {answer:?}"))
 }

@@ -92,7 +92,7 @@ impl Transaction {
                 (self.txn, self.is_stale) = (Some(txn), false);
                 Ok(txn)
             }
-            other => Err(Error::internal(format!("a begin was answered with {other:?}"))),
+            other => Err(Error::internal(format!("unexpected response to begin: {other:?}"))),
         }
     }
 
@@ -126,7 +126,7 @@ impl Transaction {
     async fn wire_page(&mut self, op: TxnOp) -> Result<wire::Page> {
         match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
             TxnResponse::Page(page) => Ok(page),
-            other => Err(SqlError::internal(format!("a scan was answered with {other:?}"))),
+            other => Err(SqlError::internal(format!("unexpected response to a scan: {other:?}"))),
         }
     }
 
@@ -240,7 +240,7 @@ fn values(answer: TxnResponse) -> Result<Values> {
         TxnResponse::Values(values) => {
             Ok(values.into_iter().map(|found| found.map(|found| found.value)).collect())
         }
-        other => Err(SqlError::internal(format!("several gets were answered with {other:?}"))),
+        other => Err(SqlError::internal(format!("unexpected response to a batch of gets: {other:?}"))),
     }
 }
 
@@ -248,7 +248,7 @@ fn values(answer: TxnResponse) -> Result<Values> {
 fn upto(answer: Result<TxnResponse, Error>) -> Result<usize> {
     match answer.map_err(translated)? {
         TxnResponse::Upto(done) => Ok(done),
-        other => Err(SqlError::internal(format!("writes were answered with {other:?}"))),
+        other => Err(SqlError::internal(format!("unexpected response to a batch of writes: {other:?}"))),
     }
 }
 

@@ -92,7 +92,7 @@ impl Transactions {
                     let result = result.and_then(|result| {
                         bytes += result.weight();
                         match bytes > TXN_BATCH_RESULT_BYTES_MAX {
-                            true => Err(Error::too_large("the batch's results take too many bytes")),
+                            true => Err(Error::too_large("the batch's results are too large")),
                             false => Ok(result),
                         }
                     });
@@ -258,7 +258,7 @@ impl Transactions {
         if state.open.contains_key(&txn) {
             return TxnOutcome::Open;
         }
-        let never = || TxnOutcome::Aborted("nobody has heard of it".to_owned());
+        let never = || TxnOutcome::Aborted("no partition has a record of it".to_owned());
         state.ended.entry(txn).or_insert_with(never).clone()
     }
 }

@@ -44,7 +44,7 @@ pub enum ConfigError {
         message: String,
     },
     /// A variable that would set nothing, though its name is almost that of a key.
-    #[error("{variable} sets nothing: {key} is {right}, with two underscores after the section")]
+    #[error("{variable} has no effect: {key} is {right}, with two underscores after the section")]
     Misspelt {
         /// The variable.
         variable: String,

@@ -152,7 +152,7 @@ fn ask_for_secret(key: &'static str, secret: &mut Secret, command: &str) -> Resu
     }
     let failed = |why: String| super::Violation::SecretCommand { key, why };
     if !secret.is_empty() {
-        return Err(failed("the secret is given in another way, too".to_owned()).into());
+        return Err(failed("the secret is also set in another way".to_owned()).into());
     }
     // What it says of its own troubles goes where the node's log goes.
     let run = Command::new("sh").args(["-c", command]).stdin(Stdio::null()).stderr(Stdio::inherit()).output();
@@ -160,7 +160,7 @@ fn ask_for_secret(key: &'static str, secret: &mut Secret, command: &str) -> Resu
     if !output.status.success() {
         return Err(failed(format!("it ended with {}", output.status)).into());
     }
-    let text = String::from_utf8(output.stdout).map_err(|_| failed("it printed no text".to_owned()))?;
+    let text = String::from_utf8(output.stdout).map_err(|_| failed("its output is not UTF-8".to_owned()))?;
     match text.trim_end_matches(['\r', '\n']) {
         "" => Err(failed("it printed nothing".to_owned()).into()),
         text => {
@@ -247,7 +247,7 @@ impl Layers {
                 return Err(ConfigError::Setting {
                     origin: "--port-base".into(),
                     key,
-                    message: format!("{base} + {distance} is no port"),
+                    message: format!("{base} + {distance} is not a valid port"),
                 });
             };
             let value = format!("{host}:{port}");
@@ -262,7 +262,7 @@ fn read_as(default: &Value, text: &str) -> Result<Value, String> {
     Ok(match default {
         Value::Integer(_) => match text.parse() {
             Ok(number) => Value::Integer(number),
-            Err(_) => return Err(format!("\"{text}\" is no whole number")),
+            Err(_) => return Err(format!("\"{text}\" is not an integer")),
         },
         Value::Boolean(_) => match text {
             "true" | "1" => Value::Boolean(true),

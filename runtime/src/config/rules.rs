@@ -101,7 +101,7 @@ pub enum Violation {
     },
     /// Too easy to guess.
     #[error(
-        "storage.key has {characters} characters, it must have at least {min}: `openssl rand -hex 32` makes one"
+        "storage.key has {characters} characters, it must have at least {min}: `openssl rand -hex 32` generates one"
     )]
     KeyTooShort {
         /// As set.
@@ -111,7 +111,7 @@ pub enum Violation {
     },
     /// Not a group's name.
     #[error(
-        "node.group: \"{group}\" is no name: it has up to 64 letters, digits, dots, hyphens and underscores"
+        "node.group: \"{group}\" is not a valid name: it must have at most 64 letters, digits, dots, hyphens and underscores"
     )]
     GroupInvalid {
         /// As set.
@@ -130,7 +130,9 @@ pub enum Violation {
         host: String,
     },
     /// Others cannot reach "every address of this machine".
-    #[error("{key} is {addr}: node.advertise (--advertise) must say under which host others reach this node")]
+    #[error(
+        "{key} is {addr}: node.advertise (--advertise) must be set to the host at which others reach this node"
+    )]
     AdvertiseMissing {
         /// The dotted key.
         key: &'static str,
@@ -162,12 +164,12 @@ pub enum Violation {
         max: usize,
     },
     /// An invitation has to be shown to somebody.
-    #[error(
-        "node.join is set, and node.seeds (--seeds) names no node of the cluster that the invitation is of"
-    )]
+    #[error("node.join is set, but node.seeds (--seeds) names no node of the cluster to join")]
     JoinWithoutSeeds,
     /// A token that can be guessed lets in anybody.
-    #[error("node.join has {bytes} characters, a token has at least {min}: trandb cluster invite makes one")]
+    #[error(
+        "node.join has {bytes} characters, a token has at least {min}: trandb cluster invite creates one"
+    )]
     JoinTooShort {
         /// How many it has.
         bytes: usize,
@@ -175,7 +177,7 @@ pub enum Violation {
         min: usize,
     },
     /// Anyone who reaches the address could read and write.
-    #[error("{key} is {addr}, which others can reach, and nobody is authenticated there: {remedy}")]
+    #[error("{key} is {addr}, which other machines can reach without authentication: {remedy}")]
     Exposed {
         /// The dotted key.
         key: &'static str,

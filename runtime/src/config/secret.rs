@@ -41,7 +41,7 @@ impl fmt::Debug for Secret {
 impl<'de> Deserialize<'de> for Secret {
     /// A value of another type is refused without being repeated, as the usual message would.
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        String::deserialize(from).map(Self).map_err(|_| D::Error::custom("a secret must be text in quotes"))
+        String::deserialize(from).map(Self).map_err(|_| D::Error::custom("a secret must be a quoted string"))
     }
 }
 

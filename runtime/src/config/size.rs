@@ -31,7 +31,7 @@ impl FromStr for MemorySize {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong =
-            || format!("\"{text}\" is neither a size (512MiB, 2GiB, or bytes) nor a share (1% to 100%)");
+            || format!("\"{text}\" is neither a size (512MiB, 2GiB, or bytes) nor a percentage (1% to 100%)");
         let number = |digits: &str| digits.trim_end().parse::<u64>().map_err(|_| wrong());
         if let Some(digits) = text.strip_suffix('%') {
             let percent = number(digits)?;
@@ -71,7 +71,7 @@ impl<'de> Deserialize<'de> for MemorySize {
             type Value = MemorySize;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a size such as \"512MiB\" or a share such as \"70%\"")
+                f.write_str("a size such as \"512MiB\" or a percentage such as \"70%\"")
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<MemorySize, E> {
@@ -80,7 +80,7 @@ impl<'de> Deserialize<'de> for MemorySize {
 
             fn visit_i64<E: de::Error>(self, bytes: i64) -> Result<MemorySize, E> {
                 let bytes = u64::try_from(bytes);
-                bytes.map(MemorySize::Bytes).map_err(|_| E::custom("a size is not below zero"))
+                bytes.map(MemorySize::Bytes).map_err(|_| E::custom("a size cannot be negative"))
             }
 
             fn visit_u64<E: de::Error>(self, bytes: u64) -> Result<MemorySize, E> {

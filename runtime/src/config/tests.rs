@@ -102,7 +102,7 @@ fn the_port_base_moves_ports_and_keeps_hosts() {
     from.port_base = Some(65535);
     assert_eq!(
         Config::load(&from).expect_err("too far").to_string(),
-        "--port-base: peer.addr: 65535 + 1 is no port"
+        "--port-base: peer.addr: 65535 + 1 is not a valid port"
     );
 }
 
@@ -131,7 +131,7 @@ fn errors_in_variables_and_flags_name_where_they_were_set() {
         (("TRANDB_HTTP__PORT", "1"), "TRANDB_HTTP__PORT: http.port: there is no such key"),
         (
             ("TRANDB_NODE__PARTITIONS", "many"),
-            "TRANDB_NODE__PARTITIONS: node.partitions: \"many\" is no whole number",
+            "TRANDB_NODE__PARTITIONS: node.partitions: \"many\" is not an integer",
         ),
         (
             ("TRANDB_NODE__EPHEMERAL", "maybe"),
@@ -156,7 +156,7 @@ fn variables_that_miss_an_underscore_are_refused_with_the_right_name() {
     ] {
         let error = load(None, &[(variable, "hush")], &[]).expect_err(variable);
         let expected =
-            format!("{variable} sets nothing: {key} is {right}, with two underscores after the section");
+            format!("{variable} has no effect: {key} is {right}, with two underscores after the section");
         assert_eq!(error, expected);
     }
     // The command line, tests and container platforms have variables of their own under our prefix.
@@ -209,15 +209,15 @@ fn every_rule_is_checked_and_says_what_it_wants() {
         ("http.addr=127.0.0.1:7400", "native.addr and http.addr are both 127.0.0.1:7400"),
         (
             "http.addr=10.0.0.1:7402",
-            "http.addr is 10.0.0.1:7402, which others can reach, and nobody is authenticated there: bind it to loopback, encrypt with certificates (--tls-dir), or allow it with --insecure",
+            "http.addr is 10.0.0.1:7402, which other machines can reach without authentication: bind it to loopback, encrypt with certificates (--tls-dir), or allow it with --insecure",
         ),
         (
             "native.addr=db.example.org:7400",
-            "native.addr is db.example.org:7400, which others can reach, and nobody is authenticated there: bind it to loopback, encrypt with certificates (--tls-dir), or allow it with --insecure",
+            "native.addr is db.example.org:7400, which other machines can reach without authentication: bind it to loopback, encrypt with certificates (--tls-dir), or allow it with --insecure",
         ),
         (
             "peer.addr=10.0.0.1:7401",
-            "peer.addr is 10.0.0.1:7401, which others can reach, and nobody is authenticated there: encrypt with certificates (--tls-dir), set peer.secret (--peer-secret-file), or allow it with --insecure",
+            "peer.addr is 10.0.0.1:7401, which other machines can reach without authentication: encrypt with certificates (--tls-dir), set peer.secret (--peer-secret-file), or allow it with --insecure",
         ),
         ("resp.addr=127.0.0.1:7403", "resp.addr is 127.0.0.1:7403: the Redis protocol is not built yet"),
         ("node.advertise=host:7400", "node.advertise: \"host:7400\" is not a host without a port"),
@@ -227,18 +227,18 @@ fn every_rule_is_checked_and_says_what_it_wants() {
         ),
         (
             "node.insecure=true http.addr=0.0.0.0:7402",
-            "http.addr is 0.0.0.0:7402: node.advertise (--advertise) must say under which host others reach this node",
+            "http.addr is 0.0.0.0:7402: node.advertise (--advertise) must be set to the host at which others reach this node",
         ),
         ("node.seeds=a:7401,b:7401,a:7401", "node.seeds names a:7401 twice"),
         ("node.seeds=a", "node.seeds: \"a\" is not host:port"),
         ("node.seeds=a:0", "node.seeds: \"a:0\" is not host:port"),
         (
             "node.join=0123456789abcdef",
-            "node.join is set, and node.seeds (--seeds) names no node of the cluster that the invitation is of",
+            "node.join is set, but node.seeds (--seeds) names no node of the cluster to join",
         ),
         (
             "node.seeds=a:7401 node.join=guess",
-            "node.join has 5 characters, a token has at least 16: trandb cluster invite makes one",
+            "node.join has 5 characters, a token has at least 16: trandb cluster invite creates one",
         ),
     ];
     for (settings, expected) in cases {
@@ -274,7 +274,7 @@ fn others_are_served_when_allowed() {
 fn a_mistyped_secret_is_refused_without_being_shown() {
     for value in ["48151623", "true", "[\"48151623\"]", "{ a = 48151623 }", "1999-12-31"] {
         let error = load(Some(&format!("[peer]\nsecret = {value}\n")), &[], &[]).expect_err("it is no text");
-        assert!(error.ends_with("node.toml:2: peer.secret: a secret must be text in quotes"), "{error}");
+        assert!(error.ends_with("node.toml:2: peer.secret: a secret must be a quoted string"), "{error}");
     }
 }
 

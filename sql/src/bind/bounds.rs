@@ -37,14 +37,14 @@ pub(super) fn check_columns(count: usize) -> Result<()> {
 }
 
 pub(super) fn check_subscripts(count: usize) -> Result<()> {
-    check(count, SUBSCRIPTS_MAX, "subscripts in a row")
+    check(count, SUBSCRIPTS_MAX, "consecutive subscripts")
 }
 
 impl Binder<'_> {
     /// Binds the operands of an operator.
     pub(super) fn operands<T>(&self, bind: impl FnOnce() -> Result<T>) -> Result<T> {
         let depth = self.operators.get();
-        check(depth + 1, OPERATORS_MAX, "operators within each other")?;
+        check(depth + 1, OPERATORS_MAX, "nested operators")?;
         spend(size_of::<Expr>())?;
         self.operators.set(depth + 1);
         let result = bind();

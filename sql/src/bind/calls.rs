@@ -70,7 +70,7 @@ fn with_defaults(names: &[&str], args: Vec<Expr>, given: &[String]) -> Result<Ve
     let refused = |what: String| SqlError::new(state::UNDEFINED_FUNCTION, what);
     let unnamed = args.len() - given.len();
     if unnamed > names.len() {
-        return Err(refused(format!("there are {} arguments at the most, not {}", names.len(), args.len())));
+        return Err(refused(format!("expected at most {} arguments, got {}", names.len(), args.len())));
     }
     let mut all: Vec<Expr> = names.iter().map(|_| Expr::value(Value::Int(0), Type::Int4)).collect();
     for (at, arg) in args.into_iter().enumerate() {
@@ -130,7 +130,7 @@ impl Binder<'_> {
             let mut is_own = !inputs().any(|arg| arg.reaches(1));
             inputs().for_each(|arg| arg.columns(0, &mut |_| is_own = true));
             if !is_own {
-                return Err(SqlError::unsupported(format!("{name} of columns of the query around it")));
+                return Err(SqlError::unsupported(format!("{name} over columns of an outer query")));
             }
             let order = self.order_keys(arguments.order, scope)?;
             let aggregate = Aggregate { kind, args, distinct: arguments.is_distinct, filter, order, ty };
@@ -147,7 +147,7 @@ impl Binder<'_> {
         if let Some((_, names)) = WITH_DEFAULTS.iter().find(|(function, _)| *function == name) {
             args = with_defaults(names, args, &arguments.names)?;
         } else if !arguments.names.is_empty() {
-            return Err(SqlError::unsupported(format!("{name} with names for its arguments")));
+            return Err(SqlError::unsupported(format!("{name} with named arguments")));
         }
         let call = self.plain_call(&name, args)?;
         if let (Kind::Ahead(ahead), Some(written)) = (&call.kind, arguments.exprs.first())

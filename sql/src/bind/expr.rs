@@ -184,7 +184,7 @@ impl Binder<'_> {
                 _ => {
                     let message = format!("collation {collation} for encoding \"UTF8\" does not exist");
                     return Err(SqlError::new(state::UNDEFINED_OBJECT, message)
-                        .hint("Texts are in the order of the collation \"C\"."));
+                        .hint("Text is sorted by the collation \"C\"."));
                 }
             },
             E::Array(array) => {

@@ -92,7 +92,10 @@ impl Binder<'_> {
                     return Err(SqlError::unsupported(format!("INSERT {}", insert.kind)));
                 };
                 let [row] = &values.rows[..] else {
-                    return Err(SqlError::new(state::SYNTAX_ERROR, "MERGE inserts one row for each"));
+                    return Err(SqlError::new(
+                        state::SYNTAX_ERROR,
+                        "MERGE can insert only one row per source row",
+                    ));
                 };
                 let mut places = Vec::new();
                 for column in &insert.columns {
@@ -120,8 +123,7 @@ impl Binder<'_> {
                 MergeAction::Insert(values)
             }
             other => {
-                let message =
-                    format!("syntax error: {other} cannot stand behind WHEN {}", clause.clause_kind);
+                let message = format!("syntax error: {other} cannot follow WHEN {}", clause.clause_kind);
                 return Err(SqlError::new(state::SYNTAX_ERROR, message));
             }
         };

@@ -201,7 +201,7 @@ impl Binder<'_> {
             kind => matches!(kind, Kind::Const(_)),
         };
         if !is_constant {
-            return Err(SqlError::unsupported("RANGE with an offset that is no constant"));
+            return Err(SqlError::unsupported("RANGE with a non-constant offset"));
         }
         let edge =
             ast::Expr::BinaryOp { left: Box::new(key.expr.clone()), op, right: Box::new(offset.clone()) };

@@ -301,7 +301,7 @@ impl Catalog {
             })?,
         };
         if schema == TEMPORARY {
-            return Err(SqlError::unsupported("anything temporary but tables and views"));
+            return Err(SqlError::unsupported("a temporary object other than a table or view"));
         }
         if matches!(schema, PG_CATALOG | INFORMATION_SCHEMA) {
             let schema = self.schema_name(schema);

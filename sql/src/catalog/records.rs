@@ -143,7 +143,7 @@ fn version_of(value: Option<Bytes>) -> Result<i64> {
         Some(version) => std::str::from_utf8(&version)
             .ok()
             .and_then(|version| version.parse().ok())
-            .ok_or_else(|| corrupt("its version is no number")),
+            .ok_or_else(|| corrupt("its version is not a number")),
     }
 }
 

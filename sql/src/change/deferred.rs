@@ -99,7 +99,7 @@ impl Deferred {
     pub(super) fn push(&self, waiting: Waiting) -> Result<()> {
         let mut state = self.state();
         if state.waiting.len() >= WAITING_MAX {
-            let message = format!("more than {WAITING_MAX} rows wait for what their foreign keys refer to");
+            let message = format!("more than {WAITING_MAX} rows have pending foreign key checks");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
         state.waiting.push(Arc::new(waiting));

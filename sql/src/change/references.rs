@@ -123,7 +123,8 @@ impl Written {
             let Some((table, before, after)) = self.old.pop_front() else { break };
             steps += 1;
             if steps > STEPS_MAX {
-                let message = format!("a statement changes at most {STEPS_MAX} rows by way of foreign keys");
+                let message =
+                    format!("a statement can change at most {STEPS_MAX} rows through foreign key actions");
                 return Err(crate::error::SqlError::new(
                     crate::error::state::PROGRAM_LIMIT_EXCEEDED,
                     message,

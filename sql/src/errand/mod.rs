@@ -104,10 +104,7 @@ pub struct Run {
 }
 
 fn broken(why: impl ToString) -> SqlError {
-    SqlError::new(
-        state::INTERNAL_ERROR,
-        format!("an errand between nodes cannot be read: {}", why.to_string()),
-    )
+    SqlError::new(state::INTERNAL_ERROR, format!("cannot decode a plan fragment: {}", why.to_string()))
 }
 
 impl Errand {

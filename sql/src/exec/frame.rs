@@ -176,7 +176,7 @@ impl<'p> Column<'p> {
         exec: &mut Exec<'_>,
     ) -> Result<Value> {
         let WindowFunction::Aggregate { kind, ty, .. } = &self.call.function else {
-            return Err(SqlError::internal("a window function is no aggregate"));
+            return Err(SqlError::internal("a window function is not an aggregate"));
         };
         if self.sum.as_ref().is_none_or(|sum| sum.start != start || sum.end > end) {
             // Rows that were in the last frame as well are read again.

@@ -149,7 +149,7 @@ impl Exec<'_> {
     fn disk(&mut self) -> Result<&mut dyn Scratch> {
         match &mut self.scratch {
             Some(scratch) => Ok(&mut **scratch),
-            None => Err(SqlError::internal("rows are kept on no disk")),
+            None => Err(SqlError::internal("no temporary storage is available for spilled rows")),
         }
     }
 }

@@ -203,14 +203,14 @@ impl<'a> Exec<'a> {
         if self.memory <= self.memory_max {
             return spend(bytes);
         }
-        Err(self.no_room_for("What this statement gathers"))
+        Err(self.no_room_for("The statement's working set"))
     }
 
     /// The error of something that is too large for the statement's memory.
     fn no_room_for(&self, what: &str) -> SqlError {
         let limit = self.memory_max >> 20;
         SqlError::new(state::OUT_OF_MEMORY, "out of memory")
-            .detail(format!("{what} does not fit into the {limit} MiB that a statement may gather."))
+            .detail(format!("{what} exceeds the memory limit of {limit} MiB per statement."))
             .hint("Select fewer rows or columns, or raise postgres.statement_bytes_max.")
     }
 

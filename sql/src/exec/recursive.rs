@@ -65,7 +65,7 @@ impl<'p> Recursive<'p> {
         }
         self.rounds += 1;
         if self.rounds > ROUNDS_MAX {
-            let message = format!("a recursive query takes at most {ROUNDS_MAX} rounds");
+            let message = format!("a recursive query is limited to {ROUNDS_MAX} iterations");
             return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
         }
         exec.release(std::mem::replace(&mut self.last_bytes, fresh.bytes));

@@ -279,7 +279,7 @@ impl<'p> Running<'p> {
                 return match exec.named.get(id).cloned() {
                     Some(Shared::Here(rows)) => Ok(State::Shared(rows, 0)),
                     Some(Shared::Disk(rows)) => Ok(State::Kept(rows)),
-                    None => Err(SqlError::internal("a named query was not run")),
+                    None => Err(SqlError::internal("a CTE was not executed")),
                 };
             }
             Plan::Change(change) => run_part(change, exec).await?.rows,

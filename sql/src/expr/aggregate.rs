@@ -197,10 +197,10 @@ impl Accumulator {
     /// `XX000` for anything else.
     pub(crate) fn add_part(&mut self, part: &Value) -> Result<()> {
         let Value::Record(fields) = part else {
-            return Err(SqlError::internal("a part of an aggregate is none"));
+            return Err(SqlError::internal("a partial aggregate is invalid"));
         };
         let [Value::Int(count), value, squares] = &fields[..] else {
-            return Err(SqlError::internal("a part of an aggregate is incomplete"));
+            return Err(SqlError::internal("a partial aggregate is incomplete"));
         };
         if *count == 0 {
             return Ok(());

@@ -125,7 +125,7 @@ pub struct Context<'a> {
 }
 
 fn column(row: &[Value], index: usize) -> Result<&Value> {
-    row.get(index).ok_or_else(|| SqlError::internal("an expression refers to a column that is not there"))
+    row.get(index).ok_or_else(|| SqlError::internal("an expression refers to a missing column"))
 }
 
 /// The value of an expression, where it stands if it stands anywhere.
@@ -164,7 +164,7 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             outer
                 .and_then(|row| row.get(*index))
                 .cloned()
-                .ok_or_else(|| SqlError::internal("a subquery refers to a row that is not there"))?
+                .ok_or_else(|| SqlError::internal("a subquery refers to a missing outer row"))?
         }
         Kind::Call { function, args } if let [left, right] = &args[..] => {
             let left = value(left)?;

@@ -120,8 +120,7 @@ fn check_operators(tokens: &[TokenWithSpan]) -> Result<()> {
             let length = chains.entry(precedence).or_default();
             *length += 1;
             if *length > OPERATORS_MAX {
-                let message =
-                    format!("the statement has more than {OPERATORS_MAX} operators within each other");
+                let message = format!("the statement has more than {OPERATORS_MAX} nested operators");
                 return Err(SqlError::new(state::STATEMENT_TOO_COMPLEX, message));
             }
         }

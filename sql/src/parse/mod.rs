@@ -65,7 +65,7 @@ pub fn statements(text: &str) -> Result<Vec<Statement>> {
     }
     if tokens.as_ref().is_ok_and(|tokens| rewrite::has_computed_conflict_target(tokens)) {
         return Err(SqlError::unsupported("an ON CONFLICT target with expressions or WHERE")
-            .hint("Name only the columns: they find a partial index, too."));
+            .hint("Name only the columns: they also match a partial index."));
     }
     let parsed = tokens.map_err(ParserError::from).and_then(parse);
     let parsed = parsed.map_err(|error| {
@@ -113,7 +113,7 @@ fn into_table(statement: Statement) -> Result<Statement> {
     create.name = match &targets[..] {
         [Expr::Identifier(name)] => vec![name.clone()].into(),
         [Expr::CompoundIdentifier(names)] => names.clone().into(),
-        _ => return Err(SqlError::new(state::SYNTAX_ERROR, "SELECT INTO wants the name of one table")),
+        _ => return Err(SqlError::new(state::SYNTAX_ERROR, "SELECT INTO requires a single table name")),
     };
     create.query = Some(query);
     Ok(Statement::CreateTable(create))

@@ -83,7 +83,7 @@ pub fn own(call: &Function) -> Result<Option<Own>> {
         (SEQUENCE, [if_exists, wanted, restart]) => {
             let wanted = super::statements(wanted)?.pop();
             let number = || {
-                let message = format!("RESTART wants a number, not \"{restart}\"");
+                let message = format!("RESTART requires a number, not \"{restart}\"");
                 restart.parse().map_err(|_| SqlError::new(state::SYNTAX_ERROR, message))
             };
             let restart = match &**restart {

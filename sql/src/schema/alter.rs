@@ -161,7 +161,7 @@ impl Schema<'_> {
                     object.reads(table.id) && !matches!(object, Object::View(view) if !names_it(&view.query))
                 };
                 if self.catalog.objects().any(shows_it) {
-                    return Err(SqlError::unsupported("renaming a column that a view names"));
+                    return Err(SqlError::unsupported("renaming a column that a view depends on"));
                 }
                 self.rename_column(table, id, new)?;
             }
@@ -171,7 +171,7 @@ impl Schema<'_> {
                 if self.catalog.is_taken(table.schema, &name) {
                     return Err(self.already_there(&name));
                 }
-                self.refuse_read(table.id, "renaming a table that a view reads")?;
+                self.refuse_read(table.id, "renaming a table that a view depends on")?;
                 table.name = name;
             }
             AlterTableOperation::AlterColumn { column_name, op } => {

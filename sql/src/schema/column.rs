@@ -42,7 +42,7 @@ impl Schema<'_> {
         if table.rows.columns.iter().any(|part| part.column == id) {
             return Err(SqlError::unsupported("dropping a column of the primary key"));
         }
-        self.refuse_read(table.id, "dropping a column of a table that a view reads")?;
+        self.refuse_read(table.id, "dropping a column of a table that a view depends on")?;
         let before = table.clone();
         let in_use = |by: String| {
             let (column, table) = (&before.columns[place].name, &before.name);

@@ -88,7 +88,7 @@ impl Schema<'_> {
         wanted @ (ty, _): (Type, Modifier),
         using: Option<&ast::Expr>,
     ) -> Result<Source> {
-        self.refuse_read(table.id, "changing the type of a column of a table that a view reads")?;
+        self.refuse_read(table.id, "changing the type of a column of a table that a view depends on")?;
         self.refuse_referred(table, column.id)?;
 
         let (name, to_type) = (&column.name, format!("cannot be cast automatically to type {ty}"));

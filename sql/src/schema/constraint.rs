@@ -51,7 +51,7 @@ fn refuse_deferred(characteristics: Option<&ConstraintCharacteristics>) -> Resul
                 || found.initially.is_some()
                 || found.enforced == Some(false) =>
         {
-            Err(SqlError::unsupported("a deferrable constraint that is no foreign key"))
+            Err(SqlError::unsupported("a deferrable constraint other than a foreign key"))
         }
         _ => Ok(()),
     }

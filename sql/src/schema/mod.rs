@@ -95,9 +95,7 @@ impl Schema<'_> {
             .ok()
             .and_then(|number| number.checked_add(FIRST_ID))
             .filter(|id| id >> 31 == 0)
-            .ok_or_else(|| {
-                SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "there are no numbers left for new objects")
-            })
+            .ok_or_else(|| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects"))
     }
 
     /// The schema of a new table or view, and its name.

@@ -44,7 +44,7 @@ impl Schema<'_> {
                     let name = object_name(name)?.name;
                     let object = match other {
                         Relation::View(view) => {
-                            self.refuse_read(view.id, "renaming a view that another one reads")?;
+                            self.refuse_read(view.id, "renaming a view that another view depends on")?;
                             Object::View(Arc::new(View { name: name.clone(), ..(**view).clone() }))
                         }
                         Relation::Sequence(sequence) => Object::Sequence(Arc::new(Sequence {
@@ -126,7 +126,7 @@ impl Schema<'_> {
                     };
                     let renamed = Object::Schema(Arc::new(Named { name: new, ..(**schema).clone() }));
                     for object in self.catalog.objects().filter(|object| object.schema() == id) {
-                        self.refuse_read(object.id(), "renaming a schema of which a view reads something")?;
+                        self.refuse_read(object.id(), "renaming a schema whose objects a view depends on")?;
                     }
                     self.put(renamed).await?;
                 }

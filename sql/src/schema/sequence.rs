@@ -259,7 +259,7 @@ fn with_options(
         expr.to_string()
             .replace(' ', "")
             .parse::<i64>()
-            .map_err(|_| SqlError::new(state::SYNTAX_ERROR, format!("{expr} is not a whole number")))
+            .map_err(|_| SqlError::new(state::SYNTAX_ERROR, format!("{expr} is not an integer")))
     };
     // A bound that was the limit of the old type becomes the limit of the new one.
     let (before, (least, greatest)) = (Type::of_oid(sequence.type_id).map_or((0, 0), bounds), bounds(ty));

@@ -26,7 +26,7 @@ fn refuse_others(create: &ast::CreateTable) -> Result<()> {
         (create.unlogged, "an unlogged table"),
         (create.like.is_some(), "LIKE"),
         (create.inherits.is_some(), "INHERITS"),
-        (create.partition_by.is_some() || create.partition_of.is_some(), "partitioning by hand"),
+        (create.partition_by.is_some() || create.partition_of.is_some(), "declarative partitioning"),
         (
             create.external || create.strict || create.without_rowid || create.clone.is_some(),
             "this form of CREATE TABLE",

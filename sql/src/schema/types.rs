@@ -38,7 +38,7 @@ impl Schema<'_> {
         representation: Option<&UserDefinedTypeRepresentation>,
     ) -> Result<()> {
         let Some(UserDefinedTypeRepresentation::Enum { labels }) = representation else {
-            return Err(SqlError::unsupported("CREATE TYPE but for AS ENUM"));
+            return Err(SqlError::unsupported("CREATE TYPE other than AS ENUM"));
         };
         let (schema, name) = self.catalog.place(&object_name(name)?, &self.environment.path)?;
         if self.catalog.is_taken(schema, &name) {

@@ -139,7 +139,7 @@ impl Session {
                     }
                     _ => Err(SqlError::new(
                         state::INSUFFICIENT_PRIVILEGE,
-                        "COPY reads and writes no files of the server",
+                        "COPY cannot read or write files on the server",
                     )
                     .hint("Use \\copy, or COPY ... FROM STDIN.")),
                 }

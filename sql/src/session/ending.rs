@@ -81,7 +81,7 @@ impl Session {
         }
         // It is committed, whoever hears of it.
         if let Err(error) = self.get(wanted).await {
-            self.notices.push(("WARNING", format!("nobody was notified: {error}")));
+            self.notices.push(("WARNING", format!("notifications were not delivered: {error}")));
         }
         if has_new_catalog {
             Box::pin(self.fill_indexes(unfilled, &written_by)).await?;

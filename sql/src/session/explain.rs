@@ -21,7 +21,7 @@ impl Session {
         may_wait: bool,
     ) -> Result<Answer> {
         let Statement::Explain { statement: shown, analyze, options, .. } = statement else {
-            return Err(SqlError::internal("nothing is to be explained"));
+            return Err(SqlError::internal("there is no statement to explain"));
         };
         let is_run = is_run(*analyze, options.as_deref().unwrap_or_default())?;
         let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);

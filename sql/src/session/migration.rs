@@ -13,7 +13,8 @@ use crate::store::{Amendment, Store};
 
 /// The error for a transaction that has used a table that was replaced meanwhile.
 pub(super) fn replaced(table: &str) -> SqlError {
-    let message = format!("could not serialize access: table \"{table}\" was emptied or rewritten meanwhile");
+    let message =
+        format!("could not serialize access: table \"{table}\" was truncated or rewritten concurrently");
     SqlError::new(state::SERIALIZATION_FAILURE, message)
 }
 

@@ -319,20 +319,20 @@ impl Settings {
             "log_min_duration_statement" if value == "-1" => {}
             "log_min_duration_statement" => match milliseconds(value) {
                 Some(ms) => stored = ms.to_string(),
-                None => return invalid("It is a time, or -1 for never."),
+                None => return invalid("Specify a duration, or -1 for never."),
             },
             "trandb.as_of" if value.is_empty() => {}
             "trandb.as_of" => match AsOf::parse(value) {
                 // Whatever zone the session goes by later.
                 Some(AsOf::Time(time)) => stored = to_text(&Value::Timestamp(time), Type::Timestamptz),
                 Some(AsOf::Ago(_)) => {}
-                None => return invalid("It is a time, or how long ago that is: '-10 min'."),
+                None => return invalid("Specify a timestamp, or a negative interval such as '-10 min'."),
             },
             "default_transaction_read_only" | "transaction_read_only" => {
                 match value.to_lowercase().as_str() {
                     "on" | "true" | "yes" | "1" => stored = "on".to_owned(),
                     "off" | "false" | "no" | "0" => stored = "off".to_owned(),
-                    _ => return invalid("It can be on or off."),
+                    _ => return invalid("Available values: on, off."),
                 }
             }
             "default_transaction_isolation" | "transaction_isolation" => {

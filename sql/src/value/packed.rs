@@ -5,7 +5,7 @@ use crate::error::{Result, SqlError, state};
 use std::sync::Arc;
 
 fn corrupt() -> SqlError {
-    SqlError::new(state::DATA_CORRUPTED, "a row that was kept on disk cannot be read")
+    SqlError::new(state::DATA_CORRUPTED, "a row that was spilled to disk cannot be read")
 }
 
 fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {

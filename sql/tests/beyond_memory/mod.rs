@@ -140,7 +140,7 @@ fn frames_beyond_memory_are_refused() {
     let error = run(&mut sessions.tight, &query).expect_err("has no room");
     assert_eq!(error.state(), "53200");
     assert!(
-        format!("{error:?}").contains("The frame of a window function does not fit into the 1 MiB"),
+        format!("{error:?}").contains("The frame of a window function exceeds the memory limit of 1 MiB"),
         "{error:?}"
     );
 }

@@ -102,13 +102,13 @@ impl Transactions {
     pub(crate) fn enter(&self, txn: TxnId) -> Result<Option<TxnOutcome>, Error> {
         let mut state = self.lock();
         if state.open.contains_key(&txn) {
-            return Err(Error::invalid(format!("{txn} is an open transaction, and no name for a batch")));
+            return Err(Error::invalid(format!("{txn} is an open transaction, not a batch id")));
         }
         if let Some(outcome) = state.ended.get(&txn) {
             return Ok(Some(outcome.clone()));
         }
         if !state.batches.insert(txn) {
-            return Err(Error::unknown(format!("the batch {txn} is being done")));
+            return Err(Error::unknown(format!("the batch {txn} is in progress")));
         }
         Ok(None)
     }

@@ -188,7 +188,7 @@ impl Database {
             let result = result.map_err(|error| rules::in_batch(index, key.as_ref(), error))?;
             bytes += result.weight();
             if bytes > TXN_BATCH_RESULT_BYTES_MAX {
-                return Err(Error::too_large("the batch's results take too many bytes"));
+                return Err(Error::too_large("the batch's results are too large"));
             }
             results.push(result);
         }
@@ -219,12 +219,14 @@ impl Database {
 /// Refuses a name that is good no more, or was never given out.
 fn check_name(txn: TxnId, now: Timestamp) -> Result<(), Error> {
     if txn.begin > now {
-        return Err(Error::invalid(format!("{txn} was not given out as a name: it is {now} now")));
+        return Err(Error::invalid(format!(
+            "{txn} was not issued as a batch id: the current timestamp is {now}"
+        )));
     }
     let age_ms = now.millis().saturating_sub(txn.begin.millis());
     if age_ms > TXN_NAME_MS_MAX {
         return Err(Error::conflict(format!(
-            "the name {txn} was given out {age_ms} ms ago and is good for {TXN_NAME_MS_MAX} ms: take another one"
+            "the batch id {txn} was issued {age_ms} ms ago and is valid for {TXN_NAME_MS_MAX} ms: request a new one"
         )));
     }
     Ok(())

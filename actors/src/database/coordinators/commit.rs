@@ -67,7 +67,7 @@ impl Failed {
 
     fn unknown(error: Error) -> Self {
         metrics::counter!("trandb_txn_aborts_total", "cause" => "unknown").increment(1);
-        let message = format!("whether the transaction was committed is not known: {}", error.message);
+        let message = format!("the outcome of the commit is unknown: {}", error.message);
         Self { error: Error::unknown(message), aborted: None }
     }
 }

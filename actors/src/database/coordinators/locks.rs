@@ -43,11 +43,11 @@ fn tell(context: &Arc<NodeContext>, partition: PartitionId, txn: TxnId, ask: Loc
 }
 
 fn no_map() -> Error {
-    Error::unavailable("the partition map is not known yet")
+    Error::unavailable("the partition map is not loaded yet")
 }
 
 fn strange() -> Error {
-    Error::internal("a lock was answered as something else")
+    Error::internal("unexpected response to a lock request")
 }
 
 /// Removes a transaction from the graph of waits when its wait ends or is cancelled.

@@ -38,7 +38,9 @@ impl Database {
                 });
                 // Only the anchor knows the cause. The other partitions have recorded an inquiry.
                 let why = reasons.min_by_key(|why| why == ABORTED_BY_INQUIRY);
-                return Ok(TxnOutcome::Aborted(why.unwrap_or_else(|| "nobody has heard of it".into())));
+                return Ok(TxnOutcome::Aborted(
+                    why.unwrap_or_else(|| "no partition has a record of it".into()),
+                ));
             };
             match self.txn_step(anchor, TxnStep::Push { txn, expires }, request).await? {
                 TxnApplied::Committed(at) => return Ok(TxnOutcome::Committed(at)),
@@ -65,13 +67,13 @@ impl Database {
         let ask = |partition| self.txn_step(partition, TxnStep::Inquire { txn }, request);
         let mut pending: FuturesUnordered<_> = self.partitions().into_iter().map(ask).collect();
         if pending.is_empty() {
-            return Err(Error::unavailable("the partition map is not known yet"));
+            return Err(Error::unavailable("the partition map is not loaded yet"));
         }
         let mut answers = Vec::new();
         while let Some(answer) = pending.next().await {
             let answer = answer.map_err(|error| {
                 Error::unavailable(format!(
-                    "not every partition said what became of {txn}: {}",
+                    "not every partition reported the outcome of {txn}: {}",
                     error.message
                 ))
             })?;

@@ -68,7 +68,7 @@ fn read_time(core: &Coordinator, cursor: Option<Timestamp>, reading: Reading) ->
         None if reading == Reading::Snapshot => Ok(core.read_at()),
         None => Ok(core.checks_at()),
         Some(at) if at == core.read_at() || !core.has_one_snapshot() && at <= core.checks_at() => Ok(at),
-        Some(_) => Err(Error::invalid("the cursor belongs to another point in time")),
+        Some(_) => Err(Error::invalid("the cursor belongs to another snapshot")),
     }
 }
 

@@ -81,7 +81,7 @@ async fn start(
     let begin = database.timestamp(&inner).await?;
     let read_at = at.unwrap_or(begin);
     if read_at > begin {
-        return Err(Error::invalid(format!("{read_at} is in the future, it is {begin} now")));
+        return Err(Error::invalid(format!("{read_at} is in the future, the current timestamp is {begin}")));
     }
     let txn = TxnId { begin, node: context.node };
     let snapshot = OpenSnapshot::new(context.clone(), txn, read_at);
@@ -262,7 +262,7 @@ impl Session {
             return Ok(());
         }
         Err(Error::overloaded(format!(
-            "the open transactions of the user {name} may hold {max} bytes on {}: end one, and try again",
+            "the open transactions of the user {name} are limited to {max} bytes on {}: end one, and try again",
             self.context.node
         )))
     }
@@ -274,13 +274,10 @@ impl Session {
         } else {
             match self.idle.over(now_ms) {
                 None => return,
-                Some(Over::Idle(limit)) => {
-                    ("idle", format!("nothing was asked of it for longer than {limit:?}"))
+                Some(Over::Idle(limit)) => ("idle", format!("it was idle for longer than {limit:?}")),
+                Some(Over::Left(limit)) => {
+                    ("left", format!("its client's connection ended, and it was idle for {limit:?}"))
                 }
-                Some(Over::Left(limit)) => (
-                    "left",
-                    format!("its client's connection ended, and nothing was asked of it for {limit:?}"),
-                ),
             }
         };
         metrics::counter!("trandb_txn_aborts_total", "cause" => cause).increment(1);

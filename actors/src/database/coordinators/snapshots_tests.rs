@@ -90,17 +90,17 @@ async fn a_snapshot_outlives_the_history_and_its_loss_is_a_conflict_at_every_ste
         }
     };
     let (status, answer) = lost(txn.clone()).await;
-    assert!(status == 409 && answer.contains("may be gone"), "{answer}");
+    assert!(status == 409 && answer.contains("no longer retained"), "{answer}");
     let (status, answer) = ask(&addr, "GET", &format!("{txn}/keys"), "").await;
-    assert!(status == 409 && answer.contains("may be gone"), "{answer}");
+    assert!(status == 409 && answer.contains("no longer retained"), "{answer}");
     let (status, answer) = ask(&addr, "POST", &format!("{txn}/commit"), "").await;
-    assert!(status == 409 && answer.contains("may be gone"), "{answer}");
+    assert!(status == 409 && answer.contains("no longer retained"), "{answer}");
     let (status, answer) = ask(&addr, "GET", &txn, "").await;
     assert!(status == 200 && answer.contains("aborted"), "{answer}");
 
     // Whoever has named a point in time would run into the same again.
     let (status, answer) = lost(chose_past.clone()).await;
-    assert!(status == 400 && answer.contains("may be gone"), "{answer}");
+    assert!(status == 400 && answer.contains("no longer retained"), "{answer}");
     let (status, answer) = ask(&addr, "POST", &format!("{chose_past}/commit"), "").await;
     assert_eq!(status, 409, "{answer}");
     node.shutdown().await;

@@ -129,7 +129,7 @@ impl Storage for ClusterStorage<'_> {
         let replies = self.database.execute_settled(gets, self.request).await.into_iter();
         let values = replies.map(|reply| match reply.result? {
             KeyResult::Value(value) => Ok(value),
-            other => Err(Error::internal(format!("a read was answered with {other:?}"))),
+            other => Err(Error::internal(format!("unexpected response to a read: {other:?}"))),
         });
         values.collect::<Result<_, _>>().inspect_err(|error| count_conflict("too_old", error))
     }

@@ -195,7 +195,7 @@ async fn fill(workers: Vec<Worker>, keys: u64) -> Result<Vec<Worker>, Failure> {
         None => Ok(workers),
         Some((error, count)) => Err(Failure::new(
             super::failure::UNAVAILABLE,
-            format!("{count} of {keys} keys could not be written first: {error}"),
+            format!("could not preload {count} of {keys} keys: {error}"),
         )),
     }
 }

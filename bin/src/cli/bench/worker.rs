@@ -196,7 +196,7 @@ impl Worker {
                 Err(error) => return self.broken(&error.to_string(), tally),
             };
             let Some(asked) = self.slots.get_mut(slot).and_then(Option::take) else {
-                return self.broken("an answer to no request", tally);
+                return self.broken("received a response that matches no request", tally);
             };
             let next = match result.is_ok().then(|| asked.next(&bytes)).transpose() {
                 Ok(next) => next.flatten(),

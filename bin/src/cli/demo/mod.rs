@@ -64,7 +64,7 @@ pub(crate) fn run(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
     drop(folder);
     if std::io::stdin().is_terminal() {
         eprintln!(
-            "The demo is over, and its data gone. `trandb local` starts a cluster that keeps what it is given."
+            "The demo has ended and its data is deleted. `trandb local` starts a cluster that keeps its data."
         );
     }
     result

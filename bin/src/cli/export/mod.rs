@@ -140,9 +140,7 @@ impl Export {
                     return Failure::from(error);
                 }
                 self.target.discard();
-                let message = format!(
-                    "the database no longer keeps what it was at {at}, when the export began: {error}"
-                );
+                let message = format!("the export's snapshot at {at} is no longer retained: {error}");
                 Failure::new(error.code.row().exit, message)
             })?;
             self.target.write(&rows, cursor.as_ref())?;
@@ -162,11 +160,11 @@ impl Export {
     /// Resumes an interrupted export if its snapshot can still be read, and otherwise starts the file.
     async fn first_page(&mut self, scan: &mut ScanRequest) -> Result<Page, Failure> {
         if scan.cursor.is_some() {
-            self.meter
-                .say(&format!("going on after row {}, where an export was interrupted", self.target.rows()));
+            self.meter.say(&format!("resuming an interrupted export after row {}", self.target.rows()));
             match self.source.page(scan).await {
                 Err(error) if is_lost(&error) => {
-                    self.meter.say("the database no longer keeps what it was then, so all is exported anew");
+                    self.meter
+                        .say("the snapshot is no longer retained, so the export restarts from the beginning");
                     scan.cursor = None;
                 }
                 page => return Ok(page?),

@@ -184,7 +184,7 @@ impl Target {
         let message = match &self.output {
             // Unlike for a command that prints a few lines, half an export is no export.
             Output::Stdout if error.kind() == ErrorKind::BrokenPipe => {
-                format!("whoever reads the output has stopped after some {rows} rows")
+                format!("standard output was closed after about {rows} rows")
             }
             Output::Stdout => format!("standard output: {error}, after {rows} rows"),
             Output::File(partial) => {

@@ -137,7 +137,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
         let from = progress.as_ref().and_then(Progress::from);
         let meter = Meter::new(bytes);
         if let Some((rows, _)) = from {
-            meter.say(&format!("going on after row {rows}, where an import was interrupted"));
+            meter.say(&format!("resuming an interrupted import after row {rows}"));
         }
         let (topology, keyspace) = (client.topology().await?, global.keyspace.as_deref());
         let keys = topology.keyspace(keyspace).unwrap_or(KeyspaceId::DEFAULT).keys();
@@ -261,8 +261,9 @@ impl Import<'_> {
     fn save(&mut self) {
         let Some(progress) = &mut self.progress else { return };
         if let Err(error) = progress.save(self.end) {
-            self.meter
-                .say(&format!("the progress cannot be kept, so an interrupted import begins anew: {error}"));
+            self.meter.say(&format!(
+                "cannot save progress, so an interrupted import will restart from the beginning: {error}"
+            ));
             self.progress = None;
         }
     }
@@ -273,7 +274,7 @@ impl Import<'_> {
         let rows = self.end.rows;
         let rest = match (rows, &self.progress) {
             (0, _) => String::new(),
-            (_, Some(_)) => format!("\ntrandb: stored up to row {rows}; the same command goes on after it"),
+            (_, Some(_)) => format!("\ntrandb: stored up to row {rows}; repeat the command to resume"),
             (_, None) => format!("\ntrandb: stored up to row {rows}"),
         };
         Failure::new(exit, format!("{why}{rest}"))

@@ -58,7 +58,7 @@ impl Progress {
             Err(error) => return Err(refuse(error.to_string())),
             Ok(bytes) => {
                 let saved: Saved = serde_json::from_slice(&bytes)
-                    .map_err(|error| refuse(format!("not the progress of an import: {error}")))?;
+                    .map_err(|error| refuse(format!("not an import progress file: {error}")))?;
                 if (&saved.cluster, &saved.keyspace) != (&new.cluster, &new.keyspace) {
                     let (cluster, keyspace) = (saved.cluster, saved.keyspace);
                     return Err(refuse(format!(

@@ -167,6 +167,6 @@ impl Reading<'_> {
 }
 
 fn other_file(line: u64) -> Fault {
-    let why = "the rows up to here are not those that were imported before: --restart imports all of it";
+    let why = "the rows up to here differ from those imported before: --restart imports all rows";
     Fault { line, why: why.to_owned(), fatal: Some(FAILED) }
 }

@@ -56,7 +56,8 @@ pub(crate) enum LineCommand {
 }
 
 /// The list of commands, under nothing and above nothing.
-const HELP: &str = "{subcommands}\n\nA value is all that follows its key, as it stands, unless it is in quotes. `help put` explains `put`.";
+const HELP: &str =
+    "{subcommands}\n\nAn unquoted value is the rest of the line after its key. `help put` explains `put`.";
 
 /// Reads lines. Made once, since it takes a while.
 pub(crate) struct Grammar {
@@ -285,7 +286,7 @@ mod tests {
         assert!(!help.contains("Usage") && !help.contains("subcommand") && !help.contains("kill"), "{help}");
         assert!(Grammar::new(true).help(&[]).to_string().contains("kill"));
         let help = Grammar::new(false).help(&["CLUSTER".to_owned(), "nodes".to_owned()]).to_string();
-        assert!(help.contains("Every node"), "{help}");
+        assert!(help.contains("List nodes"), "{help}");
         let error = parse("set a b").err().expect("no such command");
         assert!(error.contains("`put KEY VALUE`") && !error.contains("Usage"), "{error}");
         let error = parse("multi").err().expect("no such command");

@@ -43,7 +43,7 @@ impl Session {
     /// Ends the open transaction, if there is one: whether there was.
     pub(super) async fn leave(&mut self) -> bool {
         let Some(txn) = self.txn.take() else { return false };
-        eprintln!("trandb: transaction {} is aborted, since nothing committed it", txn.id());
+        eprintln!("trandb: transaction {} is aborted because it was not committed", txn.id());
         // Its node ends it by itself if it cannot be told.
         let _ = txn.abort().await;
         true
@@ -80,7 +80,7 @@ impl Session {
             LineCommand::Lock { key } => self.txn.as_ref().ok_or_else(none_open)?.lock(key).await?,
             LineCommand::Nodes(command) => {
                 let nodes = self.nodes.as_mut().ok_or_else(|| {
-                    Failure::new(USAGE, "only `trandb demo` and the terminal of `trandb local` do that")
+                    Failure::new(USAGE, "this command is available only in `trandb demo` and `trandb local`")
                 })?;
                 nodes.run(command, out).await?;
             }

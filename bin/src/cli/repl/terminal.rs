@@ -101,7 +101,7 @@ async fn one(session: &mut Session, line: &str) -> Turn {
         biased;
         result = session.run(command, &mut out) => result,
         _ = tokio::signal::ctrl_c() => {
-            let message = "interrupted; what was asked for may have been done all the same";
+            let message = "interrupted; the request may still have taken effect";
             Err(Failure::new(INTERRUPTED, message))
         }
     };

@@ -51,8 +51,10 @@ impl RowFormat {
             (None, "csv" | "tsv") => Ok(Self::Csv),
             (None, "json" | "jsonl" | "ndjson") => Ok(Self::Json),
             (None, _) => {
-                let message =
-                    format!("{}: the name does not tell the format: --format csv or json", path.display());
+                let message = format!(
+                    "{}: cannot infer the format from the file name: use --format csv or json",
+                    path.display()
+                );
                 Err(Failure::new(USAGE, message))
             }
         }

@@ -43,7 +43,7 @@ impl Account {
         let parsed = text.split_once(' ').and_then(|(last, balance)| {
             Some(Self { last: last.parse().ok()?, balance: balance.parse().ok()? })
         });
-        parsed.ok_or_else(|| Error::internal(format!("{text:?} is no account")))
+        parsed.ok_or_else(|| Error::internal(format!("{text:?} is not a valid account")))
     }
 
     fn value(self) -> String {

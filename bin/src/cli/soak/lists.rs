@@ -78,7 +78,7 @@ impl Workload for ListsWork {
             if let Place::Rows(table) = &self.place
                 && let Err(error) = table.create().await
             {
-                board.complain(format!("no table could be made: {error}"));
+                board.complain(format!("cannot create the table: {error}"));
             }
         })
     }

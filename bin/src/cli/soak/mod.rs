@@ -145,7 +145,9 @@ fn network(args: &Args) -> Result<Option<Network>, Failure> {
         (Ok(network), _) => Ok(Some(network)),
         (Err(why), When::Always) => Err(Failure::new(FAILED, format!("no network namespaces here: {why}"))),
         (Err(why), _) => {
-            eprintln!("trandb: no network namespaces here, so nobody is cut off: {why}");
+            eprintln!(
+                "trandb: network namespaces are unavailable, so no network partitions are injected: {why}"
+            );
             Ok(None)
         }
     }

@@ -27,7 +27,7 @@ async fn operation(client: &Client, mut step: Micro) -> Result<Vec<Micro>, Error
                 Some(found) => {
                     let text = String::from_utf8_lossy(&found.value);
                     let number =
-                        text.parse().map_err(|_| Error::internal(format!("{text:?} is no number")))?;
+                        text.parse().map_err(|_| Error::internal(format!("{text:?} is not a number")))?;
                     Seen::Number(number)
                 }
             };

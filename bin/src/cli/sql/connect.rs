@@ -50,7 +50,7 @@ impl TlsConnect<Socket> for Opening {
     type Future = Ready<io::Result<Encrypted>>;
 
     fn connect(self, stream: Socket) -> Self::Future {
-        let none = || io::Error::other("no certificates were named: --tls-dir");
+        let none = || io::Error::other("no certificates were specified: use --tls-dir");
         ready(self.0.ok_or_else(none).and_then(|tls| tls.open(stream, &self.1)).map(Encrypted))
     }
 }
@@ -169,7 +169,7 @@ pub(super) fn connect(global: &Global, pg: Option<&str>, database: &str) -> Resu
         None => config.user(ANYBODY),
         Some(Credentials::Password { user, password }) => config.user(&user).password(password.0),
         Some(Credentials::Token(_)) => {
-            return Err(Failure::new(USAGE, "SQL takes a user with a password, and no token: --user"));
+            return Err(Failure::new(USAGE, "SQL requires a user and password, not a token: use --user"));
         }
     };
     let client = config.connect(tls.clone()).map_err(|error| match error.as_db_error() {

@@ -20,12 +20,11 @@ use tokio::time::Instant;
 
 const MENU: &str = "completions";
 
-const HELP: &str = "\
-Statements end with a semicolon. Besides:
-  \\dt       all tables
-  \\d NAME   a table's columns and indexes
-  \\timing   show how long statements take, or do not
-  \\q        leave, as ctrl-d does. Ctrl-c ends the statement that runs";
+const HELP: &str = "Statements end with a semicolon. Other commands:
+  \\dt       list tables
+  \\d NAME   show a table's columns and indexes
+  \\timing   toggle timing of statements
+  \\q        quit (also ctrl-d). Ctrl-c cancels the running statement";
 
 const TABLES: &str = "\
 SELECT table_schema AS schema, table_name AS name, table_type AS type FROM information_schema.tables

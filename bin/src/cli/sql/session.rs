@@ -201,7 +201,7 @@ impl Session {
 
         let kind = Kind::of(statement);
         if kind == Kind::CopyIn && matches!(origin, Origin::Prompt) {
-            let why = "the prompt takes no rows: run trandb sql -c 'COPY ... FROM STDIN' < FILE";
+            let why = "COPY FROM STDIN is not available at the prompt: run trandb sql -c 'COPY ... FROM STDIN' < FILE";
             return Err((Failure::new(USAGE, why), 0));
         }
         let needs_transaction = match kind {

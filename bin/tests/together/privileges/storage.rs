@@ -124,10 +124,10 @@ fn key_value_clients_read_no_more_than_sql_allows_and_refusals_are_audited() {
     .collect();
     for expected in [
         "ada / sql / GRANT SELECT ON ids TO eve / done",
-        "eve / scan / sql-catalog / the user has no right to scan here",
-        "eve / keys / sql-catalog / the user has no right to read here",
+        "eve / scan / sql-catalog / permission denied: the scan right is required on these keys",
+        "eve / keys / sql-catalog / permission denied: the read right is required on these keys",
         "eve / sql / DELETE FROM pay WHERE id = ? / permission denied for table pay",
-        "mallory / sign in / - / there is no such user, or it has another password",
+        "mallory / sign in / - / invalid user name or password",
         "ada / keyspaces / alter orders audit=true ttl_ms=3600000 requests_per_second=5000 / done",
         "ada / keyspaces / alter orders audit=true requests_per_second=5000 / done",
     ] {

@@ -217,7 +217,7 @@ impl Coordinator {
         if self.write_bytes + write_bytes > bytes_max || self.read_bytes + read_bytes > bytes_max {
             let limit = bytes_max >> 20;
             return Err(Error::too_large(format!(
-                "a transaction writes at most {limit} MiB, and remembers as much of what it read"
+                "a transaction writes at most {limit} MiB, and its read set has the same limit"
             )));
         }
         self.ops += ops;
@@ -559,7 +559,7 @@ fn added(read_bytes: usize, more: usize, bounds: Bounds) -> Result<usize, Error>
     let bytes = read_bytes + more;
     if bytes > bounds.bytes {
         let limit = bounds.bytes >> 20;
-        return Err(Error::too_large(format!("a transaction remembers at most {limit} MiB of what it read")));
+        return Err(Error::too_large(format!("a transaction's read set is limited to {limit} MiB")));
     }
     Ok(bytes)
 }

@@ -161,7 +161,7 @@ impl OpBody {
             Self::Scan { prefix, start, end, limit, cursor: after, keys_only, keyspace } => {
                 let text = |text: String| Bytes::from(text.into_bytes());
                 let after = after.map(|after| {
-                    cursor(&after).ok_or_else(|| Error::invalid("\"cursor\" is none that was given out"))
+                    cursor(&after).ok_or_else(|| Error::invalid("\"cursor\" is not a valid cursor"))
                 });
                 TxnOp::Scan(ScanRequest {
                     prefix: text(prefix),
@@ -187,8 +187,8 @@ pub(crate) fn value_of(text: Option<String>, base64: Option<String>) -> Result<B
             .decode(base64)
             .map(Bytes::from)
             .map_err(|error| Error::invalid(format!("\"value_base64\" is not base64: {error}"))),
-        (Some(_), Some(_)) => Err(Error::invalid("\"value\" and \"value_base64\" exclude each other")),
-        (None, None) => Err(Error::invalid("neither \"value\" nor \"value_base64\" is there")),
+        (Some(_), Some(_)) => Err(Error::invalid("\"value\" and \"value_base64\" are mutually exclusive")),
+        (None, None) => Err(Error::invalid("either \"value\" or \"value_base64\" is required")),
     }
 }
 
@@ -199,7 +199,7 @@ fn lifetime(ttl_ms: Option<u64>, expires_ms: Option<u64>) -> Result<Option<Lifet
             Ok(Some(Lifetime::Until(Timestamp::from_millis(ms))))
         }
         (None, Some(ms)) => Err(Error::invalid(format!("\"expires_ms\" is {ms}, which is out of range"))),
-        (Some(_), Some(_)) => Err(Error::invalid("\"ttl_ms\" and \"expires_ms\" exclude each other")),
+        (Some(_), Some(_)) => Err(Error::invalid("\"ttl_ms\" and \"expires_ms\" are mutually exclusive")),
     }
 }
 
@@ -212,11 +212,10 @@ fn condition(
         (None, false, false) => Ok(Condition::Any),
         (None, true, false) => Ok(Condition::Absent),
         (None, false, true) => Ok(Condition::Present),
-        (Some(version), false, false) => version
-            .parse()
-            .map(Condition::Version)
-            .map_err(|_| Error::invalid(format!("\"if_version\" is {version:?}, which is no version"))),
-        _ => Err(Error::invalid("\"if_version\", \"if_absent\" and \"if_present\" exclude each other")),
+        (Some(version), false, false) => version.parse().map(Condition::Version).map_err(|_| {
+            Error::invalid(format!("\"if_version\" is {version:?}, which is not a valid version"))
+        }),
+        _ => Err(Error::invalid("\"if_version\", \"if_absent\" and \"if_present\" are mutually exclusive")),
     }
 }
 

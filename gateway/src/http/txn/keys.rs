@@ -103,7 +103,7 @@ fn target(request: &Request, known: &[&str], after: &str) -> Result<(TxnId, TxnK
     let (txn, rest) = split(request)?;
     let key = rest.strip_prefix(BEFORE_KEY).expect("routed by this");
     let key = key.strip_suffix(after).ok_or_else(|| {
-        Error::invalid(format!("a key is locked by {} to its path followed by {after}", request.method()))
+        Error::invalid(format!("to lock a key, send {} to its path followed by {after}", request.method()))
     })?;
     let keyspace = keyspace_name(request.headers(), &query)?;
     Ok((txn, TxnKey { key: decode_key(key)?, keyspace }, query))

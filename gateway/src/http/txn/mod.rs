@@ -90,7 +90,7 @@ pub(super) async fn commit(State(http): State<Arc<Http>>, request: Request) -> R
     match end(&http, RequestInfo::of(&request), TxnRequest::Commit { txn }).await? {
         TxnOutcome::Committed(timestamp) => Ok(json(StatusCode::OK, &committed(timestamp))),
         TxnOutcome::Aborted(reason) => Err(Error::conflict(reason).into()),
-        TxnOutcome::Open => Err(Error::unknown(format!("the commit of {txn} is under way")).into()),
+        TxnOutcome::Open => Err(Error::unknown(format!("the commit of {txn} is in progress")).into()),
         TxnOutcome::Unknown => Err(forgotten(txn)),
     }
 }
@@ -103,7 +103,7 @@ pub(super) async fn abort(State(http): State<Arc<Http>>, request: Request) -> Re
             let error = Error::invalid(format!("transaction {txn} was committed at {timestamp}"));
             Err(Failure::from(error).with_status(StatusCode::CONFLICT))
         }
-        TxnOutcome::Open => Err(Error::unavailable(format!("the commit of {txn} is under way")).into()),
+        TxnOutcome::Open => Err(Error::unavailable(format!("the commit of {txn} is in progress")).into()),
         TxnOutcome::Unknown => Err(forgotten(txn)),
     }
 }
@@ -114,7 +114,7 @@ fn committed(timestamp: Timestamp) -> serde_json::Value {
 }
 
 fn forgotten(txn: TxnId) -> Failure {
-    Error::unknown(format!("transaction {txn} ended longer ago than outcomes are kept")).into()
+    Error::unknown(format!("the outcome of transaction {txn} is no longer retained")).into()
 }
 
 fn name(outcome: &TxnOutcome) -> &'static str {
@@ -168,13 +168,13 @@ fn mismatch(response: &TxnResponse) -> Failure {
     let kind = match response {
         TxnResponse::Begun { .. } => "a begin",
         TxnResponse::Value(_) => "a value",
-        TxnResponse::Done => "that it is done",
+        TxnResponse::Done => "an acknowledgement",
         TxnResponse::Page(_) => "a page",
         TxnResponse::Outcome(_) => "an outcome",
         TxnResponse::Batch { .. } => "a batch",
         TxnResponse::Names { .. } => "names",
-        TxnResponse::Upto(_) => "how many were done",
+        TxnResponse::Upto(_) => "a count of completed operations",
         TxnResponse::Values(_) => "values",
     };
-    Error::internal(format!("the transaction's request was answered by {kind}")).into()
+    Error::internal(format!("unexpected response to the transaction's request: {kind}")).into()
 }

@@ -148,7 +148,7 @@ async fn what_is_wrong_is_named_before_the_database_is_asked() {
         (TxnRequest::Op { txn, op: TxnOp::Write(version_zero) }, "invalid: no value has version 0"),
         (
             TxnRequest::Op { txn, op: TxnOp::Scan(past) },
-            "invalid: a scan within a transaction reads as of the transaction, not at another time",
+            "invalid: a scan within a transaction reads at the transaction's timestamp and cannot specify another",
         ),
         (
             TxnRequest::Begin {
@@ -158,7 +158,7 @@ async fn what_is_wrong_is_named_before_the_database_is_asked() {
                 idle_timeout_ms: 0,
                 run: 0,
             },
-            "invalid: only a read-only transaction can read the past",
+            "invalid: only a read-only transaction can read at a past timestamp",
         ),
         (batch(Vec::new()), "invalid: the batch has no operations"),
         (batch(vec![TxnOp::Get(key("k")), TxnOp::Get(key(""))]), "invalid: operation 1: the key is empty"),
