@@ -14,24 +14,24 @@ use trandb_cluster::health::{Health, PartitionsHealth};
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Nodes and partitions in short.
+    /// Show a summary of nodes and partitions.
     Status,
-    /// Every node.
+    /// List nodes.
     Nodes,
-    /// Every partition: leader, replicas, progress.
+    /// List partitions with their leaders, replicas and progress.
     Partitions,
     /// Compare all replicas by digest; exit 1 if they differ.
     Verify,
-    /// Let a new node come in: nobody becomes a member without an invitation.
+    /// Invite a new node. A node cannot join without an invitation.
     Invite(Invite),
-    /// List the invitations, or take one back.
+    /// List invitations, or revoke one.
     Invitations(Invitations),
     /// Show or finalize a rolling upgrade.
     #[command(subcommand)]
     Upgrade(upgrade::Command),
-    /// Remove a member that is gone for good: it must be down, and is not let in again.
+    /// Remove a member permanently. It must be down, and cannot rejoin.
     Remove {
-        /// Its id, as `cluster nodes` shows it: 3, or n3.
+        /// The node id, as shown by `cluster nodes`: 3 or n3.
         node: NodeId,
         #[command(flatten)]
         confirm: Confirm,
@@ -52,7 +52,8 @@ pub(crate) async fn run(
         Command::Partitions => partitions(&client.cluster_status().await?).print(global.output, out)?,
         Command::Upgrade(command) => upgrade::run(command, global, client, out).await?,
         Command::Remove { node, confirm } => {
-            confirm.ask(&format!("Remove {node} for good? Its data directory is not let in again."))?;
+            confirm
+                .ask(&format!("Remove {node} permanently? Its data directory cannot rejoin the cluster."))?;
             client.remove_node(node).await?;
             eprintln!("trandb: {node} is removed; the other nodes take over its replicas");
         }
@@ -196,8 +197,7 @@ pub(crate) async fn health(
     let view = client.cluster_status().await?;
     let Health { ready, mut reasons, details, partitions } = view.health;
     if !ready && reasons.is_empty() {
-        reasons
-            .push(format!("{} does not say what it can serve: it runs an older version", view.answered_by));
+        reasons.push(format!("{} does not report its health: it runs an older version", view.answered_by));
     }
     // A missing node is worth saying, but keys can be served without it.
     let missing: Vec<_> = view

@@ -6,7 +6,7 @@ use std::io::{BufRead, IsTerminal, Write};
 /// An option of each command that destroys something, and of no other.
 #[derive(clap::Args)]
 pub(crate) struct Confirm {
-    /// Do not ask first.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     yes: bool,
 }
@@ -18,7 +18,10 @@ impl Confirm {
             return Ok(());
         }
         if !std::io::stdin().is_terminal() {
-            return Err(Failure::new(USAGE, format!("{question} Nobody can be asked here: say --yes")));
+            return Err(Failure::new(
+                USAGE,
+                format!("{question} Cannot ask for confirmation without a terminal: use --yes"),
+            ));
         }
         let mut terminal = std::io::stderr().lock();
         write!(terminal, "{question} [y/N] ")?;

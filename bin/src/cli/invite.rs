@@ -9,20 +9,20 @@ use trandb_client::{Client, Error, InstanceId, InvitationRequest, InvitationResp
 
 #[derive(clap::Args)]
 pub(crate) struct Invite {
-    /// The number that a waiting node says in its log; without one, prints how to start a new node.
+    /// The instance id that a waiting node logs. If omitted, prints the command that starts a new node.
     #[arg(value_name = "NODE")]
     directory: Option<InstanceId>,
-    /// How long the invitation is good for: 30m, 2h, never.
+    /// Validity period of the invitation: 30m, 2h, never.
     #[arg(long, default_value = "1h", value_name = "TIME", value_parser = parse_end)]
     expires: u64,
-    /// How many nodes may come in by it: a number, or any.
+    /// Number of nodes that may join with the invitation, or `any`.
     #[arg(long, default_value = "1", value_name = "N", value_parser = parse_uses)]
     uses: u32,
 }
 
 #[derive(clap::Args)]
 pub(crate) struct Invitations {
-    /// Take this one back. Nodes that have come in by it stay.
+    /// Revoke this invitation. Nodes that have already joined remain members.
     #[arg(long, value_name = "ID")]
     revoke: Option<u64>,
 }
@@ -32,7 +32,7 @@ fn parse_end(text: &str) -> Result<u64, String> {
     match text {
         "never" => Ok(0),
         text => match trandb_cluster::times::parse_ms(text)? {
-            0 => Err("an invitation lasts longer than that".to_owned()),
+            0 => Err("the duration must be greater than zero".to_owned()),
             ms => Ok(ms),
         },
     }
@@ -46,7 +46,7 @@ fn parse_uses(text: &str) -> Result<u32, String> {
             .parse()
             .ok()
             .filter(|uses| *uses > 0)
-            .ok_or_else(|| format!("{text} is neither a number from 1 on nor \"any\"")),
+            .ok_or_else(|| format!("{text} is neither a positive number nor \"any\"")),
     }
 }
 
@@ -68,7 +68,7 @@ pub(crate) async fn invite(
             eprintln!("trandb: invitation {}; start the new node like this:", made.id);
             writeln!(out, "{command}")?;
         }
-        None => eprintln!("trandb: invitation {}; the node is let in when it asks next", made.id),
+        None => eprintln!("trandb: invitation {}; the node will be admitted on its next attempt", made.id),
     }
     Ok(())
 }
@@ -100,7 +100,7 @@ pub(crate) async fn invitations(
 }
 
 fn mismatch() -> Failure {
-    Error::internal("the node gave an answer to another question").into()
+    Error::internal("unexpected response from the node").into()
 }
 
 #[cfg(test)]

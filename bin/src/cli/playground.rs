@@ -19,16 +19,16 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 /// Words for nodes.
 #[derive(clap::Subcommand)]
 pub(crate) enum NodeCommand {
-    /// Show the nodes: which run, and how many partitions each leads.
+    /// List the nodes, their state, and how many partitions each leads.
     Nodes,
     /// Crash a node, as `kill -9` does: `kill 2`.
     Kill {
-        /// Its number.
+        /// The node number.
         node: u16,
     },
-    /// Start a node again: `start 2`.
+    /// Restart a node: `start 2`.
     Start {
-        /// Its number.
+        /// The node number.
         node: u16,
     },
 }
@@ -53,7 +53,7 @@ pub(super) fn parse(line: &str) -> Result<Option<NodeCommand>, Failure> {
     }
     let words = line.split_whitespace().map(str::to_lowercase);
     let command = Line::try_parse_from(words).map_err(|_| {
-        let known = "here are `nodes`, `kill 2` and `start 2`; for data, run `trandb` in another terminal";
+        let known = "available commands are `nodes`, `kill 2` and `start 2`; for data, run `trandb` in another terminal";
         Failure::new(USAGE, format!("no such command: {line}; {known}"))
     })?;
     Ok(Some(command.command))
@@ -170,7 +170,7 @@ impl Playground {
         // It may have ended by itself just now.
         let _ = self.nodes.0[at].ended();
         if !self.nodes.0[at].exited {
-            return Err(Failure::new(USAGE, format!("node {node} runs already")));
+            return Err(Failure::new(USAGE, format!("node {node} is already running")));
         }
         let started = Instant::now();
         self.nodes.0[at] = self.cluster.start_node(at as u16)?;

@@ -41,45 +41,46 @@ const CHUNKS_AHEAD: usize = 4;
 /// Between two updates of the progress file.
 const SAVE: Duration = Duration::from_secs(2);
 
-/// Store the rows of a file as keys and values.
+/// Import the rows of a file as keys and values.
 ///
-/// CSV needs a line with the names of the columns first (or --no-header). JSON lines look like {"key":"k","value":"v"},
-/// with "value_base64" for a value that is not text; an array of such objects works, too. Text is UTF-8 or UTF-16.
-/// What `trandb export` writes is read back bit for bit, with its expiry times.
+/// CSV needs a header line (or --no-header). JSON lines look like {"key":"k","value":"v"}, with
+/// "value_base64" for a binary value; an array of such objects is also accepted. Text must be UTF-8 or
+/// UTF-16. The output of `trandb export` is restored exactly, including expiry times.
 ///
-/// If it is interrupted, the same command goes on where it was: it keeps its progress in FILE.trandb-import until it is
-/// done. A key in several rows ends with the value of the last.
+/// Repeating the command resumes an interrupted import: progress is saved in FILE.trandb-import until it
+/// completes. If a key occurs in several rows, the last row wins.
 #[derive(clap::Args, Clone)]
 pub(crate) struct Args {
     /// The file; `-` for standard input, as in: zcat users.csv.gz | trandb import - --format csv
     file: PathBuf,
-    /// How rows stand in the file; told by the ending .csv, .tsv, .json, .jsonl or .ndjson if not given.
+    /// File format; by default inferred from the extension .csv, .tsv, .json, .jsonl or .ndjson.
     #[arg(long, value_enum)]
     format: Option<RowFormat>,
     #[command(flatten)]
     columns: ColumnArgs,
-    /// Put this before each key.
+    /// Prefix to add to each key.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
     prefix: String,
-    /// What to do about a key that has a value already.
+    /// Action when a key already exists.
     #[arg(long, value_enum, default_value = "overwrite")]
     on_conflict: OnConflict,
-    /// Leave out rows that cannot be taken, and name each, instead of stopping at the first.
+    /// Skip and report invalid rows instead of stopping at the first.
     #[arg(long)]
     skip_bad: bool,
-    /// Keep the progress in this file. Standard input is only resumed with it, and must bring the same rows again.
+    /// Save progress in this file. Required to resume from standard input, which must supply the same rows
+    /// again.
     #[arg(long, value_name = "FILE")]
     resume: Option<PathBuf>,
-    /// Import all rows, whatever an interrupted import has stored.
+    /// Import all rows, ignoring the progress of an interrupted import.
     #[arg(long)]
     restart: bool,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 enum OnConflict {
-    /// The file's value replaces it.
+    /// Replace the existing value.
     Overwrite,
-    /// It stays. Slower.
+    /// Keep the existing value (slower).
     Skip,
 }
 
@@ -136,7 +137,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
         let from = progress.as_ref().and_then(Progress::from);
         let meter = Meter::new(bytes);
         if let Some((rows, _)) = from {
-            meter.say(&format!("going on after row {rows}, where an import was interrupted"));
+            meter.say(&format!("resuming an interrupted import after row {rows}"));
         }
         let (topology, keyspace) = (client.topology().await?, global.keyspace.as_deref());
         let keys = topology.keyspace(keyspace).unwrap_or(KeyspaceId::DEFAULT).keys();
@@ -260,8 +261,9 @@ impl Import<'_> {
     fn save(&mut self) {
         let Some(progress) = &mut self.progress else { return };
         if let Err(error) = progress.save(self.end) {
-            self.meter
-                .say(&format!("the progress cannot be kept, so an interrupted import begins anew: {error}"));
+            self.meter.say(&format!(
+                "cannot save progress, so an interrupted import will restart from the beginning: {error}"
+            ));
             self.progress = None;
         }
     }
@@ -272,7 +274,7 @@ impl Import<'_> {
         let rows = self.end.rows;
         let rest = match (rows, &self.progress) {
             (0, _) => String::new(),
-            (_, Some(_)) => format!("\ntrandb: stored up to row {rows}; the same command goes on after it"),
+            (_, Some(_)) => format!("\ntrandb: stored up to row {rows}; repeat the command to resume"),
             (_, None) => format!("\ntrandb: stored up to row {rows}"),
         };
         Failure::new(exit, format!("{why}{rest}"))

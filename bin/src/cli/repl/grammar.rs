@@ -18,15 +18,15 @@ struct Line {
 pub(crate) enum LineCommand {
     #[command(flatten)]
     Online(Online),
-    /// Open a transaction: `begin snapshot`, `begin read only`; serializable unless told otherwise.
+    /// Begin a transaction: `begin snapshot`, `begin read only`; serializable by default.
     Begin {
         /// `read_committed`, `snapshot` or `serializable`; `read only`.
         #[arg(trailing_var_arg = true)]
         words: Vec<String>,
     },
-    /// Do all that the transaction has written; prints when.
+    /// Commit the transaction and print its commit timestamp.
     Commit,
-    /// End the transaction without effect.
+    /// Roll back the transaction.
     #[command(alias = "rollback")]
     Abort,
     /// Lock a key until the transaction ends.
@@ -36,27 +36,28 @@ pub(crate) enum LineCommand {
     },
     #[command(flatten)]
     Nodes(NodeCommand),
-    /// Choose how results are printed.
+    /// Set the output format.
     Output {
-        /// How.
+        /// The format.
         #[arg(value_enum, ignore_case = true)]
         format: Format,
     },
     /// List the commands, or explain one: `help scan`.
     #[command(alias = "?")]
     Help {
-        /// Which.
+        /// The command to explain.
         words: Vec<String>,
     },
-    /// Clear the screen; so does ctrl-l.
+    /// Clear the screen (also ctrl-l).
     Clear,
-    /// Leave; so does ctrl-d.
+    /// Exit (also ctrl-d).
     #[command(aliases = ["quit", "\\q"])]
     Exit,
 }
 
 /// The list of commands, under nothing and above nothing.
-const HELP: &str = "{subcommands}\n\nA value is all that follows its key, as it stands, unless it is in quotes. `help put` explains `put`.";
+const HELP: &str =
+    "{subcommands}\n\nAn unquoted value is the rest of the line after its key. `help put` explains `put`.";
 
 /// Reads lines. Made once, since it takes a while.
 pub(crate) struct Grammar {
@@ -285,7 +286,7 @@ mod tests {
         assert!(!help.contains("Usage") && !help.contains("subcommand") && !help.contains("kill"), "{help}");
         assert!(Grammar::new(true).help(&[]).to_string().contains("kill"));
         let help = Grammar::new(false).help(&["CLUSTER".to_owned(), "nodes".to_owned()]).to_string();
-        assert!(help.contains("Every node"), "{help}");
+        assert!(help.contains("List nodes"), "{help}");
         let error = parse("set a b").err().expect("no such command");
         assert!(error.contains("`put KEY VALUE`") && !error.contains("Usage"), "{error}");
         let error = parse("multi").err().expect("no such command");

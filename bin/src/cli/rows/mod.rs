@@ -37,7 +37,7 @@ const ROW_BYTES_MAX: u64 = 6 * VALUE_BYTES_MAX as u64 + (64 << 10);
 pub(crate) enum RowFormat {
     /// Comma-separated values (RFC 4180).
     Csv,
-    /// JSON lines: an object on each line.
+    /// JSON lines: one object per line.
     #[value(alias = "jsonl", alias = "ndjson")]
     Json,
 }
@@ -51,8 +51,10 @@ impl RowFormat {
             (None, "csv" | "tsv") => Ok(Self::Csv),
             (None, "json" | "jsonl" | "ndjson") => Ok(Self::Json),
             (None, _) => {
-                let message =
-                    format!("{}: the name does not tell the format: --format csv or json", path.display());
+                let message = format!(
+                    "{}: cannot infer the format from the file name: use --format csv or json",
+                    path.display()
+                );
                 Err(Failure::new(USAGE, message))
             }
         }
