@@ -143,8 +143,8 @@ fn copy_reads_line_ends_quotes_and_escapes_as_postgresql_does() {
 #[test]
 fn global_options_without_effect_are_named_in_a_warning() {
     let cluster = Cluster::start(1, &[]);
-    let addr = &cluster.nodes[0].ports.native;
-    let (code, _, said) = trandb(addr, &["sql", "-c", "SELECT 1", "--keyspace", "default"]);
+    let (addr, pg) = (&cluster.nodes[0].ports.native, &cluster.nodes[0].ports.postgres);
+    let (code, _, said) = trandb(addr, &["sql", "--pg", pg, "-c", "SELECT 1", "--keyspace", "default"]);
     assert!(code == 0 && said.contains("--keyspace does not apply"), "{said}");
     let (code, _, said) = trandb(addr, &["export", "-o", "csv"]);
     assert!(code == 0 && said.contains("--format csv"), "{said}");
