@@ -11,8 +11,8 @@
 //! ```
 //!
 //! So a replica whose digest differs is found within two ticks and what the answers take, and one whose memory was damaged
-//! within two walks. A walk takes a tick for up to 16,384 keys or 8 MiB, and longer for larger partitions: for a million keys
-//! over 16 partitions four ticks. A partition that nobody writes to is asked about more rarely.
+//! within two walks. A walk takes a tick for up to 4,096 keys or 2 MiB, and longer for larger partitions: for a million keys
+//! over 16 partitions 16 ticks. A partition that nobody writes to is asked about more rarely.
 //!
 //! A replica is suspect only where another one is right, so that no mistake of these checks stops a partition. Damage
 //! without that is alarmed all the same.

@@ -112,7 +112,10 @@ fn the_page_asks_who_is_there() {
     browser.wait("document.querySelector('#sign-in').open");
     browser.fill("#user", "ada");
     for (password, expected) in [
-        ("wrong horse", "document.querySelector('#refused').textContent.includes('another password')"),
+        (
+            "wrong horse",
+            "document.querySelector('#refused').textContent.includes('invalid user name or password')",
+        ),
         ("correct horse", "!document.querySelector('#sign-in').open"),
     ] {
         browser.fill("#password", password);
