@@ -302,7 +302,7 @@ impl Replicas {
         self.context.local.store(Arc::new(local));
         self.context.hub.unregister(&id.to_string());
         actor.stop_and_wait(None, Some(Duration::from_secs(5))).await.ok();
-        // This fails the requests that wait in the replica, whoever still refers to it.
+        // This fails the requests that wait in the replica, even while other tasks hold a reference to it.
         replica.publish(None);
         replica.set_core(None);
         replica.journal.drop_group().await?;
