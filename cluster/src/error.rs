@@ -80,19 +80,19 @@ impl ErrorCode {
             Row { name, http, resp, exit, retryable, title }
         }
         match self {
-            Self::Invalid => row("invalid", 400, "ERR", 2, false, "The request is not valid"),
-            Self::TooLarge => row("too_large", 413, "ERR", 2, false, "Over a size limit"),
-            Self::NotFound => row("not_found", 404, "ERR", 1, false, "No such thing"),
-            Self::ConditionFailed => {
-                row("condition_failed", 412, "CONDITION", 1, false, "The condition did not hold")
+            Self::Invalid => row("invalid", 400, "ERR", 2, false, "Invalid request"),
+            Self::TooLarge => row("too_large", 413, "ERR", 2, false, "Size limit exceeded"),
+            Self::NotFound => row("not_found", 404, "ERR", 1, false, "Not found"),
+            Self::ConditionFailed => row("condition_failed", 412, "CONDITION", 1, false, "Condition failed"),
+            Self::Conflict => row("conflict", 409, "CONFLICT", 75, false, "Transaction conflict"),
+            Self::Unavailable => row("unavailable", 503, "TRYAGAIN", 69, true, "Service unavailable"),
+            Self::Unknown => row("unknown", 504, "UNKNOWN", 75, false, "Outcome unknown"),
+            Self::Overloaded => row("overloaded", 429, "BUSY", 75, true, "Overloaded"),
+            Self::Denied => row("denied", 403, "NOPERM", 77, false, "Permission denied"),
+            Self::Internal => row("internal", 500, "ERR", 1, false, "Internal error"),
+            Self::Unauthenticated => {
+                row("unauthenticated", 401, "NOAUTH", 77, false, "Authentication required")
             }
-            Self::Conflict => row("conflict", 409, "CONFLICT", 75, false, "The transaction lost a conflict"),
-            Self::Unavailable => row("unavailable", 503, "TRYAGAIN", 69, true, "Not available now"),
-            Self::Unknown => row("unknown", 504, "UNKNOWN", 75, false, "The outcome is unknown"),
-            Self::Overloaded => row("overloaded", 429, "BUSY", 75, true, "Too much at once"),
-            Self::Denied => row("denied", 403, "NOPERM", 77, false, "Not allowed"),
-            Self::Internal => row("internal", 500, "ERR", 1, false, "A fault in the database"),
-            Self::Unauthenticated => row("unauthenticated", 401, "NOAUTH", 77, false, "Not signed in"),
         }
     }
 }
