@@ -38,7 +38,7 @@ fn the_page_shows_the_cluster_and_writes_keys() {
     browser.fill("#value", "ours");
     browser.run("document.querySelector('#save').click()");
     browser
-        .wait("document.querySelector('#said').textContent.startsWith('Not done: somebody has changed it')");
+        .wait("document.querySelector('#said').textContent.startsWith('Not applied: the key was modified')");
     assert_eq!(client.get(KEY).expect("is read").expect("is there").value, &b"theirs"[..]);
 
     browser.run("document.querySelector('#new').click()");
@@ -54,7 +54,7 @@ fn the_page_shows_the_cluster_and_writes_keys() {
     browser.wait(held);
 
     browser.run("document.querySelector('#transfers').click()");
-    browser.wait("document.querySelector('#accounts').innerText.split(/\\s+/).join(' ') === 'Alice 80 Bob 120 Together 200'");
+    browser.wait("document.querySelector('#accounts').innerText.split(/\\s+/).join(' ') === 'Alice 80 Bob 120 Total 200'");
 
     cluster.nodes[2].kill9();
     browser.wait("document.querySelectorAll('#nodes tbody tr.up').length === 2");

@@ -55,7 +55,7 @@ async function askOnce(method, path, body) {
     response = await fetch(path, options);
     text = await response.text();
   } catch {
-    throw new Refusal('unreachable', 'the node does not answer', true);
+    throw new Refusal('unreachable', 'the node is not responding', true);
   }
   if (response.status === 401 && path !== SESSION) {
     await signIn();

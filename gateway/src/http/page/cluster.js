@@ -77,12 +77,12 @@ function showHealth({ ready, reasons, details }) {
 function showLost(refusal) {
   const health = find('health');
   health.className = 'bad';
-  tell(health, 'No answer');
+  tell(health, 'Unreachable');
   const others = (cluster.view?.nodes ?? []).filter((node) => node.http && node.id !== cluster.view.answered_by && node.state === 'up');
   const links = others.flatMap((node) => [' ', make('a', { href: `http://${node.http}/` }, `n${node.id}`)]);
   const lost = find('lost');
   // Said again only when it changes: it is read out.
-  const text = `This node has stopped answering: ${refusal.message}.${links.length ? ' The others have this page, too:' : ''}`;
+  const text = `Cannot load the cluster status: ${refusal.message}.${links.length ? ' The console is also available on:' : ''}`;
   if (!lost.hidden && lost.textContent.startsWith(text)) return;
   lost.replaceChildren(text, ...links);
   lost.className = 'notice';

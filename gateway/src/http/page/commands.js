@@ -10,7 +10,7 @@ function commands({ nodes, answered_by: me }) {
       `curl '${http}/keys?prefix=he&limit=10'`,
       `curl -X DELETE ${http}/keys/hello`,
     ]],
-    ['Several keys, all or none', [
+    ['Write several keys atomically', [
       `curl ${http}/batch --data '{"ops": [{"op": "put", "key": "a", "value": "1"}, {"op": "put", "key": "b", "value": "2"}]}'`,
     ]],
     ['From a terminal', [

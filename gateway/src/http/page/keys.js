@@ -87,13 +87,13 @@ async function open(key, message = '') {
     const { results: [found] } = await batch({ op: 'get', key, keyspace: from });
     if (from !== keyspace()) return;
     if (found.value === null) {
-      say('It was deleted meanwhile.', true);
+      say('The key no longer exists.', true);
       return list();
     }
     show(key, found);
     say(message);
   } catch (refusal) {
-    say(`Not read: ${refusal.message}`, true);
+    say(`Read failed: ${refusal.message}`, true);
   }
 }
 
@@ -105,7 +105,7 @@ function show(key, { value, value_base64: base64, version, expires_ms: expires }
   const size = value === undefined ? Math.floor((base64.length * 3) / 4) - (base64.match(/=*$/)[0].length) : new TextEncoder().encode(text).length;
   const isFaithful = value !== undefined && typed() === text;
   field.readOnly = !isFaithful;
-  const why = value === undefined ? 'no text' : text.length > VALUE_CHARS_MAX ? 'too large for this page' : 'mixed line ends';
+  const why = value === undefined ? 'not text' : text.length > VALUE_CHARS_MAX ? 'too large for this page' : 'mixed line endings';
   if (value === undefined) field.value = base64.slice(0, 4096);
   // A version is a time: its high bits are milliseconds.
   const written = new Date(Number(BigInt(version) >> 18n)).toLocaleString();
@@ -146,10 +146,10 @@ async function change(op, done) {
     await list();
   } catch (refusal) {
     const words = {
-      condition_failed: keys.open ? 'Not done: somebody has changed it since you opened it. Open it again to see how.' : 'Not saved: there is such a key already.',
-      unknown: `Nobody knows whether it was done: ${refusal.message}`,
+      condition_failed: keys.open ? 'Not applied: the key was modified after you opened it. Reopen it to see the current value.' : 'Not saved: the key already exists.',
+      unknown: `Outcome unknown: ${refusal.message}`,
     };
-    say(words[refusal.code] ?? `Not done: ${refusal.message}`, true);
+    say(words[refusal.code] ?? `Not applied: ${refusal.message}`, true);
   }
 }
 

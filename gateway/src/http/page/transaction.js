@@ -16,7 +16,7 @@ async function step(who, method, where, body) {
   };
   try {
     const answer = await ask(method, where, body);
-    note(answer.id ?? answer.outcome ?? (typeof answer === 'string' && answer ? answer : 'done'), false);
+    note(answer.id ?? answer.outcome ?? (typeof answer === 'string' && answer ? answer : 'OK'), false);
     return answer;
   } catch (refusal) {
     note(`${refusal.code}: ${refusal.message}`, true);
@@ -39,13 +39,13 @@ async function transfer(who, amount) {
       if (refusal.code !== 'conflict') throw refusal;
     }
   }
-  throw new Refusal('conflict', `lost ${RUNS_MAX} times`, true);
+  throw new Refusal('conflict', `aborted by a conflict ${RUNS_MAX} times`, true);
 }
 
 async function showAccounts() {
   const { results } = await batch(...ACCOUNTS.map((key) => ({ op: 'get', key })));
   const balances = results.map((found) => found.value ?? '100');
-  const shown = [['Alice', balances[0]], ['Bob', balances[1]], ['Together', String(Number(balances[0]) + Number(balances[1]))]];
+  const shown = [['Alice', balances[0]], ['Bob', balances[1]], ['Total', String(Number(balances[0]) + Number(balances[1]))]];
   find('accounts').replaceChildren(...shown.map(([name, value]) => make('div', {}, make('dt', {}, name), make('dd', {}, value))));
   return results.map((found) => found.value !== null);
 }
