@@ -157,7 +157,7 @@ async fn introduce(
     let Cluster { nodes, folder, .. } = &nodes.cluster;
     let nodes = if *nodes == 1 { "one node".to_owned() } else { format!("{nodes} nodes") };
     eprintln!("trandb: {nodes} ready in {:.1} s", start.elapsed().as_secs_f64());
-    let whose = if goes_on { "as an earlier start left them" } else { "where the next start finds them" };
+    let whose = if goes_on { "reused from an earlier start" } else { "kept for the next start" };
     eprintln!("trandb: data and logs in {}, {whose}", folder.display());
     if let (Some(directory), Some(user), Some(password)) =
         (&global.tls_dir, &global.login, &global.password_file)

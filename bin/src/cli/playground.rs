@@ -83,7 +83,11 @@ impl Playground {
     pub(crate) fn notice(&mut self) {
         for (at, node) in self.nodes.0.iter_mut().enumerate() {
             if let Some(status) = node.ended() {
-                eprintln!("trandb: node {} has ended ({status}); `start {}` starts it again", at + 1, at + 1);
+                eprintln!(
+                    "trandb: node {} has exited ({status}); `start {}` starts it again",
+                    at + 1,
+                    at + 1
+                );
             }
         }
     }
@@ -130,7 +134,7 @@ impl Playground {
         if self.nodes.0[at].exited {
             return Err(Failure::new(
                 USAGE,
-                format!("node {node} is dead already: `start {node}` starts it again"),
+                format!("node {node} is already down: `start {node}` starts it again"),
             ));
         }
         // Without a majority there is nothing to compare with.
@@ -146,20 +150,20 @@ impl Playground {
         if !self.has_majority() {
             writeln!(
                 out,
-                "node {node} is dead, and {} of {} are left: no majority.",
+                "node {node} was killed, and {} of {} are left: no majority.",
                 self.running(),
                 self.nodes.0.len()
             )?;
-            writeln!(out, "So requests are refused rather than answered wrongly, until `start {node}`.")?;
+            writeln!(out, "To preserve consistency, requests are rejected until `start {node}`.")?;
             return Ok(());
         }
         match before {
             Some(before) => {
-                writeln!(out, "node {node} is dead, without warning. It led {} partitions …", before.led)?;
+                writeln!(out, "node {node} was killed. It led {} partitions …", before.led)?;
                 out.flush()?;
                 takeover::watch(&self.client, before, killed, out).await?;
             }
-            None => writeln!(out, "node {node} is dead, without warning; the others take over")?,
+            None => writeln!(out, "node {node} was killed; the others take over")?,
         }
         writeln!(out, "`start {node}` starts it again.")?;
         Ok(())
@@ -175,13 +179,16 @@ impl Playground {
         let started = Instant::now();
         self.nodes.0[at] = self.cluster.start_node(at as u16)?;
         if !self.has_majority() {
-            writeln!(out, "node {node} runs again; requests are served once more than half of the nodes do")?;
+            writeln!(
+                out,
+                "node {node} is running again; requests are served once a majority of the nodes is up"
+            )?;
             return Ok(());
         }
         all_ready(std::slice::from_mut(&mut self.nodes.0[at])).await?;
         writeln!(
             out,
-            "node {node} is back after {:.1} s, with all that was written meanwhile",
+            "node {node} is back after {:.1} s and has caught up on all writes",
             started.elapsed().as_secs_f64()
         )?;
         Ok(())

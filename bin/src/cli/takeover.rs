@@ -71,12 +71,12 @@ pub(super) async fn watch(
     };
     let written = tokio::time::timeout(TAKEOVER_MAX, join_all(probes.map(write))).await;
     let Ok(written) = written else {
-        let message = format!("not all partitions take writes {} s later", TAKEOVER_MAX.as_secs());
+        let message = format!("not all partitions accept writes after {} s", TAKEOVER_MAX.as_secs());
         return Err(Failure::new(FAILED, message));
     };
     writeln!(
         out,
-        "… and {:.1} s later the others have taken over: every partition takes writes.",
+        "… and {:.1} s later the others have taken over: every partition accepts writes.",
         killed.elapsed().as_secs_f64()
     )?;
     let _ = join_all(written.iter().map(|key| client.delete(key))).await;
@@ -84,7 +84,7 @@ pub(super) async fn watch(
     let after = self::keys(client).await?.unwrap_or_default();
     let lost = keys.iter().filter(|(key, version)| after.get(*key) != Some(version)).count();
     match lost {
-        0 => writeln!(out, "All {} keys are there, unchanged.", keys.len())?,
+        0 => writeln!(out, "All {} keys are present and unchanged.", keys.len())?,
         _ => {
             writeln!(out, "{lost} of {} keys are missing or changed: did another client write?", keys.len())?
         }

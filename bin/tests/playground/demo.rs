@@ -24,9 +24,9 @@ fn a_node_is_killed_and_nothing_is_lost() {
     terminal.wait_for("runs");
     terminal.wait_for_prompt();
     terminal.press("kill 2\r");
-    terminal.wait_for("node 2 is dead, without warning");
+    terminal.wait_for("node 2 was killed");
     terminal.wait_for("the others have taken over");
-    terminal.wait_for("All 511 keys are there, unchanged");
+    terminal.wait_for("All 511 keys are present and unchanged");
     terminal.wait_for_prompt();
     terminal.press("kill 3\r");
     terminal.wait_for("no majority");

@@ -19,7 +19,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
     let addr = format!("127.0.0.1:{base},127.0.0.1:{}", base + 20);
     let mut terminal = Terminal::run(&mut local(home.path(), base));
     terminal.wait_for("3 nodes ready");
-    terminal.wait_for(&format!("trandb/local-{base}, where the next start finds them"));
+    terminal.wait_for(&format!("trandb/local-{base}, kept for the next start"));
     assert_eq!(trandb(&addr, &["put", "a", "1"]).0, 0);
 
     // Beside it, nothing is started or touched.
@@ -35,7 +35,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
     assert!(error.contains("is in use by process "), "{error}");
 
     terminal.press("kill 2\n");
-    terminal.wait_for("node 2 is dead");
+    terminal.wait_for("node 2 was killed");
     assert_eq!(trandb(&addr, &["put", "b", "2"]).0, 0);
     terminal.press("nodes\n");
     terminal.wait_for("dead");
@@ -47,7 +47,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
     assert_eq!(terminal.wait(), Some(0));
 
     let mut terminal = Terminal::run(&mut local(home.path(), base));
-    terminal.wait_for("as an earlier start left them");
+    terminal.wait_for("reused from an earlier start");
     assert_eq!(trandb(&addr, &["get", "b"]).1, b"2");
     terminal.signal(Signal::TERM);
     assert_eq!(terminal.wait(), Some(0));

@@ -51,7 +51,7 @@ pub(crate) fn run(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
         tokio::select! {
             biased;
             playground = begin(cluster, global) => playground,
-            _ = tokio::signal::ctrl_c() => Err(Failure::new(INTERRUPTED, "the demo was stopped before it began")),
+            _ = tokio::signal::ctrl_c() => Err(Failure::new(INTERRUPTED, "the demo was interrupted during startup")),
         }
     })?;
     let client = playground.client.clone();
@@ -86,12 +86,12 @@ async fn begin(cluster: Cluster, global: &Global) -> Result<Playground, Failure>
 fn invite(playground: &Playground, addresses: &str) {
     eprintln!(
         "
-They are one database: what is written is on the disks of two nodes before it counts. Try:
+The nodes form one cluster: a write is committed once it is durable on two of them. Try:
 
   get planet/mars          read a value; tab completes commands and keys
-  scan --prefix planet/    read many, in order
+  scan --prefix planet/    read a range of keys, in order
   put planet/pluto {{\"day\": \"153 h\"}}
-  nodes                    see who leads what
+  nodes                    show the nodes and the partitions they lead
   kill 2                   crash a node and watch the others take over
   start 2                  start it again
 
@@ -126,7 +126,7 @@ impl Drop for Folder {
         if let Err(error) = std::fs::remove_dir_all(self.path()) {
             // The terminal may be gone: then there is nobody to tell.
             use std::io::Write;
-            let _ = writeln!(std::io::stderr(), "trandb: {} is left: {error}", self.path().display());
+            let _ = writeln!(std::io::stderr(), "trandb: cannot remove {}: {error}", self.path().display());
         }
     }
 }
