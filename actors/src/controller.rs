@@ -184,7 +184,7 @@ impl Controller {
         let (context, me) = (self.context.clone(), self.me.clone());
         tokio::spawn(async move {
             match propose(&context, command).await {
-                Ok(_) => tracing::info!("the partition map follows the members"),
+                Ok(_) => tracing::info!("partition map updated for the current members"),
                 Err(why) => tracing::debug!(why, "placement was not changed"),
             }
             let _ = me.cast(ControllerMessage::Placed);
@@ -200,7 +200,7 @@ impl Controller {
         let (database, me) = (Database::new(self.context.clone()), self.me.clone());
         tokio::spawn(async move {
             match database.empty_keyspace(keyspace).await {
-                Ok(()) => tracing::info!(%keyspace, "nothing is left of a dropped keyspace"),
+                Ok(()) => tracing::info!(%keyspace, "dropped keyspace fully deleted"),
                 Err(error) => tracing::debug!(%keyspace, %error, "a dropped keyspace is not empty yet"),
             }
             let _ = me.cast(ControllerMessage::Emptied);

@@ -230,7 +230,7 @@ impl OracleState {
                 self.work();
             }
             Err(error) => {
-                tracing::debug!(error, "the system leader gave no timestamps");
+                tracing::debug!(error, "the system group's leader issued no timestamps");
                 for waiter in asked.into_iter().rev() {
                     self.waiting.push_front(waiter);
                 }

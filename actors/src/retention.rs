@@ -65,7 +65,7 @@ pub(crate) async fn keep_log_short(
             if from.elapsed() >= WARN_AFTER {
                 *from = Instant::now();
                 tracing::warn!(partition = %group, upto, segments = behind,
-                    "the group's entries cannot be purged and keep old log segments alive");
+                    "the group's entries cannot be purged, so old log segments are retained");
             }
             unpin(&context, &system, group, upto).await;
         }

@@ -140,7 +140,7 @@ impl RouterState {
 
     fn moved(&mut self, node: NodeId, to: String) {
         if self.whereabouts.moves(&self.context.system_to_reach(), node, to.clone()) {
-            tracing::info!(%node, peer = to, "a member has moved");
+            tracing::info!(%node, peer = to, "a member's address has changed");
             self.map_changed();
         }
     }

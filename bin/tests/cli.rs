@@ -65,8 +65,8 @@ fn a_wrong_command_line_exits_2() {
 #[test]
 fn words_of_habit_and_settings_without_effect_are_refused_with_the_right_ones() {
     for (line, wanted) in [
-        ("set a b", "here it is `put KEY VALUE`"),
-        ("ls", "here it is `scan --prefix TEXT`"),
+        ("set a b", "the equivalent command is `put KEY VALUE`"),
+        ("ls", "the equivalent command is `scan --prefix TEXT`"),
         ("get a --addr http://127.0.0.1:7402", "not a URL"),
         ("get a --addr localhost:http", "from 1 to 65535"),
         ("local --nodes 3 --fresh=no", "unexpected value"),

@@ -375,7 +375,7 @@ impl Driver {
                 let Some(pending) = self.pending.remove(&id) else {
                     return Err(ConnectionError::Garbled {
                         addr: self.connection.addr().to_owned(),
-                        reason: format!("an answer to request {id}, which is not in flight"),
+                        reason: format!("received a response to request {id}, which is not in flight"),
                     });
                 };
                 let _ = pending.reply.send(Ok(Answer { result, forwarded }));
@@ -395,7 +395,7 @@ impl Driver {
             ServerFrame::Welcome(_) => {
                 return Err(ConnectionError::Garbled {
                     addr: self.connection.addr().to_owned(),
-                    reason: "a second welcome".to_owned(),
+                    reason: "unexpected second welcome message".to_owned(),
                 });
             }
         }

@@ -301,7 +301,7 @@ impl Connection {
     pub fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {
         while !self.outbox.is_empty() {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.outbox)) {
-                Ok(0) => return Poll::Ready(Err(broken(&self.addr, "the stream takes no more bytes"))),
+                Ok(0) => return Poll::Ready(Err(broken(&self.addr, "the stream accepts no more bytes"))),
                 Ok(count) => {
                     self.outbox.advance(count);
                     self.written_bytes += count as u64;

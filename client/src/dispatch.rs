@@ -241,7 +241,9 @@ impl Dispatch {
                 match is_read(&task.request) {
                     true => Failure { error: Error::unavailable(error.to_string()), again: true },
                     false => Failure {
-                        error: Error::unknown(format!("sent, then no answer: {error}")),
+                        error: Error::unknown(format!(
+                            "the request was sent, but no response arrived: {error}"
+                        )),
                         again: false,
                     },
                 }
@@ -260,7 +262,7 @@ impl Dispatch {
                 if silent {
                     self.failed(node);
                 }
-                let message = format!("no answer from {} in time", node.addr());
+                let message = format!("no response from {} in time", node.addr());
                 match is_read(&task.request) {
                     true => Failure { error: Error::unavailable(message), again: true },
                     false => Failure { error: Error::unknown(message), again: false },

@@ -42,7 +42,7 @@ impl Membership {
     ) -> Result<(), Error> {
         let asked = Instant::now();
         let Ok(mut last_round) = timeout_at(deadline, self.last_round.lock()).await else {
-            return Err(Error::unavailable("no node answered before the deadline"));
+            return Err(Error::unavailable("no node responded before the deadline"));
         };
         if self.cluster().is_some() {
             return Ok(());

@@ -162,7 +162,7 @@ pub(crate) fn keyspace_dropped() -> Error {
 
 /// What a request that was not answered in time is told: a write may have been done.
 pub(crate) fn overdue(is_write: bool) -> Error {
-    let message = "no answer within the deadline";
+    let message = "no response within the deadline";
     if is_write { Error::unknown(message) } else { Error::unavailable(message) }
 }
 

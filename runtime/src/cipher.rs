@@ -50,7 +50,7 @@ pub enum CipherError {
     KeyWrong(PathBuf),
     /// There is plain data.
     #[error(
-        "{} was begun without encryption, and would go on to hold plain data: start with an empty directory, which the other nodes fill",
+        "{} was created without encryption and would still hold plaintext data: start with an empty directory, which is rebuilt from the other nodes",
         .0.display()
     )]
     Plain(PathBuf),
@@ -222,7 +222,7 @@ impl Cipher {
     /// # Errors
     /// What is wrong with it.
     pub fn open(&self, about: &[u8], sealed: &[u8]) -> Result<Vec<u8>, String> {
-        let damaged = || "what was encrypted is damaged, or belongs elsewhere".to_owned();
+        let damaged = || "encrypted data is corrupt or misplaced".to_owned();
         let (head, rest) = sealed.split_first_chunk::<HEAD_BYTES>().ok_or_else(damaged)?;
         let number = head[0];
         let salt: Salt = head[1..17].try_into().expect("16 bytes");
@@ -315,7 +315,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let words = |result: Result<Option<Arc<Cipher>>, String>| result.err().expect("refused");
         assert!(open(folder.path(), "", "", true).expect("plain").is_none());
-        assert!(words(open(folder.path(), KEY, "", false)).contains("begun without encryption"));
+        assert!(words(open(folder.path(), KEY, "", false)).contains("created without encryption"));
         open(folder.path(), KEY, "", true).expect("new");
         assert!(words(open(folder.path(), "", "", false)).contains("storage.key_file must name"));
         assert!(words(open(folder.path(), OTHER, "", false)).contains("another key"));

@@ -26,7 +26,7 @@ const WAIT: Duration = Duration::from_secs(5);
 /// A sentence with the address and the reason.
 pub(crate) async fn fetch(address: &str) -> Result<Vec<u8>, String> {
     let fetched = timeout(WAIT, get(address)).await;
-    let fetched = fetched.unwrap_or_else(|_| Err(format!("no answer within {} s", WAIT.as_secs())));
+    let fetched = fetched.unwrap_or_else(|_| Err(format!("no response within {} s", WAIT.as_secs())));
     fetched.map_err(|why| format!("{address}: {why}"))
 }
 
@@ -36,8 +36,8 @@ fn is_this_machine(host: &str) -> bool {
 }
 
 async fn get(address: &str) -> Result<Vec<u8>, String> {
-    let uri: Uri = address.parse().map_err(|error| format!("this is no address: {error}"))?;
-    let host = uri.host().ok_or("this address names no host")?;
+    let uri: Uri = address.parse().map_err(|error| format!("invalid address: {error}"))?;
+    let host = uri.host().ok_or("the address has no host")?;
     let is_encrypted = match uri.scheme_str() {
         Some("https") => true,
         Some("http") if is_this_machine(host) => false,
@@ -64,7 +64,7 @@ async fn get(address: &str) -> Result<Vec<u8>, String> {
     let exchange = async {
         let answer = sender.send_request(request).await.map_err(|error| explained(&error))?;
         if !answer.status().is_success() {
-            return Err(format!("the server answers {}", answer.status()));
+            return Err(format!("the server returned {}", answer.status()));
         }
         let body = Limited::new(answer.into_body(), BYTES_MAX).collect().await;
         body.map(|body| body.to_bytes().to_vec()).map_err(|error| error.to_string())

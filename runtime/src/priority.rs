@@ -13,7 +13,7 @@ pub(crate) fn can_wait() {
     // Linux takes "this process" to mean the calling thread.
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::setpriority_process(None, NICE) {
-        tracing::debug!(%error, "a thread's priority was not lowered");
+        tracing::debug!(%error, "cannot lower a thread's priority");
     }
 }
 

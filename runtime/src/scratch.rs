@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 #[derive(Debug, thiserror::Error)]
 pub enum ScratchError {
     /// All files together are as large as they may be.
-    #[error("statements have {0} bytes on disk, as many as they may")]
+    #[error("temporary files have reached their limit of {0} bytes")]
     Full(u64),
     /// The disk needs its room for other things.
     #[error("less than {0} bytes would be free on disk")]
@@ -121,7 +121,7 @@ impl ScratchFile {
     }
 
     async fn ask<T>(&self, job: Job, answer: oneshot::Receiver<io::Result<T>>) -> Result<T, ScratchError> {
-        let gone = || io::Error::other("the thread of a file for a statement has gone");
+        let gone = || io::Error::other("the thread of a temporary file has exited");
         self.jobs.send(job).map_err(|_| gone())?;
         Ok(answer.await.map_err(|_| gone())??)
     }

@@ -158,7 +158,7 @@ async fn open(
         Some(_) => {
             let protocol = turn_away_with(&mut stream, &first, NO_TLS).await;
             let name = protocol.map_or("something else", |protocol| protocol.name());
-            Err(io::Error::new(io::ErrorKind::InvalidData, format!("TLS was due, the client speaks {name}")))
+            Err(io::Error::new(io::ErrorKind::InvalidData, format!("expected TLS, the client speaks {name}")))
         }
         None => Err(io::ErrorKind::UnexpectedEof.into()),
     }

@@ -233,7 +233,7 @@ pub(crate) async fn watch_memory(context: Arc<NodeContext>, meter: Arc<dyn Meter
         gauge!("trandb_memory_full").set(f64::from(u8::from(full)));
         let usage = context.memory.described();
         if full {
-            tracing::warn!(usage, "memory is used up: no values are put until there is room");
+            tracing::warn!(usage, "memory is exhausted: puts are rejected until memory is freed");
             // Garbage goes only with checkpoints.
             let local = context.local.load();
             for actor in local.values().filter_map(|replica| replica.actor()) {
@@ -241,7 +241,7 @@ pub(crate) async fn watch_memory(context: Arc<NodeContext>, meter: Arc<dyn Meter
                 let _ = actor.cast(PartitionMessage::Local(LocalPartition::Collect));
             }
         } else {
-            tracing::info!(usage, "there is memory again: values are put");
+            tracing::info!(usage, "memory is available again: puts are accepted");
         }
         context.tell_router(RouterMessage::Publish);
     }

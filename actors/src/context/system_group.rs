@@ -73,12 +73,12 @@ pub(crate) async fn propose_anywhere(
     if leader == context.node {
         return tokio::time::timeout(deadline, propose_here(context, command))
             .await
-            .map_err(|_| "the system group did not answer in time".to_owned())?;
+            .map_err(|_| "timed out waiting for the system group".to_owned())?;
     }
     let make = |reply| ControlMessage::Control(ControlCall::Propose(command), reply);
     match context.hub.call(leader, "control", deadline, 1024, make).await {
         Ok(Ok(ControlAnswer::Applied(applied))) => Ok(applied),
-        Ok(Ok(_)) => Err("an unexpected answer".into()),
+        Ok(Ok(_)) => Err("unexpected response".into()),
         Ok(Err(refusal)) => Err(refusal),
         Err(error) => Err(format!("{leader}: {error}")),
     }

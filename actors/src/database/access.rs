@@ -382,7 +382,7 @@ impl Database {
                 Ok(epoch.0)
             }
             SystemApplied::Refused(why) => Err(Error::invalid(why)),
-            other => Err(Error::internal(format!("the system group answered {other:?}"))),
+            other => Err(Error::internal(format!("unexpected response from the system group: {other:?}"))),
         }
     }
 }

@@ -43,7 +43,7 @@ impl Database {
         let make = move |reply| ControlMessage::Control(ControlCall::Checkpoint { group, within_ms }, reply);
         match self.context.hub.call(node, "control", within, CALL_BYTES, make).await {
             Ok(Ok(ControlAnswer::Checkpointed(index))) => Ok(index),
-            Ok(Ok(_)) => Err("an unexpected answer".to_owned()),
+            Ok(Ok(_)) => Err("unexpected response".to_owned()),
             Ok(Err(why)) => Err(why),
             Err(error) => Err(error.to_string()),
         }

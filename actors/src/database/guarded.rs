@@ -74,7 +74,7 @@ impl Database {
         let allowed = ops.into_iter().zip(&refused).filter(|(_, refused)| refused.is_none());
         let mut replies = self.execute(allowed.map(|(op, _)| op).collect(), context).await.into_iter();
         let missing =
-            || OpReply { result: Err(Error::internal("an operation was not answered")), forwarded: false };
+            || OpReply { result: Err(Error::internal("no response to an operation")), forwarded: false };
         let mut was_noted = false;
         asked
             .iter()

@@ -87,7 +87,9 @@ impl Database {
         let id = match self.change(command, context).await? {
             SystemApplied::KeyspaceIs(id) | SystemApplied::KeyspaceDropped(id) => id,
             SystemApplied::Refused(why) => return Err(Error::invalid(why)),
-            other => return Err(Error::internal(format!("the system group answered {other:?}"))),
+            other => {
+                return Err(Error::internal(format!("unexpected response from the system group: {other:?}")));
+            }
         };
         self.until(context, |system| is_so(system, id)).await;
         self.until_heard(self.context.system().epoch, context).await;

@@ -161,8 +161,10 @@ impl Database {
         let flip = |reply| PartitionMessage::Local(LocalPartition::Flip(key, with_digest, reply));
         match actor.call(flip, Some(Duration::from_secs(5))).await {
             Ok(CallResult::Success(true)) => Ok(()),
-            Ok(CallResult::Success(false)) => Err(Error::not_found("the key has no value with a byte in it")),
-            _ => Err(Error::unavailable("the partition's actor gave no answer")),
+            Ok(CallResult::Success(false)) => {
+                Err(Error::not_found("the key has no value, or its value is empty"))
+            }
+            _ => Err(Error::unavailable("the partition's actor did not respond")),
         }
     }
 
@@ -220,7 +222,7 @@ impl Database {
                 }
             }
         }
-        let missing = || Error::internal("a partition answered fewer results than it was asked for");
+        let missing = || Error::internal("a partition returned fewer results than requested");
         replies
             .into_iter()
             .map(|reply| reply.unwrap_or_else(|| OpReply { result: Err(missing()), forwarded: false }))
@@ -370,10 +372,10 @@ impl Database {
                 "cannot decode messages exchanged with {leader} (different versions?)"
             ))),
             RpcError::Timeout | RpcError::Lost if !call.writes || is_planted(Planted::RetryUnknown) => {
-                Ok(Error::unavailable(format!("{leader}, which leads {partition}, gave no answer")))
+                Ok(Error::unavailable(format!("{leader}, which leads {partition}, did not respond")))
             }
             RpcError::Timeout | RpcError::Lost => Err(Error::unknown(format!(
-                "{leader}, which leads {partition}, gave no answer: the write may or may not have been done"
+                "{leader}, which leads {partition}, did not respond: the write may or may not have been applied"
             ))),
         }
     }

@@ -53,9 +53,11 @@ pub(crate) async fn remove(context: &NodeContext, node: NodeId, within: Duration
             tracing::info!(%node, "a member was removed");
             Ok(())
         }
-        Ok(Ok(other)) => Err(Error::internal(format!("the system group answered {other:?}"))),
+        Ok(Ok(other)) => {
+            Err(Error::internal(format!("unexpected response from the system group: {other:?}")))
+        }
         // It was checked a moment ago, so a refusal may pass as well.
         Ok(Err(why)) => Err(Error::unavailable(why)),
-        Err(_) => Err(Error::unavailable("the system group did not answer in time")),
+        Err(_) => Err(Error::unavailable("timed out waiting for the system group")),
     }
 }

@@ -32,11 +32,11 @@ impl Database {
         match self.context.hub.call(node, "control", within, REQUEST_WEIGHT, make).await {
             Ok(Ok(ControlAnswer::Sessions(sessions))) => Ok(sessions),
             Ok(other) => {
-                Err(Error::internal(format!("a request about sessions was answered with {other:?}")))
+                Err(Error::internal(format!("unexpected response to a request about sessions: {other:?}")))
             }
-            Err(error) => {
-                Err(Error::unavailable(format!("{node} did not answer about its sessions: {error}")))
-            }
+            Err(error) => Err(Error::unavailable(format!(
+                "{node} did not respond to a request about its sessions: {error}"
+            ))),
         }
     }
 }

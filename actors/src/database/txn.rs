@@ -55,11 +55,11 @@ impl Database {
                 Err(Error::internal(format!("{why} {} (different versions?)", txn.node)))
             }
             Err(RpcError::Timeout | RpcError::Lost) if writes => Err(Error::unknown(format!(
-                "{}, which coordinates {txn}, gave no answer: it may or may not have been done",
+                "{}, which coordinates {txn}, did not respond: the request may or may not have been executed",
                 txn.node
             ))),
             Err(RpcError::Timeout | RpcError::Lost) => {
-                Err(Error::unavailable(format!("{}, which coordinates {txn}, gave no answer", txn.node)))
+                Err(Error::unavailable(format!("{}, which coordinates {txn}, did not respond", txn.node)))
             }
         }
     }
@@ -127,7 +127,7 @@ impl Database {
         match called {
             Ok(CallResult::Success(answer)) => answer,
             Ok(CallResult::Timeout) => {
-                let message = format!("{txn} gave no answer within the deadline");
+                let message = format!("{txn} did not respond within the deadline");
                 Err(if rules::txn_is_write(request) {
                     Error::unknown(message)
                 } else {

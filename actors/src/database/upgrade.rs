@@ -39,7 +39,9 @@ impl Database {
         try_join_all(status.nodes.iter().map(|node| self.raise_fence(node.id, version, context))).await?;
         let epoch = match self.change(SystemCommand::Finalize { version }, context).await? {
             SystemApplied::Finalized(epoch) => epoch,
-            other => return Err(Error::internal(format!("the system group answered {other:?}"))),
+            other => {
+                return Err(Error::internal(format!("unexpected response from the system group: {other:?}")));
+            }
         };
         tracing::info!(%version, "the upgrade is finalized");
 

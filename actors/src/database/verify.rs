@@ -42,7 +42,7 @@ impl Database {
             if reply.sound {
                 reply.digest.ok_or_else(String::new)
             } else {
-                Err("it was found wrong: see its alarms".to_owned())
+                Err("the replica has diverged: see its alarms".to_owned())
             }
         }))
         .await;

@@ -131,8 +131,9 @@ impl Database {
         let mut details = self.context.alarms.texts();
         // Reads and deletes go on, and no other node would take the values.
         details.extend(self.context.no_memory().map(|why| why.message));
-        details
-            .extend(leaders.routes.full.iter().map(|node| format!("{node} has no memory for more values")));
+        details.extend(
+            leaders.routes.full.iter().map(|node| format!("{node} is out of memory and rejects puts")),
+        );
         for ((node, why), ids) in leaders.missing_replicas(&state) {
             details.push(format!("{node} {why}: a replica is missing for {}", names(&ids)));
         }

@@ -228,7 +228,7 @@ impl Beginning {
         ];
         let doors = doors.into_iter().chain(postgres).chain(probes).collect();
         tracing::info!(node = %place.me, %cluster, native = addresses.native, http = addresses.http,
-            postgres = addresses.postgres, peer = addresses.peer, "the node serves");
+            postgres = addresses.postgres, peer = addresses.peer, "the node is serving requests");
         Ok(Serving { context, database, addresses, failed, doors, closing, storage })
     }
 }

@@ -100,6 +100,7 @@ impl StartError {
 }
 
 fn reaches_to(checkpoint: Option<u64>) -> String {
-    checkpoint
-        .map_or("none is left".to_owned(), |index| format!("the one that is left reaches to index {index}"))
+    checkpoint.map_or("no checkpoint remains".to_owned(), |index| {
+        format!("the remaining checkpoint ends at index {index}")
+    })
 }

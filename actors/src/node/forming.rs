@@ -124,7 +124,7 @@ pub(super) async fn form(hub: &PeerHub, newcomer: &Newcomer, seeds: &[String], s
             }
             Waits::Uninvited(why) => {
                 if complains {
-                    tracing::warn!("this node is not let in, and keeps asking: {why}");
+                    tracing::warn!("this node was not admitted, retrying: {why}");
                 }
                 tokio::time::sleep(UNINVITED_ROUND).await;
             }

@@ -78,6 +78,6 @@ async fn transfer(context: &NodeContext, group: PartitionId, to: NodeId) -> Part
         Ok(Err(why)) => why,
         Err(error) => error.to_string(),
     };
-    tracing::warn!(partition = %group, %to, why, "leadership was not handed over");
+    tracing::warn!(partition = %group, %to, why, "leadership transfer failed");
     group
 }

@@ -72,12 +72,12 @@ pub(super) async fn admit(
     };
     match tokio::time::timeout(DEADLINE, propose(context, command)).await {
         Ok(Ok(SystemApplied::Joined(node))) => {
-            tracing::info!(%node, peer, "a node was taken in");
+            tracing::info!(%node, peer, "node admitted to the cluster");
             Answer::Joined { node, cluster, members: super::forming::peers(&context.system()) }
         }
-        Ok(Ok(other)) => Answer::Refused(format!("the system group answered {other:?}")),
+        Ok(Ok(other)) => Answer::Refused(format!("unexpected response from the system group: {other:?}")),
         Ok(Err(why)) => Answer::Refused(why),
-        Err(_) => Answer::Refused(format!("the system group did not answer within {DEADLINE:?}")),
+        Err(_) => Answer::Refused(format!("the system group did not respond within {DEADLINE:?}")),
     }
 }
 
@@ -126,15 +126,15 @@ pub(super) async fn found(context: Arc<NodeContext>, nodes: BTreeMap<NodeId, Nod
         if context.leader(PartitionId::SYSTEM) == Some(context.node) {
             match tokio::time::timeout(DEADLINE, propose(&context, command())).await {
                 Ok(Ok(SystemApplied::Founded(cluster))) => {
-                    tracing::info!(%cluster, "the cluster is founded");
+                    tracing::info!(%cluster, "cluster bootstrapped");
                     if context.config.tls.is_on() {
                         tracing::info!(
-                            "there are no users yet; `trandb user create NAME --roles admin --new-password-file FILE` makes the first one, \
-                             and from then on everybody has to sign in"
+                            "there are no users yet; `trandb user create NAME --roles admin --new-password-file \
+                             FILE` creates the first one and enables authentication"
                         );
                     }
                 }
-                Ok(Ok(other)) => tracing::warn!(?other, "founding was answered oddly"),
+                Ok(Ok(other)) => tracing::warn!(?other, "unexpected response to the bootstrap command"),
                 Ok(Err(why)) => tracing::debug!(why, "founding failed and is tried again"),
                 Err(_) => tracing::debug!("founding took too long and is tried again"),
             }
@@ -149,7 +149,7 @@ pub(super) async fn heed_reverted(context: Arc<NodeContext>) {
     if let Ok(why) = reverted.wait_for(Option::is_some).await
         && let Some(why) = &*why
     {
-        tracing::error!(peer = %why.peer, known = why.known, has = why.has, "others have seen more of this node's log than is there");
+        tracing::error!(peer = %why.peer, known = why.known, has = why.has, "this node's log is shorter than a peer has seen it (data directory restored from an older copy?)");
         context.give_up(Fatal::reverted(why));
     }
 }

@@ -209,8 +209,8 @@ async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
             // Once for a cluster: to its first node, when its directory is new.
             if identity.cluster.is_none() && context.node == NodeId(1) && context.config.tls.is_on() {
                 tracing::info!(
-                    "everybody with a certificate may do everything, until there is a first user: trandb --tls-dir {} --addr {} \
-                    user create NAME --roles admin --new-password-file FILE",
+                    "any client with a certificate has all privileges until the first user is created: \
+                     trandb --tls-dir {} --addr {} user create NAME --roles admin --new-password-file FILE",
                     context.config.tls.dir.display(),
                     addresses.native
                 );
@@ -270,7 +270,7 @@ impl RunningNode {
         if self.context.started.elapsed() > self.context.owed_lease
             && let Err(error) = self.storage.promise_no_longer(self.context.config.raft.election_max_ms)
         {
-            tracing::warn!(%error, "leases that are over will be waited for at the next start");
+            tracing::warn!(%error, "cannot record the lease duration; the next start will wait for leases that have already expired");
         }
     }
 }
@@ -293,7 +293,7 @@ async fn bind_postgres(
         Ok(listener) => Ok(Some(listener)),
         Err(error) if is_needed => Err(error),
         Err(error) => {
-            tracing::warn!(%error, "the PostgreSQL protocol is off: --pg says where it should be");
+            tracing::warn!(%error, "the PostgreSQL protocol is off: use --pg to set its listen address");
             Ok(None)
         }
     }

@@ -63,7 +63,7 @@ pub(super) async fn watch_engine(context: Arc<NodeContext>, directory: PathBuf) 
         };
         // An engine whose thread has gone has gone with the node.
         if context.engine.run(look).await.is_ok_and(|mend| mend) {
-            tracing::error!("the storage engine has failed; the node has to start again from its disk");
+            tracing::error!("the storage engine has failed; the node must restart and recover from disk");
             context.give_up(Fatal::engine());
             return;
         }

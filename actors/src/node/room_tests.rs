@@ -63,11 +63,11 @@ async fn a_full_disk_stops_writes_with_the_reason_and_nothing_else() {
     // Nobody knows of it before something is to be written. That is never answered as done or as failed.
     let meeting = execute(&node, write("meeting", 100), Duration::from_millis(1500)).await.unwrap_err();
     assert_eq!(meeting.code, ErrorCode::Unknown, "{meeting}");
-    eventually("the node says that it is full", || reasons(&node).contains("no room on the disk")).await;
+    eventually("the node says that it is full", || reasons(&node).contains("the disk is full")).await;
     for _ in 0..3 {
         let refused = put(&node, "while full").await.unwrap_err();
         assert_eq!(refused.code, ErrorCode::Unavailable);
-        assert!(refused.message.contains("no room on the disk"), "{refused}");
+        assert!(refused.message.contains("the disk is full"), "{refused}");
         assert!(is_there(&node, "before").await);
     }
 

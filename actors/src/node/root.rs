@@ -168,7 +168,7 @@ impl Actor for RootActor {
         let child = root.children.iter().find(|(_, cell)| cell.get_id() == dead).map(|(child, _)| *child);
         let result = match child {
             Some(child) => {
-                tracing::error!(actor = child.name(), why, "an actor died and is started again");
+                tracing::error!(actor = child.name(), why, "an actor failed and is being restarted");
                 root.context.gauges.restarted(child.name());
                 match root.restarts.count(child.name(), tokio::time::Instant::now()) {
                     Ok(()) => root.spawn(child, &me).await.map_err(|error| error.to_string()),
@@ -182,7 +182,7 @@ impl Actor for RootActor {
             None => Ok(()),
         };
         if let Err(why) = result {
-            tracing::error!(why, "the node cannot go on");
+            tracing::error!(why, "fatal error, the node is stopping");
             // Actors die of a log that has failed, and may do so before anybody else has noticed.
             let fatal = root.log_failed.borrow().as_ref().map_or_else(|| Fatal::actor(why), Fatal::log);
             root.context.give_up(fatal);
@@ -255,7 +255,7 @@ impl Root {
 async fn watch_log(mut log: watch::Receiver<Option<WalError>>, context: Arc<NodeContext>) {
     if let Ok(error) = log.wait_for(Option::is_some).await {
         let error = error.as_ref().expect("waited for");
-        tracing::error!(%error, "the node cannot go on without its log");
+        tracing::error!(%error, "fatal error: the write-ahead log has failed");
         context.give_up(Fatal::log(error));
     }
 }
@@ -293,7 +293,7 @@ async fn watch_peers(context: Arc<NodeContext>, replicas: ActorRef<ReplicasMessa
     loop {
         let now = up_nodes(&states.borrow_and_update());
         for lost in up.difference(&now) {
-            tracing::warn!(peer = %lost, "a peer is lost");
+            tracing::warn!(peer = %lost, "a peer is down");
             // Replicas that died have failed the node.
             let _ = replicas.cast(ReplicasMessage::PeerLost(*lost));
         }

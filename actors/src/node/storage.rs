@@ -112,7 +112,7 @@ impl Storage {
         let options = WalOptions { segment_bytes: config.storage.wal_segment_bytes, salt: random.next_u64() };
         let (mut log, mut recovered) = Wal::open(disk.clone(), wal, options)?;
         if let Some((segment, offset)) = recovered.torn_tail {
-            tracing::info!(segment, offset, "the log ended in the middle of a write, which was cut off");
+            tracing::info!(segment, offset, "truncated an incomplete write at the end of the log");
         }
         if let Keeper::Directory(directory) = &keeper
             && migrate(directory.path(), &mut log, &recovered.groups, &*engine)?

@@ -100,7 +100,7 @@ impl Lobby {
         while !self.takes_writes() {
             tokio::time::sleep(LOOK).await;
         }
-        tracing::info!(directory = %self.directory.display(), "the disk takes writes again; the node starts");
+        tracing::info!(directory = %self.directory.display(), "the disk is writable again; the node starts");
         drop(close);
         // The next start needs its port. A door that panicked has let go of it.
         let _ = door.await;

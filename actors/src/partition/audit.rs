@@ -131,7 +131,7 @@ impl Partition {
             return;
         }
         tracing::error!(partition = %self.id, %found, %kept, applied = self.state(|state| state.applied()),
-            "a replica's memory is not what was written");
+            "a replica's in-memory state is corrupt");
         self.raise_own(Fault::Damaged);
         // As a leader it asks the others at once.
         self.audit.ticks = TICKS_PER_IDLE_ROUND;
@@ -187,9 +187,9 @@ impl Partition {
             self.audit.ticks = TICKS_PER_ROUND;
         }
         for (node, fault) in wrong {
-            let text = format!("{}: the replica on {node} is wrong at index {index}: {fault}", self.id);
+            let text = format!("{}: the replica on {node} has diverged at index {index}: {fault}", self.id);
             if self.context.alarms.raise(self.id, About::Replica(node), text) {
-                tracing::error!(partition = %self.id, replica = %node, index, %fault, ?lenders, "a replica is wrong");
+                tracing::error!(partition = %self.id, replica = %node, index, %fault, ?lenders, "a replica has diverged");
                 self.context.gauges.divergence_found(self.id, node);
             }
             let call = SuspectCall { index, fault, lenders: lenders.clone() };
@@ -204,9 +204,10 @@ impl Partition {
 
     fn undecided(&mut self, index: u64, digests: &[(NodeId, trandb_cluster::digest::Digest)]) {
         self.audit.ticks = TICKS_PER_ROUND;
-        let text = format!("{}: replicas are wrong at index {index}, and none is known to be right", self.id);
+        let text =
+            format!("{}: replicas have diverged at index {index}, and none is known to be correct", self.id);
         if self.context.alarms.raise(self.id, About::All, text) {
-            tracing::error!(partition = %self.id, index, ?digests, "replicas are wrong, and none is known to be right");
+            tracing::error!(partition = %self.id, index, ?digests, "replicas have diverged, and none is known to be correct");
         }
     }
 
@@ -220,7 +221,7 @@ impl Partition {
         }
         if !self.core(|core| core.is_suspect()) {
             self.core(|core| core.set_suspect(true));
-            tracing::error!(partition = %self.id, index, %fault, ?lenders, "this replica is wrong and is rebuilt");
+            tracing::error!(partition = %self.id, index, %fault, ?lenders, "this replica has diverged and is being rebuilt");
             self.raise_own(fault);
             self.request_turn();
         }
@@ -240,7 +241,7 @@ impl Partition {
     }
 
     fn raise_own(&self, fault: Fault) {
-        let text = format!("{}: the replica on {} is wrong: {fault}", self.id, self.context.node);
+        let text = format!("{}: the replica on {} has diverged: {fault}", self.id, self.context.node);
         self.context.alarms.raise(self.id, About::Own, text);
         self.context.gauges.wrong(self.id, true);
     }
@@ -268,7 +269,7 @@ async fn tell(
     make: impl FnOnce(Reply<()>) -> PartitionMessage,
 ) {
     if let Err(error) = context.hub.call(node, &id.to_string(), TELL_MAX, 256, make).await {
-        tracing::warn!(partition = %id, replica = %node, %error, "a replica could not be told what is wrong");
+        tracing::warn!(partition = %id, replica = %node, %error, "could not notify a replica that it has diverged");
     }
 }
 

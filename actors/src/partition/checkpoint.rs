@@ -206,7 +206,7 @@ pub(crate) async fn checkpoint_now(
             return Err(format!("{id} writes no checkpoints until its node is restarted"));
         }
         if replica.is_suspect() {
-            return Err(format!("the replica of {id} is wrong and is being rebuilt"));
+            return Err(format!("the replica of {id} has diverged and is being rebuilt"));
         }
         if Instant::now() >= until {
             return Err(format!("the checkpoint of {id} was not written within {within:?}"));
@@ -228,7 +228,7 @@ async fn run(
     let _writing = replica.writing().await;
     if let Err(error) = write(&context, slot(id, replica.generation()), &actor, &replica).await {
         if context.is_stopping() {
-            return tracing::info!(partition = %id, "a checkpoint is not finished, since the node stops");
+            return tracing::info!(partition = %id, "checkpoint abandoned because the node is stopping");
         }
         tracing::error!(partition = %id, %error, "checkpoint failed; the log is kept until one succeeds");
         context.gauges.checkpoint_failed();

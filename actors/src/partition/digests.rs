@@ -41,7 +41,7 @@ pub(crate) async fn digest_at(
         let why = match reply {
             Ok(reply @ DigestReply { digest: Some(_), .. }) => return Ok(reply),
             Ok(DigestReply { applied, .. }) if applied > at => {
-                return Err(format!("has applied {applied} and does not remember {at}"));
+                return Err(format!("has applied {applied} and no longer has the digest at {at}"));
             }
             Ok(DigestReply { applied, .. }) => format!("has applied {applied}, not yet {at}"),
             Err(why) => why,
@@ -71,6 +71,6 @@ pub(crate) async fn digest(
     let actor = context.partition(id).ok_or("no replica here")?;
     match actor.call(|port| make(Reply::Local(port)), Some(REPLICA_DEADLINE)).await {
         Ok(CallResult::Success(reply)) => Ok(reply),
-        _ => Err("the partition's actor gave no answer".into()),
+        _ => Err("the partition's actor did not respond".into()),
     }
 }

@@ -86,7 +86,7 @@ impl Partition {
                 self.take_fetched();
             }
             Err(why) => {
-                tracing::warn!(partition = %self.id, why, "another replica's state was not fetched");
+                tracing::warn!(partition = %self.id, why, "could not fetch a snapshot from another replica");
                 self.fetching = None;
             }
         }
@@ -118,7 +118,7 @@ impl Partition {
                     let _ = me.cast(PartitionMessage::Local(LocalPartition::Written(Box::new(written))));
                 }
                 Err(error) => {
-                    let why = format!("it was not written: {error}");
+                    let why = format!("could not write the snapshot: {error}");
                     let _ = me.cast(PartitionMessage::Local(LocalPartition::Fetched(Err(why))));
                 }
             }
@@ -200,7 +200,7 @@ struct Borrower<'a> {
 impl Borrower<'_> {
     async fn fetch(&mut self) -> Result<Fetched, String> {
         let LendAnswer::Opened(opened) = self.ask(LendCall::Open { by: self.context.node }).await? else {
-            return Err("an unexpected answer".into());
+            return Err("unexpected response".into());
         };
         let Opened { loan, header, at } = *opened;
         let mut restore = PartitionState::restore_from_snapshot(header);
@@ -218,7 +218,7 @@ impl Borrower<'_> {
                     }
                     tokio::time::sleep(Duration::from_millis(rest_ms)).await;
                 }
-                Ok(_) => break Err("an unexpected answer".to_owned()),
+                Ok(_) => break Err("unexpected response".to_owned()),
                 Err(why) => break Err(why),
             }
         };

@@ -90,7 +90,7 @@ impl Partition {
 
     fn open_loan(&mut self, by: NodeId) -> Result<LendAnswer, String> {
         if !self.is_sound() {
-            return Err(format!("{} on {} is wrong itself", self.id, self.context.node));
+            return Err(format!("{} on {} has itself diverged", self.id, self.context.node));
         }
         // A borrower that begins anew has died over the last one.
         self.end_loans(|loan| loan.by == by);

@@ -107,7 +107,7 @@ async fn a_damaged_replica_lends_nothing() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     let refused = open(&actor, 2).await.unwrap_err();
-    assert!(refused.contains("is wrong itself"), "{refused}");
+    assert!(refused.contains("has itself diverged"), "{refused}");
     let alarms = node.database().health().details.join(", ");
     assert!(alarms.contains("its memory is not what was written"), "{alarms}");
     // What is wrong is not made durable, either.

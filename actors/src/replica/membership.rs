@@ -75,7 +75,7 @@ async fn ask_group(
     };
     match called {
         Ok(CallResult::Success(answer)) => answer,
-        _ => Err(format!("the replica of {id} gave no answer")),
+        _ => Err(format!("the replica of {id} did not respond")),
     }
 }
 
@@ -95,7 +95,7 @@ async fn change(context: &NodeContext, id: PartitionId, members: Members) -> Res
 pub(crate) async fn hand_over(context: &NodeContext, id: PartitionId, to: NodeId) -> Result<(), String> {
     let standing = context.standing(id)?;
     if !id.is_system() && is_wrong(context, id, to, HAND_OVER_MAX).await {
-        return Err(format!("the replica on {to} is wrong and is being rebuilt"));
+        return Err(format!("the replica on {to} has diverged and is being rebuilt"));
     }
     let behind = standing.last.saturating_sub(standing.matched.get(&to).copied().unwrap_or(0));
     if behind > CATCH_UP_ENTRIES {

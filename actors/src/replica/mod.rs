@@ -270,7 +270,7 @@ impl Replicas {
         child: &'static str,
         why: &str,
     ) -> Result<(), ActorProcessingErr> {
-        tracing::error!(partition = %id, child, why, "an actor died and is started again");
+        tracing::error!(partition = %id, child, why, "an actor failed and is being restarted");
         self.context.gauges.restarted(child);
         Ok(self.restarts.count(&format!("{id}/{child}"), tokio::time::Instant::now())?)
     }
@@ -311,7 +311,7 @@ impl Replicas {
         self.context.gauges.retire(id);
         let routes = self.context.routes.borrow();
         let (node, leader, voters) = (self.context.node, routes.leader(id), routes.voters(id));
-        tracing::info!(partition = %id, %node, ?leader, ?voters, "the replica has left this node");
+        tracing::info!(partition = %id, %node, ?leader, ?voters, "replica removed from this node");
         Ok(())
     }
 }

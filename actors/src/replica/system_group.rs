@@ -234,7 +234,7 @@ impl System {
                 Ok(at) => drop(me.cast(SystemMessage::Restored(at))),
                 // The actor begins anew from what is durable, and the next offer tries again.
                 Err(error) => {
-                    tracing::error!(%error, "the system group's state was not taken over");
+                    tracing::error!(%error, "could not install the system group's snapshot");
                     me.stop(Some(error.to_string()));
                 }
             }

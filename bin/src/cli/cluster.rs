@@ -61,7 +61,7 @@ pub(crate) async fn run(
             let report = client.verify().await?;
             verified(&report, global.output, out)?;
             if !report.identical {
-                return Err(Failure::new(FAILED, "not all replicas answered with the same digest"));
+                return Err(Failure::new(FAILED, "not all replicas reported the same digest"));
             }
         }
     }

@@ -30,7 +30,7 @@ impl Confirm {
         std::io::stdin().lock().read_line(&mut answer)?;
         match answer.trim().to_lowercase().as_str() {
             "y" | "yes" => Ok(()),
-            _ => Err(Failure::new(FAILED, "nothing was done")),
+            _ => Err(Failure::new(FAILED, "canceled; nothing was changed")),
         }
     }
 }

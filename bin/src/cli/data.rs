@@ -257,7 +257,7 @@ pub(crate) async fn scan(
                 printer.end(out)?;
                 if let Some(cursor) = cursor {
                     out.flush()?;
-                    eprintln!("trandb: there is more: --all, or --cursor {}", output::hex(&cursor));
+                    eprintln!("trandb: there are more keys: use --all, or --cursor {}", output::hex(&cursor));
                 }
                 return Ok(ExitCode::SUCCESS);
             }

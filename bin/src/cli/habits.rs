@@ -44,7 +44,7 @@ pub(super) fn advise(mut error: clap::Error, commands: &clap::Command) -> clap::
     {
         // Of names that merely look alike, `get` for `set` would be a bad one.
         error.remove(ContextKind::SuggestedSubcommand);
-        let tip = StyledStr::from(format!("here it is `{ours}`"));
+        let tip = StyledStr::from(format!("the equivalent command is `{ours}`"));
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
     }
     error
@@ -63,7 +63,10 @@ mod tests {
             advise(error, &Cli::command()).to_string()
         };
         let error = advice(&["trandb", "set", "a", "b"]);
-        assert!(error.contains("tip: here it is `put KEY VALUE`") && !error.contains("'get'"), "{error}");
+        assert!(
+            error.contains("tip: the equivalent command is `put KEY VALUE`") && !error.contains("'get'"),
+            "{error}"
+        );
         assert!(advice(&["trandb", "KEYS", "*"]).contains("`scan --keys-only`"));
         // The command line has no transactions, so it offers none.
         assert!(!advice(&["trandb", "multi"]).contains("begin"));

@@ -147,9 +147,7 @@ async fn connect(global: &args::Global) -> Result<Client, Failure> {
         let mut failure = Failure::from(error);
         // Whoever starts with this command has no node yet.
         if failure.exit == failure::UNAVAILABLE && global.addr == args::ADDR_DEFAULT {
-            failure
-                .message
-                .push_str("; `trandb-node` starts a database there, `trandb demo` shows one at work");
+            failure.message.push_str("; start a node with `trandb-node`, or try `trandb demo`");
         }
         failure
     })?;

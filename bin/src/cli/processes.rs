@@ -198,7 +198,7 @@ pub(super) async fn all_ready(nodes: &mut [Node]) -> Result<(), Failure> {
         for node in nodes.iter_mut() {
             if let Some(status) = node.ended() {
                 let message = format!(
-                    "{} ended: {status}; the end of {}:\n{}",
+                    "{} exited: {status}; the end of {}:\n{}",
                     node.name,
                     node.log.display(),
                     tail(&node.log)

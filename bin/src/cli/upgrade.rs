@@ -77,7 +77,7 @@ async fn request(
             Ok(Ok(status)) => return Ok(status),
             Ok(Err(refused)) if refused.code == ErrorCode::Invalid => is_old = true,
             Ok(Err(refused)) => return Err(refused.into()),
-            Err(_) => return Err(Error::unknown(format!("{addr} did not answer in time")).into()),
+            Err(_) => return Err(Error::unknown(format!("{addr} did not respond in time")).into()),
         }
     }
     if is_old {
@@ -103,7 +103,7 @@ async fn connect(
     if let Some(credentials) = credentials {
         let signed_in = tokio::time::timeout(CONNECT_MAX + GRACE, connection.sign_in(credentials)).await;
         let signed_in =
-            signed_in.map_err(|_| Error::unavailable(format!("{addr} did not answer in time")))?;
+            signed_in.map_err(|_| Error::unavailable(format!("{addr} did not respond in time")))?;
         signed_in.map_err(ConnectionError::into_error)?;
     }
     Ok(connection)

@@ -91,7 +91,7 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
         let started = tokio::select! {
             biased;
             signal = next(signals) => {
-                tracing::info!(signal, "stopped before it was started");
+                tracing::info!(signal, "stopped during startup");
                 return 0;
             }
             started = start() => started,
@@ -108,7 +108,7 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
                 if anew && tokio::time::timeout(LET_GO_MAX, service.shutdown()).await.is_err() {
                     tracing::warn!("the node still holds some of its resources");
                 }
-                (failure, "cannot go on")
+                (failure, "fatal error")
             }
             // What it had may not be free yet, and a disk may fail again.
             Err(failure) if !rebuilds.is_empty() && MAY_PASS.contains(&failure.exit_code) => {
@@ -129,7 +129,7 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
             return failed(&failure, what);
         }
         rebuilds.push_back(Instant::now());
-        tracing::error!(count = rebuilds.len(), "the node starts anew from what is on disk: {failure}");
+        tracing::error!(count = rebuilds.len(), "the node restarts and recovers from disk: {failure}");
         tokio::time::sleep(REBUILD_PAUSE).await;
     };
     tracing::info!(signal, "shutting down; a second signal exits at once");
@@ -144,7 +144,7 @@ pub(super) async fn drive<S: Service, F: Future<Output = Result<S, Failure>>>(
                 tracing::info!("shut down");
                 0
             }
-            Err(failure) => failed(&failure, "not shut down cleanly"),
+            Err(failure) => failed(&failure, "shutdown was not clean"),
         },
     }
 }

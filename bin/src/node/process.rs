@@ -44,7 +44,7 @@ pub(super) fn end_with_parent() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
     {
-        tracing::warn!(%error, "this process will go on when the one that started it ends");
+        tracing::warn!(%error, "cannot set the parent death signal; this process will outlive its parent");
     }
 }
 
@@ -62,7 +62,7 @@ pub(super) fn raise_file_limit(config: &Config) {
             limit,
             wanted = u64::from(config.limits.connections) + descriptors::RESERVED,
             connections,
-            "fewer files may be open than limits.connections needs; raise the hard limit (ulimit -Hn)"
+            "the open file limit is too low for limits.connections; raise the hard limit (ulimit -Hn)"
         );
     }
 }

@@ -22,7 +22,7 @@ pub(super) fn run(config: Config, confirmation: &str) -> u8 {
     }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return refuse(&format!("no runtime: {error}"), EX_IOERR),
+        Err(error) => return refuse(&format!("cannot start the async runtime: {error}"), EX_IOERR),
     };
     runtime.block_on(async {
         // Nobody is let in.

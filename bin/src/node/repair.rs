@@ -25,7 +25,7 @@ impl<'a> Repair<'a> {
             return Ok(false);
         }
         if !self.asked {
-            tracing::error!("--repair puts damaged data aside and rebuilds it from the other nodes");
+            tracing::error!("--repair moves damaged data aside and rebuilds it from the other nodes");
             return Ok(false);
         }
         self.asked = false;
@@ -41,7 +41,7 @@ impl<'a> Repair<'a> {
         match aside {
             Ok(path) => {
                 let path = path.display();
-                tracing::warn!(%path, "put damaged data aside, to be rebuilt from the other nodes: {failure}");
+                tracing::warn!(%path, "moved damaged data aside, to be rebuilt from the other nodes: {failure}");
                 Ok(true)
             }
             Err(error) => {

@@ -66,10 +66,10 @@ where
     process::log_panics();
     if let Ok(fault) = std::env::var("TRANDB_PLANT") {
         let planted = trandb_runtime::fault::plant_named(&fault);
-        tracing::warn!(fault, planted, "a fault was to be planted, for tests of the tests");
+        tracing::warn!(fault, planted, "fault injection requested (for testing only)");
     }
     for (key, addr) in config.exposed() {
-        tracing::warn!(key, addr, "other machines can reach this address, and nobody is authenticated there");
+        tracing::warn!(key, addr, "other machines can reach this address, and authentication is disabled");
     }
     process::raise_file_limit(&config);
     let mut builder = tokio::runtime::Builder::new_multi_thread();

@@ -257,7 +257,7 @@ fn a_shortened_log_of_7e9e899_is_reported_as_damage() {
     });
     let node = &mut release.nodes[0];
     assert_eq!(node.wait_exit(), Some(65), "{}", node.log());
-    assert!(node.log().contains("the segment was shortened"), "{}", node.log());
+    assert!(node.log().contains("the segment was truncated"), "{}", node.log());
 }
 
 #[test]

@@ -34,7 +34,7 @@ fn from_one_to_the_other_and_back_with_all_that_was_written() {
             let (code, _, error) = trandb(&node.ports.native, &["checkpoint"]);
             assert_eq!(code, 0, "{error}");
         }
-        let copied = node.log().matches("the checkpoints are in the other storage engine").count();
+        let copied = node.log().matches("checkpoints copied to the new storage engine").count();
         assert_eq!(copied, round);
         node.kill9();
     }

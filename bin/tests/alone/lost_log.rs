@@ -21,7 +21,7 @@ fn a_missing_or_shortened_last_segment_is_reported_as_damage() {
         fs::read_dir(node.data_dir().join("wal")).expect("a log").map(|entry| entry.expect("is read").path());
     let last = files.filter(|path| path.extension().is_some_and(|it| it == "wal")).max().expect("a segment");
     let whole = fs::read(&last).expect("is read");
-    for (kept, why) in [(Some(64), "the segment was shortened"), (None, " missing")] {
+    for (kept, why) in [(Some(64), "the segment was truncated"), (None, " missing")] {
         match kept {
             Some(bytes) => fs::write(&last, &whole[..bytes]).expect("is ours"),
             None => fs::remove_file(&last).expect("is ours"),

@@ -3,7 +3,7 @@
 use crate::harness::Cluster;
 
 /// What the supervisor logs.
-const RESTARTED: &str = "an actor died and is started again";
+const RESTARTED: &str = "an actor failed and is being restarted";
 
 #[test]
 fn a_partition_that_panics_is_rebuilt_and_one_that_keeps_panicking_ends_the_node() {
@@ -27,7 +27,7 @@ fn a_partition_that_panics_is_rebuilt_and_one_that_keeps_panicking_ends_the_node
 
     assert_eq!(node.http("POST", "/admin/debug/panic", &[], b"").status, 204);
     assert_eq!(node.wait_exit(), Some(1));
-    node.wait_logged("cannot go on");
+    node.wait_logged("fatal error");
     node.wait_logged("p1/partition died 5 times within 60 s");
 
     node.restart();

@@ -74,7 +74,7 @@ fn a_directory_that_is_none_or_holds_something_else() {
     std::fs::write(folder.path().join("letter.txt"), "dear").expect("is written");
     let (code, log) = refused_with(folder.path(), &[]);
     assert_eq!(code, 78, "{log}");
-    assert!(log.contains("is no data directory and not empty"), "{log}");
+    assert!(log.contains("is not a data directory and is not empty"), "{log}");
 
     for path in ["letter.txt", "letter.txt/below"] {
         let (code, log) = refused_with(&folder.path().join(path), &[]);

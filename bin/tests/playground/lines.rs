@@ -61,7 +61,7 @@ fn failures_name_their_line_and_the_first_decides_the_exit_code() {
     let error: Vec<&str> = error.lines().collect();
     assert_eq!(error[0], "trandb: line 2: no value for key \"nothing\"");
     assert!(error[1].starts_with("trandb: line 3: there is no command 'set'"), "{error:?}");
-    assert!(error[1].ends_with("here it is `put KEY VALUE`"), "{error:?}");
+    assert!(error[1].ends_with("the equivalent command is `put KEY VALUE`"), "{error:?}");
     assert_eq!(error[2], "trandb: line 5: there was no key \"nothing\"");
     assert_eq!(error[3], "trandb: 2 of 5 lines failed, the first was line 2");
     let (code, _, error) = trandb(addr, &["del", "nothing"]);

@@ -8,7 +8,7 @@ use trandb_client::blocking::Client;
 use trandb_runtime::config::EngineKind;
 
 /// What the program logs when it starts its node anew.
-pub(crate) const ANEW: &str = "the node starts anew from what is on disk";
+pub(crate) const ANEW: &str = "the node restarts and recovers from disk";
 
 /// Syncs of one thread before one fails: the log's gets there first, after the node has founded its cluster.
 const GOOD_SYNCS: usize = 400;

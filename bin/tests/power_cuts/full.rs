@@ -73,7 +73,7 @@ fn full_node(engine: EngineKind) -> (TempDir, Mount, Node, Vec<String>, trandb_c
     let mut acknowledged = Vec::new();
     loop {
         if let Err(error) = put(&client, &mut acknowledged, VALUE_BYTES)
-            && error.message.contains("no room on the disk")
+            && error.message.contains("the disk is full")
         {
             return (folder, mount, node, acknowledged, error);
         }
@@ -89,9 +89,9 @@ fn a_full_disk_is_survived_with_nothing_lost() {
     let client = Client::connect_with(builder, &node.ports.native).expect("is let in");
     println!("after {} writes: {refusal}", acknowledged.len());
     let readiness = node.http_once("GET", "/readyz", &[], b"");
-    assert!(readiness.status == 503 && readiness.text().contains("no room on the disk"));
+    assert!(readiness.status == 503 && readiness.text().contains("the disk is full"));
     assert!(node.http_once("GET", "/metrics", &[], b"").text().contains("trandb_wal_full 1"));
-    assert!(node.log().contains("the log waits for room on its disk"));
+    assert!(node.log().contains("the log is waiting for free disk space"));
     all_there(&client, &acknowledged);
 
     mount.resize(1000);
@@ -216,7 +216,7 @@ fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_go_on() {
                 }
             });
         }
-        nodes[0].wait_logged("the log waits for room on its disk");
+        nodes[0].wait_logged("the log is waiting for free disk space");
         is_full.store(true, Ordering::Relaxed);
         let since = Instant::now();
         eventually("a full node that leads nothing", || match leads(&nodes[1]).get(&small) {
@@ -240,7 +240,7 @@ fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_go_on() {
     assert!(gap < GAP_MAX);
     let readiness = nodes[0].http_once("GET", "/readyz", &[], b"");
     assert!(
-        readiness.status == 503 && readiness.text().contains("no room on the disk"),
+        readiness.status == 503 && readiness.text().contains("the disk is full"),
         "{}\n{}",
         readiness.text(),
         nodes[0].log()

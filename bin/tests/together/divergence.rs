@@ -72,7 +72,7 @@ fn rebuilds(node: &Node, partition: &PartitionView) -> u64 {
 fn alarms_raised(node: &Node, partition: &PartitionView) -> usize {
     let named = format!("partition={}", partition.id);
     let is_alarm = |line: &&str| {
-        line.contains("this replica is wrong and is rebuilt")
+        line.contains("this replica has diverged and is being rebuilt")
             && line.split_whitespace().any(|word| word == named)
     };
     node.log().lines().filter(is_alarm).count()

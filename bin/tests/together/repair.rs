@@ -64,7 +64,7 @@ fn a_damaged_log_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for(
 
     let node = &mut cluster.nodes[2];
     is_refused(node, &[], ".wal at byte ");
-    assert!(node.log().contains("--repair puts damaged data aside"), "{}", node.log());
+    assert!(node.log().contains("--repair moves damaged data aside"), "{}", node.log());
     node.restart_with(&["--repair"]);
     node.wait_ready();
     let new = node.view().answered_by;
@@ -109,7 +109,7 @@ fn a_damaged_checkpoint_is_refused_and_rebuilt_from_the_others_where_that_is_ask
     let files = files.map(|entry| entry.expect("is read").path()).filter(|path| path.is_file());
     let largest = files.max_by_key(|file| std::fs::metadata(file).map_or(0, |it| it.len()));
     flip_in_value(&largest.expect("a file"), 20);
-    is_refused(node, &[], "--repair puts damaged data aside");
+    is_refused(node, &[], "--repair moves damaged data aside");
     node.restart_with(&["--repair"]);
     node.wait_ready();
     assert!(node.data_dir().join("damaged-1/engine-fjall").is_dir(), "what was damaged is kept");

@@ -52,7 +52,7 @@ fn come_and_go(cluster: &Cluster, off: &[usize]) {
         let used = scope.spawn(|| use_it(&cluster.nodes[0].ports.native, &stop));
         let mut strangers = arrive(cluster, &at, folder.path());
         for stranger in &strangers {
-            stranger.wait_logged("this node is not let in, and keeps asking");
+            stranger.wait_logged("this node was not admitted, retrying");
         }
         for (nth, stranger) in strangers.iter_mut().enumerate() {
             if nth % 2 == 0 {

@@ -444,7 +444,7 @@ fn a_restarted_node_does_not_use_old_rights() {
     first.restart_with(&[]);
     let metrics = || crate::harness::request(&first.ports.http, "GET", "/metrics", &[], b"");
     assert_ne!(eventually("an open port", metrics).status, 200, "also while the node starts");
-    first.wait_logged_times("the node serves", 2);
+    first.wait_logged_times("the node is serving requests", 2);
     let once = |who: &str, path: &str| first.http_once("GET", path, &[("authorization", who)], b"").status;
     for path in &paths {
         assert_eq!(once(&rita, path), 503, "her right was revoked while the node was down");

@@ -71,7 +71,7 @@ impl Client {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(|error| Error::internal(format!("no runtime: {error}")))?;
+            .map_err(|error| Error::internal(format!("cannot start the async runtime: {error}")))?;
         let client = runtime.block_on(builder.connect(addrs))?;
         Ok(Self { client, runtime: Arc::new(runtime) })
     }

@@ -450,7 +450,7 @@ impl Drop for Lost<'_> {
         if let Some(inner) = self.0 {
             let id = inner.id;
             let reason =
-                format!("a write of transaction {id} got no answer: it can only be aborted, run it again");
+                format!("a write of transaction {id} got no response: it can only be aborted, run it again");
             lock(&inner.doom).get_or_insert_with(|| Error::conflict(reason));
         }
     }

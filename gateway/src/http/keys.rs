@@ -88,7 +88,7 @@ pub(super) fn keyspace_name(headers: &HeaderMap, query: &Query) -> Result<Option
 pub(super) async fn run(http: &Http, info: RequestInfo, op: KeyOp) -> Result<KeyResult, Failure> {
     let is_write = op.is_write();
     let mut replies = info.run(http, is_write, |context| http.backend.execute(vec![op], context)).await?;
-    let reply = replies.pop().ok_or_else(|| Error::internal("no answer to an operation"))?;
+    let reply = replies.pop().ok_or_else(|| Error::internal("no response to an operation"))?;
     Ok(reply.result?)
 }
 

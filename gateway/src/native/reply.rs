@@ -149,7 +149,7 @@ impl Job {
                 .collect(),
             Ok(replies) => {
                 let error =
-                    Error::internal(format!("{} answers to {} operations", replies.len(), waiting.len()));
+                    Error::internal(format!("{} results for {} operations", replies.len(), waiting.len()));
                 waiting.iter().map(|_| (Err(error.clone()), false)).collect()
             }
             Err(_) => waiting.iter().map(|waiting| (Err(overdue(waiting.kind.is_write())), false)).collect(),

@@ -413,7 +413,7 @@ fn look_at_changes(wire: &Wire, session: &Session) {
         let building = Limits::of(&wire.backend).run(Box::pin(building));
         tokio::spawn(async move {
             if let Err(error) = building.await {
-                tracing::info!(state = error.state(), "could not take over the building of an index");
+                tracing::info!(state = error.state(), "could not resume an index build");
             }
         });
     }

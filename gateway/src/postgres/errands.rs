@@ -180,7 +180,7 @@ impl Work {
             let Done { rows, count, next } = match done.and_then(|done| wire::decode(&done)) {
                 Ok(done) => done,
                 Err(error) => {
-                    tracing::debug!(%node, %error, "another node did not do an errand");
+                    tracing::debug!(%node, %error, "another node did not execute a plan fragment");
                     return Ok(true);
                 }
             };

@@ -55,7 +55,7 @@ impl Output {
         let start = self.buffer.len();
         if let Err(error) = message.encode(&mut self.buffer) {
             // Only messages that are too long are refused, and texts are cut before.
-            tracing::error!(%error, "a message of the PostgreSQL protocol cannot be written");
+            tracing::error!(%error, "cannot encode a PostgreSQL protocol message");
             self.buffer.truncate(start);
         }
     }

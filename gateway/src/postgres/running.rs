@@ -60,7 +60,7 @@ pub(super) async fn execute(
     wire.meters.of(kind, state).count(took);
     if session.settings().known().slow_after.is_some_and(|limit| took >= limit) {
         let took_ms = took.as_millis() as u64;
-        tracing::warn!(statement = %prepared.text().text, took_ms, state, "a statement took long");
+        tracing::warn!(statement = %prepared.text().text, took_ms, state, "slow statement");
     }
     Ok(result)
 }

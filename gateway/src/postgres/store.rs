@@ -310,7 +310,7 @@ impl Database for Source {
         match file {
             Ok(file) => Some(Box::new(OnDisk::new(file))),
             Err(error) => {
-                tracing::warn!(%error, "a statement gets no room on disk");
+                tracing::warn!(%error, "cannot create a temporary file for a statement");
                 None
             }
         }

@@ -34,7 +34,7 @@ pub enum DataDirError {
         why: String,
     },
     /// It has something else in it.
-    #[error("{} is no data directory and not empty: it holds {found:?}", path.display())]
+    #[error("{} is not a data directory and is not empty: it contains {found:?}", path.display())]
     Foreign {
         /// The directory.
         path: PathBuf,
@@ -52,7 +52,7 @@ pub enum DataDirError {
         expected: ClusterId,
     },
     /// Its data cannot be rebuilt from other nodes, since it knows of none.
-    #[error("the data directory {} belongs to no cluster yet, so there is nobody to rebuild it from", path.display())]
+    #[error("the data directory {} belongs to no cluster yet, so there are no other nodes to rebuild it from", path.display())]
     NoCluster {
         /// The directory.
         path: PathBuf,

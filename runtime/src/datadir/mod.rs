@@ -219,7 +219,7 @@ fn read_format(path: &Path) -> Result<Option<u32>, DataDirError> {
             Err(DataDirError::NewerFormat { path: path.into(), found, known: FORMAT })
         }
         Some(found) => Ok(Some(found)),
-        None => Err(DataDirError::corrupt(path.join(VERSION), format!("it says {text:?}"))),
+        None => Err(DataDirError::corrupt(path.join(VERSION), format!("it contains {text:?}"))),
     }
 }
 
@@ -294,7 +294,7 @@ fn restrict(path: &Path) -> io::Result<()> {
     match fs::set_permissions(path, Permissions::from_mode(OWNER_ONLY)) {
         // The root of a mounted volume often belongs to someone else; whoever mounted it decided.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            tracing::warn!(path = %path.display(), "the data directory is open to other users");
+            tracing::warn!(path = %path.display(), "the data directory is accessible to other users");
             Ok(())
         }
         result => result,

@@ -131,7 +131,7 @@ impl FjallEngine {
         let engine = Self { db, keyspace, commits: AtomicU64::new(0), guard: Guard::new("fjall") };
         let commits = engine.guard.call("read the number of commits", || engine.stored_commits())?;
         engine.commits.store(commits, Ordering::Relaxed);
-        for partition in engine.guard.call("list what is dropped", || engine.dropping())? {
+        for partition in engine.guard.call("list dropped partitions", || engine.dropping())? {
             engine.guard.call("drop a partition", || engine.sweep(partition))?;
         }
         Ok(engine)

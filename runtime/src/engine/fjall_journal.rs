@@ -54,8 +54,7 @@ pub(super) fn check(dir: &Path) -> Result<(), Fault> {
     if was_synced(&bytes, end, commit) {
         return Err(damaged(&path, end));
     }
-    tracing::info!(journal = %path.display(), offset = end, "the engine's journal ended in the middle of a write, \
-                    which was cut off");
+    tracing::info!(journal = %path.display(), offset = end, "truncated an incomplete write at the end of the engine's journal");
     cut(&path, end).map_err(Fault::Io)
 }
 

@@ -51,7 +51,7 @@ fn refuse(path: &Path, what: &str, error: io::Error) -> Fault {
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "it is not what was written")
+    io::Error::new(io::ErrorKind::InvalidData, "its contents are corrupt")
 }
 
 /// The tables that the manifest names.

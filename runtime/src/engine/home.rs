@@ -62,7 +62,7 @@ pub enum HomeError {
     },
     /// There are checkpoints of another engine that this program has not left there.
     #[error(
-        "the data directory {} keeps its checkpoints in {counts}, and has some of {stranger} in {}: remove those that do not count",
+        "the data directory {} keeps its checkpoints in {counts}, but also has {stranger} checkpoints in {}: remove the obsolete ones",
         path.display(),
         place.display()
     )]
@@ -77,7 +77,7 @@ pub enum HomeError {
         place: PathBuf,
     },
     /// A copy is not what was copied.
-    #[error("the checkpoints of {partition} came out differently when they were copied from {from} to {to}")]
+    #[error("the checkpoints of {partition} failed verification after being copied from {from} to {to}")]
     Differs {
         /// Whose.
         partition: trandb_cluster::PartitionId,
@@ -210,7 +210,7 @@ impl Home<'_> {
     /// Whose checkpoints the directory has; none if it is new.
     fn note(&self) -> Result<Option<Note>, HomeError> {
         if let Some(text) = read_control_file(self.dir, NOTE)? {
-            let malformed = || DataDirError::corrupt(self.dir.join(NOTE), format!("it says {text:?}"));
+            let malformed = || DataDirError::corrupt(self.dir.join(NOTE), format!("it contains {text:?}"));
             return Ok(Some(parse(&text).ok_or_else(malformed)?));
         }
         let sled = !self.is_empty(EngineKind::Sled)?;
@@ -261,7 +261,7 @@ impl Home<'_> {
         told: &dyn Fn(&Conversion),
         at: &mut dyn FnMut(Step),
     ) -> Result<(), HomeError> {
-        tracing::info!(%from, %to, "the checkpoints are copied to another storage engine");
+        tracing::info!(%from, %to, "copying the checkpoints to another storage engine");
         self.write(Note { counts: from, left_over: Some(to) })?;
         at(Step::Noted);
         self.remove(to)?;
@@ -300,7 +300,7 @@ impl Home<'_> {
         self.remove(from)?;
         at(Step::OldRemoved);
         self.write(Note { counts: to, left_over: None })?;
-        tracing::info!(%from, %to, "the checkpoints are in the other storage engine");
+        tracing::info!(%from, %to, "checkpoints copied to the new storage engine");
         Ok(())
     }
 

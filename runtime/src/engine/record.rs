@@ -243,7 +243,7 @@ impl Assembler {
             Some(pending) if pending.prefix == prefix && pending.next_chunk == chunk => {
                 self.extend(pending, entry)
             }
-            None => Err(format!("chunk {chunk} of a version has no beginning")),
+            None => Err(format!("chunk {chunk} of a version has no first chunk")),
             Some(pending) => Err(format!("chunk {} of a version is missing", pending.next_chunk)),
         }
     }
@@ -299,7 +299,7 @@ impl Assembler {
         }
         if pending.value.len() < pending.value_bytes {
             if entry.len() != CHUNK_BYTES {
-                return Err(format!("chunk {} of a version is cut short", pending.next_chunk - 1));
+                return Err(format!("chunk {} of a version is truncated", pending.next_chunk - 1));
             }
             self.pending = Some(pending);
             return Ok(None);

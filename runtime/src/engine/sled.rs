@@ -118,7 +118,7 @@ impl SledEngine {
         if let Some(tree) = trees.get(&partition) {
             return Ok(tree.clone());
         }
-        let tree = self.guard.call("make a tree", || Ok(self.db.open_tree(name_of(partition))?))?;
+        let tree = self.guard.call("create a tree", || Ok(self.db.open_tree(name_of(partition))?))?;
         trees.insert(partition, tree.clone());
         Ok(tree)
     }

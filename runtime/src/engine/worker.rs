@@ -73,9 +73,11 @@ impl Worker {
                     // Whoever asked may have gone.
                     let _ = reply.send(job(engine));
                 }));
-                let gone = || EngineError::failed("its thread has gone");
+                let gone = || EngineError::failed("its thread has exited");
                 tasks.send(task).await.map_err(|_| gone())?;
-                answer.await.map_err(|_| EngineError::failed("a job panicked or came after the stop"))?
+                answer
+                    .await
+                    .map_err(|_| EngineError::failed("a job panicked or was submitted after shutdown"))?
             }
         }
     }

@@ -67,7 +67,8 @@ fn written(path: &Path) -> Option<SystemTime> {
 }
 
 fn parse(text: &[u8]) -> Result<Arc<[Key]>, String> {
-    let set: KeySet = serde_json::from_slice(text).map_err(|error| format!("it is no key set: {error}"))?;
+    let set: KeySet =
+        serde_json::from_slice(text).map_err(|error| format!("it is not a valid key set: {error}"))?;
     Ok(set.keys.into())
 }
 

@@ -102,8 +102,8 @@ impl Issuer {
     /// # Errors
     /// What is wrong with it.
     pub async fn check(&self, token: &str, now_ms: u64) -> Result<Vouched, String> {
-        let (text, signature) = token.rsplit_once('.').ok_or("it is no JSON Web Token")?;
-        let (header, claims) = text.split_once('.').ok_or("it is no JSON Web Token")?;
+        let (text, signature) = token.rsplit_once('.').ok_or("it is not a JSON Web Token")?;
+        let (header, claims) = text.split_once('.').ok_or("it is not a JSON Web Token")?;
         if token.len() > TOKEN_BYTES_MAX {
             return Err(format!("it has {} bytes, the limit is {TOKEN_BYTES_MAX}", token.len()));
         }
@@ -127,7 +127,7 @@ impl Issuer {
         let claims: Map<String, Value> = parse(claims).ok_or("its claims cannot be read")?;
         let config = &self.config;
         if claims.get("iss").and_then(Value::as_str) != Some(&config.issuer) {
-            return Err(format!("it is not of {}", config.issuer));
+            return Err(format!("its issuer is not {}", config.issuer));
         }
         let is_ours = |audience: &Value| audience.as_str() == Some(&config.audience);
         let is_for_us = match claims.get("aud") {
@@ -135,13 +135,13 @@ impl Issuer {
             one => one.is_some_and(is_ours),
         };
         if !is_for_us {
-            return Err(format!("it is not for {}", config.audience));
+            return Err(format!("its audience does not include {}", config.audience));
         }
         let now_s = now_ms as f64 / 1000.0;
         let time = |claim: &str| claims.get(claim).map(|value| value.as_f64().unwrap_or(f64::NAN));
-        let ends_s = time("exp").filter(|end| *end > now_s).ok_or("it has ended, or never does")?;
+        let ends_s = time("exp").filter(|end| *end > now_s).ok_or("it has expired, or has no expiry time")?;
         if !time("nbf").is_none_or(|begins| begins <= now_s + AHEAD_S) {
-            return Err("it does not count yet".to_owned());
+            return Err("it is not valid yet".to_owned());
         }
         let user = claims.get(&config.user_claim).and_then(Value::as_str);
         let user = user.ok_or_else(|| format!("it has no claim {}", config.user_claim))?.to_owned();

@@ -60,7 +60,7 @@ async fn tokens_of_the_issuer_say_who_it_is() {
     let (issuer, sign) = issuer(folder.path());
     let ada = Vouched { user: "ada".to_owned(), ends_ms: 2_000_000 };
     assert_eq!(issuer.check(TOKEN, 1_999_999).await, Ok(ada));
-    assert!(issuer.check(TOKEN, 2_000_000).await.is_err_and(|why| why.contains("has ended")));
+    assert!(issuer.check(TOKEN, 2_000_000).await.is_err_and(|why| why.contains("has expired")));
     let forged = TOKEN.replacen("eyJpc3Mi", "eyJpc3Nj", 1);
     assert!(issuer.check(&forged, 0).await.is_err_and(|why| why.contains("no key")));
 
@@ -75,13 +75,13 @@ async fn tokens_of_the_issuer_say_who_it_is() {
         issuer.check(&sign(&header, &claims), 1000).await.expect_err("refused")
     };
     for (claim, value, words) in [
-        ("iss", json!("https://other.example.org"), "not of"),
-        ("aud", json!(["other"]), "not for"),
-        ("aud", Value::Null, "not for"),
-        ("exp", json!("never"), "has ended"),
-        ("exp", Value::Null, "has ended"),
-        ("nbf", json!(62), "not count yet"),
-        ("nbf", json!("soon"), "not count yet"),
+        ("iss", json!("https://other.example.org"), "issuer is not"),
+        ("aud", json!(["other"]), "audience does not include"),
+        ("aud", Value::Null, "audience does not include"),
+        ("exp", json!("never"), "has expired"),
+        ("exp", Value::Null, "has expired"),
+        ("nbf", json!(62), "not valid yet"),
+        ("nbf", json!("soon"), "not valid yet"),
         ("sub", json!(7), "no claim sub"),
     ] {
         let why = with(claim, value).await;

@@ -186,7 +186,7 @@ pub enum Refusal {
     #[error("not known as a member")]
     NotMember,
     /// The node with the larger id dials, or a node dials itself.
-    #[error("the node with the smaller id has to dial")]
+    #[error("the node with the smaller id must initiate the connection")]
     WrongDirection,
     /// A bulk lane for a link that is not (or no longer) there.
     #[error("no such link")]
@@ -196,7 +196,7 @@ pub enum Refusal {
     #[error("the member of that number has another data directory")]
     OtherInstance,
     /// The dialer's log ended, when it started, before a batch that was durable once: its data directory was an older copy.
-    #[error("its log had reached batch {0} before it started, and did not any more then")]
+    #[error("its log had reached batch {0}, but was shorter when it restarted")]
     OlderCopy(u64),
     /// The acceptor's did.
     #[error("it has an older copy of its data directory")]

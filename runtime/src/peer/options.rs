@@ -91,8 +91,8 @@ impl PeerState {
 /// This node has less of its log than another one knows it to have had: it has forgotten what others count on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{peer} has seen this node's log reach batch {known}, and it ended at {has} when it started: this is an older copy of the data \
-    directory, or the disk has lost what it had kept"
+    "{peer} has seen this node's log reach batch {known}, but it ended at {has} at startup: \
+     this is an older copy of the data directory, or the disk has lost synced writes"
 )]
 pub struct Reverted {
     /// Who knows.
@@ -115,7 +115,7 @@ pub enum PeerError {
         kind: io::ErrorKind,
     },
     /// Connected, but not agreed.
-    #[error("no understanding with {addr}: {reason}")]
+    #[error("handshake with {addr} failed: {reason}")]
     Handshake {
         /// With whom.
         addr: String,

@@ -129,7 +129,7 @@ fn traces_follow_the_standard_variables() {
     );
     assert_eq!(
         read(&[shared, ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")]),
-        Err("OTEL_EXPORTER_OTLP_PROTOCOL: \"grpc\" is not http/protobuf, the only one built".into())
+        Err("OTEL_EXPORTER_OTLP_PROTOCOL: \"grpc\" is not http/protobuf, the only supported protocol".into())
     );
     let protocols =
         [("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf")];

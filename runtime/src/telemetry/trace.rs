@@ -78,7 +78,7 @@ impl TraceOptions {
             .into_iter()
             .find_map(|variable| Some((variable, lookup(variable)?)));
         if let Some((variable, protocol)) = protocol.filter(|(_, protocol)| protocol != "http/protobuf") {
-            let message = format!("\"{protocol}\" is not http/protobuf, the only one built");
+            let message = format!("\"{protocol}\" is not http/protobuf, the only supported protocol");
             return Err(TelemetryError::Variable { variable, message });
         }
         let (variable, endpoint) = match (specific, shared) {
@@ -227,10 +227,10 @@ impl Exporter {
         let result = runtime.block_on(self.otlp.export(batch));
         match &result {
             Err(error) if !self.failing.swap(true, Ordering::Relaxed) => {
-                tracing::warn!(spans, %error, "spans are lost until the trace collector answers");
+                tracing::warn!(spans, %error, "spans are dropped until the trace collector responds");
             }
             Ok(()) if self.failing.swap(false, Ordering::Relaxed) => {
-                tracing::info!(spans, "the trace collector answers again");
+                tracing::info!(spans, "the trace collector is responding again");
             }
             _ => {}
         }

@@ -51,8 +51,10 @@ impl Gauge {
             Some(why @ WalError::ReadOnly { .. }) => {
                 tracing::error!(%why, "the log waits until its disk is writable; nothing is acknowledged");
             }
-            Some(why) => tracing::error!(%why, "the log waits for room on its disk; nothing is acknowledged"),
-            None => tracing::info!("the log is written to again"),
+            Some(why) => {
+                tracing::error!(%why, "the log is waiting for free disk space; nothing is acknowledged")
+            }
+            None => tracing::info!("log writes have resumed"),
         }
         if news {
             metrics::gauge!("trandb_wal_full").set(f64::from(u8::from(why.is_some())));
@@ -247,7 +249,7 @@ fn tell(waiters: &mut Vec<Waiter>, written: Result<Vec<Location>, WalError>) {
         };
         // One caller's panic must not leave the others waiting.
         if catch_unwind(AssertUnwindSafe(|| done(outcome))).is_err() {
-            tracing::error!("a caller of the log panicked when told the outcome");
+            tracing::error!("a completion callback of the log panicked");
         }
     }
 }

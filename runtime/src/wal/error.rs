@@ -19,7 +19,7 @@ pub enum WalError {
         source: Arc<io::Error>,
     },
     /// There is no room on the disk. Nothing was written that counts, and the same write may be tried again.
-    #[error("there is no room on the disk to {action} {}: {source}", file.display())]
+    #[error("the disk is full: could not {action} {}: {source}", file.display())]
     Full {
         /// What was tried.
         action: &'static str,
@@ -51,7 +51,7 @@ pub enum WalError {
         what: String,
     },
     /// Written by a newer TranDB.
-    #[error("{} has log format {found}, this program knows {known}", file.display())]
+    #[error("{} has log format {found}, this release supports {known}", file.display())]
     Format {
         /// The segment.
         file: PathBuf,
@@ -61,7 +61,7 @@ pub enum WalError {
         known: u32,
     },
     /// An earlier write failed, so what is on disk is not known until the log is opened anew.
-    #[error("the log takes no writes after one that failed")]
+    #[error("the log rejects writes after a failed write")]
     Poisoned,
     /// A record or a write over its limit. Nothing was written.
     #[error("{bytes} bytes to log at once, the limit is {bytes_max}")]
@@ -72,7 +72,7 @@ pub enum WalError {
         bytes_max: u64,
     },
     /// The record is gone: every group had purged what its segment held.
-    #[error("log segment {segment} is gone")]
+    #[error("log segment {segment} no longer exists")]
     Purged {
         /// The segment's sequence number.
         segment: u64,

@@ -279,7 +279,7 @@ impl<'a> RecordView<'a> {
     pub(super) fn decode(seal: Seal, bytes: &'a [u8]) -> Result<Self, BadRecord> {
         let bad = |group, what| BadRecord { group, what };
         if bytes.len() < RECORD_HEADER_BYTES {
-            return Err(bad(None, "a record is cut short"));
+            return Err(bad(None, "a record is truncated"));
         }
         let group = PartitionId(u32_at(bytes, 12));
         let payload_bytes = u32_at(bytes, 0) as usize;
@@ -291,7 +291,7 @@ impl<'a> RecordView<'a> {
             return Err(bad(Some(group), "a record's checksum does not match"));
         }
         let Some(kind) = RecordKind::from_byte(bytes[8]) else {
-            return Err(bad(Some(group), "a record is of no known kind"));
+            return Err(bad(Some(group), "a record has an unknown kind"));
         };
         let payload = &bytes[RECORD_HEADER_BYTES..];
         Ok(Self { group, kind, term: u64_at(bytes, 16), index: u64_at(bytes, 24), payload })

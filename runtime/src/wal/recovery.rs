@@ -223,7 +223,7 @@ fn load(segments: &Segments, sequence: u64, path: &Path) -> Result<(Segment, Vec
         SegmentHeaderError::Damaged => corrupt(path, 0, None, "the segment's header is damaged"),
     })?;
     if header.sequence != sequence {
-        let what = format!("the segment says that it is number {}", header.sequence);
+        let what = format!("the segment's header has number {}", header.sequence);
         return Err(corrupt(path, 0, None, what));
     }
     Ok((Segment { path: path.to_owned(), file, header, bytes: len }, bytes))
@@ -237,7 +237,7 @@ fn follows(before: &Tail, next: &Segment) -> Result<(), WalError> {
     }
     if next.header.first_batch != before.next_batch {
         let what = format!(
-            "batch {} does not check out, though the next segment begins with batch {}",
+            "batch {} is invalid, though the next segment begins with batch {}",
             before.next_batch, next.header.first_batch
         );
         return Err(corrupt(&before.current.path, before.offset, None, what));
@@ -254,7 +254,7 @@ fn check_length(last: &Segment, bad: &BadBatch, at: Position) -> Result<(), WalE
     let batch_end = bad.header.map_or(0, BatchHeader::stride) + at.offset as u64;
     let had = allocated.max(batch_end);
     if last.bytes < had {
-        let what = format!("the segment was shortened: it has {} bytes, and had at least {had}", last.bytes);
+        let what = format!("the segment was truncated: it has {} bytes, and had at least {had}", last.bytes);
         return Err(corrupt(&last.path, last.bytes, None, what));
     }
     Ok(())
@@ -334,7 +334,7 @@ impl Scan<'_> {
         let begin = at.offset + BATCH_HEADER_BYTES;
         let end = begin + header.bytes as usize;
         if end > self.bytes.len() {
-            return Err(bad(Some(header), at.offset, None, "it reaches over the segment's end"));
+            return Err(bad(Some(header), at.offset, None, "it extends past the end of the segment"));
         }
         let mut offset = begin;
         let mut records = Vec::with_capacity(header.records.min(1 << 16) as usize);
@@ -346,12 +346,7 @@ impl Scan<'_> {
             offset += bytes as usize;
         }
         if records.len() != header.records as usize {
-            return Err(bad(
-                Some(header),
-                at.offset,
-                None,
-                "it holds another number of records than it says",
-            ));
+            return Err(bad(Some(header), at.offset, None, "its record count does not match its header"));
         }
         for (record, location) in &records {
             take(record, *location);

@@ -5,9 +5,9 @@ use super::Evidence;
 
 /// What nodes log when they find a replica wrong.
 const ALARMS: [&str; 4] = [
-    "a replica is wrong",
-    "a replica's memory is not what was written",
-    "replicas are wrong, and none is known to be right",
+    "a replica has diverged",
+    "a replica's in-memory state is corrupt",
+    "replicas have diverged, and none is known to be correct",
     "a replica has lost entries that it had acknowledged",
 ];
 

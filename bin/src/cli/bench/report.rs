@@ -136,7 +136,7 @@ impl Report {
                     writeln!(out, "{count} times: {error}")?;
                 }
                 if self.tally.reconnects_failed > 0 {
-                    writeln!(out, "{} attempts to connect again failed", self.tally.reconnects_failed)?;
+                    writeln!(out, "{} reconnection attempts failed", self.tally.reconnects_failed)?;
                 }
                 Ok(())
             }

@@ -248,7 +248,7 @@ impl Templates {
         match wire::decode(frame)? {
             Verdict::Response { id, result } => Ok((slot(id), result.map(|_| ()))),
             Verdict::Refused(error) => Err(error),
-            Verdict::Welcome(_) => Err(Error::internal("a second welcome")),
+            Verdict::Welcome(_) => Err(Error::internal("unexpected second welcome message")),
         }
     }
 }

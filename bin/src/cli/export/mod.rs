@@ -172,7 +172,7 @@ impl Export {
         }
         let page = self.source.page(scan).await?;
         if !self.no_ttl && !self.source.may_read(&page).await {
-            self.meter.say("expiry times are left out: the user has the right `scan`, but not `read`");
+            self.meter.say("expiry times are omitted: the user has the privilege `scan`, but not `read`");
             self.no_ttl = true;
         }
         // CSV gets a third column only if it needs one, and the header has to say so.

@@ -242,7 +242,7 @@ impl Import<'_> {
                 self.lanes.add(chunk);
             }
             News::Note(note) => self.meter.say(&format!("{}: {note}", self.args.file_name())),
-            News::Bad(fault) => self.meter.say(&format!("left out: {}", self.args.name(&fault))),
+            News::Bad(fault) => self.meter.say(&format!("skipped: {}", self.args.name(&fault))),
             News::Failed(fault) => self.fault = Some(fault),
         }
     }
@@ -288,13 +288,13 @@ impl Import<'_> {
         let (stored, Skipped { existed, expired }, bad) = (self.stored, self.skipped, self.end.bad);
         let mut line = format!("stored {}", self.meter.rate(stored));
         if existed > 0 {
-            line += &format!(", {existed} rows left out whose keys had values");
+            line += &format!(", {existed} rows skipped because their keys exist");
         }
         if expired > 0 {
             line += &format!(", {expired} rows had expired");
         }
         if bad > 0 {
-            line += &format!(", {bad} bad rows left out");
+            line += &format!(", {bad} bad rows skipped");
         }
         self.meter.say(&line);
         if format != Format::Table {

@@ -36,7 +36,7 @@ pub(crate) fn run(global: &Global, args: Args) -> Result<ExitCode, Failure> {
     if !std::io::stdin().is_terminal() {
         return runtime.block_on(piped::run(&mut session, piped::standard_input()));
     }
-    eprintln!("connected to {}; `help` lists the commands, tab completes them, ctrl-d leaves", global.addr);
+    eprintln!("connected to {}; `help` lists the commands, tab completes them, ctrl-d exits", global.addr);
     terminal::run(&runtime, &mut session, &format!("trandb {}", global.addr), args.history)
 }
 

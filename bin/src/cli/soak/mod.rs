@@ -156,7 +156,11 @@ fn network(args: &Args) -> Result<Option<Network>, Failure> {
 async fn soak(args: &Args, cluster: &Cluster, seed: u64) -> Result<ExitCode, Failure> {
     let mut nodes = cluster.start()?;
     all_ready(&mut nodes.0).await?;
-    eprintln!("trandb: {} nodes ready, seed {seed}, all is kept in {}", args.nodes, cluster.folder.display());
+    eprintln!(
+        "trandb: {} nodes ready, seed {seed}, data and logs in {}",
+        args.nodes,
+        cluster.folder.display()
+    );
     let addresses: Vec<String> = nodes.0.iter().map(|node| node.addresses().native.clone()).collect();
     let mut random = StdRng::seed_from_u64(seed);
     let mut works = works(&addresses);

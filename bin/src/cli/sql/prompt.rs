@@ -152,7 +152,7 @@ pub(super) fn run(mut session: Session, tls: Tls, history: Option<PathBuf>) -> R
     names.renew(&mut session.client);
     let mut editor = editor(&names, history);
     let mut shows_time = false;
-    eprintln!("statements end with a semicolon; \\? tells more, tab completes names, ctrl-d leaves");
+    eprintln!("statements end with a semicolon; \\? shows help, tab completes names, ctrl-d exits");
     loop {
         let line = match editor.read_line(&Mark)? {
             Signal::Success(line) => line,

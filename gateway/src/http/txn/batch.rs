@@ -92,7 +92,7 @@ pub(crate) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
     match ask(&http, info, TxnRequest::Batch(TxnBatch { id, run: 0, isolation, ops })).await? {
         TxnResponse::Batch { txn, committed, results } => {
             if results.len() != shapes.len() {
-                let error = format!("{} answers to {} operations", results.len(), shapes.len());
+                let error = format!("{} results for {} operations", results.len(), shapes.len());
                 return Err(Error::internal(error).into());
             }
             let results = shapes.iter().zip(&results).map(|(shape, result)| shape.show(result, committed));
