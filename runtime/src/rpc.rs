@@ -149,6 +149,9 @@ pub trait WireMessage: ractor::Message + Sized {
     /// The variant's name and the encoded request; none for what does not travel.
     fn into_wire(self) -> Option<(&'static str, Vec<u8>)>;
 
+    /// Whether it forwards a client's request. Such a call bypasses ractor_cluster by default.
+    fn is_forwarded(&self) -> bool;
+
     /// The message in what another node sent. One that cannot be read is answered as such.
     fn from_wire(variant: &str, request: Bytes, reply: PeerReply) -> Option<Self>;
 }
@@ -178,10 +181,12 @@ pub fn decode<T: DeserializeOwned, R>(bytes: &Bytes, reply: PeerReply) -> Option
 
 /// Lets other nodes reach a mailbox: with `wire_message! { Message { call Read(ReadRequest); } }` the variant
 /// `Message::Read(ReadRequest, Reply<…>)` can travel. The request must be `Serialize` and
-/// `DeserializeOwned`, the answer too.
+/// `DeserializeOwned`, the answer too. `call Read(ReadRequest) as forwarded;` marks a client's request (see [`WireMessage::is_forwarded`]).
 #[macro_export]
 macro_rules! wire_message {
-    ($message:ident { $(call $variant:ident($request:ty);)* }) => {
+    (@is) => { false };
+    (@is forwarded) => { true };
+    ($message:ident { $(call $variant:ident($request:ty) $(as $forwarded:ident)?;)* }) => {
         impl ::ractor::Message for $message {}
 
         impl $crate::rpc::WireMessage for $message {
@@ -192,6 +197,14 @@ macro_rules! wire_message {
                         Some((stringify!($variant), $crate::rpc::encode(&request)?))
                     })*
                     _ => None,
+                }
+            }
+
+            fn is_forwarded(&self) -> bool {
+                #[allow(unreachable_patterns, reason = "an enum may have no local-only variant")]
+                match self {
+                    $(Self::$variant(..) => $crate::wire_message!(@is $($forwarded)?),)*
+                    _ => false,
                 }
             }
 

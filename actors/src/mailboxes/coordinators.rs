@@ -34,7 +34,7 @@ pub(crate) enum CoordinatorsMessage {
 
 trandb_runtime::wire_message! {
     CoordinatorsMessage {
-        call Ask(TxnAsk);
+        call Ask(TxnAsk) as forwarded;
         call Left((Vec<TxnId>, Option<UserId>));
         call Deadlock(DeadlockCall);
         call HeldLocks((PartitionId, u64));

@@ -44,8 +44,8 @@ pub(crate) enum PartitionMessage {
 
 trandb_runtime::wire_message! {
     PartitionMessage {
-        call Execute(Execute);
-        call Scan(ScanCall);
+        call Execute(Execute) as forwarded;
+        call Scan(ScanCall) as forwarded;
         call Txn(TxnCall);
         call Lock(LockCall);
         call Peer(PeerCall);

@@ -120,6 +120,28 @@ fn killing_one_of_three_loses_nothing() {
 }
 
 #[test]
+fn by_default_calls_use_ractor_and_forwarded_requests_do_not() {
+    const REQUESTS: u32 = 300;
+    let default = vec![("TRANDB_PEER__TRANSPORT", "auto".to_owned())];
+    let cluster = Cluster::start_with(3, &["--partitions", "3"], default);
+    cluster.wait_spread();
+    let view = cluster.nodes[0].view();
+    let oracle = view.partitions.iter().find(|group| group.id.is_system()).and_then(|group| group.leader);
+    let node = cluster.nodes.iter().find(|node| Some(node.view().answered_by) != oracle).expect("a follower");
+    let sent = |transport| node.metric("trandb_peer_messages_total", &[transport]);
+
+    // Each transaction calls the oracle for its timestamp.
+    let before = sent("ractor");
+    (0..REQUESTS).for_each(|_| assert_eq!(node.http("POST", "/txn", &[], b"").status, 201));
+    assert!(sent("ractor") - before >= f64::from(REQUESTS));
+
+    // Other nodes lead about two thirds of the keys.
+    let before = sent("direct");
+    (0..REQUESTS).for_each(|key| assert_eq!(node.http("GET", &format!("/keys/{key}"), &[], b"").status, 404));
+    assert!(sent("direct") - before >= f64::from(REQUESTS / 3));
+}
+
+#[test]
 fn ractor_and_sled_lose_nothing_in_three_kills() {
     kill_with_ractor_and_sled(3);
 }

@@ -169,7 +169,7 @@ pub struct PeerConfig {
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Transport {
-    /// Heartbeats use ractor_cluster. Other messages bypass it, large ones on a second connection.
+    /// Calls between actors use ractor_cluster. Raft messages, forwarded client requests and large messages bypass it.
     #[default]
     Auto,
     /// All messages use ractor_cluster.

@@ -2,7 +2,7 @@
 
 use super::envelope::{self, Envelope, Head, Kind, Status};
 use super::hub::Hub;
-use super::link::{APPEAR_MAX, Link, Peer};
+use super::link::{APPEAR_MAX, Link, Path, Peer};
 use super::reassembly::MESSAGE_BYTES_MAX;
 use super::relay;
 use crate::fault::{Planted, is_planted};
@@ -67,13 +67,13 @@ impl Hub {
     }
 
     /// A frame of a peer.
-    pub(super) fn received_frame(self: &Arc<Self>, Envelope { from, link, frame }: Envelope) {
+    pub(super) fn received_frame(self: &Arc<Self>, path: Path, Envelope { from, link, frame }: Envelope) {
         let Some(peer) = self.peer(from) else { return };
         let Some(link) = peer.link().filter(|current| current.id == link) else { return };
         link.heard();
         let mut frame = Bytes::from(frame);
         while let Some((kind, body)) = envelope::pop(&mut frame) {
-            self.take(&peer, &link, kind, body);
+            self.take(&peer, &link, path, kind, body);
         }
     }
 
@@ -82,10 +82,10 @@ impl Hub {
         let Some(peer) = self.peer(head.from) else { return };
         let Some(link) = peer.link().filter(|link| link.id == head.link) else { return };
         link.heard();
-        self.take(&peer, &link, head.kind, body);
+        self.take(&peer, &link, Path::Session, head.kind, body);
     }
 
-    fn take(self: &Arc<Self>, peer: &Peer, link: &Arc<Link>, kind: Kind, body: Bytes) {
+    fn take(self: &Arc<Self>, peer: &Peer, link: &Arc<Link>, path: Path, kind: Kind, body: Bytes) {
         match kind {
             Kind::Beat { gossip, batch } => {
                 self.hear_log(peer.id, LogExtent { batch, ..link.them.log() });
@@ -101,7 +101,7 @@ impl Hub {
                 let frame = link.assemble(offset, total, &body);
                 match frame.and_then(|mut frame| envelope::pop(&mut frame)) {
                     None | Some((Kind::Part { .. }, _)) => {}
-                    Some((kind, body)) => self.take(peer, link, kind, body),
+                    Some((kind, body)) => self.take(peer, link, path, kind, body),
                 }
             }
             Kind::Post { group } => {
@@ -112,7 +112,7 @@ impl Hub {
             Kind::Answer { id, status } => link.answered(id, status.outcome(body)),
             Kind::Call { id, actor, variant, deadline_ms } => {
                 let until = Instant::now() + Duration::from_millis(deadline_ms).min(DEADLINE_MAX);
-                self.incoming(peer, link, id, actor, (variant, body), until);
+                self.incoming(link, path, id, actor, (variant, body), until);
             }
         }
     }
@@ -120,15 +120,20 @@ impl Hub {
     /// Hands a request to its actor now, which keeps the order. The actor answers when it can.
     fn incoming(
         self: &Arc<Self>,
-        peer: &Peer,
         link: &Arc<Link>,
+        path: Path,
         id: u64,
         actor: String,
         (variant, body): (String, Bytes),
         until: Instant,
     ) {
-        let Ok(slot) = peer.inbound.clone().try_acquire_owned() else {
-            return link.clone().answer(Kind::Answer { id, status: Status::Overloaded }, Vec::new(), until);
+        let Ok(slot) = link.peer.inbound.clone().try_acquire_owned() else {
+            return link.clone().answer(
+                path,
+                Kind::Answer { id, status: Status::Overloaded },
+                Vec::new(),
+                until,
+            );
         };
         let answering = link.clone();
         let reply = PeerReply::new(move |answer| {
@@ -140,7 +145,7 @@ impl Hub {
                 PeerAnswer::Undecodable => (Status::Undecodable, Vec::new()),
                 PeerAnswer::Dropped => (Status::Dropped, Vec::new()),
             };
-            answering.answer(Kind::Answer { id, status }, body, until);
+            answering.answer(path, Kind::Answer { id, status }, body, until);
             drop(slot);
         });
         if let Err(request) = self.deliver(&actor, Request { variant, body, reply }) {
@@ -148,7 +153,7 @@ impl Hub {
             tokio::spawn(async move {
                 if let Err(request) = hub.deliver_later(&actor, request).await {
                     request.reply.forget();
-                    link.answer(Kind::Answer { id, status: Status::NoActor }, Vec::new(), until);
+                    link.answer(path, Kind::Answer { id, status: Status::NoActor }, Vec::new(), until);
                 }
             });
         }
@@ -220,7 +225,9 @@ async fn call_there<M: WireMessage, T: DeserializeOwned>(
     let weight = weight_bytes.min(peer.bytes_budget);
     let _bytes = peer.bytes.try_acquire_many(weight as u32).map_err(|_| RpcError::Overloaded)?;
 
-    let (variant, body) = make(Reply::Leaving).into_wire().ok_or(RpcError::Decode)?;
+    let message = make(Reply::Leaving);
+    let path = if message.is_forwarded() { Path::Direct } else { Path::Session };
+    let (variant, body) = message.into_wire().ok_or(RpcError::Decode)?;
     if body.len() > MESSAGE_BYTES_MAX {
         return Err(RpcError::TooLarge);
     }
@@ -234,9 +241,9 @@ async fn call_there<M: WireMessage, T: DeserializeOwned>(
         Kind::Call { id: expected.id, actor: actor.to_owned(), variant: variant.to_owned(), deadline_ms };
     let answered = timeout_at(until, async {
         if is_planted(Planted::DoubleSession) && peer.was_redialed() {
-            link.carry(kind.clone(), body.clone()).await?;
+            link.carry(path, kind.clone(), body.clone()).await?;
         }
-        let lane = link.carry(kind, body).await?;
+        let lane = link.carry(path, kind, body).await?;
         let lost = async {
             match lane {
                 Some(lane) => lane.cancelled().await,

@@ -1,7 +1,7 @@
 //! One connection for two things: a ractor_cluster session, and frames of messages beside it.
 //!
-//! A frame that travels through the session passes ten mailboxes on its way. That cost a quarter of what nodes do for a write, so by default only
-//! heartbeats go there, and the session itself says which nodes and actors there are. What the connection carries comes in parts:
+//! A frame that travels through the session passes ten mailboxes. By default, Raft messages and forwarded client requests therefore
+//! bypass it. The connection carries parts of both kinds:
 //!
 //! ```text
 //! part    what it is u8 │ bytes u32 │ these bytes of the session, or this frame
@@ -9,7 +9,7 @@
 
 use super::envelope::Envelope;
 use super::hub::Hub;
-use super::link::Link;
+use super::link::{Link, Path};
 use crate::net::BoxedStream;
 use std::io;
 use std::sync::Arc;
@@ -146,7 +146,9 @@ async fn take_parts(
         stream.read_exact(&mut part).await?;
         match what {
             SESSION => session.write_all(&part).await?,
-            FRAME => hub.received_frame(Envelope { from: link.peer.id, link: link.id, frame: part }),
+            FRAME => {
+                hub.received_frame(Path::Direct, Envelope { from: link.peer.id, link: link.id, frame: part })
+            }
             _ => return Err(refused(link, format!("a part of the unknown kind {what}"))),
         }
     }

@@ -6,6 +6,7 @@
 //! ```
 
 use super::hub::Hub;
+use super::link::Path;
 use super::timing::Stamp;
 use crate::rpc::RpcError;
 use bytes::{Buf, Bytes};
@@ -195,7 +196,7 @@ impl Actor for Port {
         message: Envelope,
         (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
-        self.hub.received_frame(message);
+        self.hub.received_frame(Path::Session, message);
         Ok(())
     }
 }

@@ -5,7 +5,7 @@ use super::calls::Registered;
 use super::complaints::Complaints;
 use super::envelope::{Envelope, Kind, Port, port_name};
 use super::handshake::{Identity, VERSION_MIN, session_cookie};
-use super::link::{Link, Peer, Sender, lock};
+use super::link::{Link, Path, Peer, Sender, lock};
 use super::options::{PeerError, PeerOptions, PeerState, Reverted};
 use super::stream::LinkStream;
 use super::{beat, connect, relay, timing};
@@ -438,7 +438,7 @@ impl Hub {
         self.round_trip_us.fetch_max(link.timing().round_trip().as_micros() as u64, Ordering::Relaxed);
         if let Some(timing) = self.timing_for(&link) {
             // Timestamps wait for a reading of the clocks, which should not take a heartbeat. A link that has just died needs none.
-            let _ = link.send(&timing, &[]);
+            let _ = link.send(Path::Direct, &timing, &[]);
         }
         self.complaints.settled(&link.peer.id.to_string());
         link.peer.metrics.up(true);

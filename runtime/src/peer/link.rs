@@ -150,8 +150,8 @@ pub(super) struct Link {
     port: OnceLock<ActorCell>,
     /// Takes frames past the session. A peer of an earlier release has none.
     carrier: OnceLock<Carrier>,
-    /// Messages that leave together when all that is ready to run here has run.
-    frame: Mutex<Vec<u8>>,
+    /// For each [`Path`], the messages that leave together once all runnable tasks have run.
+    frames: Mutex<[Vec<u8>; 2]>,
     /// Has frames sent.
     flush: Arc<Notify>,
     me: NodeId,
@@ -162,6 +162,15 @@ pub(super) struct Link {
     lane: watch::Sender<Option<Arc<Lane>>>,
     pending: Mutex<Pending>,
     next_call: AtomicU64,
+}
+
+/// The two ways for a small message over a link's connection. Messages keep their order only within one of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Path {
+    /// Through the ractor_cluster session.
+    Session,
+    /// Beside the session.
+    Direct,
 }
 
 /// This node's side of a link.
@@ -212,7 +221,7 @@ impl Link {
             gossip_sent: AtomicU64::new(0),
             port: OnceLock::new(),
             carrier: OnceLock::new(),
-            frame: Mutex::default(),
+            frames: Mutex::default(),
             flush,
             me,
             transport,
@@ -282,44 +291,45 @@ impl Link {
         }
     }
 
-    /// Sends a message, together with others that are sent now.
-    pub(super) fn send(&self, kind: &Kind, body: &[u8]) -> Result<(), RpcError> {
+    /// Sends a message, together with others that are sent now. It takes the session where the direct path is unavailable or turned off.
+    pub(super) fn send(&self, path: Path, kind: &Kind, body: &[u8]) -> Result<(), RpcError> {
         if !self.is_open() {
             return Err(RpcError::Unreachable);
         }
-        let mut frame = lock(&self.frame);
+        let is_direct =
+            path == Path::Direct && self.transport == Transport::Auto && self.carrier.get().is_some();
+        let (path, route) =
+            if is_direct { (Path::Direct, Route::Direct) } else { (Path::Session, Route::Session) };
+        let mut frames = lock(&self.frames);
+        let frame = &mut frames[path as usize];
         let was_empty = frame.is_empty();
-        envelope::push(&mut frame, kind, body)?;
+        envelope::push(frame, kind, body)?;
         if !matches!(kind, Kind::Part { offset: 1.., .. }) {
-            self.peer.metrics.message_sent(if self.direct().is_some() {
-                Route::Direct
-            } else {
-                Route::Session
-            });
+            self.peer.metrics.message_sent(route);
         }
         if frame.len() >= FRAME_BYTES {
-            self.send_frame(next_frame(&mut frame));
+            self.send_frame(path, next_frame(frame));
         } else if was_empty {
             self.flush.notify_one();
         }
         Ok(())
     }
 
-    /// Sends what has gathered.
+    /// Sends the frames that have messages.
     pub(super) fn flush(&self) {
-        let mut frame = lock(&self.frame);
-        if !frame.is_empty() {
-            self.send_frame(next_frame(&mut frame));
+        let mut frames = lock(&self.frames);
+        for path in [Path::Direct, Path::Session] {
+            let frame = &mut frames[path as usize];
+            if !frame.is_empty() {
+                self.send_frame(path, next_frame(frame));
+            }
         }
     }
 
-    /// The carrier, if frames bypass the session.
-    fn direct(&self) -> Option<&Carrier> {
-        self.carrier.get().filter(|_| self.transport == Transport::Auto)
-    }
-
-    fn send_frame(&self, frame: Vec<u8>) {
-        let Some(carrier) = self.direct() else { return self.send_by_session(frame) };
+    fn send_frame(&self, path: Path, frame: Vec<u8>) {
+        let (Path::Direct, Some(carrier)) = (path, self.carrier.get()) else {
+            return self.send_by_session(frame);
+        };
         self.peer.metrics.sent();
         if !carrier.send(frame) {
             self.cut_stalled();
@@ -345,20 +355,27 @@ impl Link {
         }
     }
 
-    /// Answers a call. What is too large for the session follows on the bulk lane.
-    pub(super) fn answer(self: Arc<Self>, kind: Kind, body: Vec<u8>, until: tokio::time::Instant) {
+    /// Answers a call on the path that brought it. A large answer takes the bulk lane.
+    pub(super) fn answer(
+        self: Arc<Self>,
+        path: Path,
+        kind: Kind,
+        body: Vec<u8>,
+        until: tokio::time::Instant,
+    ) {
         if body.len() <= CHUNK_BYTES && self.opened.is_cancelled() {
             // A caller whose link is gone has been told so.
-            let _ = self.send(&kind, &body);
+            let _ = self.send(path, &kind, &body);
             return;
         }
         // Requests that are dropped together with their node are answered after its runtime has ended. Its links end as well.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         runtime.spawn(async move {
-            if let Ok(Err(error)) = tokio::time::timeout_at(until, self.carry(kind.clone(), body)).await {
+            if let Ok(Err(error)) = tokio::time::timeout_at(until, self.carry(path, kind.clone(), body)).await
+            {
                 tracing::debug!(peer = %self.peer.id, %error, "an answer cannot be carried");
                 if let Kind::Answer { id, .. } = kind {
-                    let _ = self.send(&Kind::Answer { id, status: envelope::Status::Dropped }, &[]);
+                    let _ = self.send(path, &Kind::Answer { id, status: envelope::Status::Dropped }, &[]);
                 }
             }
         });
@@ -368,6 +385,7 @@ impl Link {
     /// though the link holds; an error, that it surely was not delivered.
     pub(super) async fn carry(
         &self,
+        path: Path,
         kind: Kind,
         body: Vec<u8>,
     ) -> Result<Option<CancellationToken>, RpcError> {
@@ -376,7 +394,7 @@ impl Link {
             let _ = tokio::time::timeout(APPEAR_MAX, self.opened.cancelled()).await;
         }
         if body.len() <= CHUNK_BYTES {
-            return self.send(&kind, &body).map(|()| None);
+            return self.send(path, &kind, &body).map(|()| None);
         }
         if self.transport == Transport::Ractor && self.them.version >= parts::SINCE_VERSION {
             return self.send_in_parts(&kind, body).await.map(|()| None);
@@ -403,7 +421,7 @@ impl Link {
 
         for (kind, part) in parts::split(&frame) {
             self.kill.run_until_cancelled(carrier.session_drained()).await;
-            self.send(&kind, part)?;
+            self.send(Path::Session, &kind, part)?;
             self.flush();
         }
         Ok(())

@@ -26,5 +26,5 @@ fn a_request_may_be_dropped_after_the_runtime_has_ended() {
     let until = runtime.block_on(async { tokio::time::Instant::now() });
     drop(runtime);
     assert!(!link.opened.is_cancelled());
-    link.answer(Kind::Answer { id: 1, status: envelope::Status::Dropped }, Vec::new(), until);
+    link.answer(Path::Session, Kind::Answer { id: 1, status: envelope::Status::Dropped }, Vec::new(), until);
 }

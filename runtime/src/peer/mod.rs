@@ -7,8 +7,8 @@
 //!   ├── Port (actor)        the one actor of a node that its peers see
 //!   └── Peer ── one per other member: budgets, metrics
 //!       └── Link ── at most one at a time, dialed by the node with the smaller id
-//!           ├── session     ractor_cluster over our stream, with a kill switch: who is there, heartbeats
-//!           ├── carrier     frames of messages on the same connection: calls, answers, what replicas post
+//!           ├── session     ractor_cluster over our stream, with a kill switch: who is there, heartbeats, calls
+//!           ├── carrier     frames beside the session: Raft messages, forwarded client requests
 //!           └── bulk lane   a second connection: whatever is above one chunk
 //! ```
 //!
@@ -215,7 +215,7 @@ impl PeerHub {
     pub fn post(&self, node: NodeId, group: PartitionId, message: &[u8]) {
         if let Some(link) = self.hub.peer(node).and_then(|peer| peer.open_link()) {
             // A link that has just died is noticed by its end.
-            let _ = link.send(&envelope::Kind::Post { group }, message);
+            let _ = link.send(link::Path::Direct, &envelope::Kind::Post { group }, message);
         }
     }
 

@@ -18,7 +18,7 @@ use super::connect::{DIAL_MAX, Dialed, HANDSHAKE_ROUND_TRIPS, answer_stranger, d
 use super::envelope::Kind;
 use super::handshake::{Hello, Purpose, Refusal};
 use super::hub::Hub;
-use super::link::{Link, Peer, lock};
+use super::link::{Link, Path, Peer, lock};
 use super::options::PeerError;
 use crate::fault::{Planted, is_planted};
 use crate::net::BoxedStream;
@@ -162,7 +162,7 @@ async fn second_hop(hub: &Hub, target: &Link) -> Option<BoxedStream> {
     let patience = DIAL_MAX + target.timing().round_trip() * HANDSHAKE_ROUND_TRIPS;
     lock(&hub.relays.waiting).insert(token, tell);
     // If the link has just died, nobody calls.
-    let _ = target.send(&Kind::CallBack { token }, &[]);
+    let _ = target.send(Path::Direct, &Kind::CallBack { token }, &[]);
     let stream = timeout(patience, called).await;
     lock(&hub.relays.waiting).remove(&token);
     stream.ok()?.ok()
