@@ -256,4 +256,8 @@ pub trait Backend: Send + Sync + 'static {
     fn flip_byte(&self, _key: EncodedKey, _with_digest: bool) -> BoxFuture<'static, Result<(), Error>> {
         Box::pin(async { Err(Error::not_found("there is no memory here")) })
     }
+    /// Kills all of the node's actors of one kind. For tests: only debug builds have a route to it.
+    fn kill_actors(&self, _kind: String) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async { Err(Error::not_found("no such actor")) })
+    }
 }

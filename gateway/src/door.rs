@@ -242,10 +242,30 @@ pub(crate) async fn run(arguments: DoorArguments) {
     let name = arguments.protocol.name();
     match Actor::spawn(None, Door, arguments).await {
         Ok((door, ended)) => {
+            #[cfg(debug_assertions)]
+            listeners().insert(name, door.get_cell());
             let _stop = StopOnDrop(door);
             // It is an error only when the actor's task was cancelled, which ends the door as well.
             let _ = ended.await;
         }
         Err(error) => tracing::error!(door = name, %error, "door did not start"),
     }
+}
+
+/// The latest listener of each protocol in this process.
+#[cfg(debug_assertions)]
+fn listeners() -> std::sync::MutexGuard<'static, Listeners> {
+    static LISTENERS: std::sync::Mutex<Listeners> = std::sync::Mutex::new(Listeners::new());
+    LISTENERS.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+#[cfg(debug_assertions)]
+type Listeners = std::collections::BTreeMap<&'static str, ractor::ActorCell>;
+
+/// Kills the session actors of a protocol, for tests of a process with one node. False if there is no such protocol.
+#[cfg(debug_assertions)]
+pub(crate) fn kill_sessions(protocol: &str) -> bool {
+    let sessions = listeners().get(protocol).map(ractor::ActorCell::get_children);
+    sessions.iter().flatten().for_each(ractor::ActorCell::kill);
+    sessions.is_some()
 }

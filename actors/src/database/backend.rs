@@ -4,6 +4,7 @@ use super::access::Asked;
 use super::audit::{describe_access, describe_acls, describe_invitations, describe_keyspaces};
 use super::{Database, OpReply, RequestContext};
 use crate::context::RunningCommit;
+use crate::mailboxes::RootMessage;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::net::IpAddr;
@@ -340,6 +341,18 @@ impl Backend for Database {
 
     fn cluster_id(&self) -> Option<ClusterId> {
         Database::cluster_id(self)
+    }
+
+    fn kill_actors(&self, kind: String) -> BoxFuture<'static, Result<(), Error>> {
+        let router = self.context.router.load_full();
+        Box::pin(async move {
+            let stopped = || Error::unavailable("the root supervisor is not running");
+            let root = router.as_ref().as_ref().and_then(|router| router.try_get_supervisor());
+            let (reply, killed) = tokio::sync::oneshot::channel();
+            let message = RootMessage::Kill(kind, reply.into());
+            root.ok_or_else(stopped)?.send_message(message).map_err(|_| stopped())?;
+            killed.await.map_err(|_| stopped())?
+        })
     }
 
     fn flip_byte(&self, key: EncodedKey, with_digest: bool) -> BoxFuture<'static, Result<(), Error>> {

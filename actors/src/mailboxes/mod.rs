@@ -5,6 +5,7 @@ mod control;
 mod coordinators;
 mod oracle;
 mod partition;
+mod root;
 mod router;
 mod system;
 mod turns;
@@ -17,6 +18,7 @@ pub(crate) use partition::{
     CheckpointStep, DigestCall, DigestReply, Execute, Fetched, LendAnswer, LendCall, LocalPartition,
     LockCall, Opened, PartitionMessage, PeerCall, ScanCall, SuspectCall, TxnCall, Written,
 };
+pub(crate) use root::RootMessage;
 pub(crate) use router::{Lead, RouterMessage};
 pub(crate) use system::{Proposer, SystemMessage};
 pub(crate) use trandb_cluster::replica::{Answer, LockAnswer, LockAsk};

@@ -15,6 +15,7 @@ mod catching_up;
 mod error;
 mod forming;
 mod handover;
+mod kill;
 #[cfg(test)]
 mod leftover_tests;
 mod members;

@@ -1,6 +1,7 @@
 //! What of a node runs by itself, and so has to be ended, however far its start has come.
 
-use super::root::{self, RootMessage};
+use super::root;
+use crate::mailboxes::RootMessage;
 use crate::wal::WalMessage;
 use ractor::ActorRef;
 use tokio::task::JoinHandle;

@@ -2,12 +2,13 @@
 //! node when something dies that cannot, or dies too often.
 
 use super::StartError;
+use super::kill::kill_actors;
 use crate::context::Fatal;
 use crate::context::NodeContext;
 use crate::control::NodeControl;
 use crate::controller::ControllerActor;
 use crate::database::CoordinatorsActor;
-use crate::mailboxes::{COORDINATORS, RouterMessage};
+use crate::mailboxes::{COORDINATORS, RootMessage, RouterMessage};
 use crate::oracle::OracleActor;
 use crate::replica::{ReplicasActor, ReplicasArguments, ReplicasMessage, SystemMachine};
 use crate::router::RouterActor;
@@ -25,12 +26,6 @@ use trandb_runtime::wal::{RecoveredGroup, WalError, Writer};
 
 /// How long actors may take to end when the node stops.
 const STOP_MAX: Duration = Duration::from_secs(10);
-
-/// What the root is sent: nothing yet but its children's deaths.
-#[derive(Debug)]
-pub(super) enum RootMessage {}
-
-impl ractor::Message for RootMessage {}
 
 pub(super) struct RootArguments {
     pub(super) context: Arc<NodeContext>,
@@ -145,11 +140,14 @@ impl Actor for RootActor {
 
     async fn handle(
         &self,
-        _me: ActorRef<RootMessage>,
+        me: ActorRef<RootMessage>,
         message: RootMessage,
         _root: &mut Root,
     ) -> Result<(), ActorProcessingErr> {
-        match message {}
+        let RootMessage::Kill(kind, reply) = message;
+        // The caller may have stopped waiting.
+        let _ = reply.send(kill_actors(&me, &kind));
+        Ok(())
     }
 
     async fn handle_supervisor_evt(

@@ -41,7 +41,8 @@ async fn refusal(disk: &SimDisk, engine: &MemoryEngine) -> Option<(String, u8)> 
 async fn a_checkpoint_below_what_was_purged_is_refused() {
     let disk = purged_log(P);
     let engine = MemoryEngine::new();
-    let none = "the storage engine lost a checkpoint of p3: none is left, and the log begins after index 7";
+    let none =
+        "the storage engine lost a checkpoint of p3: no checkpoint remains, and the log begins after index 7";
     assert_eq!(refusal(&disk, &engine).await, Some((none.to_owned(), 65)));
 
     let place = PartitionId(P.0 | 1 << 16);

@@ -10,6 +10,7 @@ mod harness;
 use harness::PATIENT as TIMING;
 
 mod activity;
+mod actor_kills;
 mod anew;
 mod authentication;
 mod browser;

@@ -14,7 +14,7 @@ const CLIENTS: usize = 8;
 /// Rows that they write to.
 const ROWS: i32 = 4;
 
-fn try_connect(addr: &str) -> Result<Client, postgres::Error> {
+pub(crate) fn try_connect(addr: &str) -> Result<Client, postgres::Error> {
     let (host, port) = addr.rsplit_once(':').expect("an address has a port");
     let text = format!("host={host} port={port} user=ada dbname=trandb connect_timeout=5");
     Client::connect(&text, NoTls)

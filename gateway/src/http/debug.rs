@@ -20,6 +20,16 @@ pub(super) async fn panic(State(http): State<Arc<Http>>, request: Request) -> Re
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// `POST kill?actor=KIND`: kills all of this node's actors of that kind. The name of a protocol stands for its sessions.
+pub(super) async fn kill(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
+    let query = Query::parse(request.uri().query(), &["actor"])?;
+    let kind = query.text("actor")?.unwrap_or_default().to_owned();
+    if !crate::door::kill_sessions(&kind) {
+        http.backend.kill_actors(kind).await?;
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
 /// `POST flip?key=KEY&digest=BOOL`: a byte of the key's value changes in the memory of this node's replica, and nowhere else; its digest
 /// changes along, or not (the default).
 pub(super) async fn flip(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {

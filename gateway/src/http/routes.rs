@@ -102,6 +102,7 @@ pub(super) fn router(http: Arc<Http>) -> Router {
     #[cfg(debug_assertions)]
     let router = router
         .route("/admin/debug/panic", post(debug::panic))
+        .route("/admin/debug/kill", post(debug::kill))
         .route("/admin/debug/flip", post(debug::flip))
         .route("/admin/debug/end", post(debug::end))
         .route("/admin/debug/hold", post(debug::hold));

@@ -11,7 +11,7 @@ pub(crate) use locking::{find_deadlocks, gather_locks};
 pub(crate) use snapshots::OpenSnapshot;
 
 use crate::mailboxes::SessionMessage;
-use ractor::ActorRef;
+use ractor::{ActorRef, ActorStatus};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use trandb_cluster::access::UserId;
@@ -159,6 +159,12 @@ impl Transactions {
                 state.forgotten = state.forgotten.max(oldest.begin);
             }
         }
+    }
+
+    /// The open transactions whose actor has failed or was killed, and so could not end them.
+    pub(crate) fn orphaned(&self) -> Vec<TxnId> {
+        let is_dead = |handle: &Handle| handle.actor.get_status() == ActorStatus::Stopped;
+        self.lock().open.iter().filter(|(_, handle)| is_dead(handle)).map(|(&txn, _)| txn).collect()
     }
 
     pub(crate) fn idle(&self, now_ms: u64) -> Vec<Handle> {

@@ -86,6 +86,7 @@ impl Actor for CoordinatorsActor {
                 reply.send(());
             }
             CoordinatorsMessage::Tick => {
+                end_orphans(context);
                 locks::keep_locks(context);
                 if context.transactions.has_snapshot_news() {
                     context.tell_router(RouterMessage::Publish);
@@ -105,11 +106,19 @@ impl Actor for CoordinatorsActor {
         event: SupervisionEvent,
         _context: &mut Arc<NodeContext>,
     ) -> Result<(), ActorProcessingErr> {
-        // One that panicked has left the list with what it owned: what it had prepared is aborted by whoever meets it.
+        // The next tick ends its transaction.
         if let SupervisionEvent::ActorFailed(_, error) = event {
             tracing::error!(%error, "a transaction's coordinator died");
         }
         Ok(())
+    }
+}
+
+/// Ends the transactions of dead coordinators, also those of a previous supervisor, and releases their locks. Their anchors decide the outcome.
+fn end_orphans(context: &Arc<NodeContext>) {
+    for txn in context.transactions.orphaned() {
+        context.transactions.end(txn, None);
+        Database::new(context.clone()).release_locks(txn);
     }
 }
 

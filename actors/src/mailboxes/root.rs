@@ -1,0 +1,13 @@
+//! Messages to the root supervisor.
+
+use ractor::RpcReplyPort;
+use trandb_cluster::Error;
+
+/// A request to the root supervisor.
+#[derive(Debug)]
+pub(crate) enum RootMessage {
+    /// Kills all actors of the named kind. Only debug builds have a route that sends it.
+    Kill(String, RpcReplyPort<Result<(), Error>>),
+}
+
+impl ractor::Message for RootMessage {}
