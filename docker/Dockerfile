@@ -30,6 +30,7 @@ ENV TRANDB_NODE__INSECURE=true
 ENV TRANDB_NATIVE__ADDR=0.0.0.0:7400
 ENV TRANDB_HTTP__ADDR=0.0.0.0:7402
 # What clients are told to find this node by. Clients on other machines need its host's name here.
-# Other containers that call it by name need that name in TRANDB_HTTP__HOSTS.
 ENV TRANDB_NODE__ADVERTISE=localhost
+# Other containers call it by its container or service name, which has no dot.
+ENV TRANDB_HTTP__HOSTS=<local>
 ENTRYPOINT ["/usr/local/bin/trandb-node"]

@@ -26,7 +26,7 @@ const SEC_FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
 pub struct Admission {
     /// The names that need no configuration, in lower case.
     own: Vec<String>,
-    /// Those of `http.hosts`: names, `*.suffix`, or `*` for all.
+    /// Those of `http.hosts`: names, `*.suffix`, `<local>` for names without a dot, or `*` for all.
     more: Vec<String>,
 }
 
@@ -66,7 +66,7 @@ impl Admission {
             || name == "localhost"
             || name.ends_with(".localhost")
             || self.own.contains(&name)
-            || self.more.iter().any(|known| known == "*")
+            || self.more.iter().any(|known| known == "*" || (known == "<local>" && !name.contains('.')))
             || self.is_configured(&name)
     }
 
@@ -221,6 +221,20 @@ mod tests {
         }
         let request = request.body(()).expect("a request");
         admission.check(&request).map_or_else(|failure| failure.status().as_u16(), |()| 200)
+    }
+
+    #[test]
+    fn local_admits_names_without_a_dot_but_not_their_pages() {
+        let node = admission(&["<local>"]);
+        for (head, expected) in [
+            ("GET /metrics | host: trandb:7402", 200),
+            ("GET /metrics | host: shop_db_1", 200),
+            ("GET /metrics | host: trandb.example", 421),
+            ("POST /batch | host: trandb:7402 | origin: http://other", 403),
+        ] {
+            assert_eq!(status(&node, head), expected, "{head}");
+        }
+        assert_eq!(status(&admission(&[]), "GET /metrics | host: trandb:7402"), 421);
     }
 
     #[test]

@@ -124,7 +124,7 @@ pub enum Violation {
         host: String,
     },
     /// What is no host name cannot be asked for.
-    #[error("http.hosts: \"{host}\" is neither a host name without a port, nor *.suffix, nor *")]
+    #[error("http.hosts: \"{host}\" must be a host name without a port, *.suffix, <local> or *")]
     HostInvalid {
         /// Its value.
         host: String,
@@ -392,8 +392,9 @@ impl Config {
                 return Err(Violation::AdvertiseMissing { key, addr: addr.clone() });
             }
         }
-        let is_wrong =
-            |host: &&String| host.as_str() != "*" && !is_host(host.strip_prefix("*.").unwrap_or(host));
+        let is_wrong = |host: &&String| {
+            !matches!(host.as_str(), "*" | "<local>") && !is_host(host.strip_prefix("*.").unwrap_or(host))
+        };
         if let Some(host) = self.http.hosts.iter().find(is_wrong) {
             return Err(Violation::HostInvalid { host: host.clone() });
         }

@@ -222,8 +222,8 @@ fn every_rule_is_checked_and_says_what_it_wants() {
         ("resp.addr=127.0.0.1:7403", "resp.addr is 127.0.0.1:7403: the Redis protocol is not built yet"),
         ("node.advertise=host:7400", "node.advertise: \"host:7400\" is not a host without a port"),
         (
-            "http.hosts=db.example,*.svc,*,h:7402",
-            "http.hosts: \"h:7402\" is neither a host name without a port, nor *.suffix, nor *",
+            "http.hosts=db.example,*.svc,*,<local>,h:7402",
+            "http.hosts: \"h:7402\" must be a host name without a port, *.suffix, <local> or *",
         ),
         (
             "node.insecure=true http.addr=0.0.0.0:7402",
