@@ -118,7 +118,7 @@ fn other_peoples_directories_are_left_alone() {
     fs::write(parent.path().join("letter.txt"), "dear").expect("writes");
     let error = open(parent.path()).expect_err("not ours");
     assert_eq!(error.exit_code(), 78);
-    assert!(error.to_string().ends_with("it holds \"letter.txt\""), "{error}");
+    assert!(error.to_string().ends_with("it contains \"letter.txt\""), "{error}");
     assert!(!parent.path().join(LOCK).exists());
 
     // Data without a version is not taken for an interrupted creation.

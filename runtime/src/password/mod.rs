@@ -1,15 +1,15 @@
 //! Passwords: how they are stored and checked.
 //!
 //! A password is stored as its SCRAM-SHA-256 verifier (RFC 5802 and 7677). Hashing takes some milliseconds, which slows
-//! down guessing. It runs in small steps, between which other tasks run.
+//! down guessing. It runs on a thread of its own, so that it does not delay requests.
 
 pub mod scram;
 
 use crate::mac::mac;
 use crate::random::Random;
+use crate::workers::compute;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use trandb_cluster::Error;
@@ -21,9 +21,6 @@ const ITERATIONS: u32 = 4096;
 /// Iterations of an imported verifier. Anybody can make a node compute them, so more are refused.
 const ITERATIONS_MAX: u32 = 100_000;
 
-/// Iterations before other tasks run: some ten microseconds.
-const STEP: u32 = 64;
-
 /// The password after SASLprep (RFC 4013). As in PostgreSQL, one that SASLprep rejects is used as it is.
 fn normalized(text: &str) -> Cow<'_, str> {
     stringprep::saslprep(text).ok().filter(|text| !text.is_empty()).unwrap_or(Cow::Borrowed(text))
@@ -31,18 +28,9 @@ fn normalized(text: &str) -> Cow<'_, str> {
 
 /// `Hi` of RFC 5802, and the keys derived from it.
 async fn hashed(text: &str, salt: [u8; 16], iterations: u32) -> Password {
-    let keyed = Hmac::<Sha256>::new_from_slice(text.as_bytes()).expect("HMAC takes keys of any length");
-    let mut block = mac(text.as_bytes(), &[&salt, &[0, 0, 0, 1]]);
-    let mut salted = block;
-    for round in 1..iterations {
-        let mut next = keyed.clone();
-        next.update(&block);
-        block = next.finalize().into_bytes().into();
-        salted.iter_mut().zip(block).for_each(|(sum, byte)| *sum ^= byte);
-        if round.is_multiple_of(STEP) {
-            tokio::task::yield_now().await;
-        }
-    }
+    let text = text.to_owned();
+    let salted =
+        compute(move || pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(text.as_bytes(), &salt, iterations)).await;
     let client_key = mac(&salted, &[b"Client Key"]);
     Password {
         salt,
