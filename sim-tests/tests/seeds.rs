@@ -43,7 +43,7 @@ fn covered(report: &str, path: &str) -> u64 {
 
 #[test]
 fn a_partition_and_a_crash_lose_nothing_and_the_same_seed_does_the_same() {
-    replay(&["--scenario", "partition", "--seed", "1"]);
+    replay(&["--scenario", "partition", "--seed", "7"]);
 }
 
 /// No fault here makes an actor panic: the message would name the thread, which differs between runs.

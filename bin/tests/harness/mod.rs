@@ -3,6 +3,8 @@
 //! Everything is cleaned up on drop. Waiting is always for something, with a deadline that a busy machine can
 //! keep; when it is missed, the panic shows the end of the node's log.
 //!
+//! `TRANDB_TEST_CONFIG` names a configuration file for all nodes that have none of their own.
+//!
 //! Each test binary says in its `TIMING` what nodes are told about leases and heartbeats.
 
 // Each test binary uses a part of it.
@@ -254,6 +256,10 @@ impl Node {
                 command
             }
         };
+        let has_config = self.arguments.iter().any(|argument| argument == "--config");
+        if let Some(config) = std::env::var_os("TRANDB_TEST_CONFIG").filter(|_| !has_config) {
+            command.arg("--config").arg(config);
+        }
         let child = command
             .arg("--data-dir")
             .arg(self.data_dir())
