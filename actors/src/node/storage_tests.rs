@@ -47,7 +47,7 @@ async fn a_checkpoint_below_what_was_purged_is_refused() {
 
     let place = PartitionId(P.0 | 1 << 16);
     engine.commit(place, &checkpoint_meta(PURGED - 1)).expect("commits");
-    let older = "the storage engine lost a checkpoint of p3: the one that is left reaches to index 6, \
+    let older = "the storage engine lost a checkpoint of p3: the remaining checkpoint ends at index 6, \
                  and the log begins after index 7";
     assert_eq!(refusal(&disk, &engine).await, Some((older.to_owned(), 65)));
 
