@@ -4,19 +4,40 @@ use super::Partition;
 use crate::context::{find_deadlocks, gather_locks};
 use crate::mailboxes::ends_at;
 use crate::mailboxes::{DeadlockCall, GrantSink, Lead, OracleMessage, RouterMessage};
-use crate::mailboxes::{LocalPartition, PartitionMessage, PeerCall};
+use crate::mailboxes::{LocalPartition, PartitionMessage, PeerCall, Seat, Turns};
 use ractor::ActorProcessingErr;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::raft::{GroupMessage, Record};
 use trandb_cluster::replica::{Effects, Input, Push};
-use trandb_cluster::{NodeId, PartitionId, Timestamp, TxnId};
+use trandb_cluster::{Error, NodeId, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::reach;
 use trandb_runtime::peer::POST_BYTES_MAX;
 use trandb_runtime::raft::witness;
 
 /// Between two turns that nobody asked for.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
+
+/// A replica proposes nothing while it waits for timestamps, so it gets exactly one result: an error if the oracle dies with the request.
+struct TimestampRequest(Option<(Turns, Arc<Seat>)>);
+
+impl TimestampRequest {
+    fn complete(&mut self, first: Result<Timestamp, Error>) {
+        // A partition that died meanwhile has dropped the batch with its callers.
+        if let Some((turns, seat)) = self.0.take() {
+            turns.give(&seat, Input::Stamped(first));
+        }
+    }
+}
+
+impl Drop for TimestampRequest {
+    fn drop(&mut self) {
+        if self.0.is_some() {
+            self.complete(Err(Error::unavailable("the node's oracle is not running")));
+        }
+    }
+}
 
 /// How long a large message to a follower may take.
 const LARGE_MAX: Duration = Duration::from_secs(10);
@@ -168,12 +189,10 @@ impl Partition {
     }
 
     fn ask_for_timestamps(&mut self, count: u64) {
-        let (turns, seat) = (self.context.turns.clone(), self.seat.clone());
-        // A partition that died meanwhile has dropped the batch with its callers.
-        let sink: GrantSink = Box::new(move |first| turns.give(&seat, Input::Stamped(first)));
-        if let Err(refused) = self.context.oracle(OracleMessage::want(count, sink)) {
-            self.take(Input::Stamped(Err(refused)));
-        }
+        let mut request = TimestampRequest(Some((self.context.turns.clone(), self.seat.clone())));
+        let sink: GrantSink = Box::new(move |first| request.complete(first));
+        // If the oracle is not running, dropping the request reports that.
+        let _ = self.context.oracle(OracleMessage::want(count, sink));
     }
 
     fn gather_locks(&self, term: u64) {

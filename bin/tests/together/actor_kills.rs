@@ -160,3 +160,28 @@ fn killing_any_actor_loses_nothing_and_releases_its_locks() {
     let found = ask(&mut connect(&addrs[0]), "SELECT DISTINCT n FROM t WHERE id < 4");
     rows.check(found.parse().unwrap_or_else(|_| panic!("the rows differ: {found}")));
 }
+
+#[test]
+fn partitions_that_wait_for_a_killed_oracle_take_writes_again() {
+    let cluster = Cluster::start_with_hooks(3, &["--partitions", "3"]);
+    cluster.wait_spread();
+    let on_all = |path: &str| {
+        for node in &cluster.nodes {
+            assert_eq!(node.http("POST", &format!("/admin/debug/{path}"), &[], b"").status, 204);
+        }
+    };
+    let put = |key: u32| cluster.nodes[0].http_once("PUT", &format!("/keys/{key}"), &[], b"value").status;
+
+    // The system leader delays its next grant, so that the other nodes' oracles die with requests in hand.
+    on_all("hold?at=grant&ms=450");
+    std::thread::scope(|scope| {
+        for key in 0..12 {
+            scope.spawn(move || put(key));
+        }
+        std::thread::sleep(Duration::from_millis(150));
+        on_all("kill?actor=oracle");
+    });
+    for key in 0..12 {
+        eventually("a write", || if put(key) == 200 { Ok(()) } else { Err(key) });
+    }
+}
