@@ -52,9 +52,20 @@ impl TlsDialer {
     /// Trusts nodes whose certificate `ca.pem` in the directory has signed, and shows `client.pem` if that is there.
     ///
     /// # Errors
-    /// `invalid` for files that are missing, damaged, or do not belong together.
+    /// `invalid` for files that are missing, damaged, or do not belong together. A renewal replaces the key and the certificate one after
+    /// the other, so files that do not match are read again, which blocks for up to a fifth of a second.
+    #[allow(clippy::disallowed_methods, reason = "the simulation has no certificate files")]
     pub fn from_directory(directory: &std::path::Path) -> Result<Self, trandb_cluster::Error> {
-        let tls = trandb_tls::ClientTls::from_directory(directory);
+        const RETRIES: u32 = 10;
+        const PAUSE: std::time::Duration = std::time::Duration::from_millis(20);
+        let mut tls = trandb_tls::ClientTls::from_directory(directory);
+        for _ in 0..RETRIES {
+            if !matches!(tls, Err(trandb_tls::TlsError::Unfit { .. })) {
+                break;
+            }
+            std::thread::sleep(PAUSE);
+            tls = trandb_tls::ClientTls::from_directory(directory);
+        }
         tls.map(Self).map_err(|error| trandb_cluster::Error::invalid(error.to_string()))
     }
 }
