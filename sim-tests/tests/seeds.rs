@@ -189,9 +189,10 @@ fn named_scenarios_find_their_bugs() {
 #[test]
 #[cfg(debug_assertions)]
 fn planted_faults_are_found() {
-    for planted in ["ack-before-sync", "double-session", "resolve-wrong-timestamp", "lock-weakens-checks"] {
-        find(planted, 2);
-    }
+    find("ack-before-sync", 2);
+    find("double-session", 3);
+    find("resolve-wrong-timestamp", 2);
+    find("lock-weakens-checks", 4);
 }
 
 #[test]

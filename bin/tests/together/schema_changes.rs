@@ -329,7 +329,12 @@ fn the_late_commit_of_a_frozen_node_does_not_miss_a_new_index() {
         wait_for_row(&mut changer, "SELECT 1 FROM t HAVING count(*) > 30");
         run(&mut changer, "SET statement_timeout = '50s'");
         cluster.nodes[2].sigstop();
-        let built = ask(&mut changer, "CREATE UNIQUE INDEX ON t (n)");
+        let create = "CREATE UNIQUE INDEX by_n ON t (n)";
+        let mut built = ask(&mut changer, create);
+        // The frozen node leads partitions until it is deposed, so a commit's outcome may be unknown.
+        if built == "40003" {
+            built = ask(&mut changer, "DROP INDEX IF EXISTS by_n") + &ask(&mut changer, create);
+        }
         stop.store(true, Ordering::Relaxed);
         cluster.nodes[2].sigcont();
         assert_eq!(built, "", "the build does not wait for the frozen node's commits");
