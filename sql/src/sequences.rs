@@ -132,7 +132,7 @@ impl Sequences {
         let count = if streak >= BUSY_AFTER && is_long { BLOCK } else { 1 };
 
         let width = sequence.increment.saturating_mul(count);
-        let end = database.add(counter_key(sequence), width).await?;
+        let end = database.allocate(counter_key(sequence), width).await?;
         let first = i128::from(sequence.origin()) + i128::from(end) - i128::from(width);
         let number = within(sequence, first)?;
 
@@ -177,7 +177,7 @@ impl Sequences {
         // In this order, a node that reads the new generation also allocates from the new counter.
         database.set(counter_key(sequence), counter).await?;
         database.set(uncalled_key(sequence), if is_called { i64::MIN } else { counter }).await?;
-        database.add(generation_key(sequence), 1).await?;
+        database.allocate(generation_key(sequence), 1).await?;
         self.blocks().remove(&sequence.id);
         database.wait_for_nodes().await;
         Ok(())

@@ -329,12 +329,7 @@ fn the_late_commit_of_a_frozen_node_does_not_miss_a_new_index() {
         wait_for_row(&mut changer, "SELECT 1 FROM t HAVING count(*) > 30");
         run(&mut changer, "SET statement_timeout = '50s'");
         cluster.nodes[2].sigstop();
-        let create = "CREATE UNIQUE INDEX by_n ON t (n)";
-        let mut built = ask(&mut changer, create);
-        // The frozen node leads partitions until it is deposed, so a commit's outcome may be unknown.
-        if built == "40003" {
-            built = ask(&mut changer, "DROP INDEX IF EXISTS by_n") + &ask(&mut changer, create);
-        }
+        let built = ask(&mut changer, "CREATE UNIQUE INDEX ON t (n)");
         stop.store(true, Ordering::Relaxed);
         cluster.nodes[2].sigcont();
         assert_eq!(built, "", "the build does not wait for the frozen node's commits");
@@ -342,6 +337,31 @@ fn the_late_commit_of_a_frozen_node_does_not_miss_a_new_index() {
     let without_entry =
         "INSERT INTO t (id, n) SELECT id + 10000000, n FROM t ON CONFLICT DO NOTHING RETURNING n";
     assert_eq!(ask(&mut changer, without_entry), "");
+}
+
+#[test]
+fn oids_and_sequence_values_are_allocated_while_their_leader_is_frozen() {
+    let (cluster, mut first, _) = crate::row_locks::start();
+    run(&mut first, "CREATE SEQUENCE numbers");
+    let mut last = 0;
+    for frozen in 0..3 {
+        let [mut a, mut b] = [1, 2].map(|next| connect(&cluster.nodes[(frozen + next) % 3].ports.postgres));
+        run(&mut b, "SELECT FROM t");
+        cluster.nodes[frozen].sigstop();
+        let (created, number) = std::thread::scope(|scope| {
+            let created = scope.spawn(|| ask(&mut a, &format!("CREATE TABLE new{frozen} (k int)")));
+            let number = ask(&mut b, "SELECT 'value ' || nextval('numbers')");
+            (created.join().unwrap(), number)
+        });
+        cluster.nodes[frozen].sigcont();
+        assert_eq!(created, "");
+        let number: i64 = number.strip_prefix("value ").expect(&number).parse().unwrap();
+        assert!(number > last, "{number} after {last}");
+        last = number;
+
+        let mut thawed = connect(&cluster.nodes[frozen].ports.postgres);
+        wait_for_row(&mut thawed, &format!("SELECT count(*) + 1 FROM new{frozen}"));
+    }
 }
 
 #[test]

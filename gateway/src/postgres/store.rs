@@ -27,7 +27,7 @@ use trandb_runtime::telemetry::current_trace_context;
 use trandb_sql::privileges::Authority;
 use trandb_sql::store::{
     Activity, Begin, CATALOG, Database, Notification, Once, Placement, Reading, RoleChange, Scratch, Signal,
-    Store,
+    Store, repeat_if_unknown,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -130,7 +130,8 @@ impl Source {
             settings: trandb_cluster::keyspace::KeyspaceSettings::default(),
         };
         let make = |context| self.backend.keyspaces(KeyspaceRequest::Make(new.clone()), context);
-        self.ask(REQUEST_MAX, make).await.map(drop).map_err(translated)
+        // Creating the same keyspace twice succeeds.
+        repeat_if_unknown(|| async { self.ask(REQUEST_MAX, make).await.map(drop).map_err(translated) }).await
     }
 
     /// Makes the keyspace of the catalog, unless it is there.

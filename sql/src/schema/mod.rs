@@ -89,7 +89,7 @@ pub(crate) fn keyspace_of_table(id: ObjectId) -> String {
 impl Schema<'_> {
     /// A number for a new object.
     async fn next_id(&self) -> Result<ObjectId> {
-        let number = self.database.add(Bytes::from_static(NEXT_ID), 1).await?;
+        let number = self.database.allocate(Bytes::from_static(NEXT_ID), 1).await?;
         // The highest bit is kept free: the constraints of indexes are known by it.
         u32::try_from(number)
             .ok()

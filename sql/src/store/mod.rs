@@ -20,7 +20,7 @@ pub use roles::{AclChange, Grant, Grantee, RoleChange, Roles, User};
 pub use row::{Cell, decode_columns, decode_row, encode_row};
 
 use crate::errand::{Answers, Errand};
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, state};
 use crate::privileges::Authority;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -335,6 +335,24 @@ pub trait Scratch: Send + Sync {
     fn read(&mut self, number: usize) -> BoxFuture<'_, Result<Vec<u8>>>;
 }
 
+/// Runs a request that may take effect twice. Reported to the client, its unknown outcome would read as that of the transaction.
+///
+/// # Errors
+/// The request's, with `57P03` in place of `40003`.
+pub async fn repeat_if_unknown<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
+    const REPEATS_MAX: usize = 4;
+    let mut repeats = 0;
+    loop {
+        match request().await {
+            Err(error) if error.is_open() && repeats < REPEATS_MAX => repeats += 1,
+            Err(error) if error.is_open() => {
+                return Err(SqlError::new(state::CANNOT_CONNECT_NOW, error.fields().message.clone()));
+            }
+            result => return result,
+        }
+    }
+}
+
 /// The cluster below.
 pub trait Database: Send + Sync {
     /// Begins a transaction.
@@ -363,6 +381,10 @@ pub trait Database: Send + Sync {
     /// Reads a number that [`Self::add`] maintains.
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
         self.add(key, 0)
+    }
+    /// [`Self::add`] for a counter that may have gaps: an increment whose outcome is unknown is repeated.
+    fn allocate(&self, key: Bytes, by: i64) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(repeat_if_unknown(move || self.add(key.clone(), by)))
     }
     /// Expires the catalog copies of all nodes.
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
