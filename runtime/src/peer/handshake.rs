@@ -37,6 +37,9 @@ pub const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 /// First bytes of every peer connection: the name, then the oldest protocol version that the dialer speaks.
 const MAGIC: [u8; 6] = *b"TRANDB";
 
+/// The first bytes of a TLS handshake.
+const TLS_HANDSHAKE: [u8; 2] = [0x16, 0x03];
+
 /// Counts incompatible changes of what follows a handshake. Two nodes speak the newest version that both know.
 pub const VERSION: u16 = 6;
 
@@ -216,10 +219,10 @@ pub enum HandshakeError {
     #[error("handshake not finished within {} s", HANDSHAKE_MAX.as_secs())]
     Timeout,
     /// The other side hung up in the middle.
-    #[error("closed during the handshake")]
+    #[error("closed during the handshake (check that either all nodes or none use TLS)")]
     Closed,
     /// The first bytes are not ours.
-    #[error("not a trandb peer: wrong first bytes")]
+    #[error("{}", if first.starts_with(&TLS_HANDSHAKE) { "the peer uses TLS, and this node does not" } else { "not a trandb peer: wrong first bytes" })]
     NotAPeer {
         /// These.
         first: [u8; 6],
@@ -311,10 +314,12 @@ where
     if clusters_differ(hello.me.cluster, challenge.me.cluster) {
         return Err(HandshakeError::Refused(Refusal::OtherCluster));
     }
-    if hello.to.is_some() && hello.to != challenge.me.node {
-        return Err(HandshakeError::Refused(Refusal::OtherNode));
+    match (hello.to, challenge.me.node) {
+        // A joining node may learn its id between its challenge and its verdict.
+        (Some(_), None) => Err(HandshakeError::RefusedByPeer(Refusal::NotMember)),
+        (Some(meant), Some(found)) if meant != found => Err(HandshakeError::Refused(Refusal::OtherNode)),
+        _ => Ok(challenge.me),
     }
-    Ok(challenge.me)
 }
 
 /// Reads the first bytes and the hello of a dialer; nothing in it is proven yet.
