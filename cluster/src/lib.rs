@@ -12,6 +12,7 @@ pub mod change;
 pub mod cluster_time;
 pub mod command;
 pub mod compression;
+pub mod cursor;
 pub mod digest;
 pub mod error;
 pub mod fault;

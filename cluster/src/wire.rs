@@ -195,7 +195,7 @@ pub struct ScanRequest {
     /// Entries at the most; zero means the default, and no page exceeds the limits of this crate.
     #[serde(default)]
     pub limit: u32,
-    /// Where an earlier page ended. It carries the snapshot: later pages see the same point in time.
+    /// Where an earlier page ended. It carries the snapshot and the direction: see [`Self::reversed`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<Bytes>,
     /// Read as of then; none reads the latest, linearizably.
@@ -555,12 +555,15 @@ pub struct RangeScan {
     pub bytes_max: u32,
     /// Leave the values out.
     pub keys_only: bool,
+    /// Begin with the last key. Needs cluster version 2: earlier releases ignore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_reverse: bool,
 }
 
 /// What a [`RangeScan`] found.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangePage {
-    /// In order of encoded keys.
+    /// In order of encoded keys, descending for a reverse scan.
     pub entries: Vec<(EncodedKey, Versioned)>,
     /// It stopped at a limit: there may be more keys after the last one.
     pub more: bool,

@@ -8,28 +8,17 @@ use super::{Call, Database, RequestContext};
 use crate::mailboxes::{PartitionMessage, ScanCall};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use serde::{Deserialize, Serialize};
 use trandb_cluster::compression::{self, Compression};
+use trandb_cluster::cursor::{Cursor, Position};
 use trandb_cluster::key::after_prefix;
 use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::table::RoutingTable;
-use trandb_cluster::wire::{self, Entry, KeyOp, Page, RangePage, RangeScan, ScanRequest};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::wire::{Entry, KeyOp, Page, RangePage, RangeScan, ScanRequest};
 use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
 
 /// Entries that each partition is asked for besides its share of a page and what chance adds to that, so that small pages are full, too.
 const SHARE_SPARE: usize = 32;
-
-/// Where a scan goes on. Opaque to clients.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Cursor {
-    /// The snapshot of all pages.
-    at: Timestamp,
-    /// The last key of the page before.
-    after: Bytes,
-    /// The keyspace of the first page. Its name may refer to another keyspace by now.
-    #[serde(default)]
-    keyspace: Option<KeyspaceId>,
-}
 
 impl Database {
     /// One page of a scan.
@@ -44,6 +33,7 @@ impl Database {
             0 => SCAN_PAGE_ENTRIES_DEFAULT,
             limit => limit.min(SCAN_PAGE_ENTRIES_MAX),
         };
+        self.check_direction(&range)?;
         if range.at.or(scan.at).is_none()
             && let Some(page) = self.scan_now(&range, limit, scan.keys_only, context)
         {
@@ -61,6 +51,13 @@ impl Database {
             self.check_readable(keyspace, at)?;
         }
         self.scan_range(&range, limit, at, scan.keys_only, context).await.map_err(Error::of_chosen_past)
+    }
+
+    fn check_direction(&self, range: &Range) -> Result<(), Error> {
+        if range.is_reverse && self.context.cluster_version() < ClusterVersion::V2 {
+            return Err(Error::invalid("reverse scans need cluster version 2: finalize the upgrade first"));
+        }
+        Ok(())
     }
 
     /// The partitions that can have keys of a range, and who leads them, as far as this node knows.
@@ -90,10 +87,11 @@ impl Database {
             limit: limit as u32,
             bytes_max: SCAN_PAGE_BYTES_MAX as u32,
             keys_only,
+            is_reverse: range.is_reverse,
         };
         let (page, at) = self.scan_led(partition, &scan, context.trace.as_ref())?;
         self.context.gauges.scanned(1);
-        merge(vec![page], limit, at).ok()
+        merge(vec![page], limit, at, range.is_reverse).ok()
     }
 
     /// One page of a range as of `at`, which is not in the future.
@@ -105,8 +103,12 @@ impl Database {
         keys_only: bool,
         context: &RequestContext,
     ) -> Result<Page, Error> {
+        self.check_direction(range)?;
         let table = self.routes.borrow().table.clone();
-        let (epoch, partitions) = (table.epoch(), range.partitions(&table));
+        let (epoch, mut partitions) = (table.epoch(), range.partitions(&table));
+        if range.is_reverse {
+            partitions.reverse();
+        }
         let is_ordered = range.start.keyspace().placement().is_ordered();
         let count = partitions.len();
         let mut part = RangeScan {
@@ -116,12 +118,13 @@ impl Database {
             limit: if is_ordered { limit } else { share(limit, count) } as u32,
             bytes_max: SCAN_PAGE_BYTES_MAX as u32,
             keys_only,
+            is_reverse: range.is_reverse,
         };
         if !is_ordered {
             self.context.gauges.scanned(count);
             let calls =
                 partitions.into_iter().map(|partition| self.scan_partition(partition, epoch, &part, context));
-            return merge(try_join_all(calls).await?, limit, at);
+            return merge(try_join_all(calls).await?, limit, at, range.is_reverse);
         }
         let mut pages = Vec::new();
         for partition in partitions {
@@ -135,7 +138,7 @@ impl Database {
             }
         }
         self.context.gauges.scanned(pages.len());
-        merge(pages, limit, at)
+        merge(pages, limit, at, range.is_reverse)
     }
 
     async fn scan_partition(
@@ -179,6 +182,7 @@ impl Database {
 }
 
 /// What a scan is about.
+#[derive(Clone)]
 pub(crate) struct Range {
     /// Keys at or after this.
     pub(crate) start: EncodedKey,
@@ -188,12 +192,26 @@ pub(crate) struct Range {
     pub(crate) at: Option<Timestamp>,
     /// Only keys of this partition.
     pub(crate) partition: Option<PartitionId>,
+    /// Keys are returned in descending order.
+    pub(crate) is_reverse: bool,
 }
 
 impl Range {
-    /// Where a scan goes on after a key.
-    pub(crate) fn cursor(keyspace: KeyspaceId, at: Timestamp, after: &Bytes) -> Bytes {
-        wire::encode(&Cursor { at, after: after.clone(), keyspace: Some(keyspace) }).into()
+    /// The cursor that continues the scan after a key.
+    pub(crate) fn cursor(&self, at: Timestamp, last: &Bytes) -> Bytes {
+        cursor(self.start.keyspace(), at, last, self.is_reverse)
+    }
+
+    /// Splits the range where a page that ends with this key ends: into the part that the page covers, and the rest.
+    pub(crate) fn split_after(&self, last: &[u8]) -> (Self, Self) {
+        let keyspace = self.start.keyspace();
+        let border = match self.is_reverse {
+            true => EncodedKey::from_parts(keyspace, last),
+            false => EncodedKey::after(keyspace, last),
+        };
+        let (low, high) =
+            (Self { end: border.clone(), ..self.clone() }, Self { start: border, ..self.clone() });
+        if self.is_reverse { (high, low) } else { (low, high) }
     }
 
     pub(crate) fn of(scan: &ScanRequest, keyspace: KeyspaceId) -> Result<Self, Error> {
@@ -211,10 +229,9 @@ impl Range {
         {
             start = from.to_vec();
         }
-        let mut at = None;
-        if let Some(cursor) = &scan.cursor {
-            let cursor: Cursor = wire::decode(cursor)
-                .map_err(|_| Error::invalid("the cursor was not issued by this database"))?;
+        let Cursor { is_reverse, position } = Cursor::of(scan)?;
+        let (mut at, mut before) = (None, None);
+        if let Some(cursor) = position {
             if scan.at.is_some_and(|asked| asked != cursor.at) {
                 return Err(Error::invalid("the cursor belongs to another snapshot"));
             }
@@ -224,24 +241,26 @@ impl Range {
                 ));
             }
             at = Some(cursor.at);
-            // The next key after a key is that key and a zero byte.
-            let mut next = cursor.after.to_vec();
-            next.push(0);
-            if next > start {
-                start = next;
+            if is_reverse {
+                before = Some(cursor.key.to_vec());
+            } else {
+                // The next key after a key is that key and a zero byte.
+                start = start.max([&cursor.key[..], &[0]].concat());
             }
         }
-        let of_prefix = after_prefix(&scan.prefix);
-        let end = match (&scan.end, of_prefix) {
-            (Some(end), Some(of_prefix)) => Some(end.to_vec().min(of_prefix)),
-            (Some(end), None) => Some(end.to_vec()),
-            (None, of_prefix) => of_prefix,
-        };
+        let ends = [scan.end.as_ref().map(|end| end.to_vec()), after_prefix(&scan.prefix), before];
+        let end = ends.into_iter().flatten().min();
         let end = match end {
             Some(end) => EncodedKey::from_parts(keyspace, &end),
             None => EncodedKey::from_parts(KeyspaceId(keyspace.0 + 1), b""),
         };
-        Ok(Self { start: EncodedKey::from_parts(keyspace, &start), end, at, partition: scan.partition })
+        Ok(Self {
+            start: EncodedKey::from_parts(keyspace, &start),
+            end,
+            at,
+            partition: scan.partition,
+            is_reverse,
+        })
     }
 
     /// The partitions that can have its keys.
@@ -259,25 +278,31 @@ fn share(limit: usize, partitions: usize) -> usize {
     limit.min(even + 4 * even.isqrt() + SHARE_SPARE)
 }
 
+fn cursor(keyspace: KeyspaceId, at: Timestamp, last: &Bytes, is_reverse: bool) -> Bytes {
+    Position { at, key: last.clone(), keyspace: Some(keyspace) }.cursor(is_reverse)
+}
+
 /// # Errors
 /// `internal` for a value that cannot be restored.
-fn merge(pages: Vec<RangePage>, limit: usize, at: Timestamp) -> Result<Page, Error> {
+fn merge(pages: Vec<RangePage>, limit: usize, at: Timestamp, is_reverse: bool) -> Result<Page, Error> {
+    let order =
+        |left: &EncodedKey, right: &EncodedKey| if is_reverse { right.cmp(left) } else { left.cmp(right) };
     // Nothing is known of a partition beyond its last entry if it has more.
     let known_upto = pages
         .iter()
         .filter(|page| page.more)
         .filter_map(|page| page.entries.last())
         .map(|(key, _)| key.clone())
-        .min();
+        .min_by(order);
     let mut more = known_upto.is_some();
     let mut pages = pages.into_iter().map(|page| page.entries);
     let mut entries = pages.next().unwrap_or_default();
     if pages.len() > 0 {
         entries.extend(pages.flatten());
-        entries.sort_by(|(left, _), (right, _)| left.cmp(right));
+        entries.sort_by(|(left, _), (right, _)| order(left, right));
     }
     if let Some(upto) = known_upto {
-        entries.truncate(entries.partition_point(|(key, _)| *key <= upto));
+        entries.truncate(entries.partition_point(|(key, _)| order(key, &upto).is_le()));
     }
     let mut page = Page { at, entries: Vec::with_capacity(entries.len().min(limit)), cursor: None };
     let keyspace = entries.first().map(|(key, _)| key.keyspace());
@@ -297,7 +322,7 @@ fn merge(pages: Vec<RangePage>, limit: usize, at: Timestamp) -> Result<Page, Err
         page.entries.push(Entry { key, value, version: versioned.version });
     }
     if more && let Some((keyspace, last)) = keyspace.zip(page.entries.last()) {
-        page.cursor = Some(Range::cursor(keyspace, at, &last.key));
+        page.cursor = Some(cursor(keyspace, at, &last.key, is_reverse));
     }
     Ok(page)
 }
@@ -325,7 +350,7 @@ mod tests {
 
     #[test]
     fn a_page_ends_where_the_first_partition_that_has_more_ended() {
-        let merge = |pages, limit| merge(pages, limit, Timestamp(5)).expect("they are whole");
+        let merge = |pages, limit| merge(pages, limit, Timestamp(5), false).expect("they are whole");
         let merged = merge(vec![page(&["a", "d"], true), page(&["b", "e", "f"], false)], 10);
         assert_eq!(keys(&merged), ["a", "b", "d"]);
         assert!(merged.cursor.is_some());
@@ -370,10 +395,14 @@ mod tests {
         fn pages_cover_everything_once(
             parts in prop::collection::vec(prop::collection::btree_set("[a-f]{1,3}", 0..12), 1..4),
             limit in 1usize..6,
+            is_reverse: bool,
         ) {
             let mut all: Vec<String> = parts.iter().flatten().cloned().collect();
             all.sort();
             all.dedup();
+            if is_reverse {
+                all.reverse();
+            }
             // A key lives in one partition only.
             let mut seen = std::collections::BTreeSet::new();
             let parts: Vec<Vec<String>> = parts
@@ -386,19 +415,23 @@ mod tests {
                 let pages = parts
                     .iter()
                     .map(|part| {
-                        let rest: Vec<&str> = part
+                        let mut rest: Vec<&str> = part
                             .iter()
-                            .filter(|key| after.as_ref().is_none_or(|after| *key > after))
+                            .filter(|key| after.as_ref().is_none_or(|after| if is_reverse { *key < after } else { *key > after }))
                             .map(String::as_str)
                             .collect();
+                        if is_reverse {
+                            rest.reverse();
+                        }
                         page(&rest[..rest.len().min(limit)], rest.len() > limit)
                     })
                     .collect();
-                let merged = merge(pages, limit, Timestamp(9)).expect("they are whole");
+                let merged = merge(pages, limit, Timestamp(9), is_reverse).expect("they are whole");
                 found.extend(keys(&merged).into_iter().map(str::to_owned));
                 let Some(cursor) = merged.cursor else { break };
-                let cursor: Cursor = wire::decode(&cursor).expect("ours");
-                after = Some(String::from_utf8(cursor.after.to_vec()).expect("text"));
+                let cursor = Cursor::of(&ScanRequest { cursor: Some(cursor), ..ScanRequest::default() });
+                let last = cursor.expect("ours").position.expect("follows a page").key;
+                after = Some(String::from_utf8(last.to_vec()).expect("text"));
             }
             prop_assert_eq!(found, all);
         }

@@ -217,6 +217,9 @@ pub(crate) struct Scan {
     /// Omit the values.
     #[arg(long)]
     pub(crate) keys_only: bool,
+    /// Return keys in descending order.
+    #[arg(long)]
+    pub(crate) reverse: bool,
     /// Return all keys, without a limit.
     #[arg(long)]
     pub(crate) all: bool,
@@ -244,6 +247,14 @@ pub(crate) async fn scan(
         keys_only: args.keys_only,
         ..ScanRequest::default()
     };
+    if args.reverse {
+        request = request.reversed();
+        if !trandb_cluster::cursor::Cursor::of(&request)?.is_reverse {
+            return Err(
+                trandb_client::Error::invalid("the cursor belongs to a scan without --reverse").into()
+            );
+        }
+    }
     let mut printer = Printer { format: global.output, keys_only: args.keys_only, entries: 0 };
     // Page by page, so that scanning everything takes no more memory than one page.
     loop {

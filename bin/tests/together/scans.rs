@@ -45,6 +45,9 @@ fn ranges_are_ordered_and_complete_through_every_node() {
         assert_eq!(pages(node, "start=scan/010&end=scan/020", 100), expected(10, 20));
         assert_eq!(pages(node, "prefix=scan/01", 3), expected(10, 20));
         assert_eq!(pages(node, "prefix=nothing", 3), []);
+        let reversed = |from, to| expected(from, to).into_iter().rev().collect::<Vec<_>>();
+        assert_eq!(pages(node, "prefix=scan/&reverse=true", 7), reversed(0, KEYS));
+        assert_eq!(pages(node, "start=scan/010&end=scan/020&reverse=true", 3), reversed(10, 20));
         let native = node.client();
         let scan = ScanRequest { prefix: "scan/".into(), limit: 5, ..ScanRequest::default() };
         let page = native.scan(scan.clone()).expect("is read");
@@ -54,6 +57,9 @@ fn ranges_are_ordered_and_complete_through_every_node() {
         let other = cluster.nodes[0].client();
         let page = other.scan(ScanRequest { cursor: page.cursor, ..scan }).expect("is read");
         assert_eq!(page.entries[0].key, key(5));
+        let last = native
+            .scan(ScanRequest { prefix: "scan/".into(), limit: 1, ..ScanRequest::default() }.reversed());
+        assert_eq!(last.expect("is read").entries[0].key, key(KEYS - 1));
     }
 }
 

@@ -37,7 +37,7 @@ impl PartitionState {
         newest.map_or(0, |value| compression::length(key.keyspace(), &value))
     }
 
-    /// One page of a range, in key order. A limit of zero entries counts as one, so that paging always ends.
+    /// One page of a range, in key order or its reverse. A limit of zero entries counts as one, so that paging always ends.
     pub fn scan(&self, scan: &RangeScan) -> RangePage {
         let mut page = RangePage::default();
         let internal = EncodedKey::from_parts(KeyspaceId::INTERNAL, b"");
@@ -49,7 +49,8 @@ impl PartitionState {
         let limit = scan.limit.max(1) as usize;
         let keyspace = scan.start.keyspace();
         let (mut found, mut bytes) = (Vec::new(), 0);
-        for chain in self.keys.range((Bound::Included(&scan.start), end)) {
+        let mut chains = self.keys.range((Bound::Included(&scan.start), end));
+        while let Some(chain) = if scan.is_reverse { chains.next_back() } else { chains.next() } {
             let Some(version) = chain.visible(scan.at) else { continue };
             let Some(value) = version.value.filter(|_| version.lives_at(self.time_of(scan.at))) else {
                 continue;

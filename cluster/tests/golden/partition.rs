@@ -166,7 +166,7 @@ impl Runner {
                 Some(found) => format!("@{}", found.version),
                 None => "no".to_owned(),
             },
-            // scan [start=KEY] [end=KEY] [at=T] [limit=N] [bytes=N] [keys_only=true]
+            // scan [start=KEY] [end=KEY] [at=T] [limit=N] [bytes=N] [keys_only=true] [reverse=true]
             _ => {
                 let page = self.state.scan(&RangeScan {
                     start: key(args.take_key("start").unwrap_or_default()),
@@ -175,6 +175,7 @@ impl Runner {
                     limit: optional(args, "limit")?.unwrap_or(100),
                     bytes_max: optional(args, "bytes")?.unwrap_or(1 << 20),
                     keys_only: optional(args, "keys_only")?.unwrap_or(false),
+                    is_reverse: optional(args, "reverse")?.unwrap_or(false),
                 });
                 let mut out = String::new();
                 for (key, found) in &page.entries {

@@ -321,7 +321,15 @@ fn scan_all(
     let mut found = Vec::new();
     let mut start = key("");
     loop {
-        let page = state.scan(&RangeScan { start, end: None, at, limit, bytes_max, keys_only: false });
+        let page = state.scan(&RangeScan {
+            start,
+            end: None,
+            at,
+            limit,
+            bytes_max,
+            keys_only: false,
+            is_reverse: false,
+        });
         assert!(page.entries.len() <= limit as usize);
         found.extend(page.entries);
         if !page.more {

@@ -345,7 +345,15 @@ impl goldenscript::Runner for Runner {
             "scan" => {
                 let (id, at) = (node(&next(&mut args)?)?, Timestamp(next(&mut args)?.parse()?));
                 let (start, end) = (key(""), Some(key("z")));
-                let scan = RangeScan { start, end, at, limit: 10, bytes_max: 1000, keys_only: false };
+                let scan = RangeScan {
+                    start,
+                    end,
+                    at,
+                    limit: 10,
+                    bytes_max: 1000,
+                    keys_only: false,
+                    is_reverse: false,
+                };
                 self.call(id, |caller| Input::Scan { scan, caller })
             }
             // pushed NODE TXN PUSH TIMESTAMP: the transaction is open, and will commit above that timestamp.

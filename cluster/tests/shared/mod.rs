@@ -118,7 +118,15 @@ impl Partitions {
         known: &[EncodedKey],
         at: Timestamp,
     ) -> BTreeMap<EncodedKey, Versioned> {
-        let range = RangeScan { start, end: Some(end), at, limit: 100, bytes_max: 1 << 20, keys_only: false };
+        let range = RangeScan {
+            start,
+            end: Some(end),
+            at,
+            limit: 100,
+            bytes_max: 1 << 20,
+            keys_only: false,
+            is_reverse: false,
+        };
         for key in known {
             self.clear_the_way(home(key), key, at);
         }

@@ -12,13 +12,14 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use serde::Serialize;
 use std::sync::Arc;
+use trandb_cluster::cursor::Cursor;
 use trandb_cluster::limits::{SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::wire::{Page, ScanRequest};
 use trandb_cluster::{Error, Timestamp};
 
 /// The query parameters.
-pub(super) const PARAMETERS: [&str; 8] =
-    ["prefix", "start", "end", "limit", "cursor", "at", "keys_only", "keyspace"];
+pub(super) const PARAMETERS: [&str; 9] =
+    ["prefix", "start", "end", "limit", "cursor", "at", "keys_only", "reverse", "keyspace"];
 
 pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let scan = asked(&request, &PARAMETERS)?;
@@ -31,7 +32,7 @@ pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Res
 /// What a request's query, in which only `known` may occur, wants.
 pub(super) fn asked(request: &Request, known: &[&str]) -> Result<ScanRequest, Failure> {
     let query = Query::parse(request.uri().query(), known)?;
-    Ok(ScanRequest {
+    let scan = ScanRequest {
         prefix: query.bytes("prefix").unwrap_or_default(),
         start: query.bytes("start"),
         end: query.bytes("end"),
@@ -41,7 +42,18 @@ pub(super) fn asked(request: &Request, known: &[&str]) -> Result<ScanRequest, Fa
         keys_only: query.parsed("keys_only", "true or false")?.unwrap_or(false),
         keyspace: keyspace_name(request.headers(), &query)?,
         partition: None,
-    })
+    };
+    Ok(with_direction(scan, query.parsed("reverse", "true or false")?)?)
+}
+
+/// Sets the direction of a scan. A cursor has its own, which may be repeated or omitted.
+pub(super) fn with_direction(scan: ScanRequest, reverse: Option<bool>) -> Result<ScanRequest, Error> {
+    let Some(reverse) = reverse else { return Ok(scan) };
+    let scan = if reverse { scan.reversed() } else { scan };
+    if Cursor::of(&scan)?.is_reverse != reverse {
+        return Err(Error::invalid("the cursor belongs to a scan in the other direction"));
+    }
+    Ok(scan)
 }
 
 fn limit(query: &Query) -> Result<u32, Failure> {

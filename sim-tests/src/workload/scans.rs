@@ -49,11 +49,15 @@ impl Workload for Scans {
                 let began = now();
                 let limit = random.random_range(5..100);
                 let scan = ScanRequest { prefix: PREFIX.into(), limit, ..ScanRequest::default() };
-                let mut pages = client.pages(scan);
+                let is_reverse = limit % 2 == 1;
+                let mut pages = client.pages(if is_reverse { scan.reversed() } else { scan });
                 let mut seen = Seen { began, at: Timestamp(0), keys: Vec::new() };
                 // One that ends with an error has shown nothing that could be judged as a whole.
                 while let Ok(page) = pages.next().await {
                     let Some(page) = page else {
+                        if is_reverse {
+                            seen.keys.reverse();
+                        }
                         self.scans.borrow_mut().push(seen);
                         break;
                     };

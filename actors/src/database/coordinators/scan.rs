@@ -29,37 +29,43 @@ pub(super) async fn page(
     reading: Reading,
 ) -> Result<Page, Error> {
     let keyspace = storage.keyspace(scan.keyspace.as_deref())?;
-    let mut range = Range::of(&scan, keyspace)?;
+    let range = Range::of(&scan, keyspace)?;
     let at = read_time(core, range.at, reading)?;
     let limit = match scan.limit as usize {
         0 => SCAN_PAGE_ENTRIES_DEFAULT,
         limit => limit.min(SCAN_PAGE_ENTRIES_MAX),
     };
 
-    let (start, mut fetch) = (range.start.clone(), limit);
+    let (mut unread, mut fetch) = (range.clone(), limit);
     let (entries, has_more) = loop {
-        let found = storage.scan(&range, fetch, at, scan.keys_only).await?;
+        let found = storage.scan(&unread, fetch, at, scan.keys_only).await?;
         let last = found.entries.last().filter(|_| found.cursor.is_some());
-        let covered = last.map(|last| EncodedKey::after(keyspace, &last.key));
-        let own = core.own_in(&range.start, covered.as_ref().unwrap_or(&range.end));
-        let (entries, is_full) = merge(found.entries, own, limit, scan.keys_only);
-        match covered {
+        let (covered, rest) = last.map(|last| unread.split_after(&last.key)).unzip();
+        let covered = covered.unwrap_or_else(|| unread.clone());
+        let mut own = core.own_in(&covered.start, &covered.end);
+        let own = std::iter::from_fn(|| if range.is_reverse { own.next_back() } else { own.next() });
+        let (entries, is_full) = merge(found.entries, own, limit, scan.keys_only, range.is_reverse);
+        match rest {
             // The transaction has deleted all of these keys, and perhaps many more.
-            Some(covered) if entries.is_empty() => {
-                range.start = covered;
+            Some(rest) if entries.is_empty() => {
+                unread = rest;
                 fetch = (4 * fetch).min(SCAN_PAGE_ENTRIES_MAX);
             }
-            covered => break (entries, is_full || covered.is_some()),
+            rest => break (entries, is_full || rest.is_some()),
         }
     };
 
     let last = entries.last().filter(|_| has_more).map(|last| &last.key);
-    let end = last.map_or(range.end, |last| EncodedKey::after(keyspace, last));
+    let cursor = last.map(|last| range.cursor(at, last));
+    let Range { start, end, .. } = match last {
+        Some(last) => range.split_after(last).0,
+        None => range,
+    };
     match reading {
         Reading::Checked => core.check_range(start, end, at)?,
         Reading::Current | Reading::Snapshot => core.saw_range(start, end, at)?,
     }
-    Ok(Page { cursor: last.map(|last| Range::cursor(keyspace, at, last)), entries, at })
+    Ok(Page { cursor, entries, at })
 }
 
 /// The time at which a page is read. A cursor carries that of its first page, which must have been a time of this transaction.
@@ -72,12 +78,13 @@ fn read_time(core: &Coordinator, cursor: Option<Timestamp>, reading: Reading) ->
     }
 }
 
-/// Merges committed entries with the transaction's writes, both in key order. Also returns whether the page's bounds cut the result.
+/// Merges committed entries with the transaction's writes, both in the scan's order. Also returns whether the page's bounds cut the result.
 fn merge<'a>(
     committed: Vec<Entry>,
     own: impl Iterator<Item = (&'a EncodedKey, &'a Option<Bytes>)>,
     limit: usize,
     keys_only: bool,
+    is_reverse: bool,
 ) -> (Vec<Entry>, bool) {
     let mut own = own.map(|(key, value)| (key.user_key(), value)).peekable();
     if own.peek().is_none() && committed.len() <= limit {
@@ -87,7 +94,8 @@ fn merge<'a>(
     let mut committed = committed.into_iter().peekable();
     let (mut entries, mut bytes) = (Vec::new(), 0);
     loop {
-        let entry = match own.next_if(|(key, _)| committed.peek().is_none_or(|next| *key <= next.key)) {
+        let is_due = |key: &Bytes, next: &Entry| if is_reverse { *key >= next.key } else { *key <= next.key };
+        let entry = match own.next_if(|(key, _)| committed.peek().is_none_or(|next| is_due(key, next))) {
             Some((key, value)) => {
                 committed.next_if(|replaced| replaced.key == key);
                 let Some(value) = value else { continue };

@@ -62,11 +62,14 @@ async fn try_lock(
 
 fn written(storage: &mut impl Storage, core: &Coordinator, scan: &ScanRequest) -> Result<Page, Error> {
     let range = Range::of(scan, storage.keyspace(scan.keyspace.as_deref())?)?;
+    if range.is_reverse {
+        return Err(Error::invalid("written keys cannot be listed in reverse"));
+    }
     let (at, limit) = (core.read_at(), (scan.limit as usize).clamp(1, SCAN_PAGE_ENTRIES_MAX));
     let keys = core.own_in(&range.start, &range.end).take(limit);
     let entries: Vec<_> = keys
         .map(|(key, _)| Entry { key: key.user_key(), value: Bytes::new(), version: OWN_VERSION })
         .collect();
-    let cursor = entries.get(limit - 1).map(|last| Range::cursor(range.start.keyspace(), at, &last.key));
+    let cursor = entries.get(limit - 1).map(|last| range.cursor(at, &last.key));
     Ok(Page { entries, cursor, at })
 }

@@ -244,7 +244,7 @@ impl Coordinator {
         &self,
         start: &EncodedKey,
         end: &EncodedKey,
-    ) -> impl Iterator<Item = (&EncodedKey, &Option<Bytes>)> {
+    ) -> impl DoubleEndedIterator<Item = (&EncodedKey, &Option<Bytes>)> {
         let end = end.max(start);
         self.writes.range((Bound::Included(start), Bound::Excluded(end)))
     }

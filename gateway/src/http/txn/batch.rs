@@ -3,7 +3,7 @@
 use super::super::body::{self, Purpose};
 use super::super::problem::Failure;
 use super::super::query::Query;
-use super::super::scan::{PageBody, ValueBody, cursor, version_body};
+use super::super::scan::{PageBody, ValueBody, cursor, version_body, with_direction};
 use super::super::{Http, RequestInfo, json};
 use super::{ask, mismatch, parse};
 use axum::extract::{Request, State};
@@ -73,6 +73,7 @@ enum OpBody {
         cursor: Option<String>,
         #[serde(default)]
         keys_only: bool,
+        reverse: Option<bool>,
         keyspace: Option<String>,
     },
 }
@@ -158,12 +159,12 @@ impl OpBody {
                 condition: condition(if_version, None, if_present)?,
                 lifetime: None,
             }),
-            Self::Scan { prefix, start, end, limit, cursor: after, keys_only, keyspace } => {
+            Self::Scan { prefix, start, end, limit, cursor: after, keys_only, reverse, keyspace } => {
                 let text = |text: String| Bytes::from(text.into_bytes());
                 let after = after.map(|after| {
                     cursor(&after).ok_or_else(|| Error::invalid("\"cursor\" is not a valid cursor"))
                 });
-                TxnOp::Scan(ScanRequest {
+                let scan = ScanRequest {
                     prefix: text(prefix),
                     start: start.map(text),
                     end: end.map(text),
@@ -173,7 +174,8 @@ impl OpBody {
                     keys_only,
                     keyspace,
                     partition: None,
-                })
+                };
+                TxnOp::Scan(with_direction(scan, reverse)?)
             }
         })
     }

@@ -23,8 +23,8 @@ const BEFORE_KEY: &str = "keys/";
 const AFTER_LOCKED: &str = "/lock";
 
 /// The query parameters of a scan within a transaction, which has its own point in time.
-pub(crate) const SCAN_PARAMETERS: [&str; 7] =
-    ["prefix", "start", "end", "limit", "cursor", "keys_only", "keyspace"];
+pub(crate) const SCAN_PARAMETERS: [&str; 8] =
+    ["prefix", "start", "end", "limit", "cursor", "keys_only", "reverse", "keyspace"];
 
 pub(crate) async fn get(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let value = read(&http, RequestInfo::of(&request), reading(&request)?).await?;

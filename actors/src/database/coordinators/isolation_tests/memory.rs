@@ -104,16 +104,27 @@ impl Storage for Memory {
         keys_only: bool,
     ) -> Result<Page, Error> {
         let (start, end) = (range.start.clone(), Some(range.end.clone()));
-        let scan = RangeScan { start, end, at, limit: limit as u32 + 1, bytes_max: u32::MAX, keys_only };
+        let scan = RangeScan {
+            start,
+            end,
+            at,
+            limit: limit as u32 + 1,
+            bytes_max: u32::MAX,
+            keys_only,
+            is_reverse: range.is_reverse,
+        };
         let found = self.partitions.iter().flat_map(|state| state.scan(&scan).entries);
         let mut entries: Vec<Entry> = found
             .map(|(key, found)| Entry { key: key.user_key(), value: found.value, version: found.version })
             .collect();
         entries.sort_by(|left, right| left.key.cmp(&right.key));
+        if range.is_reverse {
+            entries.reverse();
+        }
         let has_more = entries.len() > limit;
         entries.truncate(limit);
         let last = entries.last().filter(|_| has_more);
-        Ok(Page { cursor: last.map(|last| Range::cursor(KeyspaceId::DEFAULT, at, &last.key)), entries, at })
+        Ok(Page { cursor: last.map(|last| range.cursor(at, &last.key)), entries, at })
     }
 
     async fn lock(

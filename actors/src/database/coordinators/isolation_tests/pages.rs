@@ -22,8 +22,9 @@ fn page(
     }
 }
 
-fn pages(memory: &mut Memory, core: &mut Coordinator, limit: u32) -> Vec<Page> {
-    let mut pages = vec![page(memory, core, limit, None).expect("is read")];
+fn pages(memory: &mut Memory, core: &mut Coordinator, limit: u32, is_reverse: bool) -> Vec<Page> {
+    let first = ScanRequest::default().reversed().cursor.filter(|_| is_reverse);
+    let mut pages = vec![page(memory, core, limit, first).expect("is read")];
     while let Some(cursor) = pages.last().and_then(|last| last.cursor.clone()) {
         pages.push(page(memory, core, limit, Some(cursor)).expect("is read"));
     }
@@ -36,6 +37,7 @@ proptest! {
         committed in prop::collection::btree_set(0..60_u8, 0..60),
         runs in prop::collection::vec((0..60_u8, 1..40_u8, any::<bool>()), 0..4),
         limit in 1..8_u32,
+        is_reverse: bool,
     ) {
         let (mut memory, mut model) = (Memory::new(), BTreeMap::new());
         let mut write = |core: &mut Coordinator, number: u8, value: Option<&'static str>| {
@@ -54,11 +56,15 @@ proptest! {
             (first..first + count).for_each(|number| write(&mut core, number, is_put.then_some("own")));
         }
 
-        let pages = pages(&mut memory, &mut core, limit);
+        let pages = pages(&mut memory, &mut core, limit, is_reverse);
         prop_assert!(pages.iter().all(|page| page.entries.len() <= limit as usize));
         prop_assert!(pages.iter().all(|page| !page.entries.is_empty() || page.cursor.is_none()));
         let found = pages.into_iter().flat_map(|page| page.entries).map(|entry| (entry.key, entry.value));
-        prop_assert_eq!(found.collect::<Vec<_>>(), model.into_iter().collect::<Vec<_>>());
+        let mut expected: Vec<_> = model.into_iter().collect();
+        if is_reverse {
+            expected.reverse();
+        }
+        prop_assert_eq!(found.collect::<Vec<_>>(), expected);
     }
 }
 
@@ -71,7 +77,7 @@ fn own_writes_count_against_the_bytes_of_a_page() {
         core.write(encoded(key), Some(value.into()), None).expect("is within bounds");
     }
     let counts: Vec<usize> =
-        pages(&mut memory, &mut core, 100).iter().map(|page| page.entries.len()).collect();
+        pages(&mut memory, &mut core, 100, false).iter().map(|page| page.entries.len()).collect();
     assert_eq!(counts, [2, 1, 1, 1]);
 }
 
@@ -85,4 +91,26 @@ fn the_cursor_of_a_later_transaction_is_refused() {
     let cursor = page(&mut memory, &mut later, 1, None).expect("is read").cursor;
     let error = page(&mut memory, &mut earlier, 1, cursor).expect_err("would skip validation");
     assert_eq!(error.code, ErrorCode::Invalid);
+}
+
+#[test]
+fn a_reverse_page_conflicts_with_writes_to_the_part_that_it_covers() {
+    for (written, conflicts) in [("a", false), ("bb", false), ("c", true), ("cc", true), ("z", true)] {
+        let mut memory = Memory::new();
+        let put = |memory: &mut Memory, keys: &[&str]| {
+            let mut core = memory.begin(Isolation::Serializable, false);
+            for key in keys {
+                core.write(encoded(key), Some(Bytes::new()), None).expect("is within bounds");
+            }
+            memory.commit(&core).expect("commits");
+        };
+        put(&mut memory, &["a", "b", "c", "d"]);
+        let mut reader = memory.begin(Isolation::Serializable, false);
+        let page =
+            page(&mut memory, &mut reader, 2, ScanRequest::default().reversed().cursor).expect("is read");
+        assert_eq!(page.entries.iter().map(|entry| &entry.key[..]).collect::<Vec<_>>(), [b"d", b"c"]);
+        reader.write(encoded("0"), Some(Bytes::new()), None).expect("is within bounds");
+        put(&mut memory, &[written]);
+        assert_eq!(memory.commit(&reader).is_err(), conflicts, "{written}");
+    }
 }
