@@ -58,7 +58,7 @@ const QUESTIONS_MAX: usize = 2;
 const RENEW: Duration = Duration::from_secs(10);
 
 /// What others are told.
-const NO_TLS: &str = "this port speaks TLS: use https:// for HTTP, and --tls-dir with the program trandb";
+const NO_TLS: &str = "this port speaks TLS: use https://, or trandb --tls-dir";
 
 /// See the [module](self). Dials nodes only.
 struct TlsNet {

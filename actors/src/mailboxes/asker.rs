@@ -74,7 +74,7 @@ impl Drop for Asker {
     fn drop(&mut self) {
         let Some(port) = self.port.take().filter(|_| self.is_proposed) else { return };
         let why = Error::unknown(
-            "the partition's actor died during the write, which may or may not have been done",
+            "the partition's actor died during the write, which may or may not have been applied",
         );
         match port {
             Port::Keys(reply) => reply.send(Answer::Failed(why)),

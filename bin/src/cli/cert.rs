@@ -59,8 +59,8 @@ pub(crate) fn run(command: Command, format: Format, out: &mut dyn Write) -> Resu
     if other.is_none() || !hosts.is_empty() {
         create(&dir, &hosts, client.as_deref().filter(|_| other.is_none()), days)?;
         for (file, what, who) in [
-            ("ca.pem", "certificate of the authority", "everybody"),
-            ("ca.key", "its key, which signs others", "this command alone: keep it safe"),
+            ("ca.pem", "CA certificate", "nodes and clients"),
+            ("ca.key", "CA private key", "signing certificates only: keep it secret"),
             ("node.pem, node.key", "certificate and key of nodes", "nodes"),
             ("client.pem, client.key", "certificate and key of a client", "clients"),
         ] {

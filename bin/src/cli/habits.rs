@@ -36,10 +36,17 @@ fn ours(word: &str, commands: &clap::Command) -> Option<&'static str> {
     commands.find_subcommand(ours.split(' ').next()?).map(|_| *ours)
 }
 
+/// Whether an error is about a subcommand of a command, as in `txn list`. Only its usage line tells.
+fn is_nested(error: &clap::Error, commands: &clap::Command) -> bool {
+    let usage = error.get(ContextKind::Usage).map(ToString::to_string).unwrap_or_default();
+    usage.split_whitespace().any(|word| commands.find_subcommand(word).is_some())
+}
+
 /// Has an error about an unknown command name the right one, if it is a word of habit.
 pub(super) fn advise(mut error: clap::Error, commands: &clap::Command) -> clap::Error {
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
+        && !is_nested(&error, commands)
         && let Some(ours) = ours(word, commands)
     {
         // Of names that merely look alike, `get` for `set` would be a bad one.
@@ -62,6 +69,7 @@ mod tests {
             let error = Cli::try_parse_from(words).err().expect("no such command");
             advise(error, &Cli::command()).to_string()
         };
+        assert!(!advice(&["trandb", "txn", "list"]).contains("scan"));
         let error = advice(&["trandb", "set", "a", "b"]);
         assert!(
             error.contains("tip: the equivalent command is `put KEY VALUE`") && !error.contains("'get'"),

@@ -18,7 +18,7 @@ use trandb_runtime::config::MemorySize;
 pub(crate) enum Command {
     /// Create a keyspace. Its placement is permanent.
     Create(Create),
-    /// Change the named settings of a keyspace, and keep the others. Without any option, all settings but --audit are reset.
+    /// Change the named settings of a keyspace, and keep the others. Without any option, all settings except --audit and --place are reset.
     Alter {
         /// The keyspace name.
         name: String,

@@ -22,7 +22,7 @@ pub(super) fn told() -> Told {
         let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
         if is_due(&mut last, conversion, Instant::now()) {
             let Conversion { copied, partitions, versions, .. } = conversion;
-            tracing::info!(copied, partitions, versions, "checkpoints are copied");
+            tracing::info!(copied, partitions, versions, "copying checkpoints");
         }
     })
 }

@@ -89,6 +89,17 @@ fn only_who_has_a_certificate_comes_in() {
     assert_eq!(answer.status, 400);
     assert!(answer.text().contains("use https://"), "{}", answer.text());
 
+    // The front page suggests a command that works.
+    let curl = |command: &str| {
+        let mut shell = std::process::Command::new("sh");
+        let output = shell.args(["-c", command]).current_dir(&cluster.certificates).output();
+        String::from_utf8(output.expect("curl runs").stdout).expect("is text")
+    };
+    let page =
+        curl(&format!("curl --cacert ca.pem --cert client.pem --key client.key https://{}/", one.ports.http));
+    let commands: Vec<&str> = page.lines().filter(|line| line.starts_with("curl ")).collect();
+    assert!(curl(&commands.join(" && ")).ends_with("world"), "{page}");
+
     let others = cluster.folder.path().join("others");
     make_certificates(&others);
     let (code, _, error) = trandb(&one.ports.native, &["get", "key", "--tls-dir", text(&others)]);

@@ -243,7 +243,9 @@ impl Rules {
             return Ok(());
         }
         let Some(allowed) = user.and_then(|user| self.users.get(&user)) else {
-            return Err(Error::unauthenticated("sign in first: with a user and password, or a token"));
+            return Err(Error::unauthenticated(
+                "authentication required: provide a user and password, or a token",
+            ));
         };
         let has = |right, keyspace, prefix: &[u8]| {
             if allowed.allowed.iter().any(|one| one.covers(right, keyspace, prefix)) {

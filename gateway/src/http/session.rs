@@ -89,7 +89,7 @@ fn keep(name: &str, id: &str, lasts: Duration, is_encrypted: bool) -> Result<Res
     Ok(response)
 }
 
-fn is_encrypted(request: &Request) -> bool {
+pub(super) fn is_encrypted(request: &Request) -> bool {
     request.extensions().get::<Client>().is_some_and(|client| client.certified.is_some())
 }
 

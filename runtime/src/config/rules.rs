@@ -58,7 +58,7 @@ pub enum Violation {
         max: u64,
     },
     /// An even number of replicas survives no more failures than one fewer, and costs one more.
-    #[error("node.replication is {replication}, it must be odd")]
+    #[error("node.replication is {replication}, but must be odd")]
     ReplicationEven {
         /// The value.
         replication: u32,

@@ -181,7 +181,7 @@ fn every_rule_is_checked_and_says_what_it_wants() {
     let cases = [
         ("node.partitions=1025", "node.partitions is 1025, it must be from 0 to 1024"),
         ("node.replication=9", "node.replication is 9, it must be from 1 to 7"),
-        ("node.replication=2", "node.replication is 2, it must be odd"),
+        ("node.replication=2", "node.replication is 2, but must be odd"),
         ("node.data_dir=", "node.data_dir is empty"),
         (
             "raft.heartbeat_ms=251",

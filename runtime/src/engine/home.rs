@@ -51,7 +51,7 @@ pub enum HomeError {
     DataDir(#[from] DataDirError),
     /// It is set to keep checkpoints in memory, and the directory has some on disk, without which it is not whole.
     #[error(
-        "the data directory {} keeps its checkpoints in {found}: they would be missing with storage.engine = \"memory\"",
+        "the data directory {} keeps its checkpoints in {found}, which storage.engine = \"memory\" cannot read",
         path.display()
     )]
     Volatile {

@@ -333,7 +333,7 @@ pub const METRICS: &[Metric] = &[
         "trandb_peer_messages_total",
         Counter,
         &["transport"],
-        "Messages sent to peers: over ractor_cluster (ractor), beside it (direct) or on the connection for large ones (bulk).",
+        "Messages sent to peers, by transport: ractor_cluster (ractor), the direct channel (direct) or the connection for bulk transfers (bulk).",
     ),
     row(
         "trandb_peer_round_trip_seconds",

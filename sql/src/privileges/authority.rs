@@ -182,7 +182,10 @@ impl Authority {
         if self.is_signed_in {
             return SqlError::new(state::INSUFFICIENT_PRIVILEGE, message);
         }
-        SqlError::new(state::INVALID_AUTHORIZATION, "sign in first: with a user and password, or a token")
-            .hint("Reconnect: this session has no valid credentials.")
+        SqlError::new(
+            state::INVALID_AUTHORIZATION,
+            "authentication required: provide a user and password, or a token",
+        )
+        .hint("Reconnect: this session has no valid credentials.")
     }
 }

@@ -42,7 +42,8 @@ impl Meter {
     /// `rows` with how many that is a second.
     pub(crate) fn rate(&self, rows: u64) -> String {
         let seconds = self.elapsed().as_secs_f64();
-        format!("{rows} rows in {seconds:.1} s ({:.0}/s)", rows as f64 / seconds.max(0.001))
+        let unit = if rows == 1 { "row" } else { "rows" };
+        format!("{rows} {unit} in {seconds:.1} s ({:.0}/s)", rows as f64 / seconds.max(0.001))
     }
 }
 

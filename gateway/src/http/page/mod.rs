@@ -54,11 +54,15 @@ pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Res
             .get(header::HOST)
             .and_then(|host| host.to_str().ok())
             .unwrap_or("localhost:7402");
+        let (scheme, tls) = match super::session::is_encrypted(&request) {
+            true => ("https", "--cacert ca.pem --cert client.pem --key client.key "),
+            false => ("http", ""),
+        };
         format!(
             "TranDB {}, node {}\n\n\
-             curl -X PUT --data-raw world http://{host}/keys/hello\n\
-             curl http://{host}/keys/hello\n\n\
-             Everything else is described at http://{host}/openapi.json; a browser shows a page here.\n",
+             curl {tls}-X PUT --data-raw world {scheme}://{host}/keys/hello\n\
+             curl {tls}{scheme}://{host}/keys/hello\n\n\
+             Everything else is described at {scheme}://{host}/openapi.json; a browser shows a page here.\n",
             http.options.version,
             http.backend.node()
         )
