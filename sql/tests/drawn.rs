@@ -1,4 +1,4 @@
-//! Statements drawn by chance from `drawn/grammar.txt`, with the answers of PostgreSQL 15.
+//! Statements drawn by chance from the grammars in `drawn/`, with the answers of PostgreSQL 15.
 //!
 //! Which ones are drawn hangs on a seed alone, so only the answers are kept. To make them anew after a change of the grammar, or to look for
 //! differences among other statements, with a PostgreSQL at hand:
@@ -6,6 +6,7 @@
 //! ```sh
 //! sql/tests/ask-postgres --drawn          # the answers that are kept
 //! sql/tests/ask-postgres --drawn 7 20000  # twenty thousand statements of another seed
+//! DRAWN_SUITE=plans sql/tests/ask-postgres --drawn  # the same for the optimizer's grammar
 //! ```
 
 mod asked;
@@ -14,13 +15,33 @@ mod memory;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-const GRAMMAR: &str = include_str!("drawn/grammar.txt");
-const TABLES: &str = include_str!("drawn/tables.sql");
+/// A grammar with its tables, and the statements whose answers are kept in `drawn/NAME.out`.
+#[derive(Clone, Copy)]
+struct Suite {
+    name: &'static str,
+    grammar: &'static str,
+    tables: &'static str,
+    seed: u64,
+    count: usize,
+}
 
-/// What `drawn/answers.out` belongs to. PostgreSQL computes constants before it looks at any row, so an expression may fail there and not here,
-/// or the other way round. This seed draws no such statement.
-const SEED: u64 = 14;
-const COUNT: usize = 4000;
+/// PostgreSQL computes constants before it looks at any row, so an expression may fail there and not here, or the other way round. This seed
+/// draws no such statement.
+const EXPRESSIONS: Suite = Suite {
+    name: "answers",
+    grammar: include_str!("drawn/grammar.txt"),
+    tables: include_str!("drawn/tables.sql"),
+    seed: 14,
+    count: 4000,
+};
+
+const PLANS: Suite = Suite {
+    name: "plans",
+    grammar: include_str!("drawn/plans.txt"),
+    tables: include_str!("drawn/indexed.sql"),
+    seed: 1,
+    count: 1200,
+};
 
 /// How deep ways are drawn that have further choices in them.
 const DEPTH_MAX: usize = 4;
@@ -32,9 +53,9 @@ struct Draw {
 }
 
 impl Draw {
-    fn new(seed: u64) -> Self {
+    fn new(grammar: &'static str, seed: u64) -> Self {
         let mut ways: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for line in GRAMMAR.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        for line in grammar.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (name, way) = line.split_once(": ").expect("a name, a colon and a way to write it");
             ways.entry(name).or_default().push(way);
         }
@@ -64,9 +85,13 @@ impl Draw {
     }
 
     /// The tables, and so many statements that ask them.
-    fn script(seed: u64, count: usize) -> String {
-        let (mut draw, mut script) = (Self::new(seed), TABLES.to_owned());
-        for _ in 0..count {
+    fn script(suite: Suite) -> String {
+        let (mut draw, mut script) = (Self::new(suite.grammar, suite.seed), suite.tables.to_owned());
+        for number in 0..suite.count {
+            // Statistics lead to other plans.
+            if suite.name == PLANS.name && number == suite.count / 2 {
+                script += "ANALYZE;\n";
+            }
             draw.write("query", 0, &mut script);
             script += ";\n";
         }
@@ -94,13 +119,30 @@ fn parts(way: &'static str) -> Vec<&'static str> {
     parts
 }
 
+fn check(suite: Suite, disabled: &str) {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/drawn/{}.out", suite.name));
+    let answers = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file:?}: {error}"));
+    asked::check(suite.name, &Draw::script(suite), &answers, disabled);
+}
+
 #[test]
 fn drawn_statements_are_answered_as_by_postgresql() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/drawn");
-    let read =
-        |path: PathBuf| std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path:?}: {error}"));
-    let answers = read(folder.join("answers.out"));
-    asked::check("drawn", &Draw::script(SEED, COUNT), &answers);
+    check(EXPRESSIONS, "");
+}
+
+#[test]
+fn drawn_statements_need_no_optimizer() {
+    check(EXPRESSIONS, "all");
+}
+
+#[test]
+fn optimized_plans_return_what_postgresql_does() {
+    check(PLANS, "");
+}
+
+#[test]
+fn unoptimized_plans_return_the_same() {
+    check(PLANS, "all");
 }
 
 /// `ask-postgres --drawn` runs this twice: before PostgreSQL is asked, and after.
@@ -108,13 +150,17 @@ fn drawn_statements_are_answered_as_by_postgresql() {
 #[ignore = "is a part of ask-postgres"]
 fn other_statements() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let script = Draw::script(
-        number("DRAWN_SEED").unwrap_or(SEED),
-        number("DRAWN_COUNT").map_or(COUNT, |count| count as usize),
-    );
+    let suite =
+        if std::env::var("DRAWN_SUITE").is_ok_and(|name| name == PLANS.name) { PLANS } else { EXPRESSIONS };
+    let script = Draw::script(Suite {
+        seed: number("DRAWN_SEED").unwrap_or(suite.seed),
+        count: number("DRAWN_COUNT").map_or(suite.count, |count| count as usize),
+        ..suite
+    });
+    let disabled = std::env::var("DRAWN_DISABLED_RULES").unwrap_or_default();
     let file = PathBuf::from(std::env::var_os("DRAWN_FILE").expect("DRAWN_FILE names the script"));
     match std::fs::read_to_string(file.with_extension("out")) {
-        Ok(answers) => asked::check("drawn", &script, &answers),
+        Ok(answers) => asked::check(suite.name, &script, &answers, &disabled),
         Err(_) => std::fs::write(file, script).expect("is written"),
     }
 }

@@ -9,7 +9,7 @@ use trandb_sql::session::{Answer, Session};
 
 #[test]
 fn names_and_dependencies_are_those_of_postgresql() {
-    asked::check("dumps", include_str!("scripts/dumps.sql"), include_str!("scripts/dumps.out"));
+    asked::check("dumps", include_str!("scripts/dumps.sql"), include_str!("scripts/dumps.out"), "");
 }
 
 #[test]

@@ -9,6 +9,7 @@
 mod asked;
 mod beyond_memory;
 mod memory;
+mod plans;
 
 use asked::{now, run, shared, shown};
 use memory::Memory;
@@ -18,18 +19,25 @@ use std::sync::atomic::Ordering;
 use trandb_sql::session::{Answer, Session, Shared};
 use trandb_sql::value::Value;
 
+const ALL_BUT_JOINS: &str = "simplify, semi_joins, inline_ctes, outer_joins, push_limits, access_paths, min_max, index_order, \
+                             build_side, residual_filters, prune_columns, index_only";
+
 fn check(name: &str) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     let read =
         |ending: &str| std::fs::read_to_string(folder.join(format!("{name}.{ending}"))).expect("is there");
-    asked::check(name, &read("sql"), &read("out"));
+    // Queries on the catalog join too many tables to test every combination of their rows.
+    let reads_catalog = matches!(name, "dumped" | "evaluation" | "psql" | "tools");
+    for disabled in ["", if reads_catalog { ALL_BUT_JOINS } else { "all" }] {
+        asked::check(name, &read("sql"), &read("out"), disabled);
+    }
 }
 
 macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { arrays branches cascades changes characters columns comments cursors deferred dumped enums expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema sequences statistics temporary times together tools transactions types with zones }
+scripts! { arrays branches cascades changes characters columns comments cursors deferred dumped enums evaluation expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema sequences statistics temporary times together tools transactions types with zones }
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
@@ -93,7 +101,7 @@ fn explain_tells_what_was_expected_and_what_happened() {
         run(&mut session, text).expect(text);
     }
     let query = "SELECT * FROM t WHERE a = 1";
-    assert!(shown(&mut session, &format!("EXPLAIN {query}")).contains("Index Scan using by_a"));
+    assert!(shown(&mut session, &format!("EXPLAIN {query}")).contains("Index Only Scan using by_a"));
     run(&mut session, "ANALYZE t").expect("is looked at");
     let plan = shown(&mut session, &format!("EXPLAIN ANALYZE {query}"));
     // A third of all rows is faster read without the index.
@@ -169,7 +177,9 @@ fn indexes_of_expressions_and_of_parts_are_used() {
     for (condition, index) in [
         ("lower(a) = 'x'", "by_lower"),
         ("b = 5 AND b > 0 AND NOT gone", "present"),
-        ("b = 5 AND NOT gone", "Seq Scan"),
+        ("b = 5 AND NOT gone", "present"),
+        ("b >= 0 AND NOT gone", "Seq Scan"),
+        ("b = 5", "Seq Scan"),
         ("a = 'x'", "Seq Scan"),
     ] {
         let plan = shown(&mut session, &format!("EXPLAIN SELECT * FROM t WHERE {condition}"));
@@ -195,7 +205,7 @@ fn tables_are_joined_with_those_that_they_belong_to() {
     assert_eq!(shown(&mut session, query), "2031|231|21|n21|231|21\n");
     let plan = shown(&mut session, &format!("EXPLAIN {query}"));
     let places =
-        [" a", " b", " c"].map(|table| plan.find(table).unwrap_or_else(|| panic!("{table}: {plan}")));
+        ["on a", "on b", "on c"].map(|table| plan.find(table).unwrap_or_else(|| panic!("{table}: {plan}")));
     assert!(places.is_sorted(), "{plan}");
 }
 

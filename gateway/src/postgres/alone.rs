@@ -2,9 +2,9 @@
 
 use super::errands;
 use super::store::{REQUEST_MAX, Source, translated};
-use super::transaction::{page_of, scan_of};
+use super::transaction::{page_of, reverse_page_of, scan_of};
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, try_join_all};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -149,6 +149,24 @@ impl Store for Alone {
                 self.ahead = Some(Ahead { scan: next, page });
             }
             Ok(page)
+        })
+    }
+
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            let scan = ScanRequest { at: self.at, ..scan_of(range).0 }.reversed();
+            let page = Self::read(self.source.clone(), scan).await.map_err(translated)?;
+            self.at = Some(page.at);
+            Ok(reverse_page_of(page))
+        })
+    }
+
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        Box::pin(async move {
+            let at = self.moment().await?;
+            let read = |range| Self::read(self.source.clone(), ScanRequest { at, ..scan_of(range).0 });
+            let pages = try_join_all(ranges.into_iter().map(read)).await.map_err(translated)?;
+            Ok(pages.into_iter().map(page_of).collect())
         })
     }
 

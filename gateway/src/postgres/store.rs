@@ -234,6 +234,10 @@ impl Database for Source {
         })
     }
 
+    fn is_distributed(&self) -> bool {
+        self.backend.needs_catalog_leases()
+    }
+
     fn is_upgraded(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V2
     }

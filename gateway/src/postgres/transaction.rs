@@ -287,6 +287,13 @@ pub(super) fn page_of(page: wire::Page) -> Page {
     Page { entries, next }
 }
 
+/// [`page_of`] for a reverse scan.
+pub(super) fn reverse_page_of(page: wire::Page) -> Page {
+    let last = page.entries.last().map(|entry| entry.key.clone());
+    let page = page_of(page);
+    Page { next: page.next.and(last), ..page }
+}
+
 impl Store for Transaction {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         self.is_stale = self.txn.is_some() && !self.sees_one_moment();
@@ -331,6 +338,15 @@ impl Store for Transaction {
             (scan, Reading::Current) => Box::pin(self.page(TxnOp::Sql(SqlOp::ScanCurrent(scan)))),
             (scan, Reading::Checked) => Box::pin(self.page(TxnOp::Checked(Box::new(TxnOp::Scan(scan))))),
         }
+    }
+
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            let keyspace = range.keyspace.clone();
+            let page = self.wire_page(TxnOp::Scan(scan_of(range).0.reversed())).await?;
+            self.first_scans.entry(keyspace).or_insert(page.at);
+            Ok(reverse_page_of(page))
+        })
     }
 
     fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {

@@ -3,10 +3,9 @@
 use super::change::is_default;
 use super::{Binder, Scope, parts};
 use crate::catalog::{Identity, Table};
-use crate::change::Assignments;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{AheadKind, Expr, Kind};
-use crate::plan::Plan;
+use crate::plan::{Assignments, Plan};
 use crate::types::Type;
 use sqlparser::ast::{self, Assignment, AssignmentTarget};
 

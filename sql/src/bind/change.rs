@@ -3,10 +3,9 @@
 use super::from::table_fields;
 use super::{Binder, Field, Scope, ident, object_name, parts};
 use crate::catalog::{Identity, Relation, Table};
-use crate::change::{Change, ChangeKind, Conflict, Rules};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, Environment, Expr, Kind};
-use crate::plan::{Plan, Scan, push_filter};
+use crate::plan::{Change, ChangeKind, Conflict, Join, JoinKind, Plan, Rules};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 use sqlparser::ast::{
@@ -120,10 +119,7 @@ impl Binder<'_> {
         self.named.replace(scope.named);
         let (mut change, fields) = self.change(statement)?;
         let source = change.source_mut();
-        for (id, rows) in with.into_iter().rev() {
-            let input = Box::new(std::mem::replace(source, Plan::Nothing));
-            *source = Plan::With { id, rows: Box::new(rows), input };
-        }
+        *source = super::query::with_ctes(with, source.take());
         Ok(Some((change, fields)))
     }
 
@@ -267,9 +263,7 @@ impl Binder<'_> {
                             Expr::column(index, field.ty, field.modifier),
                         )?);
                     }
-                    let mut source = Plan::Project { input: Box::new(found.plan), exprs };
-                    source.leave_out_columns()?;
-                    source
+                    found.plan.project(exprs)
                 }
             },
         };
@@ -411,20 +405,10 @@ impl Binder<'_> {
         let target = self.writable(name)?;
         let called = alias.as_ref().map_or_else(|| target.name.clone(), |alias| ident(&alias.name));
         let mut fields = table_fields(&target, &called);
-        let mut plan = Plan::Scan(Scan::new(target.clone(), self.environment)?);
+        let mut plan = self.scan(target.clone())?;
         if !others.is_empty() {
             let other = self.from(others, &self.base())?;
-            let join = crate::plan::Join {
-                kind: crate::plan::JoinKind::Inner,
-                left: plan,
-                left_width: fields.len(),
-                right: other.plan,
-                right_width: other.fields.len(),
-                on: None,
-                keys: Vec::new(),
-                is_lateral: false,
-            };
-            plan = Plan::Join(Box::new(join));
+            plan = Join::new(JoinKind::Inner, plan, other.plan, None).into();
             fields.extend(other.fields);
         }
         let scope = Scope { fields, ..self.base() };
@@ -434,7 +418,7 @@ impl Binder<'_> {
         };
         super::select::refuse_aggregates(&conditions, "WHERE")?;
         let condition = Expr::all(conditions.clone());
-        Ok((target, push_filter(plan, conditions), condition, scope.fields))
+        Ok((target, plan.filter(conditions), condition, scope.fields))
     }
 
     /// `UPDATE`.

@@ -132,17 +132,8 @@ impl Binder<'_> {
             conditions.push(self.compare(Comparison::Equal, column(at), column(other))?);
             merged.push((at, other));
         }
-        let join = Join {
-            kind,
-            left: left.plan,
-            left_width,
-            right: right.plan,
-            right_width,
-            on: Expr::all(conditions),
-            keys: Vec::new(),
-            is_lateral,
-        };
-        let mut plan = Plan::Join(Box::new(join));
+        let mut plan =
+            Plan::from(Join { is_lateral, ..Join::new(kind, left.plan, right.plan, Expr::all(conditions)) });
         let mut fields = joined.fields;
         for (at, field) in fields.iter_mut().enumerate() {
             let outer = if at < left_width { JoinKind::Right } else { JoinKind::Left };
@@ -157,7 +148,7 @@ impl Binder<'_> {
         for &(at, other) in &merged {
             let column = |at: usize| Expr::column(at, fields[at].ty, fields[at].modifier);
             let expr = match kind {
-                JoinKind::Inner | JoinKind::Left => column(at),
+                JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti => column(at),
                 JoinKind::Right => column(other),
                 JoinKind::Full => {
                     let (both, ty) = self.unify(vec![column(at), column(other)], "JOIN/USING")?;
@@ -200,12 +191,7 @@ impl Binder<'_> {
             query.plan.columns(1, &mut |_| is_lateral = true);
             if !is_lateral {
                 // What it needs of queries around this one is nearer by one then.
-                query.plan.replace(0, &mut |expr, depth| match expr.kind {
-                    Kind::Column { level, index } if level > depth + 1 => {
-                        Some(Expr { kind: Kind::Column { level: level - 1, index }, ..expr.clone() })
-                    }
-                    _ => None,
-                });
+                query.plan.shift_levels(2, -1);
             }
             (query, is_lateral)
         };
@@ -281,13 +267,18 @@ impl Binder<'_> {
         {
             let mut fields = query.fields.clone();
             rename(&mut fields, alias, Some(&name.name))?;
-            return Ok(Query { plan: Plan::Named(query.id), fields });
+            return Ok(Query { plan: Plan::Named { id: query.id, width: fields.len() }, fields });
         }
         let relation = self.environment.catalog.relation(&name, &self.environment.path)?;
         self.mention_relation(written, relation.id());
         let mut query = self.relation(relation)?;
         rename(&mut query.fields, alias, Some(&name.name))?;
         Ok(query)
+    }
+
+    pub(super) fn scan(&self, table: Arc<Table>) -> Result<Plan> {
+        let computed = super::computed(&table, self.environment)?.into();
+        Ok(Plan::Scan(Scan::new(table, computed)))
     }
 
     /// All rows of a relation.
@@ -301,7 +292,7 @@ impl Binder<'_> {
                         .hint("Use the REFRESH MATERIALIZED VIEW command."));
                 }
                 let fields = table_fields(&table, &table.name);
-                Query { plan: Plan::Scan(Scan::new(table, self.environment)?), fields }
+                Query { plan: self.scan(table)?, fields }
             }
             Relation::System(table) => {
                 let fields = (1..).zip(table.columns).map(|(number, (name, ty))| Field {

@@ -1,7 +1,6 @@
 //! `FOR UPDATE` and `FOR SHARE`.
 
 use super::scope::Origin;
-use super::select::comes_sorted;
 use super::{Binder, Field, parts};
 use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
@@ -16,7 +15,7 @@ impl Binder<'_> {
     /// Sorts rows and then locks them. In this order a `LIMIT` locks only the rows that it answers.
     pub(super) fn lock(
         &self,
-        mut input: Plan,
+        input: Plan,
         keys: Vec<SortKey>,
         condition: Option<Expr>,
         locks: &[LockClause],
@@ -28,10 +27,12 @@ impl Binder<'_> {
             (false, true) => LockWait::Skip,
             (false, false) => LockWait::Wait,
         };
-        if !keys.is_empty() && !comes_sorted(&mut input, &keys) {
-            input = Plan::Sort { input: Box::new(input), keys, limit: None };
-        }
-        Ok(Plan::Lock { input: Box::new(input), tables: self.locked_tables(locks, fields)?, condition, wait })
+        Ok(Plan::Lock {
+            input: Box::new(input.sort(keys)),
+            tables: self.locked_tables(locks, fields)?,
+            condition,
+            wait,
+        })
     }
 
     /// The tables that the clauses name, each with the place of its first column and the strongest mode.

@@ -3,10 +3,9 @@
 use super::change::{is_default, rules};
 use super::from::table_fields;
 use super::{Binder, Field, Scope, ident, parts};
-use crate::change::{Change, ChangeKind, MergeAction, MergeClause};
 use crate::error::{Result, SqlError, state};
 use crate::expr::Expr;
-use crate::plan::{Join, JoinKind, Plan, Scan, push_filter};
+use crate::plan::{Change, ChangeKind, Join, JoinKind, MergeAction, MergeClause, Plan};
 use sqlparser::ast::{self, MergeClauseKind, MergeInsertKind, MergeUpdateKind, TableFactor, TableWithJoins};
 
 impl Binder<'_> {
@@ -31,17 +30,8 @@ impl Binder<'_> {
         let (width, source_width) = (target.len(), source.fields.len());
         let joined = source.fields.iter().chain(&target).cloned().collect();
         let on = self.boolean(self.expr(&merge.on, &Scope { fields: joined, ..self.base() })?, "MERGE")?;
-        let join = Join {
-            kind: JoinKind::Left,
-            left: source.plan,
-            left_width: source_width,
-            right: Plan::Scan(Scan::new(table.clone(), self.environment)?),
-            right_width: width,
-            on: Some(on.clone()),
-            keys: Vec::new(),
-            is_lateral: false,
-        };
-        let input = push_filter(Plan::Join(Box::new(join)), Vec::new());
+        let input =
+            Join::new(JoinKind::Left, source.plan, self.scan(table.clone())?, Some(on.clone())).into();
         let place = |index: usize| if index < source_width { index + width } else { index - source_width };
         let fields: Vec<Field> = target.into_iter().chain(source.fields).collect();
         let columns = fields.iter().enumerate().map(|(index, field)| {

@@ -2,9 +2,9 @@
 
 use super::Binder;
 use crate::catalog::{ObjectId, Relation, TEMPORARY, View};
-use crate::change::{Change, ChangeKind, MergeAction};
 use crate::error::Result;
 use crate::expr::{AheadKind, Expr, Kind, SequenceFunction};
+use crate::plan::{Change, ChangeKind, MergeAction};
 use crate::privileges::Privileges;
 use std::sync::Arc;
 

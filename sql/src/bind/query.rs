@@ -17,6 +17,23 @@ pub fn settle(mut query: Query) -> Query {
     query
 }
 
+/// A query of a `WITH` clause.
+pub(super) struct Cte {
+    id: usize,
+    rows: Plan,
+    is_materialized: bool,
+}
+
+/// Runs the queries of a `WITH` clause before a plan.
+pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan) -> Plan {
+    ctes.into_iter().rfold(plan, |input, Cte { id, rows, is_materialized }| Plan::With {
+        id,
+        rows: Box::new(rows),
+        input: Box::new(input),
+        is_materialized,
+    })
+}
+
 impl Binder<'_> {
     /// A query; `parent` is what it can name of the one around it.
     ///
@@ -27,13 +44,12 @@ impl Binder<'_> {
         self.query_in(query, parent, &named)
     }
 
-    /// A query that stands for itself, ready to run.
+    /// A query that stands for itself.
     ///
     /// # Errors
     /// The same.
     pub fn whole_query(&self, query: &ast::Query) -> Result<Query> {
-        let mut query = settle(self.query(query, None)?);
-        query.plan.leave_out_columns()?;
+        let query = settle(self.query(query, None)?);
         query.plan.check_changes()?;
         Ok(query)
     }
@@ -66,9 +82,7 @@ impl Binder<'_> {
         };
         let (count, skip) = self.limit(query)?;
         let mut result = match &*query.body {
-            SetExpr::Select(select) => {
-                self.select(select, order, &query.locks, count.as_ref().filter(|_| skip.is_none()), &scope)?
-            }
+            SetExpr::Select(select) => self.select(select, order, &query.locks, &scope)?,
             body => {
                 if !query.locks.is_empty() {
                     return Err(SqlError::unsupported("FOR UPDATE on anything but a plain SELECT"));
@@ -80,9 +94,7 @@ impl Binder<'_> {
         if count.is_some() || skip.is_some() {
             result.plan = Plan::Limit { input: Box::new(result.plan), count, skip };
         }
-        for (id, rows) in with.into_iter().rev() {
-            result.plan = Plan::With { id, rows: Box::new(rows), input: Box::new(result.plan) };
-        }
+        result.plan = with_ctes(with, result.plan);
         Ok(result)
     }
 
@@ -109,7 +121,7 @@ impl Binder<'_> {
     }
 
     /// Queries with names: plans by the numbers that they are known by.
-    pub(super) fn with(&self, with: Option<&ast::With>, scope: &mut Names<'_>) -> Result<Vec<(usize, Plan)>> {
+    pub(super) fn with(&self, with: Option<&ast::With>, scope: &mut Names<'_>) -> Result<Vec<Cte>> {
         let mut plans = Vec::new();
         for cte in with.iter().flat_map(|with| &with.cte_tables) {
             self.count_table(0)?;
@@ -139,7 +151,8 @@ impl Binder<'_> {
             super::from::rename(&mut query.fields, Some(&cte.alias), None)?;
             let id = self.number();
             Rc::make_mut(&mut scope.named).push(NamedQuery { name, id, fields: query.fields });
-            plans.push((id, query.plan));
+            let is_materialized = cte.materialized == Some(ast::CteAsMaterialized::Materialized);
+            plans.push(Cte { id, rows: query.plan, is_materialized });
         }
         Ok(plans)
     }
@@ -190,7 +203,7 @@ impl Binder<'_> {
 
     fn set_expr(&self, body: &SetExpr, scope: &Names<'_>) -> Result<Query> {
         match body {
-            SetExpr::Select(select) => self.select(select, &[], &[], None, scope),
+            SetExpr::Select(select) => self.select(select, &[], &[], scope),
             SetExpr::Query(query) => self.nested(|| self.query_in(query, scope.parent, &scope.named)),
             SetExpr::Values(values) => self.values(values, scope),
             SetExpr::Table(table) => {
@@ -270,10 +283,7 @@ impl Binder<'_> {
             };
             keys.push(self.sort_key(key, expr)?);
         }
-        Ok(Query {
-            plan: Plan::Sort { input: Box::new(query.plan), keys, limit: None },
-            fields: query.fields,
-        })
+        Ok(Query { plan: query.plan.sort(keys), fields: query.fields })
     }
 
     /// The output that a number or a name in `ORDER BY` or `GROUP BY` stands for.

@@ -4,8 +4,8 @@ use super::lock::{join_conditions, refuse_combined_rows};
 use super::{Binder, Field, Query, ident, object_name, parts, scope};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind, SortKey};
-use crate::plan::{Grouping, Plan, push_filter};
-use crate::types::{Modifier, Type};
+use crate::plan::{Grouping, Plan, pass_through};
+use crate::types::Type;
 use scope::Scope as Names;
 use sqlparser::ast::{
     self, Distinct, GroupByExpr, LockClause, OrderByExpr, SelectItem, SelectItemQualifiedWildcardKind,
@@ -28,7 +28,6 @@ impl Binder<'_> {
         select: &ast::Select,
         order: &[OrderByExpr],
         locks: &[LockClause],
-        limit: Option<&Expr>,
         scope: &Names<'_>,
     ) -> Result<Query> {
         refuse_others(select)?;
@@ -42,7 +41,7 @@ impl Binder<'_> {
         }
         let rechecked =
             (!locks.is_empty()).then(|| [join_conditions(&from.plan), conditions.clone()].concat());
-        let input = push_filter(from.plan, conditions);
+        let input = from.plan.filter(conditions);
         let (outputs, fields) = self.outputs(&select.projection, &names)?;
         let mut selected = Selected { input, scope_fields: names.fields.clone(), outputs, fields };
         // What is sorted by, and what stands in `DISTINCT ON`, may need other columns than those selected.
@@ -76,13 +75,13 @@ impl Binder<'_> {
             let is_distinct = matches!(select.distinct, Some(Distinct::Distinct | Distinct::On(_)));
             refuse_combined_rows(grouped.is_some() || is_distinct, &all)?;
             selected.input = self.lock(selected.input, keys, Expr::all(conditions), locks, &names.fields)?;
-            return finish(selected, Vec::new(), on, false, limit);
+            return finish(selected, Vec::new(), on, false);
         }
         let mut width = grouped.unwrap_or(selected.scope_fields.len());
         width = super::window_plan::plan_windows(&mut selected.input, &mut all, width)?;
         lift_rows(&mut selected.input, &mut all, width);
         let is_distinct = matches!(select.distinct, Some(Distinct::Distinct));
-        finish(selected, keys, on, is_distinct, limit)
+        finish(selected, keys, on, is_distinct)
     }
 
     /// What is selected, with `*` taken apart.
@@ -156,17 +155,12 @@ impl Binder<'_> {
 }
 
 /// Sorts, and keeps what was selected.
-fn finish(
-    selected: Selected,
-    keys: Vec<SortKey>,
-    on: Vec<Expr>,
-    is_distinct: bool,
-    limit: Option<&Expr>,
-) -> Result<Query> {
-    let Selected { mut input, outputs, fields, .. } = selected;
+fn finish(selected: Selected, keys: Vec<SortKey>, on: Vec<Expr>, is_distinct: bool) -> Result<Query> {
+    let Selected { input, outputs, fields, .. } = selected;
+    if !is_distinct && on.is_empty() && !keys.is_empty() && !outputs.iter().all(Expr::is_movable) {
+        return Ok(Query { plan: project_after_sort(input, outputs, keys), fields });
+    }
     let width = outputs.len();
-    // Rows that a scan answers in this order already need no sorting.
-    let is_sorted = !is_distinct && on.is_empty() && !keys.is_empty() && comes_sorted(&mut input, &keys);
     let mut exprs = outputs;
     let mut place = |expr: Expr| {
         // Literals that are selected may have no type yet.
@@ -178,11 +172,8 @@ fn finish(
         }
         column
     };
-    let mut keys: Vec<SortKey> = if is_sorted {
-        Vec::new()
-    } else {
-        keys.into_iter().map(|key| SortKey { expr: place(key.expr), ..key }).collect()
-    };
+    let mut keys: Vec<SortKey> =
+        keys.into_iter().map(|key| SortKey { expr: place(key.expr), ..key }).collect();
     let on: Vec<Expr> = on.into_iter().map(place).collect();
     if is_distinct && exprs.len() > width {
         let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
@@ -207,10 +198,7 @@ fn finish(
         plan =
             Plan::Aggregate(Box::new(Grouping { input: plan, groups, sets: None, aggregates: Vec::new() }));
     }
-    if !keys.is_empty() {
-        let limit = limit.filter(|_| on.is_empty()).cloned();
-        plan = Plan::Sort { input: Box::new(plan), keys, limit };
-    }
+    plan = plan.sort(keys);
     if !on.is_empty() {
         plan = Plan::Distinct { input: Box::new(plan), on };
     }
@@ -222,22 +210,16 @@ fn finish(
     Ok(Query { plan, fields })
 }
 
-/// Whether a plan answers its rows in this order by itself. From then on it has to.
-pub(super) fn comes_sorted(plan: &mut Plan, keys: &[SortKey]) -> bool {
-    let column = |key: &SortKey| match key.expr.kind {
-        Kind::Column { level: 0, index } if !key.descending && !key.nulls_first => Some(index),
-        _ => None,
-    };
-    let Some(columns) = keys.iter().map(column).collect::<Option<Vec<usize>>>() else { return false };
-    match plan {
-        Plan::Scan(scan) => {
-            let is_sorted = scan.access.is_in_order(&scan.table, &columns);
-            scan.keeps_order |= is_sorted;
-            is_sorted
-        }
-        Plan::Filter { input, .. } => comes_sorted(input, keys),
-        _ => false,
+/// Sorts first, so that volatile functions and subqueries run in the order of the result, and only for the rows within a `LIMIT`. Those
+/// that are sort keys run once, before the sort.
+fn project_after_sort(input: Plan, mut outputs: Vec<Expr>, mut keys: Vec<SortKey>) -> Plan {
+    let mut before = pass_through(0..input.width());
+    for key in keys.iter_mut().filter(|key| !key.expr.is_movable()) {
+        let column = Expr::column(before.len(), key.expr.ty, key.expr.modifier);
+        outputs.iter_mut().filter(|output| **output == key.expr).for_each(|output| *output = column.clone());
+        before.push(std::mem::replace(&mut key.expr, column));
     }
+    input.project(before).sort(keys).project(outputs)
 }
 
 /// Functions that answer rows get a plan of their own below the rest.
@@ -258,10 +240,7 @@ fn lift_rows(input: &mut Plan, exprs: &mut [&mut Expr], width: usize) {
     if calls.is_empty() {
         return;
     }
-    let below = std::mem::replace(input, Plan::Nothing);
-    // Types do not matter to columns that are only handed on.
-    let taken = (0..width).map(|index| Expr::column(index, Type::Unknown, Modifier::NONE));
-    *input = Plan::Project { input: Box::new(below), exprs: taken.chain(calls).collect() };
+    *input = input.take().project([pass_through(0..width), calls].concat());
 }
 
 fn source_of(expr: &Expr, names: &Names<'_>) -> Option<(u32, u32)> {

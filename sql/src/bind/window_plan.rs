@@ -1,10 +1,8 @@
 //! Window functions are taken out of expressions and get plans of their own: one for each window, over rows that are sorted for it.
 
-use super::select::comes_sorted;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, FrameBound, Kind, SortKey, WindowCall, WindowFunction};
-use crate::plan::{Plan, is_movable};
-use crate::types::{Modifier, Type};
+use crate::plan::{Plan, pass_through};
 
 /// Functions that look through the same window.
 struct Window {
@@ -41,19 +39,14 @@ pub(super) fn plan_windows(input: &mut Plan, exprs: &mut [&mut Expr], width: usi
         windows.push(Window { keys, calls: vec![(number, own)] });
     }
     let mut total = width + computed.len();
-    let mut plan = std::mem::replace(input, Plan::Nothing);
-    if !computed.is_empty() {
-        // Types do not matter to columns that are only handed on.
-        let taken = (0..width).map(|index| Expr::column(index, Type::Unknown, Modifier::NONE));
-        plan = Plan::Project { input: Box::new(plan), exprs: taken.chain(computed).collect() };
-    }
+    let mut plan = input.take().project([pass_through(0..width), computed].concat());
     // Rows that are sorted for one window may be in order for another one that asks for less.
     windows.sort_by_key(|window| std::cmp::Reverse(window.keys.len()));
     let mut places = vec![0; calls.len()];
     let mut sorted: Vec<SortKey> = Vec::new();
     for Window { keys, calls } in windows {
-        if !sorted.starts_with(&keys) && !comes_sorted(&mut plan, &keys) {
-            plan = Plan::Sort { input: Box::new(plan), keys: keys.clone(), limit: None };
+        if !sorted.starts_with(&keys) {
+            plan = plan.sort(keys.clone());
             sorted = keys;
         }
         for (number, _) in &calls {
@@ -111,7 +104,7 @@ fn compute_before(call: &mut WindowCall, computed: &mut Vec<Expr>, width: usize)
         }
     }
     for expr in exprs {
-        let known = computed.iter().position(|other| *other == *expr && is_movable(expr));
+        let known = computed.iter().position(|other| *other == *expr && expr.is_movable());
         let at = match (&expr.kind, known) {
             (Kind::Column { .. } | Kind::Const(_) | Kind::Param(_), _) => continue,
             (_, Some(at)) => at,

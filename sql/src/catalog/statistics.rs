@@ -1,10 +1,9 @@
 //! What `ANALYZE` has found out about the rows of a table. Plans go by it, and people see it in `pg_stats`.
 
 use super::{Column, Table};
-use crate::exec::Row;
 use crate::expr::Comparison;
 use crate::types::Type;
-use crate::value::{Value, compare, from_text, to_text};
+use crate::value::{Row, Value, compare, from_text, to_text};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::mem::discriminant;
@@ -144,13 +143,16 @@ impl ColumnStatistics {
         }
     }
 
-    /// The share of rows for which a comparison with this value holds.
+    /// The share of rows for which `<`, `<=`, `>` or `>=` with this value holds.
     pub fn compared(&self, op: Comparison, value: &Value, ty: Type) -> f64 {
         let holds = |text: &str| order(text, value, ty).is_some_and(|order| op.holds(order));
         let of_common: f64 = self.common.iter().filter(|(text, _)| holds(text)).map(|(_, share)| share).sum();
         let parts = self.bounds.len().saturating_sub(1).max(1) as f64;
         // Somewhere within a part: in its middle.
-        let holding = self.bounds.iter().filter(|text| holds(text)).count() as f64;
+        let holding = match op {
+            Comparison::Less | Comparison::LessOrEqual => self.bounds.partition_point(|text| holds(text)),
+            _ => self.bounds.len() - self.bounds.partition_point(|text| !holds(text)),
+        } as f64;
         of_common + self.others() * ((holding - 0.5) / parts).clamp(0.0, 1.0)
     }
 }

@@ -4,8 +4,9 @@ use super::references::Written;
 use super::write;
 use crate::catalog::{Catalog, OnChange, Table};
 use crate::error::Result;
-use crate::exec::{Exec, Outer, StoredRow, read_row, row_value};
+use crate::exec::{Exec, Outer};
 use crate::store::{Begin, Once, Range, Reading, Store};
+use crate::stored::{StoredRow, read_row, row_value};
 use bytes::Bytes;
 use std::sync::Arc;
 

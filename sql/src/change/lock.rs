@@ -3,12 +3,11 @@
 use super::references::columns;
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{
-    Exec, Outer, Row, Running, StoredRow, entry_key, find_unique, is_alone, read_row, row_key, rows_with,
-};
+use crate::exec::{Exec, Outer, Row, Running, find_unique, rows_with};
 use crate::expr::Expr;
 use crate::plan::LockWait;
 use crate::store::{Lock, LockMode, Reading};
+use crate::stored::{StoredRow, entry_key, is_alone, read_row, row_key};
 use crate::value::{Value, equal};
 use bytes::Bytes;
 use std::sync::Arc;

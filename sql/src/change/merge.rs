@@ -3,12 +3,13 @@
 use super::lock::lock;
 use super::references::Written;
 use super::run::{Changed, assign, insert, update};
-use super::{Change, MergeAction, MergeClause, write};
+use super::write;
 use crate::error::{Result, SqlError, state};
-use crate::exec::{Exec, Outer, row_key};
+use crate::exec::{Exec, Outer};
 use crate::expr::Expr;
-use crate::plan::Plan;
+use crate::plan::{Change, MergeAction, MergeClause, Plan};
 use crate::store::{Lock, LockMode};
+use crate::stored::row_key;
 use crate::value::Value;
 use std::collections::BTreeSet;
 

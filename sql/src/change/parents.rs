@@ -3,8 +3,9 @@
 use super::lock::{changed_meanwhile, find_unindexed};
 use crate::catalog::{ForeignKey, Index, Table};
 use crate::error::Result;
-use crate::exec::{Exec, Row, entry_key};
+use crate::exec::{Exec, Row};
 use crate::store::{Lock, LockMode, Reading};
+use crate::stored::entry_key;
 use crate::value::{Value, as_in_column};
 use bytes::Bytes;
 use std::collections::BTreeSet;

@@ -3,13 +3,14 @@
 use super::lock::{find_conflicting, look_again};
 use super::merge::merge;
 use super::references::Written;
-use super::{Assignments, Change, ChangeKind, Conflict, write};
+use super::write;
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{Exec, Outer, Row, Running, StoredRow, key_of, needs_database, read_row, row_key, weight};
+use crate::exec::{Exec, Outer, Row, Running, key_of, weight};
 use crate::expr::Expr;
-use crate::plan::{Plan, Scan};
+use crate::plan::{Assignments, Change, ChangeKind, Conflict, Plan, Scan};
 use crate::store::{Lock, LockMode};
+use crate::stored::{StoredRow, read_row, row_key};
 use crate::value::Value;
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -86,7 +87,7 @@ async fn run_rows(
             // New rows must not be found by the statement that makes them.
             let source = if source.may_read(change.table.id) {
                 exec.name_rows_of(GATHERED, source, outer).await?;
-                &Plan::Named(GATHERED)
+                &Plan::Named { id: GATHERED, width: places.len() }
             } else {
                 source
             };
@@ -109,7 +110,7 @@ async fn run_rows(
         ChangeKind::Update { found, condition, assignments } => {
             let mut rows = ToChange::find(change, found, outer, exec).await?;
             // Subqueries must not find what the statement has changed already.
-            let looks_first = assignments.iter().any(|(_, expr)| needs_database(expr));
+            let looks_first = assignments.iter().any(|(_, expr)| expr.needs_database());
             let mut waiting = Vec::new();
             while let Some((found, before)) = rows.next(condition.as_ref(), outer, exec).await? {
                 let mut row = before.values.clone();

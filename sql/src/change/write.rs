@@ -1,10 +1,11 @@
 //! Writing single rows, with their index entries.
 
-use super::Rules;
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{Exec, Outer, Row, StoredRow, entry_key, row_key, row_value};
+use crate::exec::{Exec, Outer, Row};
+use crate::plan::Rules;
 use crate::store::{Lock, LockMode, Taken};
+use crate::stored::{StoredRow, entry_key, row_key, row_value};
 use crate::value::{Value, to_text};
 use bytes::Bytes;
 use std::sync::Arc;

@@ -2,10 +2,11 @@
 
 use super::{Errand, Sieve, Step};
 use crate::error::Result;
-use crate::exec::{Exec, RowReader};
-use crate::expr::{Aggregate, Expr, Kind, Test};
+use crate::exec::Exec;
+use crate::expr::{Aggregate, Expr, Kind, SortKey, Test};
 use crate::plan::{Grouping, Plan, Scan};
 use crate::store::is_temporary;
+use crate::stored::RowReader;
 use crate::types::Type;
 use std::sync::Arc;
 
@@ -38,9 +39,9 @@ impl Scan {
     /// Whether it reads a good part of a table, in any order.
     pub(crate) fn is_long(&self) -> bool {
         self.access.index.is_none()
-            && self.access.equal.is_empty()
-            && self.access.many.is_none()
-            && !self.keeps_order
+            && self.access.prefix.is_empty()
+            && !self.access.is_combined()
+            && self.order.is_none()
             && !is_temporary(&self.table.rows.keyspace)
             && self.table.statistics.as_ref().is_none_or(|known| known.rows as f64 >= ROWS_MIN)
     }
@@ -128,6 +129,28 @@ impl Errand {
         let Some(filter) = of_scan(scan, exec) else { return Ok(None) };
         let sieves = sieves.into_iter().map(|(column, sieve)| Step::Sieve(column, sieve));
         Ok(Some(Arc::new(Self::new(scan, sieves.chain(filter).collect(), exec)?)))
+    }
+
+    /// One that returns the first rows in this order from each node, and its scan, if that is a long one.
+    ///
+    /// # Errors
+    /// Where the catalog has a value that cannot be read.
+    pub(crate) fn of_top<'p>(
+        input: &'p Plan,
+        keys: &[SortKey],
+        limit: usize,
+        exec: &Exec<'_>,
+    ) -> Result<Option<(&'p Scan, Arc<Self>)>> {
+        let Some((scan, mut steps)) = steps(input, exec) else { return Ok(None) };
+        let is_large =
+            scan.estimate.is_some_and(|estimate| estimate.total > ROWS_MIN.max(4.0 * limit as f64));
+        let keys = keys.iter().map(|key| Some(SortKey { expr: portable(&key.expr, exec)?, ..*key }));
+        let Some(keys) = keys.collect::<Option<_>>().filter(|_| is_large && scan.table.statistics.is_some())
+        else {
+            return Ok(None);
+        };
+        steps.push(Step::Top(keys, limit));
+        Ok(Some((scan, Arc::new(Self::new(scan, steps, exec)?))))
     }
 
     /// One that makes groups of a long scan's rows, and that scan, if nothing else is between them that must stay here.

@@ -5,6 +5,7 @@
 
 mod choose;
 mod sieve;
+mod top;
 mod wire;
 
 pub(crate) use sieve::Sieve;
@@ -12,8 +13,9 @@ pub(crate) use wire::function;
 
 use crate::effort::{Allowance, TURN, reserve};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{ByHash, Row, RowReader, hash};
-use crate::expr::{Accumulator, Aggregate, Context, Environment, Expr, Slot, eval};
+use crate::exec::{ByHash, Row, hash};
+use crate::expr::{Accumulator, Aggregate, Context, Environment, Expr, Slot, SortKey, eval};
+use crate::stored::RowReader;
 use crate::value::DateOrder;
 use crate::value::zone::{Zone, within};
 use crate::value::{Value, equal, pack, unpack};
@@ -22,6 +24,7 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use top::Top;
 
 /// Groups that are gathered at once. More of them are handed on in parts.
 const GROUPS_MAX: usize = 16_384;
@@ -52,6 +55,8 @@ enum Step {
     Make(Vec<Expr>),
     /// It is left out unless its value in this column passes.
     Sieve(usize, Sieve),
+    /// It is left out once this many others sort before it. This is the last step.
+    Top(Vec<SortKey>, usize),
 }
 
 /// How many rows there were, and how many of them were kept.
@@ -100,6 +105,7 @@ pub struct Run {
     groups: Vec<Group>,
     by_hash: ByHash<usize>,
     bytes: usize,
+    top: Top,
     count: Count,
 }
 
@@ -154,6 +160,7 @@ impl Run {
             groups: Vec::new(),
             by_hash: ByHash::default(),
             bytes: 0,
+            top: Top::default(),
             count: Count::default(),
         }
     }
@@ -182,6 +189,15 @@ impl Run {
                 }
                 self.count.kept += 1;
                 match &errand.groups {
+                    None if let Some(Step::Top(keys, limit)) = errand.steps.last() => {
+                        let values =
+                            keys.iter().map(|key| eval(&key.expr, &row, Self::context(&self.environment)));
+                        spare.clear();
+                        for value in values {
+                            spare.push(value?);
+                        }
+                        ready.append(&mut self.top.add(keys, *limit, &mut spare, &mut row)?);
+                    }
                     None => {
                         reserve(row.iter().map(Value::weight).sum())?;
                         ready.push(std::mem::take(&mut row));
@@ -199,8 +215,11 @@ impl Run {
         })
     }
 
-    /// The groups of all rows since it was asked last, each with what its aggregates have gathered.
+    /// The groups of all rows since it was asked last, each with what its aggregates have gathered. Or the first of those rows.
     pub fn groups(&mut self) -> Vec<Row> {
+        if let Some(Step::Top(keys, limit)) = self.errand.steps.last() {
+            return self.top.take(keys, *limit);
+        }
         self.by_hash.clear();
         self.bytes = 0;
         let group = |Group { mut by, aggregates, .. }: Group| {
@@ -228,6 +247,7 @@ impl Run {
                 Step::Keep(condition) if eval(condition, row, context)?.is_true() => {}
                 Step::Sieve(column, sieve) if row.get(*column).is_none_or(|value| sieve.passes(value)) => {}
                 Step::Keep(_) | Step::Sieve(..) => return Ok(false),
+                Step::Top(..) => {}
                 Step::Make(exprs) => {
                     eval_into(exprs, row, context, spare)?;
                     std::mem::swap(row, spare);

@@ -1,7 +1,7 @@
 //! What expressions need of the database: subqueries and sequences.
 
 use super::hashing::{HashIndex, hash};
-use super::{Exec, Outer, Row, needs_database, within};
+use super::{Exec, Outer, Row, within};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Ahead, AheadKind, Comparison, Expr, Kind, SequenceFunction, Slot, Test, quantified};
 use crate::locks::{LockFunction, take, take_for_session};
@@ -71,7 +71,7 @@ impl Exec<'_> {
                         break;
                     }
                 }
-                if let Some(taken) = taken.filter(|taken| needs_database(taken)) {
+                if let Some(taken) = taken.filter(|taken| taken.needs_database()) {
                     self.prepare(taken, row, outer).await?;
                 }
             }
@@ -89,7 +89,7 @@ impl Exec<'_> {
                 }
             }
             _ => {
-                for child in expr.children().into_iter().filter(|child| needs_database(child)) {
+                for child in expr.children().into_iter().filter(|child| child.needs_database()) {
                     self.prepare(child, row, outer).await?;
                 }
             }
@@ -141,17 +141,7 @@ impl Exec<'_> {
                 Value::Array(Arc::new(Array::of(rows.into_iter().flatten().collect())))
             }
             AheadKind::Quantified { left, plan, test, all } => {
-                let found = match self.sets.get(&ahead.slot) {
-                    Some(found) => found.clone(),
-                    None => {
-                        let rows = self.collect(plan, &within(outer, row)).await?;
-                        let found = Arc::new(Found::new(rows));
-                        if !plan.reaches(1) {
-                            self.sets.insert(ahead.slot, found.clone());
-                        }
-                        found
-                    }
-                };
+                let found = self.subquery_rows(ahead.slot, plan, row, outer).await?;
                 let wanted =
                     left.iter().map(|expr| self.value(expr, row, outer)).collect::<Result<Vec<_>>>()?;
                 self.holds(&wanted, &found, test, *all)?
@@ -195,6 +185,32 @@ impl Exec<'_> {
                 if function.answers() { Value::Bool(is_done) } else { Value::text("") }
             }
         })
+    }
+
+    /// The rows of an `IN` subquery. They are cached unless it is correlated.
+    async fn subquery_rows(
+        &mut self,
+        slot: usize,
+        plan: &Plan,
+        row: &[Value],
+        outer: &Outer,
+    ) -> Result<Arc<Found>> {
+        if let Some(found) = self.sets.get(&slot) {
+            return Ok(found.clone());
+        }
+        let found = Arc::new(Found::new(self.collect(plan, &within(outer, row)).await?));
+        if !plan.reaches(1) {
+            self.sets.insert(slot, found.clone());
+        }
+        Ok(found)
+    }
+
+    /// The values of an uncorrelated `IN` subquery with one column.
+    pub(super) async fn subquery_values(&mut self, subquery: &Expr, outer: &Outer) -> Result<Vec<Value>> {
+        let (Kind::Ahead(ahead), Some(plan)) = (&subquery.kind, subquery.subplan()) else {
+            return Err(SqlError::internal("an access path has no subquery"));
+        };
+        Ok(self.subquery_rows(ahead.slot, plan, &[], outer).await?.rows.iter().flatten().cloned().collect())
     }
 
     /// Whether a test holds for one of the rows, or for all of them.

@@ -1,6 +1,6 @@
 //! What sorting, grouping and window functions share: expressions that are computed for many rows, and the order of rows.
 
-use super::{Exec, Outer, Row, needs_database};
+use super::{Exec, Outer, Row};
 use crate::error::Result;
 use crate::expr::{Expr, SortKey};
 use crate::value::{Value, compare};
@@ -13,7 +13,7 @@ pub(super) fn compare_all(left: &[Value], right: &[Value]) -> Ordering {
 }
 
 /// Compares rows by the values that they are sorted by.
-pub(super) fn order(keys: &[SortKey], left: &[Value], right: &[Value]) -> Ordering {
+pub(crate) fn order(keys: &[SortKey], left: &[Value], right: &[Value]) -> Ordering {
     for ((key, left), right) in keys.iter().zip(left).zip(right) {
         let order = match (left.is_null(), right.is_null()) {
             (true, true) => Ordering::Equal,
@@ -50,7 +50,7 @@ pub(super) struct Each<'p> {
 impl<'p> Each<'p> {
     pub(super) fn new(exprs: impl IntoIterator<Item = &'p Expr>) -> Self {
         let exprs: Vec<&Expr> = exprs.into_iter().collect();
-        let needs_database = exprs.iter().any(|expr| needs_database(expr));
+        let needs_database = exprs.iter().any(|expr| expr.needs_database());
         Self { exprs, needs_database }
     }
 

@@ -1,17 +1,23 @@
 //! Joins: each left row with its right ones, which are looked up for it, found by equal values, or tried one after the other.
 //!
+//! A join that may use either index lookups or a hash table changes its method when the number of left rows proves the estimate wrong.
+//!
 //! Right rows that do not fit into memory go to disk, and so do the left ones. Both are split by the hash of the values that must be equal, and
 //! each part is joined for itself; without such values all rows are in one part. If the right rows of a part still do not fit, as many are taken
 //! as do, and the left ones are read again for the others.
 
+use super::fetch::{Matches, look_up_all};
 use super::hashing::{HashIndex, hash};
 use super::kept::Kept;
-use super::{Exec, Outer, Row, Running, computed_weight, needs_database, place_of, weight, within};
+use super::keys::keys_of;
+use super::scan::ScanState;
+use super::{Exec, Outer, Row, Running, computed_weight, place_of, weight, within};
 use crate::effort::{STEP, spend};
 use crate::errand::Sieve;
 use crate::error::Result;
-use crate::expr::Kind;
+use crate::expr::{Expr, Kind};
 use crate::plan::{Join, JoinKind, Plan};
+use crate::store::is_exact;
 use crate::value::{Value, equal};
 
 /// Pairs of one batch, and pairs that are tried before the statement may be stopped.
@@ -20,10 +26,29 @@ const BATCH: usize = 4096;
 /// Parts that rows on disk are split into.
 const PARTS: usize = 32;
 
+/// The most left rows that are read ahead to see whether a hash table is needed.
+const PEEKED_MAX: usize = 256;
+
+/// The most keys that replace the scan of the left side.
+const LEFT_KEYS_MAX: usize = 50_000;
+
+/// The entries of each range that a batch of lookups reads. A semi or anti join mostly needs one.
+const LOOKUP_PAGE: usize = 64;
+const EXISTENCE_PAGE: usize = 4;
+
 /// Where left rows come from.
 enum Left<'p> {
     Plan(Running<'p>),
     Disk(Kept),
+}
+
+impl Left<'_> {
+    async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        match self {
+            Self::Plan(running) => running.next(exec).await,
+            Self::Disk(kept) => kept.next(exec).await,
+        }
+    }
 }
 
 /// Left and right rows on disk that belong together.
@@ -40,7 +65,8 @@ pub(super) struct JoinState<'p> {
     join: &'p Join,
     outer: Outer,
     left: Left<'p>,
-    /// The right rows until they are read. None as well for rows that are looked up.
+    has_begun: bool,
+    /// The right rows until they are read. None for a lateral join.
     unread: Option<Running<'p>>,
     /// Rows that are still to be joined.
     parts: Vec<Part>,
@@ -53,18 +79,18 @@ pub(super) struct JoinState<'p> {
     /// Left rows whose turn is still to come.
     lefts: std::vec::IntoIter<Row>,
     /// The right rows of each, if they were looked up together.
-    found: std::vec::IntoIter<Vec<Row>>,
-    current: Option<Current>,
+    found: std::vec::IntoIter<Matches<'p>>,
+    current: Option<Current<'p>>,
     /// None for rows that are looked up.
     right: Option<Right>,
     is_over: bool,
 }
 
 /// The left row whose turn it is.
-struct Current {
+struct Current<'p> {
     left: Row,
     number: usize,
-    others: Others,
+    others: Others<'p>,
     /// How many of the others have been tried.
     tried: usize,
     has_pair: bool,
@@ -73,8 +99,8 @@ struct Current {
 }
 
 /// What may be its partner.
-enum Others {
-    LookedUp(Vec<Row>),
+enum Others<'p> {
+    LookedUp(Matches<'p>),
     /// So many right rows.
     All(usize),
     /// Right rows in these places.
@@ -100,6 +126,7 @@ impl<'p> JoinState<'p> {
         Self {
             join,
             left,
+            has_begun: false,
             unread: (!join.is_lateral).then(|| Running::new(&join.right, outer.clone())),
             parts: Vec::new(),
             comes_again: false,
@@ -112,6 +139,106 @@ impl<'p> JoinState<'p> {
             right: None,
             is_over: false,
         }
+    }
+
+    /// Builds the hash table, unless lookups are expected or seen to be cheaper.
+    async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        match self.join.lookup.as_ref().filter(|lookup| !lookup.is_of_left) {
+            Some(lookup) if lookup.is_preferred => return Ok(()),
+            Some(lookup)
+                if self.has_few_lefts(lookup.break_even.unwrap_or(0).min(PEEKED_MAX), exec).await? =>
+            {
+                exec.note(place_of(self.join), |join| join.has_switched = true);
+                return Ok(());
+            }
+            _ => {}
+        }
+        match self.unread.take() {
+            Some(right) => self.gather_right(right, exec).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Reads ahead to see whether there are no more left rows than this.
+    async fn has_few_lefts(&mut self, few: usize, exec: &mut Exec<'_>) -> Result<bool> {
+        // Another join would start its scans before this one has given them a runtime filter.
+        let mut below = &self.join.left;
+        while let Plan::Project { input, .. } | Plan::Filter { input, .. } = below {
+            below = input;
+        }
+        let is_hash_join = matches!(below, Plan::Join(join) if !join.lookup.as_ref().is_some_and(|lookup| lookup.is_preferred));
+        let (Left::Plan(left), false) = (&mut self.left, is_hash_join) else { return Ok(false) };
+        let mut rows = Vec::new();
+        while rows.len() <= few {
+            match left.next(exec).await? {
+                Some(more) => rows.extend(more),
+                None => {
+                    self.left = Left::Disk(Kept::default());
+                    break;
+                }
+            }
+        }
+        self.lefts = rows.into_iter();
+        Ok(self.lefts.len() <= few)
+    }
+
+    /// Looks up the matches of the next left rows, or switches to a hash table if there have been too many.
+    async fn look_up_lefts(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        let (Some(lookup), Plan::Scan(scan)) = (&self.join.lookup, &self.join.right) else { return Ok(()) };
+        if lookup.break_even.is_some_and(|rows| self.count + self.lefts.len() > rows)
+            && let Some(right) = self.unread.take()
+        {
+            exec.note(place_of(self.join), |join| join.has_switched = true);
+            return self.gather_right(right, exec).await;
+        }
+        let page = if self.join.kind.returns_right() || scan.filter.is_some() {
+            LOOKUP_PAGE
+        } else {
+            EXISTENCE_PAGE
+        };
+        let found =
+            look_up_all((scan, &lookup.access), self.lefts.as_slice(), page, &self.outer, exec).await?;
+        exec.note(place_of(&self.join.right), |part| {
+            part.runs += found.len() as u64;
+            part.rows += found.iter().map(|matches| matches.rows.len() as u64).sum::<u64>();
+        });
+        self.found = found.into_iter();
+        Ok(())
+    }
+
+    /// Replaces the scan of the left side by lookups of the right rows, if these are few.
+    async fn look_up_rights(&mut self, rights: &[Row], exec: &mut Exec<'_>) -> Result<()> {
+        let (Some(lookup), Plan::Scan(scan)) = (&self.join.lookup, &self.join.left) else { return Ok(()) };
+        if !lookup.is_of_left || lookup.break_even.is_none_or(|rows| rights.len() > rows / 4) {
+            return Ok(());
+        }
+        let mut keys = Vec::new();
+        for right in rights {
+            keys.extend(keys_of(&scan.table, &lookup.access, right, &self.outer, exec).await?);
+            if keys.len() > LEFT_KEYS_MAX {
+                return Ok(());
+            }
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        exec.note(place_of(self.join), |join| join.has_switched = true);
+        let scan = ScanState::of_keys(scan, &lookup.access, keys, self.outer.clone());
+        self.left = Left::Plan(Running::of_scan(&self.join.left, scan, self.outer.clone()));
+        Ok(())
+    }
+
+    /// Whether a row that an index has found matches in all keys, of which the index may have only some.
+    fn has_equal_keys(&self, left: &Row, right: &Row, exec: &Exec<'_>) -> Result<bool> {
+        if matches!(&self.join.keys[..], [(key, _)] if is_exact(key.ty)) {
+            return Ok(true);
+        }
+        for (of_left, of_right) in &self.join.keys {
+            let values = [exec.value(of_left, left, &self.outer)?, exec.value(of_right, right, &self.outer)?];
+            if values[0].is_null() || !equal(&values[..1], &values[1..]) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Reads the right rows, or splits both sides if these are too many.
@@ -132,7 +259,8 @@ impl<'p> JoinState<'p> {
             rows.extend(more);
         }
         let right = self.indexed(rows, bytes, exec)?;
-        if let (Left::Plan(left), JoinKind::Inner | JoinKind::Right) = (&mut self.left, self.join.kind) {
+        self.look_up_rights(&right.rows, exec).await?;
+        if let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_left()) {
             for (number, (key, _)) in self.join.keys.iter().enumerate() {
                 if let Kind::Column { level: 0, index } = key.kind {
                     left.sieve(index, &|| {
@@ -147,7 +275,7 @@ impl<'p> JoinState<'p> {
 
     /// See [`Running::sieve`].
     pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
-        let (Left::Plan(left), JoinKind::Inner | JoinKind::Left) = (&mut self.left, self.join.kind) else {
+        let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_right()) else {
             return;
         };
         match (column.checked_sub(self.join.left_width), &mut self.unread) {
@@ -168,13 +296,14 @@ impl<'p> JoinState<'p> {
             }
             next = rest.next(exec).await?;
         }
-        if let Left::Plan(mut left) = std::mem::replace(&mut self.left, Left::Disk(Kept::default())) {
-            while let Some(rows) = left.next(exec).await? {
-                for row in rows {
-                    let part = self.part_of(&row, false, exec)?;
-                    self.parts[part].left.push(&row, exec).await?;
-                }
+        let mut left = std::mem::replace(&mut self.left, Left::Disk(Kept::default()));
+        let mut next = Some(self.lefts.by_ref().collect::<Vec<_>>());
+        while let Some(rows) = next {
+            for row in rows {
+                let part = self.part_of(&row, false, exec)?;
+                self.parts[part].left.push(&row, exec).await?;
             }
+            next = left.next(exec).await?;
         }
         for part in &mut self.parts {
             part.left.close(exec).await?;
@@ -219,20 +348,29 @@ impl<'p> JoinState<'p> {
     }
 
     /// A left row has been held against all right ones that there are in this turn.
-    fn end_left(&mut self, mut current: Current, pairs: &mut Vec<Row>, exec: &mut Exec<'_>) -> Result<()> {
+    fn end_left(
+        &mut self,
+        mut current: Current<'p>,
+        pairs: &mut Vec<Row>,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
         exec.release(current.bytes);
-        if !matches!(self.join.kind, JoinKind::Left | JoinKind::Full) {
+        if matches!(self.join.kind, JoinKind::Inner | JoinKind::Right) {
             return Ok(());
         }
+        let had_pair = self.had_pair.get(current.number).is_some_and(|had_pair| *had_pair);
         if current.has_pair && self.comes_again {
             let more = (current.number + 1).saturating_sub(self.had_pair.len());
             exec.charge(more)?;
             self.had_pair.resize(self.had_pair.len() + more, false);
             self.had_pair[current.number] = true;
         }
-        let had_pair = self.had_pair.get(current.number).is_some_and(|had_pair| *had_pair);
-        if !current.has_pair && !had_pair && !self.comes_again {
-            current.left.resize(current.left.len() + self.join.right_width, Value::Null);
+        let is_returned = match self.join.kind {
+            JoinKind::Semi => current.has_pair,
+            _ => !current.has_pair && !self.comes_again,
+        };
+        if is_returned && !had_pair {
+            current.left.resize(self.join.width(), Value::Null);
             pairs.push(current.left);
         }
         Ok(())
@@ -262,32 +400,22 @@ impl<'p> JoinState<'p> {
         if self.is_over {
             return Ok(None);
         }
-        if let Some(right) = self.unread.take() {
-            self.gather_right(right, exec).await?;
+        if !std::mem::replace(&mut self.has_begun, true) {
+            Box::pin(self.begin(exec)).await?;
         }
         let (mut pairs, room) = (Vec::new(), exec.batch_room());
         while pairs.len() < BATCH && room.is_left() {
             if self.current.is_none() {
+                if self.right.is_none() && self.found.len() == 0 && self.lefts.len() > 0 {
+                    Box::pin(self.look_up_lefts(exec)).await?;
+                }
                 let Some(left) = self.lefts.next() else {
-                    let lefts = match &mut self.left {
-                        Left::Plan(left) => left.next(exec).await?,
-                        Left::Disk(left) => left.next(exec).await?,
-                    };
-                    match lefts {
-                        Some(lefts) => {
-                            if let Plan::Scan(scan) = &self.join.right
-                                && self.join.is_lateral
-                                && scan.reads_one_key()
-                            {
-                                let found = exec.read_for_each(scan, &lefts, &self.outer).await?;
-                                exec.note(place_of(&self.join.right), |part| {
-                                    part.runs += lefts.len() as u64;
-                                    part.rows += found.iter().map(Vec::len).sum::<usize>() as u64;
-                                });
-                                self.found = found.into_iter();
-                            }
-                            self.lefts = lefts.into_iter();
-                        }
+                    // A consumer with a limit may need no more.
+                    if !pairs.is_empty() && self.right.is_none() {
+                        break;
+                    }
+                    match self.left.next(exec).await? {
+                        Some(lefts) => self.lefts = lefts.into_iter(),
                         None => {
                             exec.release(self.right.as_ref().map_or(0, |right| right.bytes));
                             pairs.extend(self.rest());
@@ -301,7 +429,10 @@ impl<'p> JoinState<'p> {
                 let others = match &self.right {
                     None => Others::LookedUp(match self.found.next() {
                         Some(found) => found,
-                        None => exec.collect(&self.join.right, &within(&self.outer, &left)).await?,
+                        None => Matches {
+                            rows: exec.collect(&self.join.right, &within(&self.outer, &left)).await?,
+                            rest: None,
+                        },
                     }),
                     Some(right) => self.candidates(right, &left, exec)?,
                 };
@@ -319,10 +450,21 @@ impl<'p> JoinState<'p> {
     /// Pairs the current left row with its next partners, and answers how many it has tried.
     async fn pair(&mut self, pairs: &mut Vec<Row>, exec: &mut Exec<'_>) -> Result<usize> {
         let Some(mut current) = self.current.take() else { return Ok(0) };
-        let needs = self.join.on.as_ref().is_some_and(needs_database);
+        let needs = self.join.on.as_ref().is_some_and(Expr::needs_database);
         for tried in 0..BATCH {
+            if let Others::LookedUp(Matches { rows, rest }) = &mut current.others
+                && current.tried == rows.len()
+                && let Some(scan) = rest
+            {
+                match Box::pin(scan.next(exec)).await? {
+                    Some(more) => (*rows, current.tried) = (more, 0),
+                    None => *rest = None,
+                }
+                self.current = Some(current);
+                return Ok(tried);
+            }
             let (other, place) = match (&current.others, &self.right) {
-                (Others::LookedUp(rows), _) => (rows.get(current.tried), None),
+                (Others::LookedUp(matches), _) => (matches.rows.get(current.tried), None),
                 (Others::All(count), Some(right)) => {
                     (right.rows.get(current.tried).filter(|_| current.tried < *count), Some(current.tried))
                 }
@@ -337,6 +479,9 @@ impl<'p> JoinState<'p> {
                 return Ok(tried);
             };
             current.tried += 1;
+            if place.is_none() && !self.has_equal_keys(&current.left, other, exec)? {
+                continue;
+            }
             spend((current.left.len() + other.len()) * STEP)?;
             let mut pair = Vec::with_capacity(current.left.len() + other.len());
             pair.extend_from_slice(&current.left);
@@ -352,6 +497,10 @@ impl<'p> JoinState<'p> {
             };
             if holds {
                 current.has_pair = true;
+                if !self.join.kind.returns_right() {
+                    self.end_left(current, pairs, exec)?;
+                    return Ok(tried);
+                }
                 pairs.push(pair);
                 if let (Some(right), Some(place)) = (&mut self.right, place) {
                     right.met[place] = true;
@@ -362,7 +511,7 @@ impl<'p> JoinState<'p> {
         Ok(BATCH)
     }
 
-    fn candidates(&self, right: &Right, left: &Row, exec: &Exec<'_>) -> Result<Others> {
+    fn candidates(&self, right: &Right, left: &Row, exec: &Exec<'_>) -> Result<Others<'p>> {
         let Some(by_key) = &right.by_key else { return Ok(Others::All(right.rows.len())) };
         let key = self
             .join
@@ -374,13 +523,15 @@ impl<'p> JoinState<'p> {
             return Ok(Others::Some(Vec::new()));
         }
         let is_same = |at: &usize| equal(&right.keys[at * key.len()..][..key.len()], &key);
-        Ok(Others::Some(by_key.places(&key).filter(is_same).collect()))
+        let needed = if self.join.kind.returns_right() || self.join.on.is_some() { usize::MAX } else { 1 };
+        Ok(Others::Some(by_key.places(&key).filter(is_same).take(needed).collect()))
     }
 
     /// Right rows that have no partner, where these stay.
     fn rest(&mut self) -> Vec<Row> {
-        let stays = matches!(self.join.kind, JoinKind::Right | JoinKind::Full);
-        let Some(right) = self.right.take().filter(|_| stays) else { return Vec::new() };
+        let Some(right) = self.right.take().filter(|_| self.join.kind.preserves_right()) else {
+            return Vec::new();
+        };
         let alone = right.rows.into_iter().zip(right.met).filter(|(_, met)| !met);
         let width = self.join.left_width;
         alone.map(|(row, _)| std::iter::repeat_n(Value::Null, width).chain(row).collect()).collect()

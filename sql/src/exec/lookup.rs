@@ -3,10 +3,11 @@
 
 use super::hashing::{HashIndex, hash};
 use super::scan::ScanState;
-use super::{Exec, Outer, Row, StoredRow, needs_database};
+use super::{Exec, Outer, Row};
 use crate::error::{Result, state};
 use crate::expr::{Comparison, Expr, Kind};
-use crate::plan::{Access, Scan, choose_access};
+use crate::plan::{Access, KeyValues, Scan};
+use crate::stored::StoredRow;
 use crate::value::{Value, equal};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -44,7 +45,7 @@ impl Kept {
         let conditions = scan.filter.clone().map(Expr::conjuncts).unwrap_or_default();
         let key = |condition: Expr| {
             let Kind::Compare { op: Comparison::Equal, left, right } = condition.kind else { return None };
-            if needs_database(&left) || needs_database(&right) || left.ty != right.ty {
+            if left.needs_database() || right.needs_database() || left.ty != right.ty {
                 return None;
             }
             match (needs(&left), needs(&right)) {
@@ -65,8 +66,14 @@ impl Exec<'_> {
         outer: &'a Outer,
     ) -> BoxFuture<'a, Result<Option<Vec<StoredRow>>>> {
         Box::pin(async move {
-            let is_direct = scan.access.equal.iter().chain(scan.access.lower.iter().map(|bound| &bound.expr));
-            if is_direct.into_iter().any(|expr| expr.reaches(1)) {
+            let Access { prefix, lower, union, intersection, .. } = &scan.access;
+            let first = prefix.iter().filter(|values| !values.is_many()).flat_map(KeyValues::exprs);
+            let others = union.iter().chain(intersection).flat_map(Access::exprs);
+            if first
+                .chain(lower.iter().flat_map(|bound| &bound.exprs))
+                .chain(others)
+                .any(|expr| expr.reaches(1))
+            {
                 return Ok(None);
             }
             // A plan stays where it is for as long as its statement runs.
@@ -121,16 +128,17 @@ impl Exec<'_> {
         if !kept.keys.is_empty() {
             let conditions = scan.filter.clone().map(Expr::conjuncts).unwrap_or_default();
             let own: Vec<Expr> =
-                conditions.into_iter().filter(|expr| !expr.reaches(1) && !needs_database(expr)).collect();
-            let in_table =
-                |column: usize| scan.reader.as_ref().map_or(column, |reader| reader.places[column]);
-            let of_table: Vec<Expr> = own.iter().map(|expr| expr.moved(&in_table)).collect();
-            let access = match scan.keeps_order {
-                // Another index would answer the rows in another order.
-                true => Access { many: None, upper: None, ..scan.access.clone() },
-                false => choose_access(&scan.table, &of_table),
-            };
-            let all = Scan { access, filter: Expr::all(own), ..scan.clone() };
+                conditions.into_iter().filter(|expr| !expr.reaches(1) && !expr.needs_database()).collect();
+            // The same index, so that the rows keep their order.
+            let mut access = scan.access.clone();
+            if let Some(at) =
+                access.prefix.iter().position(|values| values.exprs().iter().any(|expr| expr.reaches(1)))
+            {
+                access.prefix.truncate(at);
+                (access.lower, access.upper, access.skips_nulls) = (None, None, false);
+            }
+            access.upper.take_if(|bound| bound.exprs.iter().any(|expr| expr.reaches(1)));
+            let all = Scan { access, filter: Expr::all(own), first_page: None, ..scan.clone() };
             let nothing: Outer = Arc::from([]);
             let mut state = ScanState::new(&all, nothing.clone());
             let (mut hashes, mut key) = (Vec::new(), Row::new());

@@ -8,12 +8,14 @@
 //! each row if need be ([`Exec::prepare`]).
 
 mod ahead;
+mod fetch;
 mod frame;
 mod gather;
 mod groups;
 mod hashing;
 mod join;
 mod kept;
+mod keys;
 mod locking;
 mod lookup;
 mod project;
@@ -23,14 +25,13 @@ mod scan;
 mod sent;
 mod sets;
 mod sort;
-mod stored;
 mod window;
 
+pub use crate::value::Row;
+pub(crate) use fetch::{find_unique, key_of, rows_with};
+pub(crate) use gather::order;
 pub(crate) use hashing::{ByHash, hash};
 pub use running::Running;
-pub(crate) use scan::{find_unique, key_of, rows_with};
-pub(crate) use stored::is_alone;
-pub use stored::{RowReader, StoredRow, entry_key, read_row, row_key, row_value};
 
 use crate::change::Written;
 use crate::effort::{Allowance, TURN, spend};
@@ -52,8 +53,8 @@ const ROWS_AT_ONCE: usize = 4096;
 /// How often a transaction is told that it goes on: it may wait at least a second for that.
 const STAY_MICROS: i64 = 500_000;
 
-/// A row.
-pub type Row = Vec<Value>;
+/// The longest text that replaces the expression that computes it.
+const CONSTANT_BYTES_MAX: usize = 64 << 10;
 
 /// Rows around the present one, the innermost last.
 pub type Outer = Arc<[Arc<[Value]>]>;
@@ -112,6 +113,8 @@ pub struct Measured {
     pub left_out: u64,
     /// Microseconds in which it, or what is below it, worked.
     pub time: i64,
+    /// A join has changed its method.
+    pub has_switched: bool,
 }
 
 /// By which a part of a plan is known while it stays where it is.
@@ -286,7 +289,7 @@ impl<'a> Exec<'a> {
     /// # Errors
     /// Those of the expression and of the database.
     pub async fn compute(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
-        if needs_database(expr) {
+        if expr.needs_database() {
             self.prepare(expr, row, outer).await?;
         }
         self.value(expr, row, outer)
@@ -301,7 +304,8 @@ impl<'a> Exec<'a> {
             }
             // What fails here may never be asked for.
             let value = self.value(part, &[], &Arc::from([])).ok()?;
-            Some(Expr { kind: Kind::Const(value), ..part.clone() })
+            // The result may be sent to other nodes.
+            (value.text_bytes() <= CONSTANT_BYTES_MAX).then_some(Expr { kind: Kind::Const(value), ..*part })
         });
         known
     }
@@ -345,16 +349,11 @@ fn computed_weight<'e>(exprs: impl Iterator<Item = &'e Expr>, values: &[Value]) 
     computed.map(|(_, value)| value.weight() - size_of::<Value>()).sum()
 }
 
-/// Whether something has to be prepared before an expression is computed.
-pub(crate) fn needs_database(expr: &Expr) -> bool {
-    expr.any(&mut |expr| matches!(expr.kind, Kind::Ahead(_)))
-}
-
-/// Whether operators and casts make it of constants and parameters.
+/// Whether it has one value throughout the statement. `set_config` may change a setting meanwhile.
 fn is_same_for_all_rows(expr: &Expr) -> bool {
     !expr.any(&mut |part| match &part.kind {
         Kind::Const(_) | Kind::Param(_) | Kind::Cast { .. } => false,
-        Kind::Call { function, .. } => function.name.starts_with(|first: char| first.is_alphabetic()),
+        Kind::Call { function, .. } => function.is_volatile() || function.name == "current_setting",
         _ => true,
     })
 }

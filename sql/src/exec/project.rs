@@ -1,7 +1,7 @@
 //! Rows that are computed: from other rows, and by functions that answer several. Both are made one batch at a time.
 
 use super::gather::Each;
-use super::{BATCH, Exec, Outer, Row, Running, needs_database};
+use super::{BATCH, Exec, Outer, Row, Running};
 use crate::effort::spend;
 use crate::error::Result;
 use crate::expr::functions::rows::Rows;
@@ -29,7 +29,7 @@ impl<'p> Project<'p> {
             let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
             self.waiting = rows.into_iter();
         }
-        let needs: Vec<&Expr> = self.exprs.iter().filter(|expr| needs_database(expr)).collect();
+        let needs: Vec<&Expr> = self.exprs.iter().filter(|expr| expr.needs_database()).collect();
         let answers_rows = self.exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
         let (mut made, room) = (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_room());
         while made.len() < BATCH && room.is_left() {

@@ -10,12 +10,12 @@ use super::scan::ScanState;
 use super::sets::{Distinct, Set};
 use super::sort::{Merge, Sorted, sort};
 use super::window::Windows;
-use super::{BATCH, Exec, Outer, Row, needs_database, place_of};
+use super::{BATCH, Exec, Outer, Row, place_of};
 use crate::change::{Locking, run_part, run_query};
 use crate::errand::Sieve;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind};
-use crate::plan::{Plan, is_movable};
+use crate::plan::Plan;
 use crate::value::Value;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -106,6 +106,11 @@ impl<'p> Running<'p> {
         Self { place: place_of(plan), has_begun: false, outer, state }
     }
 
+    /// Runs the scan that `plan` is, with keys other than its own.
+    pub(super) fn of_scan(plan: &'p Plan, scan: ScanState<'p>, outer: Outer) -> Self {
+        Self { place: place_of(plan), has_begun: false, outer, state: State::Scan(Box::new(scan)) }
+    }
+
     /// Below a `LIMIT`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
     fn compute_no_more_than_asked(&mut self) {
         let (input, exprs) = match &mut self.state {
@@ -114,20 +119,20 @@ impl<'p> Running<'p> {
             _ => return,
         };
         input.compute_no_more_than_asked();
-        if exprs.iter().any(needs_database) {
+        if exprs.iter().any(Expr::needs_database) {
             let rows = std::mem::replace(input, Self::new(&Plan::Nothing, self.outer.clone()));
             input.state = State::Singly(Box::new(rows), Vec::new().into_iter());
         }
     }
 
-    /// Before the first row is read: rows may be left out whose value in this column does not pass a sieve. The sieve is made only if a long
+    /// From now on, rows may be left out whose value in this column does not pass a sieve. The sieve is made only if a long
     /// scan can use it.
     pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
         match &mut self.state {
             State::Scan(scan) => scan.sieve(column, make),
             State::Join(join) => join.sieve(column, make),
-            State::Filter(input, condition) if is_movable(condition) => input.sieve(column, make),
-            State::Project(project) if project.exprs.iter().all(is_movable) => {
+            State::Filter(input, condition) if condition.is_movable() => input.sieve(column, make),
+            State::Project(project) if project.exprs.iter().all(Expr::is_movable) => {
                 if let Kind::Column { level: 0, index } = project.exprs[column].kind {
                     project.input.sieve(index, make);
                 }
@@ -259,8 +264,8 @@ impl<'p> Running<'p> {
             Plan::Rows { calls, with_number } => {
                 return SideBySide::of_tables(calls, *with_number, outer, exec).await.map(State::Made);
             }
-            Plan::Sort { input, keys, limit } => {
-                match sort(input, keys, limit.as_ref(), outer, exec).await? {
+            Plan::Sort { input, keys, limit, presorted } => {
+                match sort(input, keys, (*limit, *presorted), outer, exec).await? {
                     Sorted::Here(held) => return Ok(State::Held(held)),
                     Sorted::Merged(merge) => return Ok(State::Merge(merge)),
                 }
@@ -268,14 +273,14 @@ impl<'p> Running<'p> {
             Plan::With { rows, .. } if exec.written.is_none() && !rows.changes().is_empty() => {
                 Box::pin(run_query(plan, outer, exec)).await?
             }
-            Plan::With { id, rows, input } => {
+            Plan::With { id, rows, input, .. } => {
                 if rows.reaches(1) {
                     exec.forget_subqueries(input);
                 }
                 exec.name_rows_of(*id, rows, outer).await?;
                 return Ok(Running::new(input, outer.clone()).state);
             }
-            Plan::Named(id) => {
+            Plan::Named { id, .. } => {
                 return match exec.named.get(id).cloned() {
                     Some(Shared::Here(rows)) => Ok(State::Shared(rows, 0)),
                     Some(Shared::Disk(rows)) => Ok(State::Kept(rows)),

@@ -1,6 +1,6 @@
 //! Errands that are on their way.
 
-use super::scan::{Keys, ScanState};
+use super::keys::{Keys, keys_of};
 use super::{Exec, Outer, Row, place_of};
 use crate::errand::{Answers, Errand, Found};
 use crate::error::Result;
@@ -26,8 +26,8 @@ impl<'p> Sent<'p> {
         outer: &Outer,
         exec: &mut Exec<'_>,
     ) -> Result<Option<Self>> {
-        let mut keys = ScanState::new(scan, outer.clone()).find_keys(exec).await?;
-        match keys.pop_front() {
+        let mut keys = keys_of(&scan.table, &scan.access, &[], outer, exec).await?;
+        match keys.pop() {
             Some(Keys::Range(start, end)) if keys.is_empty() => {
                 Self::of_range(scan, errand, (start, end), exec).await
             }

@@ -2,10 +2,12 @@
 
 use super::gather::{Each, order};
 use super::kept::{Held, Kept};
+use super::sent::Sent;
 use super::{BATCH, Exec, Outer, Row, Running, computed_weight, weight};
 use crate::effort::{STEP, spend};
+use crate::errand::Errand;
 use crate::error::Result;
-use crate::expr::{Expr, SortKey};
+use crate::expr::SortKey;
 use crate::plan::Plan;
 
 /// A row behind the values that it is sorted by.
@@ -106,23 +108,40 @@ async fn keep_run(keys: &[SortKey], rows: &mut Vec<Keyed>, exec: &mut Exec<'_>) 
 pub(super) async fn sort<'p>(
     input: &'p Plan,
     keys: &'p [SortKey],
-    limit: Option<&Expr>,
+    (limit, presorted): (Option<usize>, usize),
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Sorted<'p>> {
-    let limit = match limit {
-        Some(limit) => {
-            exec.compute(limit, &[], outer).await?.as_int().and_then(|limit| usize::try_from(limit).ok())
-        }
-        None => None,
-    };
     let by = Each::of_keys(keys);
     let mut running = Running::new(input, outer.clone());
+    let mut sent = None;
+    if let Some(limit) = limit.filter(|_| presorted == 0)
+        && let Some((scan, errand)) = Errand::of_top(input, keys, limit, exec)?
+    {
+        sent = Sent::new(scan, errand, outer, exec).await?;
+    }
+    // The keys of the previous row, and those of the last row that is still within the limit.
+    let (mut previous, mut threshold, mut count): (Row, Option<Row>, usize) = Default::default();
     let (mut all, mut runs): (Vec<Keyed>, Vec<Kept>) = Default::default();
     let mut bytes = 0;
-    while let Some(rows) = running.next(exec).await? {
+    'input: while let Some(rows) = match &mut sent {
+        Some(sent) => sent.next(exec).await?,
+        None => running.next(exec).await?,
+    } {
         for row in rows {
             let values = by.values(&row, outer, exec).await?;
+            if presorted > 0 {
+                if limit.is_some_and(|limit| count >= limit)
+                    && order(&keys[..presorted], &previous, &values).is_ne()
+                {
+                    break 'input;
+                }
+                previous.clone_from(&values);
+                count += 1;
+            }
+            if threshold.as_ref().is_some_and(|threshold| order(keys, &values, threshold).is_ge()) {
+                continue;
+            }
             let more = weight(std::slice::from_ref(&row))
                 + computed_weight(keys.iter().map(|key| &key.expr), &values);
             // Half of the memory is for others.
@@ -135,10 +154,11 @@ pub(super) async fn sort<'p>(
             all.push((values, row));
         }
         // Rows beyond those that are wanted need not be kept.
-        if let Some(limit) = limit.filter(|limit| all.len() / 2 > limit.saturating_add(2048)) {
+        if let Some(limit) = limit.filter(|limit| all.len() / 2 > limit.saturating_add(256)) {
             sort_here(keys, &mut all)?;
             let kept = bytes / all.len() * limit;
             all.truncate(limit);
+            threshold = all.last().map(|(values, _)| values.clone());
             exec.release(bytes - kept);
             bytes = kept;
         }

@@ -454,6 +454,16 @@ impl Expr {
         }
     }
 
+    /// [`Self::conjuncts`] by reference.
+    pub(crate) fn conjuncts_of(expr: Option<&Self>) -> Vec<&Self> {
+        match expr {
+            Some(Self { kind: Kind::And(parts), .. }) => {
+                parts.iter().flat_map(|part| Self::conjuncts_of(Some(part))).collect()
+            }
+            other => other.into_iter().collect(),
+        }
+    }
+
     /// Whether all of these hold; none if there are none.
     pub fn all(mut exprs: Vec<Self>) -> Option<Self> {
         match exprs.len() {

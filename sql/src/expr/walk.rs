@@ -2,12 +2,19 @@
 
 use super::{AheadKind, Expr, Kind, SortKey};
 use crate::plan::Plan;
+use crate::value::Value;
 use std::sync::Arc;
 
 impl Expr {
     /// The expressions that it is made of directly, at its own level. Subqueries are not among them.
     pub fn children(&self) -> Vec<&Expr> {
         let mut all = Vec::new();
+        self.for_each_child(&mut |child| all.push(child));
+        all
+    }
+
+    /// Visits [`Self::children`].
+    pub(crate) fn for_each_child<'a>(&'a self, visit: &mut dyn FnMut(&'a Expr)) {
         match &self.kind {
             Kind::Const(_) | Kind::Param(_) | Kind::Column { .. } => {}
             Kind::Call { args: exprs, .. }
@@ -16,49 +23,59 @@ impl Expr {
             | Kind::Coalesce(exprs)
             | Kind::Extreme { exprs, .. }
             | Kind::Array(exprs)
-            | Kind::Row(exprs) => all.extend(exprs),
+            | Kind::Row(exprs) => exprs.iter().for_each(visit),
             Kind::Cast { expr, .. }
             | Kind::Not(expr)
             | Kind::IsNull(expr)
             | Kind::Is(expr, _)
-            | Kind::ToJson(expr, _) => all.push(expr),
+            | Kind::ToJson(expr, _) => visit(expr),
             Kind::Compare { left, right, .. }
             | Kind::Same(left, right)
             | Kind::NullIf(left, right)
-            | Kind::Quantified { left, right, .. } => all.extend([&**left, &**right]),
-            Kind::In { expr, list } => {
-                all.push(expr);
-                all.extend(list);
+            | Kind::Quantified { left, right, .. } => {
+                visit(left);
+                visit(right);
+            }
+            Kind::In { expr, list } | Kind::Subscript { array: expr, numbers: list } => {
+                visit(expr);
+                list.iter().for_each(visit);
             }
             Kind::Case { branches, otherwise } => {
-                all.extend(branches.iter().flat_map(|(condition, value)| [condition, value]));
-                all.extend(otherwise.as_deref());
-            }
-            Kind::Subscript { array, numbers } => {
-                all.push(array);
-                all.extend(numbers);
+                let all = branches.iter().flat_map(|(condition, value)| [condition, value]);
+                all.chain(otherwise.as_deref()).for_each(visit);
             }
             Kind::Slice { array, bounds } => {
-                all.push(array);
-                all.extend(bounds.iter().flatten().map(|bound| &**bound));
+                visit(array);
+                bounds.iter().flatten().for_each(|bound| visit(bound));
             }
             Kind::Ahead(ahead) => match &ahead.what {
                 AheadKind::Quantified { left: exprs, .. }
                 | AheadKind::Sequence { args: exprs, .. }
                 | AheadKind::Sleep { args: exprs }
                 | AheadKind::Signal { args: exprs, .. }
-                | AheadKind::Lock { args: exprs, .. } => all.extend(exprs),
+                | AheadKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
                 AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) => {}
             },
             Kind::Aggregate(aggregate) => {
-                all.extend(&aggregate.args);
-                all.extend(aggregate.filter.as_deref());
-                all.extend(aggregate.order.iter().map(|key| &key.expr));
+                let order = aggregate.order.iter().map(|key| &key.expr);
+                aggregate.args.iter().chain(aggregate.filter.as_deref()).chain(order).for_each(visit);
             }
-            Kind::Window(window) => all.extend(window.exprs()),
-            Kind::Rows(call) => all.extend(&call.args),
+            Kind::Window(window) => window.exprs().into_iter().for_each(visit),
+            Kind::Rows(call) => call.args.iter().for_each(visit),
         }
-        all
+    }
+
+    /// [`Self::subplan`], to be changed.
+    pub(crate) fn subplan_mut(&mut self) -> Option<&mut Plan> {
+        self.subplan()?;
+        let Kind::Ahead(ahead) = &mut self.kind else { return None };
+        match &mut Arc::make_mut(ahead).what {
+            AheadKind::Scalar(plan)
+            | AheadKind::Exists(plan)
+            | AheadKind::Array(plan)
+            | AheadKind::Quantified { plan, .. } => Some(plan),
+            _ => None,
+        }
     }
 
     /// The plan of a subquery that stands in it directly.
@@ -76,14 +93,45 @@ impl Expr {
         }
     }
 
-    /// Whether it is one of those that are nothing but themselves.
-    fn is_leaf(&self) -> bool {
-        matches!(self.kind, Kind::Const(_) | Kind::Param(_) | Kind::Column { .. })
+    /// The position of the column of the current row that it is.
+    pub(crate) fn as_column(&self) -> Option<usize> {
+        if let Kind::Column { level: 0, index } = self.kind { Some(index) } else { None }
+    }
+
+    pub(crate) fn as_const(&self) -> Option<&Value> {
+        if let Kind::Const(value) = &self.kind { Some(value) } else { None }
+    }
+
+    /// Whether it contains a subquery or another call that waits for the database.
+    pub(crate) fn needs_database(&self) -> bool {
+        self.any(&mut |expr| matches!(expr.kind, Kind::Ahead(_)))
+    }
+
+    /// Whether it has an effect, or may have another value each time for the same row.
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.any(&mut |expr| match &expr.kind {
+            Kind::Ahead(_) => expr.subplan().is_none_or(Plan::is_volatile),
+            Kind::Call { function, .. } => function.is_volatile(),
+            _ => false,
+        })
+    }
+
+    /// Whether it may be evaluated elsewhere or repeatedly: it is not volatile and needs no other rows.
+    pub(crate) fn is_movable(&self) -> bool {
+        !self.any(&mut |expr| match &expr.kind {
+            Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) => true,
+            Kind::Call { function, .. } => function.is_volatile(),
+            _ => false,
+        })
     }
 
     /// Whether `is` is true of it or of anything in it, subqueries left out.
     pub fn any(&self, is: &mut dyn FnMut(&Expr) -> bool) -> bool {
-        is(self) || (!self.is_leaf() && self.children().into_iter().any(|child| child.any(is)))
+        let mut found = is(self);
+        if !found {
+            self.for_each_child(&mut |child| found = found || child.any(is));
+        }
+        found
     }
 
     /// Tells `visit` all columns that it needs of the query that is `level` around it, subqueries included.
@@ -93,7 +141,7 @@ impl Expr {
         {
             visit(index);
         }
-        self.children().into_iter().for_each(|child| child.columns(level, visit));
+        self.for_each_child(&mut |child| child.columns(level, visit));
         if let Some(plan) = self.subplan() {
             plan.columns(level + 1, visit);
         }
@@ -110,9 +158,10 @@ impl Expr {
 
     /// Whether it needs anything of a query that is `level` or more around it.
     pub fn reaches(&self, level: usize) -> bool {
-        matches!(self.kind, Kind::Column { level: at, .. } if at >= level)
-            || self.children().into_iter().any(|child| child.reaches(level))
-            || self.subplan().is_some_and(|plan| plan.reaches(level + 1))
+        self.any(&mut |expr| match expr.kind {
+            Kind::Column { level: at, .. } => at >= level,
+            _ => expr.subplan().is_some_and(|plan| plan.reaches(level + 1)),
+        })
     }
 
     /// Replaces each expression in it for which `with` has another one, the outermost first. `with` is told how many subqueries
@@ -122,7 +171,14 @@ impl Expr {
             *self = other;
             return;
         }
-        let mut each = |expr: &mut Expr| expr.replace(depth, with);
+        self.for_each_child_mut(&mut |child| child.replace(depth, with));
+        if let Some(plan) = self.subplan_mut() {
+            plan.replace(depth + 1, with);
+        }
+    }
+
+    /// [`Self::for_each_child`], to change them.
+    pub(crate) fn for_each_child_mut(&mut self, mut each: &mut dyn FnMut(&mut Expr)) {
         match &mut self.kind {
             Kind::Const(_) | Kind::Param(_) | Kind::Column { .. } => {}
             Kind::Call { args: exprs, .. }
@@ -164,14 +220,9 @@ impl Expr {
                 bounds.iter_mut().flatten().for_each(|bound| each(bound));
             }
             Kind::Ahead(ahead) => match &mut Arc::make_mut(ahead).what {
-                AheadKind::Scalar(plan) | AheadKind::Exists(plan) | AheadKind::Array(plan) => {
-                    plan.replace(depth + 1, with);
-                }
-                AheadKind::Quantified { left, plan, .. } => {
-                    left.iter_mut().for_each(each);
-                    plan.replace(depth + 1, with);
-                }
-                AheadKind::Sequence { args, .. }
+                AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) => {}
+                AheadKind::Quantified { left: args, .. }
+                | AheadKind::Sequence { args, .. }
                 | AheadKind::Sleep { args }
                 | AheadKind::Signal { args, .. }
                 | AheadKind::Lock { args, .. } => args.iter_mut().for_each(each),
@@ -199,16 +250,23 @@ impl Expr {
         moved
     }
 
+    /// If it is a column of level `from` or beyond: that column, `by` levels further out.
+    pub(crate) fn shifted(&self, from: usize, by: isize) -> Option<Self> {
+        let Kind::Column { level, index } = self.kind else { return None };
+        let kind = Kind::Column { level: level.saturating_add_signed(by), index };
+        (level >= from).then_some(Self { kind, ..*self })
+    }
+
+    /// See [`Plan::shift_levels`].
+    pub(crate) fn shift_levels(&mut self, from: usize, by: isize) {
+        self.replace(0, &mut |expr, depth| expr.shifted(depth + from, by));
+    }
+
     /// The same one query further in: what was of the present row is of the one around it.
     #[must_use]
     pub fn deeper(&self) -> Self {
         let mut deeper = self.clone();
-        deeper.replace(0, &mut |expr, depth| match expr.kind {
-            Kind::Column { level, index } if level >= depth => {
-                Some(Expr { kind: Kind::Column { level: level + 1, index }, ..expr.clone() })
-            }
-            _ => None,
-        });
+        deeper.shift_levels(0, 1);
         deeper
     }
 }

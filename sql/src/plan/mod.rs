@@ -1,28 +1,36 @@
-//! Plans: how a query's rows are found and made. Each node answers rows of values; what its columns are called is known to [`bind`](crate::bind)
-//! alone.
+//! Plans, as data. The binder creates a logical plan, and the optimizer rewrites it and fills in the physical choices: access paths
+//! and join methods. Every plan can be executed, with or without those.
+//!
+//! An expression refers to a column by its position in the node's input. Names are known to the binder alone.
 
-mod access;
-mod estimate;
-mod explain;
-mod needed;
-mod order;
-mod push;
+mod change;
+mod join;
+mod scan;
 mod walk;
 
-pub use access::{Access, Bound, Many, choose_access};
-pub(crate) use push::is_movable;
-pub use push::push_filter;
+pub use change::{Assignments, Change, ChangeKind, Conflict, MergeAction, MergeClause, Rules};
+pub use join::Join;
+pub(crate) use join::{JoinKind, Lookup};
+pub use scan::Scan;
+pub(crate) use scan::{Access, Bound, Direction, KeyValues};
 
-use crate::bind::computed;
 use crate::catalog::{Sequence, Table};
-use crate::change::Change;
-use crate::error::Result;
-use crate::exec::RowReader;
-use crate::expr::{Aggregate, Environment, Expr, RowsCall, SortKey, WindowCall};
+use crate::expr::{Aggregate, Expr, Kind, RowsCall, SortKey, WindowCall};
 use crate::store::LockMode;
 use crate::system::SystemTable;
-use crate::types::Type;
+use crate::types::{Modifier, Type};
+use crate::value::Value;
 use std::sync::Arc;
+
+/// The expected size and cost of a plan. The unit of cost is one row of a sequential scan.
+#[derive(Debug, Default, Clone, Copy, PartialEq)]
+pub(crate) struct Estimate {
+    pub(crate) rows: f64,
+    /// The cost until the first row.
+    pub(crate) startup: f64,
+    /// The cost of all rows.
+    pub(crate) total: f64,
+}
 
 /// How rows are found and made.
 #[derive(Debug, Clone, PartialEq)]
@@ -76,8 +84,10 @@ pub enum Plan {
         input: Box<Plan>,
         /// Their order.
         keys: Vec<SortKey>,
-        /// Only so many are wanted, if that is known.
-        limit: Option<Expr>,
+        /// A `Limit` above it consumes no more than this number of rows.
+        limit: Option<usize>,
+        /// The input is already sorted by this number of leading keys.
+        presorted: usize,
     },
     /// Some of the rows.
     Limit {
@@ -119,9 +129,16 @@ pub enum Plan {
         rows: Box<Plan>,
         /// What uses them.
         input: Box<Plan>,
+        /// Declared `MATERIALIZED`, so never inlined.
+        is_materialized: bool,
     },
     /// Rows that are made elsewhere.
-    Named(usize),
+    Named {
+        /// By which they are known.
+        id: usize,
+        /// The number of their columns.
+        width: usize,
+    },
     /// Rows of `start`, and then those that `step` makes of the last ones, until there are none.
     Recursive {
         /// By which `step` knows the last rows.
@@ -159,93 +176,82 @@ pub enum LockWait {
     Skip,
 }
 
-/// Rows of a table.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Scan {
-    /// The table.
-    pub table: Arc<Table>,
-    /// Which keys are read.
-    pub access: Access,
-    /// What must hold of a row.
-    pub filter: Option<Expr>,
-    /// The table's hidden columns, by their places, with the expressions that they stand for: an index may have them.
-    pub computed: Arc<[(usize, Expr)]>,
-    /// Makes rows of the columns that are needed, if others are not. `filter` is about such rows then.
-    pub reader: Option<Arc<RowReader>>,
-    /// Its rows are wanted in the order of their keys.
-    pub keeps_order: bool,
-}
-
-impl Scan {
-    /// All rows.
-    ///
-    /// # Errors
-    /// Where an expression of the catalog cannot be read any more.
-    pub fn new(table: Arc<Table>, environment: &Environment) -> Result<Self> {
-        let computed = computed(&table, environment)?.into();
-        Ok(Self {
-            table,
-            access: Access::default(),
-            filter: None,
-            computed,
-            reader: None,
-            keeps_order: false,
-        })
-    }
-
-    /// The access that reads the fewest keys, as far as the conditions tell.
-    fn choose(&self, conditions: &[Expr]) -> Access {
-        let mut known = conditions.to_vec();
-        for condition in &mut known {
-            condition.replace(0, &mut |expr, depth| {
-                let (place, _) = self.computed.iter().find(|(_, computed)| depth == 0 && computed == expr)?;
-                Some(Expr::column(*place, expr.ty, expr.modifier))
-            });
-        }
-        // A condition of an index may be several of these.
-        for (place, computed) in &*self.computed {
-            if computed.ty == Type::Bool
-                && computed.clone().conjuncts().iter().all(|part| conditions.contains(part))
-            {
-                known.push(Expr::column(*place, Type::Bool, computed.modifier));
+impl Plan {
+    /// The number of its output columns.
+    pub(crate) fn width(&self) -> usize {
+        match self {
+            Self::Nothing => 0,
+            Self::Values(rows) => rows.first().map_or(0, Vec::len),
+            Self::Scan(scan) => scan.width(),
+            // The last one is `tableoid`.
+            Self::System(table) => table.columns.len() + 1,
+            Self::Sequence(_) => 3,
+            Self::Rows { calls, with_number } => {
+                calls.iter().map(|(_, width)| width).sum::<usize>() + usize::from(*with_number)
             }
+            Self::Project { exprs, .. } => exprs.len(),
+            Self::Join(join) => join.width(),
+            Self::Aggregate(grouping) => grouping.groups.len() + grouping.aggregates.len(),
+            Self::Set { counts, .. } => counts.groups.len(),
+            Self::Window { input, calls } => input.width() + calls.len(),
+            Self::Named { width, .. } => *width,
+            Self::Change(change) => change.returning.as_ref().map_or(0, Vec::len),
+            Self::Filter { input, .. }
+            | Self::Sort { input, .. }
+            | Self::Limit { input, .. }
+            | Self::Distinct { input, .. }
+            | Self::With { input, .. }
+            | Self::Lock { input, .. }
+            | Self::Append { second: input, .. }
+            | Self::Recursive { start: input, .. } => input.width(),
         }
-        choose_access(&self.table, &known)
+    }
+
+    /// Moves the plan out, so that a replacement can be built from it.
+    pub(crate) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::Nothing)
+    }
+
+    /// Adds a filter, unless there are no predicates.
+    pub(crate) fn filter(self, predicates: Vec<Expr>) -> Self {
+        match Expr::all(predicates) {
+            Some(condition) => Self::Filter { input: Box::new(self), condition },
+            None => self,
+        }
+    }
+
+    /// Adds a projection, unless it would change nothing.
+    pub(crate) fn project(self, exprs: Vec<Expr>) -> Self {
+        let is_identity = exprs.iter().enumerate().all(|(at, expr)| expr.as_column() == Some(at));
+        if is_identity && exprs.len() == self.width() {
+            return self;
+        }
+        Self::Project { input: Box::new(self), exprs }
+    }
+
+    /// Adds a sort, unless there are no keys.
+    pub(crate) fn sort(self, keys: Vec<SortKey>) -> Self {
+        if keys.is_empty() {
+            self
+        } else {
+            Self::Sort { input: Box::new(self), keys, limit: None, presorted: 0 }
+        }
+    }
+
+    pub(crate) fn limit(self, count: usize) -> Self {
+        let count = Expr::value(Value::Int(count.try_into().unwrap_or(i64::MAX)), Type::Int8);
+        Self::Limit { input: Box::new(self), count: Some(count), skip: None }
     }
 }
 
-/// Pairs of rows.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Join {
-    /// What happens to rows without a partner.
-    pub kind: JoinKind,
-    /// The rows whose columns come first.
-    pub left: Plan,
-    /// How many columns they have.
-    pub left_width: usize,
-    /// The other rows.
-    pub right: Plan,
-    /// How many columns these have.
-    pub right_width: usize,
-    /// What must hold of a pair.
-    pub on: Option<Expr>,
-    /// Values of the left and of the right row that must be equal: pairs are found by them. Also part of `on`.
-    pub keys: Vec<(Expr, Expr)>,
-    /// The right plan refers to the left row, and is run for each.
-    pub is_lateral: bool,
+/// Expressions that pass columns through a projection. They need no type: their consumers know it.
+pub(crate) fn pass_through(columns: impl IntoIterator<Item = usize>) -> Vec<Expr> {
+    columns.into_iter().map(|index| Expr::column(index, Type::Unknown, Modifier::NONE)).collect()
 }
 
-/// What happens to rows without a partner.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum JoinKind {
-    /// They are left out.
-    Inner,
-    /// Those on the left stay.
-    Left,
-    /// Those on the right stay.
-    Right,
-    /// All stay.
-    Full,
+/// Whether a projection calls a set-returning function, and so changes the number of rows.
+pub(crate) fn returns_sets(exprs: &[Expr]) -> bool {
+    exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)))
 }
 
 /// One row for each group.

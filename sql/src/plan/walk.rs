@@ -1,41 +1,13 @@
 //! Looking at plans, and changing them, with all expressions in them.
 
-use super::{Access, Bound, Many, Plan, Scan};
+use super::{Change, ChangeKind, Plan};
 use crate::catalog::ObjectId;
-use crate::change::{Change, ChangeKind};
 use crate::error::{Result, SqlError};
-use crate::exec::needs_database;
 use crate::expr::{Expr, Kind, SortKey, WindowCall};
 use crate::store::Once;
 
 /// A part of a plan, and how many rows around it it can refer to beside those of the whole plan.
 type Part<'a> = (&'a Plan, usize);
-
-impl Access {
-    fn exprs(&self) -> Vec<&Expr> {
-        let mut all: Vec<&Expr> = self.equal.iter().collect();
-        match &self.many {
-            Some(Many::List(list)) => all.extend(list),
-            Some(Many::Array(array)) => all.push(array),
-            None => {}
-        }
-        all.extend([&self.lower, &self.upper].into_iter().flatten().map(|bound: &Bound| &bound.expr));
-        all
-    }
-
-    fn exprs_mut(&mut self) -> Vec<&mut Expr> {
-        let mut all: Vec<&mut Expr> = self.equal.iter_mut().collect();
-        match &mut self.many {
-            Some(Many::List(list)) => all.extend(list),
-            Some(Many::Array(array)) => all.push(array),
-            None => {}
-        }
-        all.extend(
-            [&mut self.lower, &mut self.upper].into_iter().flatten().map(|bound: &mut Bound| &mut bound.expr),
-        );
-        all
-    }
-}
 
 fn of_keys(keys: &[SortKey]) -> impl Iterator<Item = &Expr> {
     keys.iter().map(|key| &key.expr)
@@ -77,15 +49,6 @@ impl Change {
     }
 }
 
-impl Scan {
-    /// Whether it asks for one row by its key.
-    pub fn reads_one_key(&self) -> bool {
-        let Access { index, equal, many, .. } = &self.access;
-        let rows = &self.table.rows;
-        index.is_none() && many.is_none() && rows.is_unique && equal.len() == rows.columns.len()
-    }
-}
-
 /// How much the subqueries in an expression read; none: they do more, or something else in it asks the database.
 fn reads(expr: &Expr) -> Option<usize> {
     let mut reads = Some(0);
@@ -102,7 +65,7 @@ impl Plan {
     /// Its own expressions, and the plans below it.
     pub(crate) fn parts(&self) -> (Vec<&Expr>, Vec<Part<'_>>) {
         match self {
-            Self::Nothing | Self::System(_) | Self::Sequence(_) | Self::Named(_) | Self::Change(_) => {
+            Self::Nothing | Self::System(_) | Self::Sequence(_) | Self::Named { .. } | Self::Change(_) => {
                 (Vec::new(), Vec::new())
             }
             Self::Values(rows) => (rows.iter().flatten().collect(), Vec::new()),
@@ -112,8 +75,9 @@ impl Plan {
             Self::Project { input, exprs } => (exprs.iter().collect(), vec![(input, 0)]),
             Self::Join(join) => {
                 let keys = join.keys.iter().flat_map(|(left, right)| [left, right]);
+                let lookup = join.lookup.iter().flat_map(|lookup| lookup.access.exprs());
                 (
-                    join.on.iter().chain(keys).collect(),
+                    join.on.iter().chain(keys).chain(lookup).collect(),
                     vec![(&join.left, 0), (&join.right, join.is_lateral.into())],
                 )
             }
@@ -127,7 +91,7 @@ impl Plan {
             Self::Window { input, calls } => {
                 (calls.iter().flat_map(WindowCall::exprs).collect(), vec![(input, 0)])
             }
-            Self::Sort { input, keys, limit } => (of_keys(keys).chain(limit).collect(), vec![(input, 0)]),
+            Self::Sort { input, keys, .. } => (of_keys(keys).collect(), vec![(input, 0)]),
             Self::Limit { input, count, skip } => (count.iter().chain(skip).collect(), vec![(input, 0)]),
             Self::Distinct { input, on } => (on.iter().collect(), vec![(input, 0)]),
             Self::Append { first, second } => (Vec::new(), vec![(first, 0), (second, 0)]),
@@ -141,7 +105,7 @@ impl Plan {
     pub fn may_read(&self, table: ObjectId) -> bool {
         let (exprs, plans) = self.parts();
         matches!(self, Self::Scan(scan) if scan.table.id == table)
-            || exprs.into_iter().any(needs_database)
+            || exprs.into_iter().any(Expr::needs_database)
             || plans.into_iter().any(|(plan, _)| plan.may_read(table))
     }
 
@@ -183,6 +147,29 @@ impl Plan {
         matches!(self, Self::Lock { .. }) || self.parts().1.into_iter().any(|(plan, _)| plan.locks_rows())
     }
 
+    /// Whether running it has effects, or may return other rows each time.
+    pub(crate) fn is_volatile(&self) -> bool {
+        let (exprs, plans) = self.parts();
+        matches!(self, Self::Lock { .. } | Self::Change(_))
+            || exprs.into_iter().any(Expr::is_volatile)
+            || plans.into_iter().any(|(plan, _)| plan.is_volatile())
+    }
+
+    /// Calls `visit` for every node, inputs first. It does not enter subqueries.
+    pub(crate) fn visit_up(&mut self, visit: &mut dyn FnMut(&mut Self)) {
+        self.for_each_input(&mut |input| input.visit_up(visit));
+        visit(self);
+    }
+
+    pub(crate) fn for_each_input(&mut self, visit: &mut dyn FnMut(&mut Self)) {
+        self.inputs_mut().for_each(|(input, _)| visit(input));
+    }
+
+    /// Moves the references to enclosing rows from level `from` on outwards, or inwards for a negative `by`.
+    pub(crate) fn shift_levels(&mut self, from: usize, by: isize) {
+        self.replace(0, &mut |expr, depth| expr.shifted(depth + from, by));
+    }
+
     /// What it reads, if it can run without a transaction; none: it takes locks, or cannot be seen through.
     pub fn once(&self) -> Option<Once> {
         let own = match self {
@@ -190,7 +177,7 @@ impl Plan {
             Self::Scan(scan) if scan.reads_one_key() => 1,
             // What is run for each of several rows reads several keys.
             Self::Scan(_) | Self::Recursive { .. } => 2,
-            Self::Join(join) if join.is_lateral => 2,
+            Self::Join(join) if join.is_lateral || join.lookup.is_some() => 2,
             _ => 0,
         };
         let (exprs, plans) = self.parts();
@@ -223,7 +210,7 @@ impl Plan {
     }
 
     /// Its own expressions, to be changed.
-    pub(super) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+    pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         fn of_keys(keys: &mut [SortKey]) -> impl Iterator<Item = &mut Expr> {
             keys.iter_mut().map(|key| &mut key.expr)
         }
@@ -231,7 +218,7 @@ impl Plan {
             Self::Nothing
             | Self::System(_)
             | Self::Sequence(_)
-            | Self::Named(_)
+            | Self::Named { .. }
             | Self::Change(_)
             | Self::Append { .. }
             | Self::With { .. }
@@ -243,7 +230,8 @@ impl Plan {
             Self::Project { exprs, .. } | Self::Distinct { on: exprs, .. } => exprs.iter_mut().collect(),
             Self::Join(join) => {
                 let keys = join.keys.iter_mut().flat_map(|(left, right)| [left, right]);
-                join.on.iter_mut().chain(keys).collect()
+                let lookup = join.lookup.iter_mut().flat_map(|lookup| lookup.access.exprs_mut());
+                join.on.iter_mut().chain(keys).chain(lookup).collect()
             }
             Self::Aggregate(grouping) | Self::Set { counts: grouping, .. } => {
                 let of_aggregates = grouping.aggregates.iter_mut().flat_map(|aggregate| {
@@ -253,41 +241,46 @@ impl Plan {
                 grouping.groups.iter_mut().chain(of_aggregates).collect()
             }
             Self::Window { calls, .. } => calls.iter_mut().flat_map(WindowCall::exprs_mut).collect(),
-            Self::Sort { keys, limit, .. } => of_keys(keys).chain(limit).collect(),
+            Self::Sort { keys, .. } => of_keys(keys).collect(),
             Self::Limit { count, skip, .. } => count.iter_mut().chain(skip).collect(),
             Self::Lock { condition, .. } => condition.iter_mut().collect(),
         }
     }
 
     /// The plans below it, to be changed, each with how many more rows around it it can refer to.
-    pub(super) fn inputs_mut(&mut self) -> Vec<(&mut Self, usize)> {
-        match self {
+    pub(crate) fn inputs_mut(&mut self) -> impl Iterator<Item = (&mut Self, usize)> {
+        let inputs = match self {
             Self::Nothing
             | Self::System(_)
             | Self::Sequence(_)
-            | Self::Named(_)
+            | Self::Named { .. }
             | Self::Change(_)
             | Self::Values(_)
             | Self::Scan(_)
-            | Self::Rows { .. } => Vec::new(),
+            | Self::Rows { .. } => [None, None],
             Self::Filter { input, .. }
             | Self::Project { input, .. }
             | Self::Window { input, .. }
             | Self::Sort { input, .. }
             | Self::Limit { input, .. }
             | Self::Distinct { input, .. }
-            | Self::Lock { input, .. } => vec![(input, 0)],
-            Self::Aggregate(grouping) | Self::Set { counts: grouping, .. } => vec![(&mut grouping.input, 0)],
-            Self::Join(join) => vec![(&mut join.left, 0), (&mut join.right, join.is_lateral.into())],
+            | Self::Lock { input, .. } => [Some((&mut **input, 0)), None],
+            Self::Aggregate(grouping) | Self::Set { counts: grouping, .. } => {
+                [Some((&mut grouping.input, 0)), None]
+            }
+            Self::Join(join) => [Some((&mut join.left, 0)), Some((&mut join.right, join.is_lateral.into()))],
             Self::Append { first, second }
             | Self::With { rows: first, input: second, .. }
-            | Self::Recursive { start: first, step: second, .. } => vec![(first, 0), (second, 0)],
-        }
+            | Self::Recursive { start: first, step: second, .. } => {
+                [Some((&mut **first, 0)), Some((&mut **second, 0))]
+            }
+        };
+        inputs.into_iter().flatten()
     }
 
     /// Replaces expressions: see [`Expr::replace`].
     pub fn replace(&mut self, depth: usize, with: &mut dyn FnMut(&Expr, usize) -> Option<Expr>) {
         self.exprs_mut().into_iter().for_each(|expr| expr.replace(depth, with));
-        self.inputs_mut().into_iter().for_each(|(plan, deeper)| plan.replace(depth + deeper, with));
+        self.inputs_mut().for_each(|(plan, deeper)| plan.replace(depth + deeper, with));
     }
 }

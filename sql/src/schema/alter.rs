@@ -252,7 +252,7 @@ impl Schema<'_> {
         let expr = binder.default(default, column.ty(), column.modifier())?;
         let differs = expr.any(&mut |expr| match &expr.kind {
             Kind::Ahead(_) => true,
-            Kind::Call { function, .. } => matches!(function.name, "random" | "gen_random_uuid"),
+            Kind::Call { function, .. } => function.is_volatile(),
             _ => false,
         });
         if differs {
@@ -337,7 +337,7 @@ impl Schema<'_> {
                 Range { keyspace: table.rows.keyspace.clone(), start: next, end: None, limit: 1000, how };
             let page = self.store.scan(range).await?;
             for (key, value) in page.entries {
-                let row = crate::exec::read_row(table, key, value)?;
+                let row = crate::stored::read_row(table, key, value)?;
                 self.check_row(table, &rules, &row.values)?;
             }
             start = page.next;
@@ -355,7 +355,7 @@ impl Schema<'_> {
     fn check_row(
         &self,
         table: &Table,
-        rules: &crate::change::Rules,
+        rules: &crate::plan::Rules,
         row: &[crate::value::Value],
     ) -> Result<()> {
         for (column, value) in table.columns.iter().zip(row) {

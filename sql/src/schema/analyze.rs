@@ -3,9 +3,9 @@
 use super::Schema;
 use crate::catalog::{Object, ObjectId, Sample, Table, TableStatistics};
 use crate::error::Result;
-use crate::exec::read_row;
 use crate::expr::Environment;
 use crate::store::{Range, Reading, Store};
+use crate::stored::read_row;
 use bytes::Bytes;
 use std::sync::Arc;
 

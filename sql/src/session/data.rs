@@ -6,11 +6,11 @@ use super::pause::{paused, paused_copy};
 use super::{Answer, CopyIn, Format, Planned, Prepared, Receiver, Session};
 use crate::bind::{Binder, Field, Query, object_name};
 use crate::catalog::Relation;
-use crate::change::{Change, ChangeKind, run};
+use crate::change::run;
 use crate::error::{Result, SqlError, state};
 use crate::exec::{Exec, Row, Running, weight};
 use crate::expr::Environment;
-use crate::plan::Plan;
+use crate::plan::{Change, ChangeKind, Plan};
 use crate::store::{Patience, Store};
 use crate::types::Type;
 use crate::value::Value;
@@ -65,7 +65,8 @@ impl Session {
                 if let Statement::Declare { stmts } = statement {
                     self.check_declaration(stmts)?;
                 }
-                let planned = self.planned(prepared, &catalog, is_new)?;
+                let planned =
+                    self.plan_for(&*self.planned(prepared, &catalog, is_new)?, params, &environment)?;
                 if may_wait && let Some(table) = paused(&planned, &catalog, environment.statement_time) {
                     return self.run_after_pause(table, prepared, statement, params, receiver).await;
                 }
@@ -298,7 +299,7 @@ impl Session {
                 }
             }
             let kind = ChangeKind::Insert {
-                source: Plan::Named(INCOMING),
+                source: Plan::Named { id: INCOMING, width: copy.places.len() },
                 places: copy.places.clone(),
                 defaults,
                 conflict: None,
@@ -324,7 +325,7 @@ impl Session {
         environment: &Environment,
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
     ) -> Result<Answer> {
-        let query = {
+        let mut query = {
             let binder = Binder::new(environment, Vec::new());
             let columns = match source {
                 CopySource::Table { columns, .. } if !columns.is_empty() => {
@@ -342,6 +343,7 @@ impl Session {
                 }
             }
         };
+        self.optimizer(environment).query(&mut query.plan);
         let types: Vec<Type> = query.fields.iter().map(|field| field.ty).collect();
         let names: Vec<String> = query.fields.iter().map(|field| field.name.clone()).collect();
         let mut exec = self.exec(environment, &[]);

@@ -4,6 +4,7 @@ use super::pause::paused;
 use super::{Answer, Planned, Prepared, Session, text_field};
 use crate::change::run;
 use crate::error::{Result, SqlError, state};
+use crate::explain::Explain;
 use crate::expr::Environment;
 use crate::value::Value;
 use sqlparser::ast::{Statement, UtilityOption};
@@ -34,6 +35,7 @@ impl Session {
             }
             _ => (self.planned(prepared, catalog, is_new)?, (**shown).clone(), params.to_vec()),
         };
+        let planned = self.plan_for(&planned, &values, environment)?;
         let nothing_to_show = || SqlError::unsupported(format!("EXPLAIN {shown}"));
         let (mut measured, mut done) = (BTreeMap::new(), Vec::new());
         if is_run {
@@ -65,9 +67,11 @@ impl Session {
             done.push(format!("Rows: {rows}"));
             done.push(format!("Execution Time: {:.3} ms", took as f64 / 1000.0));
         }
+        let optimizer = self.optimizer(environment);
+        let explain = Explain::new(optimizer.estimator(), &measured);
         let lines = match &*planned {
-            Planned::Query(query) => query.plan.explain(&measured),
-            Planned::Change(change, _) => change.explain(&measured),
+            Planned::Query(query) => explain.query(&query.plan),
+            Planned::Change(change, _) => explain.change(change),
             Planned::Other => return Err(nothing_to_show()),
         };
         let rows = lines.into_iter().chain(done).map(|line| vec![Value::text(line)]).collect();

@@ -21,6 +21,7 @@ mod explain;
 mod grants;
 mod migration;
 mod pause;
+mod planning;
 mod prepared;
 mod recorded;
 mod roles;
@@ -52,7 +53,7 @@ use crate::value::zone::OwnZone;
 use crate::value::{DateOrder, Value, from_text, to_text};
 use channels::Wanted;
 use futures_util::future::BoxFuture;
-use prepared::Planned;
+use planning::Planned;
 use recorded::Recorded;
 use sqlparser::ast::Statement;
 use std::collections::{BTreeMap, BTreeSet};
@@ -518,7 +519,7 @@ impl Session {
             return Ok(None);
         }
         let catalog = self.catalog(false).await?;
-        Ok(match &*self.planned(prepared, &catalog, false)? {
+        Ok(match &*self.planned(prepared, &catalog, false)?.generic {
             Planned::Query(query) => query.plan.once(),
             _ => None,
         })

@@ -5,9 +5,9 @@
 use super::{Answer, Planned, Prepared, Receiver, Session};
 use crate::bind::object_name;
 use crate::catalog::{Catalog, ForeignKey, ObjectId, Relation, Table};
-use crate::change::{Change, ChangeKind};
 use crate::error::{Result, SqlError};
 use crate::expr::Environment;
+use crate::plan::{Change, ChangeKind};
 use crate::value::Value;
 use sqlparser::ast::{CopySource, Statement};
 use std::collections::BTreeSet;

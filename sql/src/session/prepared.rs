@@ -1,10 +1,12 @@
 //! Statements that are ready to run, with their plans.
 
+use super::planning::{Planned, Plans};
 use super::{Answer, PREPARED_MAX, Session, control, failed};
-use crate::bind::{Binder, Field, Query};
+use crate::bind::Field;
 use crate::catalog::Catalog;
-use crate::change::Change;
 use crate::error::{Result, SqlError, state};
+use crate::expr::Environment;
+use crate::optimize::RuleSet;
 use crate::privileges::Authority;
 use crate::statistics::{Cost, Text, without_constants};
 use crate::types::Type;
@@ -16,8 +18,13 @@ use std::time::Duration;
 /// The message of a prepared statement whose columns have changed since it was described.
 pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
 
-/// A plan, with the catalog, the search path and the privileges that it was made for.
-type Made = ((i64, u64), Arc<[String]>, Weak<Authority>, Arc<Planned>);
+/// What plans depend on.
+struct PlanKey {
+    stamp: (i64, u64),
+    path: Arc<[String]>,
+    authority: Weak<Authority>,
+    disabled_rules: RuleSet,
+}
 
 /// A statement that is ready to run, any number of times.
 pub struct Prepared {
@@ -28,7 +35,7 @@ pub struct Prepared {
     pub fields: Option<Vec<Field>>,
     /// The client was told the columns once, and reads all answers by them.
     keeps_fields: bool,
-    plan: Mutex<Option<Made>>,
+    plan: Mutex<Option<(PlanKey, Arc<Plans>)>>,
     /// How often that was since somebody asked.
     plans: AtomicU64,
     /// Its text without constants.
@@ -96,14 +103,6 @@ impl Prepared {
             },
         }
     }
-}
-
-/// How a statement is run.
-#[derive(Debug)]
-pub(super) enum Planned {
-    Query(Box<Query>),
-    Change(Box<Change>, Vec<Field>),
-    Other,
 }
 
 impl Session {
@@ -215,11 +214,11 @@ impl Session {
         }
         let mut catalog = self.catalog(false).await?;
         let mut authority = self.authority();
-        let mut found = self.plan(parsed, &catalog, &authority, params.clone());
+        let mut found = self.plan_as(parsed, &catalog, &authority, params.clone());
         // As in PostgreSQL, privileges are needed to run a statement and not to prepare it. It is planned again then.
         if found.as_ref().is_err_and(|error| error.state() == state::INSUFFICIENT_PRIVILEGE) {
             authority = Authority::internal();
-            found = self.plan(parsed, &catalog, &authority, params.clone());
+            found = self.plan_as(parsed, &catalog, &authority, params.clone());
         }
         // Another node may have made what is missing here.
         if found.as_ref().is_err_and(|error| {
@@ -227,12 +226,12 @@ impl Session {
         }) {
             let newer = self.catalog(true).await?;
             if newer.version != catalog.version {
-                found = self.plan(parsed, &newer, &authority, params);
+                found = self.plan_as(parsed, &newer, &authority, params);
                 catalog = newer;
             }
         }
         let (planned, params) = found?;
-        let fields = match &planned {
+        let fields = match &*planned.generic {
             _ if matches!(parsed, Statement::Explain { .. }) => control::fields_of(parsed),
             Planned::Query(_) if matches!(parsed, Statement::Declare { .. }) => None,
             Planned::Query(query) => Some(query.fields.clone()),
@@ -240,16 +239,7 @@ impl Session {
             Planned::Other => None,
         };
         let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
-        let plan = if is_new {
-            None
-        } else {
-            Some((
-                catalog.stamp(),
-                self.settings.known().path.clone(),
-                Arc::downgrade(&authority),
-                Arc::new(planned),
-            ))
-        };
+        let plan = (!is_new).then(|| (self.plan_key(&catalog, &authority), Arc::new(planned)));
         Ok(Prepared {
             plan: Mutex::new(plan),
             plans: AtomicU64::new(1),
@@ -257,48 +247,25 @@ impl Session {
         })
     }
 
-    pub(super) fn plan(
+    /// What a cached plan must have been made for.
+    fn plan_key(&self, catalog: &Catalog, authority: &Arc<Authority>) -> PlanKey {
+        PlanKey {
+            stamp: catalog.stamp(),
+            path: self.settings.known().path.clone(),
+            authority: Arc::downgrade(authority),
+            disabled_rules: self.settings.known().disabled_rules,
+        }
+    }
+
+    fn plan_as(
         &self,
         statement: &Statement,
         catalog: &Arc<Catalog>,
         authority: &Arc<Authority>,
         params: Vec<Type>,
-    ) -> Result<(Planned, Vec<Type>)> {
-        // It is shown, and with `ANALYZE` run.
-        if let Statement::Explain { statement, .. } = statement {
-            return self.plan(statement, catalog, authority, params);
-        }
-        let mut environment = self.environment(catalog.clone());
-        environment.authority = authority.clone();
-        let binder = Binder::new(&environment, params);
-        let planned = match statement {
-            Statement::Query(query) => match binder.change_with(query)? {
-                Some((change, fields)) => Planned::Change(Box::new(change), fields),
-                None => Planned::Query(Box::new(binder.whole_query(query)?)),
-            },
-            Statement::Declare { stmts } => {
-                let query = stmts.iter().find_map(|declared| declared.for_query.as_ref());
-                let query = query.ok_or_else(|| SqlError::unsupported(format!("{statement}")))?;
-                let query = binder.whole_query(query)?;
-                if !query.plan.changes().is_empty() {
-                    let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
-                    return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
-                }
-                Planned::Query(Box::new(query))
-            }
-            Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
-                binder.change(statement).map(|(change, fields)| Planned::Change(Box::new(change), fields))?
-            }
-            _ => Planned::Other,
-        };
-        if let Planned::Change(change, _) = &planned {
-            change.check()?;
-        }
-        crate::effort::check_refused()?;
-        let mut params = binder.params.borrow().clone();
-        // As PostgreSQL does for parameters that can be anything.
-        params.iter_mut().filter(|ty| **ty == Type::Unknown).for_each(|ty| *ty = Type::Text);
-        Ok((planned, params))
+    ) -> Result<(Plans, Vec<Type>)> {
+        let environment = Environment { authority: authority.clone(), ..self.environment(catalog.clone()) };
+        self.plan(statement, &environment, params)
     }
 
     /// The plan of a statement for the catalog as it is now.
@@ -307,32 +274,27 @@ impl Session {
         prepared: &Prepared,
         catalog: &Arc<Catalog>,
         is_new: bool,
-    ) -> Result<Arc<Planned>> {
+    ) -> Result<Arc<Plans>> {
         let mut plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner);
-        let authority = self.authority();
-        if let Some((stamp, path, bound_for, planned)) = &*plan
-            && bound_for.as_ptr() == Arc::as_ptr(&authority)
-            && *path == self.settings.known().path
-            && *stamp == catalog.stamp()
+        let (authority, known) = (self.authority(), self.settings.known());
+        if let Some((key, plans)) = &*plan
+            && key.authority.as_ptr() == Arc::as_ptr(&authority)
+            && (&key.path, key.disabled_rules) == (&known.path, known.disabled_rules)
+            && key.stamp == catalog.stamp()
             && !is_new
         {
-            return Ok(planned.clone());
+            return Ok(plans.clone());
         }
-        let Some(statement) = &prepared.statement else { return Ok(Arc::new(Planned::Other)) };
+        let Some(statement) = &prepared.statement else { return Ok(Arc::new(Plans::none())) };
         prepared.plans.fetch_add(1, Ordering::Relaxed);
-        let planned = Arc::new(self.plan(statement, catalog, &authority, prepared.params.clone())?.0);
-        if !prepared.answers_as(&planned) {
+        let plans = Arc::new(self.plan_as(statement, catalog, &authority, prepared.params.clone())?.0);
+        if !prepared.answers_as(&plans.generic) {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
         }
         if !is_new {
-            *plan = Some((
-                catalog.stamp(),
-                self.settings.known().path.clone(),
-                Arc::downgrade(&authority),
-                planned.clone(),
-            ));
+            *plan = Some((self.plan_key(catalog, &authority), plans.clone()));
         }
-        Ok(planned)
+        Ok(plans)
     }
 
     /// Counts a run of a statement. Answers how often it had to be planned.

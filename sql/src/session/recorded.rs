@@ -186,9 +186,11 @@ impl Recorded {
         if self.places.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.settle().await }
     }
 
-    /// Whether something of a keyspace is not written yet.
-    fn has_unwritten(&self, keyspace: &Arc<str>) -> bool {
-        self.waiting.iter().any(|(put, _)| put.keyspace == *keyspace)
+    /// Flushes the buffered writes if a scan of this keyspace has to see some of them.
+    async fn prepare_scan(&mut self, keyspace: &Arc<str>) -> Result<()> {
+        self.check_access(keyspace)?;
+        let has_unwritten = self.waiting.iter().any(|(put, _)| put.keyspace == *keyspace);
+        if has_unwritten { self.settle().await } else { Ok(()) }
     }
 
     /// Keys that were new, with the errors where they are not any more.
@@ -324,14 +326,27 @@ impl Store for Recorded {
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
         Box::pin(async move {
-            self.check_access(&range.keyspace)?;
-            if self.has_unwritten(&range.keyspace) {
-                self.settle().await?;
-            }
+            self.prepare_scan(&range.keyspace).await?;
             if range.how == Reading::Checked && range.start.is_empty() && range.end.is_none() {
                 self.read_whole.insert(range.keyspace.clone());
             }
             self.inner.scan(range).await
+        })
+    }
+
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            self.prepare_scan(&range.keyspace).await?;
+            self.inner.scan_reverse(range).await
+        })
+    }
+
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        Box::pin(async move {
+            for range in &ranges {
+                self.prepare_scan(&range.keyspace).await?;
+            }
+            self.inner.scan_all(ranges).await
         })
     }
 

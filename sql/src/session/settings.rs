@@ -3,6 +3,7 @@
 use super::Session;
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::names::parse_name;
+use crate::optimize::{RuleSet, rule_names};
 use crate::store::Isolation;
 use crate::types::Type;
 use crate::value::zone::Zone;
@@ -50,6 +51,7 @@ const SETTINGS: &[(&str, &str, bool)] = &[
     ("jit", "off", false),
     ("max_connections", "10000", false),
     ("trandb.as_of", "", false),
+    ("trandb.disabled_rules", "", false),
 ];
 
 /// Settings that cannot have another value here: a client that asks for one is told so.
@@ -118,6 +120,8 @@ pub struct Known {
     pub date_order: DateOrder,
     /// Transactions see what was there then.
     pub as_of: Option<AsOf>,
+    /// Optimizer rules that do not run.
+    pub(crate) disabled_rules: RuleSet,
 }
 
 /// A time, or how long ago it was.
@@ -171,6 +175,7 @@ impl Known {
             is_latin1: text("client_encoding") == "LATIN1",
             date_order: DateOrder::Mdy.of_style(text("datestyle")).unwrap_or_default(),
             as_of: Some(text("trandb.as_of")).filter(|text| !text.is_empty()).and_then(AsOf::parse),
+            disabled_rules: RuleSet::parse(text("trandb.disabled_rules")).unwrap_or_default(),
         }
     }
 }
@@ -321,6 +326,13 @@ impl Settings {
                 Some(ms) => stored = ms.to_string(),
                 None => return invalid("Specify a duration, or -1 for never."),
             },
+            "trandb.disabled_rules" if RuleSet::parse(value).is_some() => {}
+            "trandb.disabled_rules" => {
+                return invalid(&format!(
+                    "Available values: all, or a list of {}.",
+                    rule_names().collect::<Vec<_>>().join(", ")
+                ));
+            }
             "trandb.as_of" if value.is_empty() => {}
             "trandb.as_of" => match AsOf::parse(value) {
                 // Whatever zone the session goes by later.

@@ -281,6 +281,30 @@ impl Store for WithRows {
         Box::pin(std::future::ready(Ok(Page { entries, next })))
     }
 
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        if !is_temporary(&range.keyspace) {
+            return self.inner.scan_reverse(range);
+        }
+        let rows = open(&self.rows);
+        let start = (range.keyspace.clone(), range.start);
+        let end = match range.end {
+            Some(end) => (range.keyspace, end).max(start.clone()),
+            None => (format!("{}\0", range.keyspace).into(), Bytes::new()),
+        };
+        let mut found =
+            rows.entries.range(start..end).rev().map(|(key, value)| (key.1.clone(), value.clone()));
+        let entries: Vec<_> = found.by_ref().take(range.limit).collect();
+        let next = found.next().and(entries.last()).map(|(key, _)| key.clone());
+        Box::pin(std::future::ready(Ok(Page { entries, next })))
+    }
+
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        match ranges.iter().any(|range| is_temporary(&range.keyspace)) {
+            true => Box::pin(crate::store::scan_each(self, ranges)),
+            false => self.inner.scan_all(ranges),
+        }
+    }
+
     fn send(&mut self, range: Range, errand: Arc<Errand>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
         self.inner.send(range, errand)
     }

@@ -146,6 +146,12 @@ pub trait Store: Send + Sync {
     ) -> BoxFuture<'a, Result<Option<Bytes>>>;
     /// Keys and values of a range.
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
+    /// The same in descending order, at the statement's snapshot. [`Page::next`] is the `end` of the next page.
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
+    /// The first page of each range, at the statement's snapshot. The ranges may be read concurrently.
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        Box::pin(scan_each(self, ranges))
+    }
     /// Has an errand run wherever the keys of a range lie. None: they have to be read.
     fn send(&mut self, _: Range, _: Arc<Errand>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
         Box::pin(std::future::ready(Ok(None)))
@@ -233,6 +239,15 @@ pub trait Store: Send + Sync {
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>>;
     /// Ends it without effect.
     fn abort(self: Box<Self>) -> BoxFuture<'static, ()>;
+}
+
+/// [`Store::scan_all`], one range after the other.
+pub(crate) async fn scan_each<S: Store + ?Sized>(store: &mut S, ranges: Vec<Range>) -> Result<Vec<Page>> {
+    let mut pages = Vec::with_capacity(ranges.len());
+    for range in ranges {
+        pages.push(store.scan(range).await?);
+    }
+    Ok(pages)
 }
 
 /// What others may do meanwhile, as PostgreSQL calls it.
@@ -373,6 +388,10 @@ pub trait Database: Send + Sync {
     /// Makes the reachable nodes check the catalog's version on every use, until [`Self::wait_for_nodes`] or for a short time.
     fn announce_change(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
+    }
+    /// Whether reads may have to cross the network.
+    fn is_distributed(&self) -> bool {
+        false
     }
     /// Whether all nodes understand the catalog fields of this release.
     fn is_upgraded(&self) -> bool {

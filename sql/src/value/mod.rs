@@ -71,6 +71,9 @@ pub enum Value {
     Record(Arc<[Value]>),
 }
 
+/// A row.
+pub type Row = Vec<Value>;
+
 impl Value {
     /// Whether it is NULL.
     pub fn is_null(&self) -> bool {

@@ -55,7 +55,7 @@ fn lines(result: trandb_sql::Result<Answer>) -> String {
 }
 
 /// Statements end with a semicolon at the end of a line.
-fn statements(script: &str) -> Vec<String> {
+pub(crate) fn statements(script: &str) -> Vec<String> {
     let mut all = vec![String::new()];
     for line in script.lines() {
         let last = all.last_mut().expect("there is one");
@@ -69,9 +69,11 @@ fn statements(script: &str) -> Vec<String> {
     all
 }
 
-/// Runs a script and panics where an answer is another one.
-pub(crate) fn check(name: &str, script: &str, answers: &str) {
+/// Runs a script with these optimizer rules disabled, and panics where an answer is another one.
+pub(crate) fn check(name: &str, script: &str, answers: &str, disabled: &str) {
     let mut session = Session::new(Arc::new(shared(64 << 20)), "trandb", 1);
+    run(&mut session, &format!("SET trandb.disabled_rules = '{disabled}'")).expect("names rules");
+    session.keep_settings_as_defaults();
     // Before each answer stands the number of its statement.
     let mut expected = answers.split("\u{1}\n").skip(1);
     let mut wrong = Vec::new();
@@ -87,7 +89,7 @@ pub(crate) fn check(name: &str, script: &str, answers: &str) {
     }
     assert!(
         wrong.is_empty(),
-        "{} statements of {name} ({known} known differences):\n\n{}",
+        "{} statements of {name} ({known} known differences, disabled rules: {disabled:?}):\n\n{}",
         wrong.len(),
         wrong.join("\n")
     );

@@ -219,3 +219,69 @@ fn large_computed_values_count_as_memory() {
         assert_eq!(run(&mut sessions.tight, &statement).expect_err(&statement).state(), "53200");
     }
 }
+
+#[test]
+fn semi_and_anti_joins_beyond_memory() {
+    let mut sessions = Sessions::new();
+    let left = "SELECT count(*), sum(n) FROM generate_series(1, 300) AS n";
+    // One key has more rows than fit, so the left rows are read several times.
+    let right = "SELECT FROM (SELECT least(m, 100) AS k, m, repeat('y', 200) AS t FROM generate_series(1, 8000) AS m) AS r \
+                 WHERE k = n AND t > n::text AND (m + n) % 2 = 0";
+    sessions.ask(&format!("{left} WHERE EXISTS ({right})"), "100|5050\n");
+    sessions.ask(&format!("{left} WHERE NOT EXISTS ({right})"), "200|40100\n");
+}
+
+/// Each of these plans expects far fewer rows than there are.
+#[test]
+fn plans_adapt_to_wrong_estimates() {
+    let mut sessions = Sessions::new();
+    let update = |part| {
+        format!("UPDATE t SET a = id % 2, b = id % 3, pad = repeat('x', 300) WHERE (id - 1) / 200 = {part}")
+    };
+    for text in [
+        "CREATE TABLE t (id int PRIMARY KEY, a int, b int, c int, pad text)",
+        "CREATE INDEX ON t (a)",
+        "CREATE INDEX ON t (b)",
+        "INSERT INTO t SELECT n, n, n, n, '' FROM generate_series(1, 2500) AS n",
+        "ANALYZE t",
+        "BEGIN",
+    ]
+    .map(str::to_owned)
+    .into_iter()
+    .chain((0..12).map(update))
+    {
+        run(&mut sessions.tight, &text).expect(&text);
+        run(&mut sessions.roomy, &text).expect(&text);
+    }
+    let many = "x.id + 0 = x.c + 0 AND x.c + 1 = x.id + 1";
+    for (query, plan, answer) in [
+        ("SELECT count(c) FROM t WHERE a = 1 OR b = 1".to_owned(), "Index Union", "1600\n"),
+        (
+            format!("SELECT count(c) FROM t WHERE id IN (SELECT x.c FROM t x WHERE {many}) AND c > 7"),
+            "Switched To",
+            "2493\n",
+        ),
+        (
+            format!("SELECT count(*), max(length(y.pad)) FROM t x JOIN t y ON y.id = x.c WHERE {many}"),
+            "Switched To: Hash",
+            "2500|300\n",
+        ),
+        (
+            "SELECT count(y.c) FROM t x JOIN t y ON y.b = x.a WHERE x.id IN (1, 2, 3)".to_owned(),
+            "Lookup Join",
+            "2400\n",
+        ),
+        ("SELECT id FROM t ORDER BY b, c DESC LIMIT 2".to_owned(), "Incremental Sort", "2400\n2397\n"),
+        (
+            "SELECT id FROM t ORDER BY pad DESC, c % 1000, c DESC LIMIT 3".to_owned(),
+            "Top-N Sort",
+            "2000\n1000\n2001\n",
+        ),
+    ] {
+        let explained = shown(&mut sessions.tight, &format!("EXPLAIN ANALYZE {query}"));
+        assert!(explained.contains(plan), "{query}: {explained}");
+        // The store pushes every second fragment down.
+        sessions.ask(&query, answer);
+        sessions.ask(&query, answer);
+    }
+}

@@ -30,7 +30,7 @@ impl Answers for Brought {
 
 #[derive(Default)]
 struct State {
-    values: BTreeMap<Key, Bytes>,
+    values: Arc<BTreeMap<Key, Bytes>>,
     changed: BTreeMap<Key, u64>,
     numbers: BTreeMap<Bytes, i64>,
     version: u64,
@@ -54,7 +54,7 @@ impl Memory {
 struct Txn {
     memory: Memory,
     begin: Begin,
-    snapshot: BTreeMap<Key, Bytes>,
+    snapshot: Arc<BTreeMap<Key, Bytes>>,
     since: u64,
     written: BTreeMap<Key, Option<Bytes>>,
     checked: BTreeSet<Key>,
@@ -66,21 +66,21 @@ impl Txn {
         self.written.get(key).cloned().unwrap_or_else(|| self.snapshot.get(key).cloned())
     }
 
-    /// Everything in a range.
-    fn entries(&self, range: &Range) -> Vec<(Bytes, Bytes)> {
-        let mut all: BTreeMap<Bytes, Bytes> = BTreeMap::new();
-        let first = (range.keyspace.clone(), range.start.clone());
-        let is_in = |key: &&Key| key.0 == range.keyspace && range.end.as_ref().is_none_or(|end| key.1 < *end);
-        for (key, value) in self.snapshot.range(first.clone()..).take_while(|(key, _)| is_in(key)) {
-            all.insert(key.1.clone(), value.clone());
-        }
-        for (key, value) in self.written.range(first..).take_while(|(key, _)| is_in(key)) {
-            match value {
-                Some(value) => drop(all.insert(key.1.clone(), value.clone())),
-                None => drop(all.remove(&key.1)),
-            }
-        }
-        all.into_iter().collect()
+    /// The first or the last entries of a range.
+    fn entries(&self, range: &Range, limit: usize, is_reverse: bool) -> Vec<(Bytes, Bytes)> {
+        let start = (range.keyspace.clone(), range.start.clone());
+        let end = match &range.end {
+            Some(end) => (range.keyspace.clone(), end.clone()).max(start.clone()),
+            None => (format!("{}\0", range.keyspace).into(), Bytes::new()),
+        };
+        let committed = self.snapshot.range(&start..&end).filter(|(key, _)| !self.written.contains_key(key));
+        let own = self.written.range(&start..&end).filter_map(|(key, value)| Some((key, value.as_ref()?)));
+        let mut all: Vec<_> = match is_reverse {
+            true => committed.rev().take(limit).chain(own.rev().take(limit)).collect(),
+            false => committed.take(limit).chain(own.take(limit)).collect(),
+        };
+        all.sort_by(|left, right| if is_reverse { right.0.cmp(left.0) } else { left.0.cmp(right.0) });
+        all.into_iter().take(limit).map(|(key, value)| (key.1.clone(), value.clone())).collect()
     }
 }
 
@@ -144,10 +144,18 @@ impl Store for Txn {
     }
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        let mut entries = self.entries(&range);
         // Small pages, so that what goes on after one is tested as well.
         let limit = range.limit.min(7);
+        let mut entries = self.entries(&range, limit + 1, false);
         let next = entries.get(limit).map(|(key, _)| key.clone());
+        entries.truncate(limit);
+        ready(Ok(Page { entries, next }))
+    }
+
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        let limit = range.limit.min(7);
+        let mut entries = self.entries(&range, limit + 1, true);
+        let next = entries.get(limit).map(|_| entries[limit - 1].0.clone());
         entries.truncate(limit);
         ready(Ok(Page { entries, next }))
     }
@@ -157,7 +165,7 @@ impl Store for Txn {
         if self.memory.errands.fetch_add(1, Ordering::Relaxed) % 2 == 1 {
             return ready(Ok(None));
         }
-        let entries = self.entries(&range);
+        let entries = self.entries(&range, usize::MAX, false);
         let run = |node: usize| {
             let errand = Errand::from_bytes(&errand.to_bytes()?)?;
             let mut run = Run::new(Arc::new(errand));
@@ -203,7 +211,8 @@ impl Store for Txn {
         ready(Ok(count))
     }
 
-    fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+    fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+        self.snapshot = Arc::default();
         let mut state = self.memory.state();
         let is_stale = |key: &Key| state.changed.get(key).is_some_and(|at| *at > self.since);
         if self.begin.isolation.sees_one_moment() && self.written.keys().chain(&self.checked).any(is_stale) {
@@ -214,8 +223,8 @@ impl Store for Txn {
         for (key, value) in &self.written {
             state.changed.insert(key.clone(), version);
             match value {
-                Some(value) => drop(state.values.insert(key.clone(), value.clone())),
-                None => drop(state.values.remove(key)),
+                Some(value) => drop(Arc::make_mut(&mut state.values).insert(key.clone(), value.clone())),
+                None => drop(Arc::make_mut(&mut state.values).remove(key)),
             }
         }
         drop(state);
@@ -282,7 +291,7 @@ impl Database for Memory {
     }
 
     fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>> {
-        self.state().values.retain(|(keyspace, _), _| **keyspace != *name);
+        Arc::make_mut(&mut self.state().values).retain(|(keyspace, _), _| **keyspace != *name);
         ready(Ok(()))
     }
 

@@ -1,6 +1,6 @@
 //! The operators of numbers, and functions of them.
 
-use super::{Environment, Function, f, float_at, int_at, invalid, lax, local};
+use super::{Environment, Function, f, float_at, int_at, invalid, lax, local, volatile};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{Float4, Float8, Int2, Int4, Int8, Numeric};
 use crate::value::{Decimal, Value, bounds};
@@ -249,9 +249,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     curve!("degrees", f64::to_degrees),
     curve!("radians", f64::to_radians),
     f("pi", &[], Float8, |_, _| Ok(Value::Float(std::f64::consts::PI))),
-    lax("random", &[], Float8, |_, environment| {
+    volatile(lax("random", &[], Float8, |_, environment| {
         Ok(Value::Float((environment.random() >> 11) as f64 / (1_u64 << 53) as f64))
-    }),
+    })),
     f("gcd", &[Int8, Int8], Int8, |args, _| {
         let divisor = common_divisor(int_at(args, 0), int_at(args, 1)).checked_abs();
         divisor.map(Value::Int).ok_or_else(|| out_of_range(Int8))

@@ -69,6 +69,8 @@ pub struct Function {
     pub strict: bool,
     /// Nodes of the previous release do not know it, so it is never pushed down.
     is_local: bool,
+    /// A call has an effect, or may return another result each time within one statement.
+    is_volatile: bool,
     /// What computes it.
     pub run: Run,
 }
@@ -94,6 +96,7 @@ const fn f(name: &'static str, args: &'static [Type], returns: Type, run: Run) -
         returns: Returns::Is(returns),
         strict: true,
         is_local: false,
+        is_volatile: false,
         run,
     }
 }
@@ -101,6 +104,11 @@ const fn f(name: &'static str, args: &'static [Type], returns: Type, run: Run) -
 /// See [`Function::is_local`].
 const fn local(function: Function) -> Function {
     Function { is_local: true, ..function }
+}
+
+/// See [`Function::is_volatile`].
+const fn volatile(function: Function) -> Function {
+    Function { is_volatile: true, ..function }
 }
 
 /// A function that is told of NULL.
@@ -152,12 +160,12 @@ impl Function {
     pub(crate) fn is_portable(&'static self) -> bool {
         let asks_session = [system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS];
         let is_among = |functions: &&[Function]| functions.iter().any(|function| function == self);
-        !self.is_local && self.name != "random" && !asks_session.iter().any(is_among)
+        !self.is_local && !self.is_volatile && !asks_session.iter().any(is_among)
     }
 
     /// Whether a call has an effect, or may answer differently each time within one statement.
     pub(crate) fn is_volatile(&self) -> bool {
-        matches!(self.name, "random" | "gen_random_uuid" | "row_id" | "set_config" | "pg_notify")
+        self.is_volatile
     }
 
     fn arg(&self, at: usize) -> Option<Type> {

@@ -2,7 +2,7 @@
 
 use super::names::{name_of, number_of, object, type_name};
 use super::text::quote_name;
-use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic};
+use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic, volatile};
 use crate::catalog::{Column, Index, Object, Table};
 use crate::error::Result;
 use crate::store::check_notification;
@@ -159,19 +159,19 @@ pub(super) const FUNCTIONS: &[Function] = &[
         let name = text_at(args, 0);
         optional(environment.setting(name).map(|value| shown_setting(name, &value)))
     }),
-    lax("set_config", &[Text, Text, Bool], Text, |args, environment| {
+    volatile(lax("set_config", &[Text, Text, Bool], Text, |args, environment| {
         let value = args.get(1).filter(|value| !value.is_null()).map(|_| text_at(args, 1).to_owned());
         let wish = (text_at(args, 0).to_owned(), value, args.get(2).is_some_and(Value::is_true));
         environment.wishes.lock().unwrap_or_else(PoisonError::into_inner).push(wish);
         Ok(args[1].clone())
-    }),
-    lax("pg_notify", &[Text, Text], Type::Void, |args, environment| {
+    })),
+    volatile(lax("pg_notify", &[Text, Text], Type::Void, |args, environment| {
         let (channel, payload) = (text_at(args, 0), text_at(args, 1));
         let mut told = environment.told.lock().unwrap_or_else(PoisonError::into_inner);
         check_notification(channel, payload, told.len())?;
         told.push((channel.to_owned(), payload.to_owned()));
         Ok(Value::text(""))
-    }),
+    })),
     f("getdatabaseencoding", &[], Name, |_, _| Ok(Value::text("UTF8"))),
     lax("pg_typeof", &[ANY], Regtype, |args, _| Ok(Value::Int(natural_type(&args[0]).oid().into()))),
     lax("format_type", &[Oid, Int4], Text, |args, environment| optional(type_called(args, environment))),
@@ -253,13 +253,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_advisory_lock", &[Int8], Type::Void, |_, _| {
         Err(crate::error::SqlError::unsupported("an advisory lock"))
     }),
-    f("row_id", &[], Type::Uuid, |_, environment| Ok(Value::Uuid(Arc::new(environment.row_id())))),
-    f("gen_random_uuid", &[], Type::Uuid, |_, environment| {
+    volatile(f("row_id", &[], Type::Uuid, |_, environment| Ok(Value::Uuid(Arc::new(environment.row_id()))))),
+    volatile(f("gen_random_uuid", &[], Type::Uuid, |_, environment| {
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&environment.random().to_be_bytes());
         bytes[8..].copy_from_slice(&environment.random().to_be_bytes());
         bytes[6] = bytes[6] & 0x0f | 0x40;
         bytes[8] = bytes[8] & 0x3f | 0x80;
         Ok(Value::Uuid(Arc::new(bytes)))
-    }),
+    })),
 ];

@@ -1,30 +1,29 @@
 //! Between rows as statements see them and keys and values as the store has them.
 
-use super::Row;
-use crate::catalog::{Column, Index, Table};
+use crate::catalog::{Column, Index, IndexColumn, Table};
 use crate::effort::spend;
 use crate::error::Result;
 use crate::store::{
-    Cell, KeyBuilder, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row,
+    Cell, KeyBuilder, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row, is_exact,
 };
 use crate::types::Type;
-use crate::value::{Value, from_text};
+use crate::value::{Row, Value, from_text};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// A row with what belongs to it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct StoredRow {
+pub(crate) struct StoredRow {
     /// Its key.
-    pub key: Bytes,
+    pub(crate) key: Bytes,
     /// All columns at their places.
-    pub values: Row,
+    pub(crate) values: Row,
     /// Columns that this node does not know.
-    pub others: Vec<(u64, Bytes)>,
+    pub(crate) others: Vec<(u64, Bytes)>,
 }
 
 /// The key of a row.
-pub fn row_key(table: &Table, values: &[Value]) -> Bytes {
+pub(crate) fn row_key(table: &Table, values: &[Value]) -> Bytes {
     index_key(table, &table.rows, values).finish()
 }
 
@@ -38,7 +37,7 @@ fn index_key(table: &Table, index: &Index, values: &[Value]) -> KeyBuilder {
 }
 
 /// The key of a row's entry in an index, and the entry's value. Where equal entries may be, the row's key is part of the entry's.
-pub fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) -> (Bytes, Bytes) {
+pub(crate) fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) -> (Bytes, Bytes) {
     let mut key = index_key(table, index, values);
     if is_alone(table, index, values) {
         return (key.finish(), row.clone());
@@ -53,20 +52,19 @@ pub(crate) fn is_alone(table: &Table, index: &Index, values: &[Value]) -> bool {
     index.is_unique && table.is_in(index, values) && !index.columns.iter().any(|part| is_null(part.column))
 }
 
-/// The key of the row that an entry is for.
-pub(super) fn row_of_entry(table: &Table, index: &Index, key: &Bytes, value: &Bytes) -> Result<Bytes> {
+/// The key of the row that an entry of an index with these parts is for.
+pub(crate) fn row_of_entry(parts: &[Part], key: &Bytes, value: &Bytes) -> Result<Bytes> {
     if !value.is_empty() {
         return Ok(value.clone());
     }
-    let (_, rest) = decode_key(key, &table.parts(index))?;
-    Ok(key.slice_ref(rest))
+    Ok(key.slice_ref(each_key_column(key, parts, |_, _| ())?))
 }
 
 /// The value that a row is stored as.
 ///
 /// # Errors
 /// `0A000` for values that cannot be stored.
-pub fn row_value(table: &Table, values: &[Value], others: &[(u64, Bytes)]) -> Result<Bytes> {
+pub(crate) fn row_value(table: &Table, values: &[Value], others: &[(u64, Bytes)]) -> Result<Bytes> {
     let cell = |(column, value)| {
         let is_stored = |column: &&Column| !column.is_dropped && !table.is_in_key(column);
         Some(column).filter(is_stored).map(|column| Cell {
@@ -81,9 +79,9 @@ pub fn row_value(table: &Table, values: &[Value], others: &[(u64, Bytes)]) -> Re
 
 /// Reads some columns of a table's rows, and makes rows of these alone.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct RowReader {
+pub(crate) struct RowReader {
     /// Where the columns stand in the table.
-    pub places: Vec<usize>,
+    pub(crate) places: Vec<usize>,
     /// What is there before anything is read.
     empty: Row,
     /// Places and types of columns in the value, by their numbers.
@@ -97,7 +95,7 @@ impl RowReader {
     ///
     /// # Errors
     /// `XX001` where the catalog has a value that cannot be read.
-    pub fn new(table: &Table, places: &[usize]) -> Result<Self> {
+    pub(crate) fn new(table: &Table, places: &[usize]) -> Result<Self> {
         let mut columns = Vec::new();
         let mut empty = Vec::with_capacity(places.len());
         for (to, place) in places.iter().enumerate() {
@@ -126,7 +124,7 @@ impl RowReader {
     ///
     /// # Errors
     /// `XX001`.
-    pub fn read(&self, key: Bytes, value: Bytes) -> Result<StoredRow> {
+    pub(crate) fn read(&self, key: Bytes, value: Bytes) -> Result<StoredRow> {
         let mut values = Row::new();
         self.read_into(&key, &value, &mut values)?;
         Ok(StoredRow { key, values, others: Vec::new() })
@@ -152,11 +150,52 @@ impl RowReader {
     }
 }
 
+/// Decodes the columns of an index-only scan from an entry's key and the row key that it holds.
+pub(crate) struct EntryReader {
+    width: usize,
+    /// For the entry's key and then the row's: the parts up to the last needed one, and their positions in the output.
+    keys: [(Vec<Part>, Vec<Option<usize>>); 2],
+}
+
+impl EntryReader {
+    /// A reader of the columns at these ordinals. None unless the entries of the index hold the exact values of all.
+    pub(crate) fn new(table: &Table, index: &Index, ordinals: &[usize]) -> Option<Self> {
+        let mut is_read = vec![false; ordinals.len()];
+        let keys = [index, &table.rows].map(|index| {
+            let mut parts = table.parts(index);
+            let position = |(column, part): (&IndexColumn, &Part)| {
+                let ordinal = table.place(column.column).filter(|_| is_exact(part.ty))?;
+                let position = ordinals.binary_search(&ordinal).ok()?;
+                (!std::mem::replace(&mut is_read[position], true)).then_some(position)
+            };
+            let positions: Vec<_> = index.columns.iter().zip(&parts).map(position).collect();
+            parts.truncate(positions.iter().rposition(Option::is_some).map_or(0, |last| last + 1));
+            (parts, positions)
+        });
+        is_read.iter().all(|is_read| *is_read).then_some(Self { width: ordinals.len(), keys })
+    }
+
+    pub(crate) fn read(&self, entry: &[u8], key: Bytes) -> Result<StoredRow> {
+        spend(entry.len())?;
+        let mut values = vec![Value::Null; self.width];
+        for (bytes, (parts, positions)) in [entry, &key].into_iter().zip(&self.keys) {
+            if !parts.is_empty() {
+                each_key_column(bytes, parts, |number, value| {
+                    if let Some(position) = positions[number] {
+                        values[position] = value;
+                    }
+                })?;
+            }
+        }
+        Ok(StoredRow { key, values, others: Vec::new() })
+    }
+}
+
 /// Reads a row with everything in it.
 ///
 /// # Errors
 /// `XX001`.
-pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
+pub(crate) fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
     let missing = |column: &Column| match &column.missing {
         Some(text) if !column.is_dropped => from_text(text, column.ty()),
         _ => Ok(Value::Null),

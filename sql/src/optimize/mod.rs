@@ -1,0 +1,155 @@
+//! The optimizer: a list of rules, each of which rewrites a plan into one that returns the same rows.
+//!
+//! [`rules::LOGICAL`] reshape the plan. Then its subqueries are optimized, and [`rules::PHYSICAL`] choose access paths, join order and
+//! join methods by cost. No rule is needed for a correct result, so each can be disabled. See `docs/internals/sql.md`.
+
+mod access;
+mod estimate;
+mod join_graph;
+mod predicate;
+mod restriction;
+mod rules;
+mod selectivity;
+
+pub(crate) use estimate::Estimator;
+
+use crate::effort::reserve;
+use crate::expr::{AheadKind, Environment, Expr, Kind};
+use crate::plan::{Change, ChangeKind, Plan, Scan};
+use crate::value::Value;
+
+/// What plans depend on, apart from the catalog.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Options {
+    pub(crate) disabled: RuleSet,
+    /// All nodes support reverse scans.
+    pub(crate) can_scan_backward: bool,
+    /// Reads may have to cross the network.
+    pub(crate) is_distributed: bool,
+}
+
+/// A set of rules, by their positions in the list.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RuleSet(u32);
+
+impl RuleSet {
+    /// Parses a comma-separated list of names, or `all`. None if a name is unknown.
+    pub(crate) fn parse(list: &str) -> Option<Self> {
+        let mut names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
+        names.try_fold(Self(0), |set, name| match name {
+            "all" => Some(Self(u32::MAX)),
+            _ => rule_names().position(|known| known == name).map(|position| Self(set.0 | 1 << position)),
+        })
+    }
+}
+
+/// The names of all rules, in the order in which they run.
+pub(crate) fn rule_names() -> impl Iterator<Item = &'static str> {
+    rules::LOGICAL.iter().chain(rules::PHYSICAL).map(|rule| rule.name)
+}
+
+/// How the plan under a rule is used.
+#[derive(Clone, Copy)]
+struct Context<'a> {
+    estimator: &'a Estimator<'a>,
+    /// It runs once for each row of an enclosing query.
+    is_repeated: bool,
+    /// It finds the rows of an `UPDATE` or `DELETE`, which evaluates its `WHERE` clause again for a row that has changed.
+    is_rechecked: bool,
+    /// The number of rows that its consumer reads, if not all.
+    row_goal: Option<f64>,
+    /// Expressions outside the plan that may refer to its CTEs.
+    outside: &'a [&'a Expr],
+}
+
+/// Optimizes the plans of one statement.
+pub(crate) struct Optimizer<'a> {
+    estimator: Estimator<'a>,
+}
+
+impl<'a> Optimizer<'a> {
+    pub(crate) fn new(environment: &'a Environment, options: Options) -> Self {
+        Self { estimator: Estimator::new(environment, options) }
+    }
+
+    pub(crate) fn estimator(&self) -> &Estimator<'a> {
+        &self.estimator
+    }
+
+    fn context(&self) -> Context<'_> {
+        Context {
+            estimator: &self.estimator,
+            is_repeated: false,
+            is_rechecked: false,
+            row_goal: None,
+            outside: &[],
+        }
+    }
+
+    pub(crate) fn query(&self, plan: &mut Plan) {
+        optimize(plan, self.context());
+    }
+
+    pub(crate) fn change(&self, change: &mut Change) {
+        optimize_change(change, self.context());
+    }
+
+    /// Chooses the access path of a scan that the executor has created.
+    pub(crate) fn scan(&self, scan: &mut Scan) {
+        scan.access = access::Paths::new(scan, &self.estimator).best().access;
+    }
+}
+
+/// Replaces parameters by their values, so that the optimizer can use these.
+pub(crate) fn bind_parameters(plan: &mut Plan, values: &[Value]) {
+    plan.replace(0, &mut |expr, _| {
+        let Kind::Param(number) = expr.kind else { return None };
+        Some(Expr { kind: Kind::Const(values.get(number)?.clone()), ..*expr })
+    });
+    plan.visit_up(&mut |node| {
+        if let Plan::Change(change) = node {
+            bind_parameters(change.source_mut(), values);
+        }
+    });
+}
+
+fn optimize(plan: &mut Plan, context: Context<'_>) {
+    // A refusal is final: it ends the statement after planning.
+    if reserve(4 * size_of::<Plan>()).is_err() {
+        return;
+    }
+    let RuleSet(disabled) = context.estimator.options.disabled;
+    for (position, rule) in rules::LOGICAL.iter().chain(rules::PHYSICAL).enumerate() {
+        if position == rules::LOGICAL.len() {
+            optimize_nested(plan, context);
+        }
+        if disabled & 1 << position == 0 {
+            (rule.apply)(plan, context);
+        }
+    }
+}
+
+/// Optimizes the subqueries and the data-modifying CTEs in a plan.
+fn optimize_nested(plan: &mut Plan, context: Context<'_>) {
+    plan.visit_up(&mut |node| match node {
+        Plan::Change(change) => optimize_change(change, context),
+        _ => node.exprs_mut().into_iter().for_each(|expr| optimize_subqueries(expr, context)),
+    });
+}
+
+fn optimize_change(change: &mut Change, context: Context<'_>) {
+    let mut source = change.source_mut().take();
+    let is_rechecked = matches!(change.kind, ChangeKind::Update { .. } | ChangeKind::Delete { .. });
+    optimize(&mut source, Context { is_rechecked, row_goal: None, outside: &change.exprs(), ..context });
+    *change.source_mut() = source;
+    change.exprs_mut().into_iter().for_each(|expr| optimize_subqueries(expr, context));
+}
+
+fn optimize_subqueries(expr: &mut Expr, context: Context<'_>) {
+    expr.for_each_child_mut(&mut |child| optimize_subqueries(child, context));
+    let is_exists = matches!(&expr.kind, Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Exists(_)));
+    if let Some(plan) = expr.subplan_mut() {
+        let (is_repeated, row_goal) = (plan.reaches(1), is_exists.then_some(1.0));
+        optimize(plan, Context { is_repeated, is_rechecked: false, row_goal, outside: &[], ..context });
+    }
+}

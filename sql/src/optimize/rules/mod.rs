@@ -1,0 +1,44 @@
+//! The rules, one per file. `sql/tests/plans/` has a script of the same name for each.
+
+mod access_paths;
+mod build_side;
+mod index_only;
+mod index_order;
+mod inline_ctes;
+mod join_order;
+mod min_max;
+mod outer_joins;
+mod prune_columns;
+mod push_limits;
+mod push_predicates;
+mod residual_filters;
+mod semi_joins;
+mod simplify;
+
+use super::Context;
+use crate::plan::Plan;
+
+pub(super) struct Rule {
+    pub(super) name: &'static str,
+    pub(super) apply: fn(&mut Plan, Context<'_>),
+}
+
+macro_rules! rules {
+    ($($name:ident),*) => { &[$(Rule { name: stringify!($name), apply: $name::apply }),*] };
+}
+
+/// Rewrites that need no costs.
+pub(super) const LOGICAL: &[Rule] =
+    rules![simplify, semi_joins, inline_ctes, outer_joins, push_predicates, push_limits];
+
+/// Cost-based choices, and the cleanup that must follow them. After `prune_columns`, scans no longer return whole rows.
+pub(super) const PHYSICAL: &[Rule] = rules![
+    access_paths,
+    min_max,
+    join_order,
+    index_order,
+    build_side,
+    residual_filters,
+    prune_columns,
+    index_only
+];

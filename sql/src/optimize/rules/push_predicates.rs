@@ -1,0 +1,141 @@
+//! Moves each predicate as far towards the scans as it stays valid, and copies equalities with constants across joins.
+
+use super::simplify::simplify;
+use crate::effort::reserve;
+use crate::expr::{Comparison, Environment, Expr};
+use crate::optimize::Context;
+use crate::optimize::predicate::{
+    against_value, comparison, equality, extent, is_pushable, size, strip_casts, try_substitute, uses_only,
+};
+use crate::plan::{Join, JoinKind, Plan};
+
+pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
+    push(plan, Vec::new(), context.estimator.environment);
+}
+
+/// Removes the predicates that `rewrite` accepts, and returns what it makes of them.
+fn extract(predicates: &mut Vec<Expr>, rewrite: impl Fn(&Expr) -> Option<Expr>) -> Vec<Expr> {
+    let mut taken = Vec::new();
+    predicates.retain(|predicate| rewrite(predicate).map(|rewritten| taken.push(rewritten)).is_none());
+    taken
+}
+
+/// Adds predicates to a plan. All of them are [pushable](is_pushable).
+fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Environment) {
+    predicates.retain(|predicate| !predicate.as_const().is_some_and(|value| value.is_true()));
+    if predicates.iter().any(|predicate| predicate.as_const().is_some()) {
+        push(plan, Vec::new(), environment);
+        *plan = plan.take().limit(0);
+        return;
+    }
+    let through = |predicates: &mut Vec<Expr>, columns: &[Expr]| {
+        let mut below = extract(predicates, |predicate| try_substitute(predicate, columns));
+        below.iter_mut().for_each(|predicate| simplify(predicate, environment));
+        below.into_iter().flat_map(Expr::conjuncts).collect()
+    };
+    // A predicate on the columns that form groups removes whole groups.
+    let on_groups = |predicates: &mut Vec<Expr>, groups: &[Expr]| {
+        let is_grouped = |column| groups.iter().any(|group| group.as_column() == Some(column));
+        extract(predicates, |predicate| uses_only(predicate, is_grouped).then(|| predicate.clone()))
+    };
+    match plan {
+        Plan::Filter { .. } => {
+            let Plan::Filter { mut input, condition } = plan.take() else { return };
+            let (mut own, pinned): (Vec<_>, Vec<_>) =
+                condition.conjuncts().into_iter().partition(is_pushable);
+            own.append(&mut predicates);
+            push(&mut input, own, environment);
+            *plan = input.filter(pinned);
+        }
+        Plan::Scan(scan) => {
+            scan.filter = Expr::all(scan.filter.take().into_iter().chain(predicates.drain(..)).collect());
+        }
+        Plan::Join(join) => push_into_join(join, &mut predicates, environment),
+        Plan::Project { input, exprs } => push(input, through(&mut predicates, exprs), environment),
+        Plan::Aggregate(grouping) | Plan::Set { counts: grouping, .. }
+            if grouping.sets.is_none() && !grouping.groups.is_empty() =>
+        {
+            push(&mut grouping.input, through(&mut predicates, &grouping.groups), environment);
+        }
+        Plan::Distinct { input, on } => push(input, on_groups(&mut predicates, on), environment),
+        Plan::Window { input, calls } => {
+            push(input, on_groups(&mut predicates, &calls[0].partition), environment)
+        }
+        Plan::Sort { input, .. } => push(input, std::mem::take(&mut predicates), environment),
+        Plan::With { rows, input, .. } => {
+            push(rows, Vec::new(), environment);
+            push(input, std::mem::take(&mut predicates), environment);
+        }
+        Plan::Append { first, second } => {
+            let may_copy = |predicate: &Expr| {
+                predicate.is_movable() && reserve(size(predicate) * size_of::<Expr>()).is_ok()
+            };
+            let below: Vec<Expr> = predicates.extract_if(.., |predicate| may_copy(predicate)).collect();
+            push(first, below.clone(), environment);
+            push(second, below, environment);
+        }
+        _ => plan.for_each_input(&mut |input| push(input, Vec::new(), environment)),
+    }
+    *plan = plan.take().filter(predicates);
+}
+
+/// Leaves the predicates that must stay above the join in `above`.
+fn push_into_join(join: &mut Join, above: &mut Vec<Expr>, environment: &Environment) {
+    let (kind, width) = (join.kind, join.left_width);
+    let is_of_left = |predicate: &Expr| extent(predicate).is_none_or(|(_, high)| high < width);
+    let is_of_right = |predicate: &Expr| extent(predicate).is_none_or(|(low, _)| low >= width);
+    let mut on: Vec<Expr> = join.on.take().into_iter().flat_map(Expr::conjuncts).collect();
+
+    // The condition may filter a side whose unmatched rows are discarded.
+    let mut left: Vec<Expr> =
+        on.extract_if(.., |on| !kind.preserves_left() && is_of_left(on) && is_pushable(on)).collect();
+    let mut right: Vec<Expr> =
+        on.extract_if(.., |on| !kind.preserves_right() && is_of_right(on) && is_pushable(on)).collect();
+    // A predicate from above may filter a side that is never extended with NULL.
+    left.extend(above.extract_if(.., |predicate| !kind.preserves_right() && is_of_left(predicate)));
+    right.extend(above.extract_if(.., |predicate| !kind.preserves_left() && is_of_right(predicate)));
+    if kind == JoinKind::Inner {
+        on.append(above);
+    }
+
+    for [first, second] in on.iter().filter(|on| on.is_movable()).filter_map(equality) {
+        let (of_left, of_right) = if is_of_left(first) { (first, second) } else { (second, first) };
+        if is_of_left(of_left) && is_of_right(of_right) {
+            if !kind.preserves_right() {
+                infer(&left, of_left, of_right, &mut right);
+            }
+            if !kind.preserves_left() {
+                infer(&right, of_right, of_left, &mut left);
+            }
+        }
+    }
+
+    let on_right = |predicate: Expr| {
+        let mut predicate = predicate.moved(&|column| column - width);
+        if join.is_lateral {
+            predicate.shift_levels(1, 1);
+        }
+        predicate
+    };
+    let right = right.into_iter().map(on_right).collect();
+    push(&mut join.left, left, environment);
+    push(&mut join.right, right, environment);
+    join.on = Expr::all(on);
+}
+
+/// From `known = value` and `known = equal` follows `equal = value`.
+fn infer(predicates: &[Expr], known: &Expr, equal: &Expr, inferred: &mut Vec<Expr>) {
+    let mut comparisons =
+        predicates.iter().filter(|predicate| predicate.is_movable()).filter_map(against_value);
+    let Some((.., value)) = comparisons
+        .find(|(tested, op, _)| *op == Comparison::Equal && strip_casts(tested) == strip_casts(known))
+    else {
+        return;
+    };
+    let is_same = |(tested, op, other): (&Expr, _, &Expr)| {
+        (strip_casts(tested), op, &other.kind) == (strip_casts(equal), Comparison::Equal, &value.kind)
+    };
+    if !inferred.iter().filter_map(against_value).any(is_same) {
+        inferred.push(comparison(Comparison::Equal, equal.clone(), value.clone()));
+    }
+}

@@ -1,0 +1,52 @@
+//! Removes from the filter of a scan the lists and index predicates that its access path guarantees, and moves subqueries above it, so
+//! that the rest can be pushed down to the partitions.
+
+use crate::expr::Expr;
+use crate::optimize::Context;
+use crate::optimize::access::index_predicate;
+use crate::optimize::restriction::{Keys, restrictions};
+use crate::plan::{KeyValues, Plan, Scan};
+use crate::store::is_exact;
+
+pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {
+    reduce(plan);
+}
+
+fn reduce(plan: &mut Plan) {
+    match plan {
+        // The fast path of UPDATE and DELETE needs a bare scan.
+        Plan::Scan(scan) if scan.reads_one_key() => {}
+        Plan::Scan(scan) => {
+            let mut predicates: Vec<Expr> =
+                scan.filter.take().into_iter().flat_map(Expr::conjuncts).collect();
+            predicates.retain(|predicate| !is_guaranteed(scan, predicate));
+            let subqueries = predicates.extract_if(.., |predicate| predicate.needs_database()).collect();
+            scan.filter = Expr::all(predicates);
+            *plan = plan.take().filter(subqueries);
+        }
+        // The scan of a lookup has two access paths, so it keeps its whole filter.
+        Plan::Join(join) if let Some(lookup) = &join.lookup => {
+            reduce(if lookup.is_of_left { &mut join.right } else { &mut join.left });
+        }
+        _ => plan.for_each_input(&mut reduce),
+    }
+}
+
+fn is_guaranteed(scan: &Scan, predicate: &Expr) -> bool {
+    let (access, index) = (&scan.access, scan.access.index_of(&scan.table));
+    // For these, the executor may read more rows than the path names.
+    let is_dynamic = access.exprs().into_iter().any(|expr| expr.reaches(1) || expr.needs_database());
+    if is_dynamic || !access.union.is_empty() {
+        return false;
+    }
+    let is_list = |(values, part): (&KeyValues, &crate::catalog::IndexColumn)| {
+        values.is_many()
+            && restrictions(scan, predicate).any(|restriction| {
+                scan.table.place(part.column) == Some(restriction.column)
+                    && is_exact(scan.table.columns[restriction.column].ty())
+                    && matches!(&restriction.keys, Keys::Values(same) if same == values)
+            })
+    };
+    Expr::conjuncts_of(index_predicate(scan, index)).contains(&predicate)
+        || access.prefix.iter().zip(&index.columns).any(is_list)
+}

@@ -1,0 +1,95 @@
+//! Joins.
+
+use super::{Access, Estimate, Plan};
+use crate::expr::Expr;
+
+/// Joins two inputs. Without `keys`, every pair of rows is tested.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Join {
+    pub(crate) kind: JoinKind,
+    pub(crate) left: Plan,
+    pub(crate) left_width: usize,
+    pub(crate) right: Plan,
+    pub(crate) right_width: usize,
+    /// The join condition, on the left columns followed by the right ones.
+    pub(crate) on: Option<Expr>,
+    /// Further conditions: an expression on the left row equals one on the right row.
+    pub(crate) keys: Vec<(Expr, Expr)>,
+    /// The right plan refers to the left row and runs once for each.
+    pub(crate) is_lateral: bool,
+    /// Set if the right input is a scan whose matching rows an index can find.
+    pub(crate) lookup: Option<Lookup>,
+    pub(crate) estimate: Option<Estimate>,
+}
+
+/// The kinds of join.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum JoinKind {
+    Inner,
+    Left,
+    Right,
+    Full,
+    /// Returns the left rows that have a match, without the right columns.
+    Semi,
+    /// Returns the left rows that have none.
+    Anti,
+}
+
+/// Index lookups as an alternative to a hash table. The executor chooses by the actual number of left rows.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Lookup {
+    /// Replaces the access path of the right scan. Its expressions refer to the left row.
+    pub(crate) access: Access,
+    /// The number of left rows for which lookups cost as much as the hash table. None: the left order must be kept, which a hash
+    /// join does not do if it spills.
+    pub(crate) break_even: Option<usize>,
+    /// Lookups are expected to be cheaper.
+    pub(crate) is_preferred: bool,
+    /// The sides were exchanged: the lookups replace the left scan, and use the right rows once these are in the hash table.
+    pub(crate) is_of_left: bool,
+}
+
+impl JoinKind {
+    /// Whether left rows without a match are returned.
+    pub(crate) fn preserves_left(self) -> bool {
+        matches!(self, Self::Left | Self::Full | Self::Anti)
+    }
+
+    /// Whether right rows without a match are returned.
+    pub(crate) fn preserves_right(self) -> bool {
+        matches!(self, Self::Right | Self::Full)
+    }
+
+    /// Whether the output includes the right columns.
+    pub(crate) fn returns_right(self) -> bool {
+        !matches!(self, Self::Semi | Self::Anti)
+    }
+}
+
+impl Join {
+    pub(crate) fn new(kind: JoinKind, left: Plan, right: Plan, on: Option<Expr>) -> Self {
+        let (left_width, right_width) = (left.width(), right.width());
+        Self {
+            kind,
+            left,
+            left_width,
+            right,
+            right_width,
+            on,
+            keys: Vec::new(),
+            is_lateral: false,
+            lookup: None,
+            estimate: None,
+        }
+    }
+
+    pub(crate) fn width(&self) -> usize {
+        self.left_width + if self.kind.returns_right() { self.right_width } else { 0 }
+    }
+}
+
+impl From<Join> for Plan {
+    fn from(join: Join) -> Self {
+        Self::Join(Box::new(join))
+    }
+}

@@ -1,0 +1,175 @@
+//! Table scans and their access paths.
+
+use super::Estimate;
+use crate::catalog::{Index, Table};
+use crate::expr::Expr;
+use crate::stored::RowReader;
+use std::sync::Arc;
+
+/// Reads the rows of a table.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Scan {
+    pub(crate) table: Arc<Table>,
+    /// The keys to read. They may include rows that `filter` then removes.
+    pub(crate) access: Access,
+    pub(crate) filter: Option<Expr>,
+    /// The hidden columns that hold the expressions and predicates of indexes, by ordinal.
+    pub(crate) computed: Arc<[(usize, Expr)]>,
+    /// Decodes a subset of the columns. `filter` then refers to that subset.
+    pub(crate) reader: Option<Arc<RowReader>>,
+    /// Set if the rows must come in the order of their keys.
+    pub(crate) order: Option<Direction>,
+    /// The number of keys to request first, if the consumer is expected to stop early.
+    pub(crate) first_page: Option<usize>,
+    pub(crate) estimate: Option<Estimate>,
+}
+
+/// The direction in which an index is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Direction {
+    Forward,
+    Backward,
+}
+
+/// An access path: a set of key ranges of one index, possibly combined with others.
+#[derive(Debug, Default, Clone, PartialEq)]
+pub(crate) struct Access {
+    /// The position among the table's secondary indexes. None: the primary index, which holds the rows.
+    pub(crate) index: Option<usize>,
+    /// The values of the leading columns. At most one of them has several.
+    pub(crate) prefix: Vec<KeyValues>,
+    /// The bounds of the columns after the prefix, in the order of values rather than of keys.
+    pub(crate) lower: Option<Bound>,
+    pub(crate) upper: Option<Bound>,
+    /// The column after the prefix is not NULL. A bound implies this.
+    pub(crate) skips_nulls: bool,
+    /// The entries hold all needed columns, so the rows are not fetched.
+    pub(crate) is_index_only: bool,
+    /// Paths whose rows are returned as well, each row once.
+    pub(crate) union: Vec<Access>,
+    /// Paths that a row must also be in to be fetched.
+    pub(crate) intersection: Vec<Access>,
+}
+
+/// The values that a key column may have.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum KeyValues {
+    One(Expr),
+    Null,
+    List(Vec<Expr>),
+    /// The elements of an array.
+    Array(Expr),
+    /// The rows of an uncorrelated `IN` subquery. Its left side is removed.
+    Subquery(Expr),
+}
+
+/// One end of a range.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Bound {
+    /// Values of consecutive columns. A row comparison has several.
+    pub(crate) exprs: Vec<Expr>,
+    pub(crate) is_included: bool,
+}
+
+impl KeyValues {
+    /// Whether there may be several values.
+    pub(crate) fn is_many(&self) -> bool {
+        !matches!(self, Self::One(_) | Self::Null)
+    }
+
+    pub(crate) fn exprs(&self) -> &[Expr] {
+        match self {
+            Self::One(expr) | Self::Array(expr) | Self::Subquery(expr) => std::slice::from_ref(expr),
+            Self::List(list) => list,
+            Self::Null => &[],
+        }
+    }
+
+    fn exprs_mut(&mut self) -> &mut [Expr] {
+        match self {
+            Self::One(expr) | Self::Array(expr) | Self::Subquery(expr) => std::slice::from_mut(expr),
+            Self::List(list) => list,
+            Self::Null => &mut [],
+        }
+    }
+}
+
+impl Access {
+    pub(crate) const WHOLE_TABLE: Self = Self {
+        index: None,
+        prefix: Vec::new(),
+        lower: None,
+        upper: None,
+        skips_nulls: false,
+        is_index_only: false,
+        union: Vec::new(),
+        intersection: Vec::new(),
+    };
+
+    pub(crate) fn index_of<'a>(&self, table: &'a Table) -> &'a Index {
+        self.index.and_then(|position| table.indexes.get(position)).unwrap_or(&table.rows)
+    }
+
+    /// Whether it combines several paths.
+    pub(crate) fn is_combined(&self) -> bool {
+        !self.union.is_empty() || !self.intersection.is_empty()
+    }
+
+    /// Whether it reads its whole index.
+    pub(crate) fn is_unbounded(&self) -> bool {
+        self.prefix.is_empty() && self.lower.is_none() && self.upper.is_none() && !self.skips_nulls
+    }
+
+    /// Whether its own path names whole keys of a unique index.
+    pub(crate) fn is_whole_key(&self, table: &Table) -> bool {
+        let index = self.index_of(table);
+        index.is_unique && self.prefix.len() == index.columns.len() && !self.prefix.contains(&KeyValues::Null)
+    }
+
+    /// Whether it finds one row at the most.
+    pub(crate) fn finds_one_row(&self, table: &Table) -> bool {
+        self.is_whole_key(table) && self.union.is_empty() && !self.prefix.iter().any(KeyValues::is_many)
+    }
+
+    pub(crate) fn exprs(&self) -> Vec<&Expr> {
+        let bounds = self.lower.iter().chain(&self.upper).flat_map(|bound| &bound.exprs);
+        let others = self.union.iter().chain(&self.intersection).flat_map(Self::exprs);
+        self.prefix.iter().flat_map(KeyValues::exprs).chain(bounds).chain(others).collect()
+    }
+
+    pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+        let bounds = self.lower.iter_mut().chain(&mut self.upper).flat_map(|bound| &mut bound.exprs);
+        let others = self.union.iter_mut().chain(&mut self.intersection).flat_map(Self::exprs_mut);
+        self.prefix.iter_mut().flat_map(KeyValues::exprs_mut).chain(bounds).chain(others).collect()
+    }
+}
+
+impl Scan {
+    /// A scan of all rows.
+    pub(crate) fn new(table: Arc<Table>, computed: Arc<[(usize, Expr)]>) -> Self {
+        Self {
+            table,
+            access: Access::default(),
+            filter: None,
+            computed,
+            reader: None,
+            order: None,
+            first_page: None,
+            estimate: None,
+        }
+    }
+
+    /// Whether it reads one row by its primary key.
+    pub(crate) fn reads_one_key(&self) -> bool {
+        self.access.index.is_none() && self.access.finds_one_row(&self.table)
+    }
+
+    /// The ordinal in the table of one of its output columns.
+    pub(crate) fn ordinal(&self, column: usize) -> usize {
+        self.reader.as_ref().map_or(column, |reader| reader.places[column])
+    }
+
+    pub(crate) fn width(&self) -> usize {
+        self.reader.as_ref().map_or(self.table.columns.len(), |reader| reader.places.len())
+    }
+}

@@ -1,0 +1,138 @@
+//! Binds and optimizes statements.
+//!
+//! A statement with parameters has a generic plan, which is cached. If that is expensive, each execution optimizes the statement again
+//! with the values of its parameters: they may allow a partial index, a prefix of `LIKE`, or a narrow range.
+
+use super::Session;
+use crate::bind::{Binder, Field, Query};
+use crate::error::{Result, SqlError, state};
+use crate::expr::Environment;
+use crate::optimize::{Optimizer, Options, bind_parameters};
+use crate::plan::{Change, Plan};
+use crate::types::Type;
+use crate::value::Value;
+use sqlparser::ast::Statement;
+use std::sync::Arc;
+
+/// The cost of a generic plan, beyond its first round trips, from which on it pays to optimize for each execution.
+const CUSTOM_FROM: f64 = 800.0;
+
+/// How a statement is run.
+#[derive(Debug, Clone)]
+pub(super) enum Planned {
+    Query(Box<Query>),
+    Change(Box<Change>, Vec<Field>),
+    Other,
+}
+
+/// The plans of a statement.
+pub(super) struct Plans {
+    pub(super) generic: Arc<Planned>,
+    /// The bound statement, if each execution optimizes it.
+    logical: Option<Planned>,
+}
+
+impl Planned {
+    fn rows_mut(&mut self) -> Option<&mut Plan> {
+        match self {
+            Self::Query(query) => Some(&mut query.plan),
+            Self::Change(change, _) => Some(change.source_mut()),
+            Self::Other => None,
+        }
+    }
+
+    fn optimize(&mut self, optimizer: &Optimizer<'_>) -> Result<()> {
+        match self {
+            Self::Query(query) => optimizer.query(&mut query.plan),
+            Self::Change(change, _) => optimizer.change(change),
+            Self::Other => {}
+        }
+        crate::effort::check_refused()
+    }
+}
+
+impl Plans {
+    /// Of a statement that needs none.
+    pub(super) fn none() -> Self {
+        Self { generic: Arc::new(Planned::Other), logical: None }
+    }
+}
+
+fn bind(statement: &Statement, binder: &Binder<'_>) -> Result<Planned> {
+    let planned = match statement {
+        Statement::Explain { statement, .. } => return bind(statement, binder),
+        Statement::Query(query) => match binder.change_with(query)? {
+            Some((change, fields)) => Planned::Change(Box::new(change), fields),
+            None => Planned::Query(Box::new(binder.whole_query(query)?)),
+        },
+        Statement::Declare { stmts } => {
+            let query = stmts.iter().find_map(|declared| declared.for_query.as_ref());
+            let query = query.ok_or_else(|| SqlError::unsupported(format!("{statement}")))?;
+            let query = binder.whole_query(query)?;
+            if !query.plan.changes().is_empty() {
+                let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
+                return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+            }
+            Planned::Query(Box::new(query))
+        }
+        Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
+            binder.change(statement).map(|(change, fields)| Planned::Change(Box::new(change), fields))?
+        }
+        _ => Planned::Other,
+    };
+    if let Planned::Change(change, _) = &planned {
+        change.check()?;
+    }
+    Ok(planned)
+}
+
+impl Session {
+    pub(super) fn optimizer_options(&self) -> Options {
+        let database = &self.shared.database;
+        Options {
+            disabled: self.settings.known().disabled_rules,
+            can_scan_backward: database.is_upgraded(),
+            is_distributed: database.is_distributed(),
+        }
+    }
+
+    pub(super) fn optimizer<'a>(&self, environment: &'a Environment) -> Optimizer<'a> {
+        Optimizer::new(environment, self.optimizer_options())
+    }
+
+    /// Plans a statement. Also returns the types of its parameters.
+    pub(super) fn plan(
+        &self,
+        statement: &Statement,
+        environment: &Environment,
+        params: Vec<Type>,
+    ) -> Result<(Plans, Vec<Type>)> {
+        let binder = Binder::new(environment, params);
+        let mut generic = bind(statement, &binder)?;
+        let mut params = binder.params.take();
+        // As PostgreSQL does for parameters that can be anything.
+        params.iter_mut().filter(|ty| **ty == Type::Unknown).for_each(|ty| *ty = Type::Text);
+
+        let reads_table = !matches!(generic.rows_mut(), None | Some(Plan::Values(_)));
+        let logical = (!params.is_empty() && reads_table).then(|| generic.clone());
+        let optimizer = self.optimizer(environment);
+        generic.optimize(&optimizer)?;
+        let logical = logical.filter(|_| {
+            generic.rows_mut().is_some_and(|plan| optimizer.estimator().work(plan) > CUSTOM_FROM)
+        });
+        Ok((Plans { generic: Arc::new(generic), logical }, params))
+    }
+
+    /// The plan for one execution.
+    pub(super) fn plan_for(
+        &self,
+        plans: &Plans,
+        params: &[Value],
+        environment: &Environment,
+    ) -> Result<Arc<Planned>> {
+        let Some(mut custom) = plans.logical.clone() else { return Ok(plans.generic.clone()) };
+        custom.rows_mut().into_iter().for_each(|plan| bind_parameters(plan, params));
+        custom.optimize(&self.optimizer(environment))?;
+        Ok(Arc::new(custom))
+    }
+}
