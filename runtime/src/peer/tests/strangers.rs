@@ -247,6 +247,18 @@ fn identity(node: u64) -> Identity {
 }
 
 #[tokio::test]
+async fn a_node_that_learns_its_id_during_a_handshake_is_not_taken_for_another() {
+    let hello = Hello::new(Purpose::Ask, identity(1), Some(NodeId(2)), [1; 32]);
+    let (mut near, mut far) = duplex(4096);
+    let acceptor = async {
+        let joining = Identity { node: None, ..identity(2) };
+        greet(&mut far).await?.accept(&mut far, b"secret", joining, [2; 32], |_| Ok(())).await
+    };
+    let (dialed, _) = tokio::join!(dial(&mut near, b"secret", &hello), acceptor);
+    assert_eq!(dialed, Err(HandshakeError::RefusedByPeer(Refusal::NotMember)));
+}
+
+#[tokio::test]
 async fn a_proof_is_worth_nothing_elsewhere() {
     // Records what a true dialer says to one acceptor, and says it to another one.
     let hello = Hello::new(Purpose::Ask, identity(1), None, [1; 32]);
