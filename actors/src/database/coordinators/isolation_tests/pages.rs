@@ -111,6 +111,6 @@ fn a_reverse_page_conflicts_with_writes_to_the_part_that_it_covers() {
         assert_eq!(page.entries.iter().map(|entry| &entry.key[..]).collect::<Vec<_>>(), [b"d", b"c"]);
         reader.write(encoded("0"), Some(Bytes::new()), None).expect("is within bounds");
         put(&mut memory, &[written]);
-        assert_eq!(memory.commit(&reader).is_err(), conflicts, "{written}");
+        assert_eq!(memory.commit(&reader).is_none(), conflicts, "{written}");
     }
 }
