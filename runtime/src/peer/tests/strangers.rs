@@ -154,7 +154,6 @@ async fn garbage_ends_its_own_connection_with_a_logged_reason() {
     let claim = |bytes: u32| [b"TRANDB".as_slice(), &VERSION.to_be_bytes(), &bytes.to_be_bytes()].concat();
     let cases = [
         (b"GET / HTTP/1.1\r\n\r\n".to_vec(), false, "wrong first bytes"),
-        (b"\x16\x03\x01\x02\x00\x01".to_vec(), false, "the peer uses TLS"),
         (b"TRANDB\x00\x63".to_vec(), false, "the peer speaks version 99"),
         (claim(u32::MAX), false, "claims 4294967295 bytes"),
         ([claim(100), vec![7; 20]].concat(), true, "closed during the handshake"),
@@ -244,6 +243,14 @@ fn identity(node: u64) -> Identity {
         batch: 0,
         version: VERSION,
     }
+}
+
+#[tokio::test]
+async fn a_peer_with_tls_is_named_as_such() {
+    let (mut near, mut far) = duplex(4096);
+    near.write_all(b"\x16\x03\x01\x02\x00\x01").await.expect("is buffered");
+    let error = greet(&mut far).await.err().expect("is refused");
+    assert_eq!(error.to_string(), "the peer uses TLS, and this node does not");
 }
 
 #[tokio::test]
