@@ -34,6 +34,8 @@ SELECT count(*) FROM own WHERE r IN (1, 2, 9);
 SET TIME ZONE 'Europe/Berlin';
 CREATE TABLE times (s timestamp PRIMARY KEY);
 INSERT INTO times SELECT day + n * interval '30 min' FROM generate_series(0, 8) AS n, unnest(ARRAY['2024-03-31', '2024-10-27']::timestamp[]) AS day;
+-- With statistics, PostgreSQL reads the whole table. Its own index misses the times in the hour that is skipped.
+ANALYZE times;
 SELECT count(*) FROM times WHERE s >= '2024-10-27 02:45+02'::timestamptz;
 SELECT count(*) FROM times WHERE s >= '2024-03-31 03:15+02'::timestamptz;
 SELECT count(*) FROM times WHERE s = '2024-03-31 03:00+02'::timestamptz;
