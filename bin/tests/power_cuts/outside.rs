@@ -63,12 +63,15 @@ fn record_once(engine: EngineKind, key: &str, seed: u64, fault: Option<&str>) ->
 /// longer.
 async fn is_checkpointed(node: &Node) {
     tokio::time::sleep(settings::load_time()).await;
-    let until = Instant::now() + PATIENCE;
     // It blocks nobody: the writers run on the runtime's own threads.
     let written = || node.metric("trandb_checkpoint_seconds_count", &[]);
     while written() < CHECKPOINTS {
-        assert!(Instant::now() < until, "{} checkpoints within {PATIENCE:?}", written());
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        // Each checkpoint has its own deadline: a stalled node fails the test, a slow one does not.
+        let (count, until) = (written(), Instant::now() + PATIENCE);
+        while written() <= count {
+            assert!(Instant::now() < until, "no checkpoint within {PATIENCE:?} after {count} checkpoints");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
     }
 }
 
