@@ -131,7 +131,7 @@ impl Errand {
         Ok(Some(Arc::new(Self::new(scan, sieves.chain(filter).collect(), exec)?)))
     }
 
-    /// One that returns the first rows in this order from each node, and its scan, if that is a long one.
+    /// Returns a scan and a top-N pushdown that each node applies to it. None unless the scan is long.
     ///
     /// # Errors
     /// Where the catalog has a value that cannot be read.

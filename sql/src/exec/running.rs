@@ -125,7 +125,7 @@ impl<'p> Running<'p> {
         }
     }
 
-    /// From now on, rows may be left out whose value in this column does not pass a sieve. The sieve is made only if a long
+    /// Adds a runtime filter on this column: later rows that fail it may be skipped. The filter is created only if a long
     /// scan can use it.
     pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
         match &mut self.state {

@@ -70,7 +70,7 @@ pub(super) fn table_rows(table: &Table) -> f64 {
     table.statistics.as_ref().map_or(TABLE_ROWS, |statistics| statistics.rows.max(1) as f64)
 }
 
-/// What is known of a table's column.
+/// Returns the statistics of a table's column.
 pub(super) fn table_column(table: &Table, ordinal: usize) -> ColumnInfo<'_> {
     let (id, rows) = (table.columns[ordinal].id, table_rows(table));
     let statistics = table.statistics.as_ref().and_then(|statistics| statistics.of(id));
@@ -88,7 +88,7 @@ fn operand(expr: &Expr) -> &Expr {
     }
 }
 
-/// What is known of an expression on the rows of a scan.
+/// Returns the statistics of an expression over a scan's rows.
 pub(super) fn scan_column<'p>(scan: &'p Scan, expr: &Expr) -> Option<ColumnInfo<'p>> {
     let ordinal = key_column(scan, expr).or_else(|| key_column(scan, operand(expr)))?;
     Some(table_column(&scan.table, ordinal))
@@ -140,7 +140,7 @@ impl<'a> Estimator<'a> {
         *self.catalog_rows.borrow_mut().entry(table.id).or_insert_with(count)
     }
 
-    /// What is known of an expression on the rows of a plan.
+    /// Returns the statistics of an expression over a plan's rows.
     pub(super) fn column<'p>(&self, plan: &'p Plan, expr: &Expr) -> Option<ColumnInfo<'p>> {
         match plan {
             Plan::Scan(scan) => scan_column(scan, expr),

@@ -47,7 +47,7 @@ pub(super) struct Graph {
     width: usize,
 }
 
-/// What the joined rows are needed for.
+/// The goal for which a join order is chosen.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Goal {
     AllRows,

@@ -18,7 +18,7 @@ use crate::expr::{AheadKind, Environment, Expr, Kind};
 use crate::plan::{Change, ChangeKind, Plan, Scan};
 use crate::value::Value;
 
-/// What plans depend on, apart from the catalog.
+/// The planner's inputs other than the catalog.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Options {
     pub(crate) disabled: RuleSet,

@@ -24,7 +24,7 @@ const LIST_MAX: usize = 8;
 /// The assumed length of an array whose value is unknown.
 const ARRAY_LENGTH: f64 = 10.0;
 
-/// What is known of the values of a column.
+/// The statistics of a column.
 #[derive(Clone, Copy)]
 pub(super) struct ColumnInfo<'a> {
     pub(super) statistics: Option<&'a ColumnStatistics>,

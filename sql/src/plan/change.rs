@@ -10,7 +10,7 @@ use std::sync::Arc;
 pub struct Change {
     /// The table.
     pub table: Arc<Table>,
-    /// What happens to it.
+    /// The operation on the table.
     pub kind: ChangeKind,
     /// What must hold of its rows.
     pub rules: Rules,

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// The message of a prepared statement whose columns have changed since it was described.
 pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
 
-/// What plans depend on.
+/// The inputs that a cached plan depends on.
 struct PlanKey {
     stamp: (i64, u64),
     path: Arc<[String]>,
