@@ -4,7 +4,7 @@ use ractor::RpcReplyPort;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_cluster::access::{SignedIn, UserId};
-use trandb_cluster::txn::{HeldLock, Probe, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
+use trandb_cluster::txn::{Claim, HeldLock, Probe, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, NodeId, PartitionId, TxnId};
 use trandb_gateway::RequestContext;
@@ -24,6 +24,8 @@ pub(crate) enum CoordinatorsMessage {
     Deadlock(DeadlockCall, Reply<()>),
     /// A partition's leader asks, in its new term, which locks this node's transactions hold there.
     HeldLocks((PartitionId, u64), Reply<Vec<HeldLock>>),
+    /// The same, with the grant of each lock. Sent from cluster version 2 on.
+    LockClaims((PartitionId, u64), Reply<Vec<Claim>>),
     /// A schema change asks for how many milliseconds this node's oldest SQL commit has been running.
     OldestCommit((), Reply<Option<u64>>),
     /// A schema change expires this node's copy of the catalog; true if it is still to commit. Sent from cluster version 2 on.
@@ -38,6 +40,7 @@ trandb_runtime::wire_message! {
         call Left((Vec<TxnId>, Option<UserId>));
         call Deadlock(DeadlockCall);
         call HeldLocks((PartitionId, u64));
+        call LockClaims((PartitionId, u64));
         call OldestCommit(());
         call ExpireCatalog(bool);
     }

@@ -1,6 +1,6 @@
 //! Schema changes beside transactions that are open.
 
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, Node, eventually};
 use crate::row_locks::{ask, run};
 use crate::sql::connect;
 use postgres::Client;
@@ -400,6 +400,31 @@ fn a_session_that_lost_its_advisory_lock_cannot_write() {
     }
     assert_eq!(ask(&mut holder, "SELECT pg_advisory_unlock(7)"), "f");
     run(&mut holder, "INSERT INTO t VALUES (4, 40)");
+}
+
+#[test]
+fn a_new_leader_does_not_restore_an_expired_advisory_lock() {
+    let mut cluster = Cluster::start(3, &["--partitions", "1"]);
+    cluster.wait_spread();
+    let leader_of = |node: &Node| node.view().partitions.iter().find(|group| !group.id.is_system())?.leader;
+    let leader = leader_of(&cluster.nodes[0]);
+    cluster.nodes.sort_by_cached_key(|node| {
+        let id = node.view().answered_by;
+        (Some(id) == leader, id)
+    });
+    // The leader hands over to the node of the valid lock, which has the lower number.
+    let [valid_node, expired_node, leader] = &mut cluster.nodes[..] else { unreachable!() };
+    let [mut valid, mut expired] = [&valid_node, &expired_node].map(|node| connect(&node.ports.postgres));
+    run(&mut expired, "SELECT pg_advisory_lock(7)");
+    expired_node.sigstop();
+    wait_for_row(&mut valid, "SELECT pg_try_advisory_lock(7)::int");
+    expired_node.sigcont();
+    run(&mut connect(&expired_node.ports.postgres), "CREATE TABLE t (id int)");
+    leader.sigterm();
+    leader.wait_exit();
+
+    assert_eq!(ask(&mut expired, "INSERT INTO t VALUES (1)"), "55P03");
+    run(&mut valid, "INSERT INTO t VALUES (2)");
 }
 
 #[test]

@@ -85,6 +85,9 @@ pub enum LockAnswer {
         count: usize,
         /// The leader's term.
         term: u64,
+        /// See [`crate::txn::Grant`].
+        #[serde(default)]
+        serial: u64,
     },
     /// It was not got in time.
     TimedOut {

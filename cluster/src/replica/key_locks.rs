@@ -28,10 +28,12 @@ pub(super) struct KeyLocks<C> {
     gathering: Option<Vec<(TxnId, LockAsk, C)>>,
     core: Locks,
     waiting: BTreeMap<(EncodedKey, TxnId), C>,
-    /// Grants of this turn, with the number of keys.
-    granted: Vec<(C, usize)>,
+    /// The number of grants in this term.
+    grants: u64,
+    /// Grants of this turn.
+    granted: Vec<(C, LockAnswer)>,
     /// Grants of earlier turns that wait for a majority to confirm the leader, and since when.
-    unconfirmed: Vec<(Duration, C, usize)>,
+    unconfirmed: Vec<(Duration, C, LockAnswer)>,
 }
 
 impl<C> Default for KeyLocks<C> {
@@ -41,6 +43,7 @@ impl<C> Default for KeyLocks<C> {
             gathering: None,
             core: Locks::default(),
             waiting: BTreeMap::new(),
+            grants: 0,
             granted: Vec::new(),
             unconfirmed: Vec::new(),
         }
@@ -48,6 +51,12 @@ impl<C> Default for KeyLocks<C> {
 }
 
 impl<C> KeyLocks<C> {
+    /// Numbers a grant of `count` keys.
+    fn grant(&mut self, count: usize) -> LockAnswer {
+        self.grants += 1;
+        LockAnswer::Granted { count, term: self.term.unwrap_or_default(), serial: self.grants }
+    }
+
     pub(super) fn next_due(&self) -> Option<Duration> {
         // Leases are looked at once per tick.
         if self.waiting.is_empty() {
@@ -127,8 +136,8 @@ impl<C: Caller> Replica<C> {
                 }
             }
             LockAsk::Free { keys, mode } => {
-                let count = self.take_free(txn, &keys, mode, now.time);
-                return self.locks.granted.push((caller, count));
+                let grant = self.take_free(txn, &keys, mode, now.time);
+                return self.locks.granted.push((caller, grant));
             }
             LockAsk::Lower(keys) => {
                 for (key, mode) in keys {
@@ -151,9 +160,10 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Takes the locks of keys in order, up to the first one that it would have to wait for.
-    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> usize {
+    fn take_free(&mut self, txn: TxnId, keys: &[EncodedKey], mode: LockMode, now: Duration) -> LockAnswer {
         let take = |key: &&EncodedKey| self.locks.core.take_free(key, txn, mode, now.as_millis() as u64);
-        keys.iter().take_while(take).count()
+        let count = keys.iter().take_while(take).count();
+        self.locks.grant(count)
     }
 
     /// Reports grants if this replica is known to lead, and otherwise asks a majority. A deposed leader would confirm a lock that its
@@ -165,12 +175,12 @@ impl<C: Caller> Replica<C> {
         self.forget_old_locks(effects);
         let has_lease = self.group.has_lease(now.time, now.lease);
         let heard = self.group.heard_majority(now.time);
-        let (term, is_cut_off) = (self.group.term(), self.group.is_cut_off(now.time));
+        let is_cut_off = self.group.is_cut_off(now.time);
         let granted = std::mem::take(&mut self.locks.granted);
-        let granted = granted.into_iter().map(|(caller, count)| (now.time, caller, count));
-        for (since, caller, count) in std::mem::take(&mut self.locks.unconfirmed).into_iter().chain(granted) {
+        let granted = granted.into_iter().map(|(caller, grant)| (now.time, caller, grant));
+        for (since, caller, grant) in std::mem::take(&mut self.locks.unconfirmed).into_iter().chain(granted) {
             if has_lease || heard >= Some(since) {
-                effects.answer(caller, Reply::Lock(Answer::Done(LockAnswer::Granted { count, term })));
+                effects.answer(caller, Reply::Lock(Answer::Done(grant)));
             } else if is_cut_off {
                 effects.answer(caller, Reply::Lock(self.cut_off().answer()));
             } else {
@@ -178,7 +188,7 @@ impl<C: Caller> Replica<C> {
                     effects.confirmations += 1;
                     self.group.ask_majority();
                 }
-                self.locks.unconfirmed.push((since, caller, count));
+                self.locks.unconfirmed.push((since, caller, grant));
             }
         }
     }
@@ -192,9 +202,7 @@ impl<C: Caller> Replica<C> {
         now: Duration,
         lease: Duration,
     ) -> Option<LockAnswer> {
-        let term = self.group.term();
-        (self.knows_locks() && self.group.has_lease(now, lease))
-            .then(|| LockAnswer::Granted { count: self.take_free(txn, keys, mode, now), term })
+        (self.knows_locks() && self.group.has_lease(now, lease)).then(|| self.take_free(txn, keys, mode, now))
     }
 
     /// Does a [`LockAsk::Release`] without a turn. False, and nothing is done, in the same cases or if a waiter has to be answered.
@@ -225,9 +233,10 @@ impl<C: Caller> Replica<C> {
         for event in events {
             match event {
                 LockEvent::Granted { key, txn } => {
-                    self.locks
-                        .granted
-                        .extend(self.locks.waiting.remove(&(key, txn)).map(|caller| (caller, 1)));
+                    if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {
+                        let grant = self.locks.grant(1);
+                        self.locks.granted.push((caller, grant));
+                    }
                 }
                 LockEvent::TimedOut { key, txn, holder } => {
                     if let Some(caller) = self.locks.waiting.remove(&(key, txn)) {

@@ -1,11 +1,15 @@
 //! The locks that a node's transactions hold. A partition's new leader asks all nodes for them before it grants any.
 //!
 //! A grant of the old leader may arrive after the node has answered the new one. Grants name their term, so such a grant is refused.
+//!
+//! A node does not learn that its lock has expired, so two nodes may claim the same key. The later [`Grant`] wins.
 
 use super::{LockMode, TxnId};
 use crate::error::Error;
 use crate::ids::PartitionId;
 use crate::key::EncodedKey;
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Locks that are remembered per transaction and partition. Further ones end with their leader.
@@ -17,7 +21,25 @@ const REPORT_BYTES_MAX: usize = 1 << 20;
 /// A lock and its holder.
 pub type HeldLock = (TxnId, EncodedKey, LockMode);
 
-type Modes = BTreeMap<EncodedKey, LockMode>;
+/// Orders the grants of one partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Grant {
+    /// The leader's term.
+    pub term: u64,
+    /// Increases within the term. Zero from a release that does not number its grants.
+    pub serial: u64,
+}
+
+/// A lock that a node believes it holds, and its latest grant.
+pub type Claim = (HeldLock, Grant);
+
+/// The order in which a new leader restores locks: latest grant first. A lock that conflicts with a restored one had expired.
+pub fn by_precedence(mut claims: Vec<Claim>) -> Vec<HeldLock> {
+    claims.sort_by_key(|&(_, grant)| Reverse(grant));
+    claims.into_iter().map(|(lock, _)| lock).collect()
+}
+
+type Modes = BTreeMap<EncodedKey, (LockMode, Grant)>;
 
 /// What a node tells a new leader, and where it keeps leases alive.
 #[derive(Debug, Default)]
@@ -45,19 +67,20 @@ impl HeldLocks {
         &mut self,
         txn: TxnId,
         partition: PartitionId,
-        term: u64,
+        grant: Grant,
         keys: &[EncodedKey],
         mode: LockMode,
     ) -> Result<(), Error> {
-        if self.terms.get(&partition).is_some_and(|&newest| term < newest) {
+        if self.terms.get(&partition).is_some_and(|&newest| grant.term < newest) {
             return Err(Error::unavailable(format!("{partition} got a new leader while a lock was granted")));
         }
         let modes = self.modes(txn, partition);
         for key in keys {
             if let Some(held) = modes.get_mut(key) {
-                *held = mode.max(*held);
+                // The grant of a weaker mode does not confirm the stronger one.
+                *held = (mode, grant).max(*held);
             } else if modes.len() < REMEMBERED_MAX {
-                modes.insert(key.clone(), mode);
+                modes.insert(key.clone(), (mode, grant));
             }
         }
         Ok(())
@@ -67,8 +90,8 @@ impl HeldLocks {
     pub fn lower(&mut self, txn: TxnId, partition: PartitionId, keys: &[(EncodedKey, Option<LockMode>)]) {
         let modes = self.modes(txn, partition);
         for (key, to) in keys {
-            if let Some(mode) = modes.remove(key).min(*to) {
-                modes.insert(key.clone(), mode);
+            if let Some(((mode, grant), to)) = modes.remove(key).zip(*to) {
+                modes.insert(key.clone(), (mode.min(to), grant));
             }
         }
     }
@@ -84,18 +107,18 @@ impl HeldLocks {
     }
 
     /// The answer to a partition's new leader. Small transactions come first, so that a large one cannot crowd them out.
-    pub fn report(&mut self, partition: PartitionId, term: u64) -> Vec<HeldLock> {
+    pub fn report(&mut self, partition: PartitionId, term: u64) -> Vec<Claim> {
         let newest = self.terms.entry(partition).or_default();
         *newest = term.max(*newest);
         let mut all: Vec<_> =
             self.held.iter().filter_map(|(&txn, all)| Some((txn, all.get(&partition)?))).collect();
         all.sort_by_key(|(_, modes)| modes.len());
-        let locks = all
-            .into_iter()
-            .flat_map(|(txn, modes)| modes.iter().map(move |(key, &mode)| (txn, key.clone(), mode)));
+        let locks = all.into_iter().flat_map(|(txn, modes)| {
+            modes.iter().map(move |(key, &(mode, grant))| ((txn, key.clone(), mode), grant))
+        });
         let mut bytes = 0;
-        let fits = |(_, key, _): &HeldLock| {
-            bytes += key.as_bytes().len() + 48;
+        let fits = |((_, key, _), _): &Claim| {
+            bytes += key.as_bytes().len() + 80;
             bytes <= REPORT_BYTES_MAX
         };
         locks.take_while(fits).collect()
@@ -117,14 +140,35 @@ mod tests {
         EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes())
     }
 
+    fn grant(term: u64, serial: u64) -> Grant {
+        Grant { term, serial }
+    }
+
+    #[test]
+    fn the_latest_grant_of_a_key_has_precedence() {
+        for (earlier, later) in [(grant(3, 5), grant(3, 6)), (grant(3, 5), grant(4, 0))] {
+            let (mut expired, mut valid) = (HeldLocks::default(), HeldLocks::default());
+            expired.granted(txn(1), HERE, earlier, &[key(1)], LockMode::Update).expect("is in time");
+            valid.granted(txn(2), HERE, later, &[key(1)], LockMode::Update).expect("is in time");
+            // Neither another key nor a weaker mode confirms the expired lock.
+            expired.granted(txn(1), HERE, grant(4, 9), &[key(2)], LockMode::Update).expect("is in time");
+            expired.granted(txn(1), HERE, grant(4, 9), &[key(1)], LockMode::KeyShare).expect("is in time");
+            let (expired, valid) = (expired.report(HERE, 5), valid.report(HERE, 5));
+            for claims in [[&expired[..], &valid].concat(), [&valid[..], &expired].concat()] {
+                let first = by_precedence(claims).into_iter().find(|lock| lock.1 == key(1));
+                assert_eq!(first, Some((txn(2), key(1), LockMode::Update)));
+            }
+        }
+    }
+
     #[test]
     fn a_late_grant_of_the_old_leader_is_refused() {
         let mut held = HeldLocks::default();
-        held.granted(txn(1), HERE, 3, &[key(1), key(2)], LockMode::Update).expect("is in time");
+        held.granted(txn(1), HERE, grant(3, 0), &[key(1), key(2)], LockMode::Update).expect("is in time");
         held.lower(txn(1), HERE, &[(key(1), None), (key(2), Some(LockMode::Share))]);
-        assert_eq!(held.report(HERE, 4), [(txn(1), key(2), LockMode::Share)]);
-        held.granted(txn(1), HERE, 3, &[key(3)], LockMode::Update).expect_err("is late");
-        held.granted(txn(1), HERE, 4, &[key(3)], LockMode::Update).expect("is the new leader's");
+        assert_eq!(held.report(HERE, 4), [((txn(1), key(2), LockMode::Share), grant(3, 0))]);
+        held.granted(txn(1), HERE, grant(3, 0), &[key(3)], LockMode::Update).expect_err("is late");
+        held.granted(txn(1), HERE, grant(4, 0), &[key(3)], LockMode::Update).expect("is the new leader's");
     }
 
     #[test]
@@ -133,10 +177,10 @@ mod tests {
         let many: Vec<_> = (0..2 * REMEMBERED_MAX).map(key).collect();
         for number in 0..10 {
             let keys = if number == 9 { &many[..1] } else { &many };
-            held.granted(txn(number), HERE, 1, keys, LockMode::Share).expect("is in time");
+            held.granted(txn(number), HERE, grant(1, 0), keys, LockMode::Share).expect("is in time");
         }
         let report = held.report(HERE, 2);
-        let count = |number| report.iter().filter(|lock| lock.0 == txn(number)).count();
+        let count = |number| report.iter().filter(|(lock, _)| lock.0 == txn(number)).count();
         assert_eq!([0, 8, 9].map(count), [REMEMBERED_MAX, 0, 1]);
     }
 }

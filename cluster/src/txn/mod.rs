@@ -12,7 +12,7 @@ mod waits;
 
 pub use commit::Commit;
 pub use coordinator::{Bounds, Coordinator, Plan};
-pub use held_locks::{HeldLock, HeldLocks};
+pub use held_locks::{Claim, Grant, HeldLock, HeldLocks, by_precedence};
 pub use locks::{LOCK_LEASE_MS, LOCK_WAITERS_MAX, LockEvent, LockMode, Locks};
 pub use names::{NAMES_MS_MAX, NAMES_PER_GRANT, Names};
 pub use request::{TxnBatch, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite, operations};

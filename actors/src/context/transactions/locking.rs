@@ -8,8 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use trandb_cluster::txn::{HeldLock, HeldLocks, LOCK_LEASE_MS, Probed, Waits, describe_cycle};
-use trandb_cluster::{PartitionId, TxnId};
+use trandb_cluster::txn::{
+    Claim, Grant, HeldLock, HeldLocks, LOCK_LEASE_MS, Probed, Waits, by_precedence, describe_cycle,
+};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{NodeId, PartitionId, TxnId};
 
 /// How long a probe may take: one that is lost costs its cycle the deadline of some member.
 const PROBE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS / 2);
@@ -91,12 +94,22 @@ pub(crate) fn find_deadlocks(context: &Arc<NodeContext>, call: DeadlockCall) {
 
 /// Asks all nodes which locks they hold in a partition that this node has begun to lead.
 pub(crate) async fn gather_locks(context: &NodeContext, partition: PartitionId, term: u64) -> Vec<HeldLock> {
-    let make = |reply| CoordinatorsMessage::HeldLocks((partition, term), reply);
     let others = context.hub.peers().into_keys().filter(|node| *node != context.node);
-    let answers =
-        join_all(others.map(|node| context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make))).await;
-    let mut locks: Vec<HeldLock> = answers.into_iter().filter_map(Result::ok).flatten().collect();
-    // The first claim to a key wins. Leadership returns to a node after its outage, during which its own locks may have expired.
-    locks.extend(context.transactions.locking().held.report(partition, term));
-    locks
+    let answers = join_all(others.map(|node| claims_of(context, node, partition, term))).await;
+    let mut claims: Vec<Claim> = answers.into_iter().flatten().collect();
+    claims.extend(context.transactions.locking().held.report(partition, term));
+    by_precedence(claims)
+}
+
+/// A node that does not answer has no claims.
+async fn claims_of(context: &NodeContext, node: NodeId, partition: PartitionId, term: u64) -> Vec<Claim> {
+    if context.cluster_version() >= ClusterVersion::V2 {
+        let make = |reply| CoordinatorsMessage::LockClaims((partition, term), reply);
+        return context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make).await.unwrap_or_default();
+    }
+    let make = |reply| CoordinatorsMessage::HeldLocks((partition, term), reply);
+    let locks: Vec<HeldLock> =
+        context.hub.call(node, COORDINATORS, GATHER_MAX, 256, make).await.unwrap_or_default();
+    // These precede this node's own claims: leadership returns to a node after its outage, during which its locks may have expired.
+    locks.into_iter().map(|lock| (lock, Grant { term, serial: 0 })).collect()
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::txn::{LOCK_LEASE_MS, LockMode};
+use trandb_cluster::txn::{Grant, LOCK_LEASE_MS, LockMode};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, TxnId};
 
 /// How long a message about locks may take; the lease makes up for what is lost.
@@ -119,9 +119,9 @@ impl Database {
                 self.lock_call(partition, txn, &LockAsk::Free { keys: keys.to_vec(), mode }, request).await?
             }
         };
-        let LockAnswer::Granted { count, term } = answer else { return Err(strange()) };
+        let LockAnswer::Granted { count, term, serial } = answer else { return Err(strange()) };
         let taken = keys.get(..count).ok_or_else(strange)?;
-        context.transactions.locking().held.granted(txn, partition, term, taken, mode)?;
+        context.transactions.locking().held.granted(txn, partition, Grant { term, serial }, taken, mode)?;
         Ok(count)
     }
 
@@ -158,11 +158,11 @@ impl Database {
         drop(waiting);
         metrics::histogram!("trandb_txn_lock_wait_seconds").record(began.elapsed().as_secs_f64());
         match answer {
-            Ok(Some(LockAnswer::Granted { term, .. })) => {
+            Ok(Some(LockAnswer::Granted { term, serial, .. })) => {
                 context.transactions.locking().held.granted(
                     txn,
                     partition,
-                    term,
+                    Grant { term, serial },
                     std::slice::from_ref(key),
                     mode,
                 )?;

@@ -75,8 +75,12 @@ impl Actor for CoordinatorsActor {
                 reply.send(());
             }
             CoordinatorsMessage::HeldLocks((partition, term), reply) => {
-                let locks = context.transactions.locking().held.report(partition, term);
-                reply.send(locks);
+                let claims = context.transactions.locking().held.report(partition, term);
+                reply.send(claims.into_iter().map(|(lock, _)| lock).collect());
+            }
+            CoordinatorsMessage::LockClaims((partition, term), reply) => {
+                let claims = context.transactions.locking().held.report(partition, term);
+                reply.send(claims);
             }
             CoordinatorsMessage::OldestCommit((), reply) => {
                 reply.send(context.transactions.sql_commits.oldest_ms(context.uptime_ms()))
