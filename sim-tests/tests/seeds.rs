@@ -123,7 +123,7 @@ fn a_sweep_passes_its_flags_to_each_run() {
 
 #[test]
 fn a_few_storms_hold() {
-    let (ok, report) = simulate(&["--seeds", "2..8"]);
+    let (ok, report) = simulate(&["--seeds", "1..8"]);
     assert!(ok, "{report}");
 }
 
