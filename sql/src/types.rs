@@ -234,6 +234,11 @@ impl Type {
         self.is_integer() || matches!(self, Self::Float4 | Self::Float8 | Self::Numeric)
     }
 
+    /// Whether its text depends on the session's time zone.
+    pub(crate) fn has_time_zone(self) -> bool {
+        self.element().unwrap_or(self) == Self::Timestamptz
+    }
+
     /// Whether it is a whole number to count with.
     pub fn is_integer(self) -> bool {
         matches!(self, Self::Int2 | Self::Int4 | Self::Int8)

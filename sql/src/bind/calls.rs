@@ -125,13 +125,6 @@ impl Binder<'_> {
                 return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
             }
             let args = self.aggregate_args(kind, ty, args)?;
-            // PostgreSQL computes such an aggregate for the query whose columns these are.
-            let inputs = || args.iter().chain(filter.as_deref());
-            let mut is_own = !inputs().any(|arg| arg.reaches(1));
-            inputs().for_each(|arg| arg.columns(0, &mut |_| is_own = true));
-            if !is_own {
-                return Err(SqlError::unsupported(format!("{name} over columns of an outer query")));
-            }
             let order = self.order_keys(arguments.order, scope)?;
             let aggregate = Aggregate { kind, args, distinct: arguments.is_distinct, filter, order, ty };
             return Ok(Expr::new(Kind::Aggregate(Box::new(aggregate)), ty));

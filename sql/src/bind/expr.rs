@@ -32,12 +32,16 @@ impl Binder<'_> {
                 self.identifier(&ident(name), scope).map_err(|error| error.at_span(name.span))?
             }
             E::CompoundIdentifier(names) => match &names[..] {
-                [.., table, column] => scope
-                    .column(Some(&ident(table)), &ident(column))
+                [.., table, column] => self
+                    .column(scope, Some(&ident(table)), &ident(column))
                     .map_err(|error| error.at_span(names[0].span))?,
                 _ => return Err(SqlError::unsupported(expr)),
             },
-            E::Value(value) => self.literal(&value.value)?,
+            E::Value(value) => {
+                let literal = self.literal(&value.value)?;
+                self.mention_literal(value.span, &literal);
+                literal
+            }
             E::Nested(inner) => bind(inner)?,
             E::TypedString(typed) => {
                 let (ty, modifier) = match typed.data_type {
@@ -46,8 +50,9 @@ impl Binder<'_> {
                     ref ty => self.data_type(ty)?,
                 };
                 self.mention_type(&typed.data_type);
-                let text = typed.value.value.clone().into_string().unwrap_or_default();
-                self.coerce(unknown(&text), ty, modifier, CastKind::Explicit)?
+                let literal = unknown(&typed.value.value.clone().into_string().unwrap_or_default());
+                self.mention_literal(typed.value.span, &literal);
+                self.coerce(literal, ty, modifier, CastKind::Explicit)?
             }
             E::Interval(interval) => self.interval(interval)?,
             E::UnaryOp { op, expr: inner } => self.unary(*op, inner, scope)?,
@@ -207,7 +212,7 @@ impl Binder<'_> {
     }
 
     fn identifier(&self, name: &str, scope: &Scope<'_>) -> Result<Expr> {
-        match scope.column(None, name) {
+        match self.column(scope, None, name) {
             Err(error) if error.state() == state::UNDEFINED_COLUMN => {
                 self.copy(&self.whole_row(name, scope).ok_or(error)?)
             }
@@ -390,7 +395,7 @@ impl Binder<'_> {
                 if scope.column(Some(&ident(table)), &ident(column)).is_ok() =>
             {
                 chain = rest;
-                scope.column(Some(&ident(table)), &ident(column))?
+                self.column(scope, Some(&ident(table)), &ident(column))?
             }
             _ => self.expr(root, scope)?,
         };

@@ -130,6 +130,8 @@ impl Binder<'_> {
             let (at, other) = (find(0, left_width)?, find(left_width, left_width + right_width)?);
             let column = |at: usize| Expr::column(at, joined.fields[at].ty, joined.fields[at].modifier);
             conditions.push(self.compare(Comparison::Equal, column(at), column(other))?);
+            self.refer_to_column(0, &joined.fields[at]);
+            self.refer_to_column(0, &joined.fields[other]);
             merged.push((at, other));
         }
         let mut plan =
@@ -270,9 +272,11 @@ impl Binder<'_> {
             return Ok(Query { plan: Plan::Named { id: query.id, width: fields.len() }, fields });
         }
         let relation = self.environment.catalog.relation(&name, &self.environment.path)?;
-        self.mention_relation(written, relation.id());
+        let id = relation.id();
+        self.mention_relation(written, id);
         let mut query = self.relation(relation)?;
         rename(&mut query.fields, alias, Some(&name.name))?;
+        self.refer_to_relation(id, (written, &name.name), alias, &query.fields);
         Ok(query)
     }
 

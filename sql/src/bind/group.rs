@@ -11,6 +11,8 @@ use sqlparser::ast::{self, GroupByExpr};
 pub(super) struct Groups {
     exprs: Vec<Expr>,
     sets: Option<Vec<Vec<usize>>>,
+    /// For each expression, the output column that `GROUP BY` named it by. Two output columns are two groups, even if they are equal.
+    outputs: Vec<Option<usize>>,
     is_there: bool,
 }
 
@@ -29,6 +31,7 @@ impl Binder<'_> {
             return Err(SqlError::unsupported("GROUP BY ALL"));
         };
         let mut exprs: Vec<Expr> = Vec::new();
+        let mut named: Vec<Option<usize>> = Vec::new();
         let mut count = 0;
         let mut place = |item: &ast::Expr| -> Result<usize> {
             count += 1;
@@ -37,15 +40,18 @@ impl Binder<'_> {
             let is_name = matches!(item, ast::Expr::Identifier(_));
             let is_own = |expr: &Expr| matches!(expr.kind, Kind::Column { level: 0, .. });
             let column = if is_name { self.expr(item, names).ok().filter(is_own) } else { None };
-            let expr = match (column, self.output_named(item, fields)?) {
-                (Some(column), _) => column,
-                (None, Some(at)) => self.copy(&outputs[at])?,
-                (None, None) => self.settled(self.expr(item, names)?)?,
+            let (expr, output) = match (column, self.output_named(item, fields)?) {
+                (Some(column), _) => (column, None),
+                (None, Some(at)) => (self.copy(&outputs[at])?, Some(at)),
+                (None, None) => (self.settled(self.expr(item, names)?)?, None),
             };
             super::select::refuse_aggregates(std::slice::from_ref(&expr), "GROUP BY")?;
-            let at = exprs.iter().position(|other| *other == expr).unwrap_or(exprs.len());
+            let output = output.or_else(|| outputs.iter().position(|other| *other == expr));
+            let is_same = |(other, name): (&Expr, &Option<usize>)| *other == expr && *name == output;
+            let at = exprs.iter().zip(&named).position(is_same).unwrap_or(exprs.len());
             if at == exprs.len() {
                 exprs.push(expr);
+                named.push(output);
             }
             Ok(at)
         };
@@ -102,19 +108,21 @@ impl Binder<'_> {
                 .flat_map(|set| choices.iter().map(move |choice| [&set[..], choice].concat()))
                 .collect();
         }
-        Ok(Groups { exprs, sets: has_sets.then_some(sets), is_there: !items.is_empty() })
+        Ok(Groups { exprs, sets: has_sets.then_some(sets), outputs: named, is_there: !items.is_empty() })
     }
 
     /// Puts a plan that makes groups over `input`, if the query has any, and has `exprs` refer to its columns. Answers how many there are.
+    /// `origins` has the output column that each of `exprs` is or names.
     pub(super) fn group(
         &self,
         input: &mut Plan,
         groups: Groups,
         mut having: Option<Expr>,
         exprs: &mut [&mut Expr],
+        origins: &[Option<usize>],
         fields: &[Field],
     ) -> Result<Option<usize>> {
-        let has_aggregate = |expr: &Expr| expr.any(&mut |expr| matches!(expr.kind, Kind::Aggregate(_)));
+        let has_aggregate = |expr: &Expr| expr.has_aggregate(0);
         let is_grouped = groups.is_there || having.is_some() || exprs.iter().any(|expr| has_aggregate(expr));
         if !is_grouped {
             return Ok(None);
@@ -123,7 +131,12 @@ impl Binder<'_> {
         let mut error = None;
         let count = groups.exprs.len();
         let depends = |index: usize| self.depends_on_groups(index, &groups, fields);
-        for expr in exprs.iter_mut().map(|expr| &mut **expr).chain(&mut having) {
+        for (number, expr) in exprs.iter_mut().map(|expr| &mut **expr).chain(&mut having).enumerate() {
+            let origin = origins.get(number).copied().flatten();
+            if let Some(at) = groups.outputs.iter().position(|output| origin.is_some() && *output == origin) {
+                *expr = Expr::column(at, expr.ty, expr.modifier);
+                continue;
+            }
             expr.replace(0, &mut |expr, depth| {
                 let mut add = |aggregate: Aggregate, expr: &Expr| {
                     let at =
@@ -133,29 +146,29 @@ impl Binder<'_> {
                     }
                     Some(Expr { kind: Kind::Column { level: depth, index: count + at }, ..expr.clone() })
                 };
-                if depth == 0 {
-                    if let Some(at) = groups.exprs.iter().position(|group| group == expr) {
-                        return Some(Expr::column(at, expr.ty, expr.modifier));
+                if depth == 0
+                    && let Some(at) = groups.exprs.iter().position(|group| group == expr)
+                {
+                    return Some(Expr::column(at, expr.ty, expr.modifier));
+                }
+                if expr.aggregate_level() == Some(depth) {
+                    let mut own = expr.clone();
+                    own.shift_levels(depth, -depth.cast_signed());
+                    let Kind::Aggregate(mut aggregate) = own.kind else { return None };
+                    if aggregate.args.iter().any(has_aggregate) {
+                        let message = "aggregate function calls cannot be nested";
+                        error = Some(SqlError::new(state::GROUPING_ERROR, message));
                     }
-                    if let Kind::Aggregate(aggregate) = &expr.kind {
-                        if aggregate.args.iter().any(has_aggregate) {
-                            error = Some(SqlError::new(
-                                state::GROUPING_ERROR,
-                                "aggregate function calls cannot be nested",
-                            ));
+                    if let AggregateKind::Absent(_) = aggregate.kind {
+                        let place = groups.exprs.iter().position(|group| *group == aggregate.args[0]);
+                        if place.is_none() {
+                            let message = "arguments to GROUPING must be grouping expressions of the associated query level";
+                            error = Some(SqlError::new(state::GROUPING_ERROR, message));
                         }
-                        let mut aggregate = (**aggregate).clone();
-                        if let AggregateKind::Absent(_) = aggregate.kind {
-                            let place = groups.exprs.iter().position(|group| *group == aggregate.args[0]);
-                            if place.is_none() {
-                                let message = "arguments to GROUPING must be grouping expressions of the associated query level";
-                                error = Some(SqlError::new(state::GROUPING_ERROR, message));
-                            }
-                            aggregate.kind = AggregateKind::Absent(place.unwrap_or_default() as u16);
-                            aggregate.args.clear();
-                        }
-                        return add(aggregate, expr);
+                        aggregate.kind = AggregateKind::Absent(place.unwrap_or_default() as u16);
+                        aggregate.args.clear();
                     }
+                    return add(*aggregate, expr);
                 }
                 let Kind::Column { level, index } = expr.kind else { return None };
                 if level != depth {

@@ -2,25 +2,49 @@
 //!
 //! Everybody who reads such a text must find the same objects, whatever schemas he looks through. So a text is kept with the schema of each
 //! object, and with the number of each sequence. It is shown with the names that lead to the same objects in the session that asks.
+//! Likewise, a `timestamptz` literal is stored with its offset.
 
 use super::from::table_fields;
+use super::references::References;
 use super::{Binder, Field, Scope, settle};
 use crate::catalog::{Catalog, ObjectId, Table};
 use crate::error::{Result, SqlError};
 use crate::expr::functions::names::{relation_name, type_name};
 use crate::expr::functions::text::{quote_name, quote_text};
-use crate::expr::{Environment, Expr, Kind};
+use crate::expr::{CastKind, Environment, Expr, Kind};
 use crate::types::{Modifier, Type};
-use crate::value::Value;
+use crate::value::{Value, to_text};
 use sqlparser::ast::{
     self, DataType, ObjectName, SelectItem, SelectItemQualifiedWildcardKind, Spanned, Statement,
 };
 use sqlparser::tokenizer::{Location, Span};
 use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// A part of a text, and its replacement.
+pub(super) type Edit = (Span, String);
+
+/// What a binder records about a stored definition.
+#[derive(Debug, Default)]
+pub(super) struct Record {
+    mentions: Vec<Mention>,
+    literals: Vec<Literal>,
+    pub(super) references: References,
+}
+
+/// A string literal.
+#[derive(Debug)]
+struct Literal {
+    span: Span,
+    /// Shared with the bound constant, which identifies the literal when it gets its type.
+    text: Arc<str>,
+    /// For each type that it was given: its text with a UTC offset, if that type is `timestamptz`.
+    absolute: Vec<Option<String>>,
+}
 
 /// A place in a text that names an object.
 #[derive(Debug)]
-pub(super) struct Mention {
+struct Mention {
     span: Span,
     id: ObjectId,
     what: Mentioned,
@@ -57,7 +81,7 @@ pub fn kept_query(
     columns: Vec<String>,
     environment: &Environment,
 ) -> Result<(String, Vec<ObjectId>)> {
-    let text = query.to_string();
+    let text = with_absolute_times(&query.to_string(), Stored::Query, environment);
     let binder = reading(&text, environment)?;
     let named = binder.named();
     let mut kept = binder.rewrite(&text, Reader::Catalog);
@@ -77,8 +101,8 @@ pub fn named_in(text: &str, table: Option<&Table>, environment: &Environment) ->
 ///
 /// # Errors
 /// Those of the expression.
-pub fn kept_default(expr: &ast::Expr, environment: &Environment) -> Result<String> {
-    let text = expr.to_string();
+pub fn kept_default(expr: &ast::Expr, ty: Type, environment: &Environment) -> Result<String> {
+    let text = with_absolute_times(&expr.to_string(), Stored::Default(ty), environment);
     Ok(reading_expression(&text, None, environment)?.rewrite(&text, Reader::Catalog))
 }
 
@@ -106,8 +130,10 @@ pub fn shown_expression(text: &str, table: Option<&Table>, environment: &Environ
 pub(crate) enum Stored<'a> {
     /// The query of a view.
     Query,
-    /// A check, a generated column or an index expression of this table.
+    /// A check of this table.
     OfRow(&'a Table),
+    /// A generated column or an index expression of this table, and its type.
+    Generated(&'a Table, Type),
     /// The default of a column of this type.
     Default(Type),
 }
@@ -117,11 +143,8 @@ impl Stored<'_> {
         match self {
             Self::Query => reading(text, environment),
             Self::OfRow(table) => reading_expression(text, Some(table), environment),
-            Self::Default(ty) => {
-                let binder = reading_expression(text, None, environment)?;
-                binder.default(text, ty, Modifier::NONE)?;
-                Ok(binder)
-            }
+            Self::Generated(table, ty) => reading_value(text, Some(table), Some(ty), environment),
+            Self::Default(ty) => reading_value(text, None, Some(ty), environment),
         }
     }
 }
@@ -131,30 +154,62 @@ pub(crate) fn is_valid(text: &str, kind: Stored<'_>, environment: &Environment) 
     kind.bind(text, environment).is_ok()
 }
 
-/// A stored definition with the schema-qualified names that its types have in `later`. One that does not bind is returned unchanged.
-pub(crate) fn with_type_names(
+/// A stored definition with the schema-qualified names that its types and relations have in `later`. One that does not bind is returned
+/// unchanged.
+pub(crate) fn with_new_names(
     text: &str,
     kind: Stored<'_>,
     environment: &Environment,
     later: &Catalog,
 ) -> String {
     let Ok(binder) = kind.bind(text, environment) else { return text.to_owned() };
-    if let Some(mentions) = &mut *binder.mentions.borrow_mut() {
-        mentions.retain(|mention| mention.what == Mentioned::Type && later.type_of(mention.id).is_some());
-    }
-
-    binder.replace_mentions(text, |mention| {
-        later.type_of(mention.id).map_or_else(String::new, |ty| type_name(ty, Modifier::NONE, later, &[]))
+    binder.replace_mentions(text, |mention| match mention.what {
+        Mentioned::Type => later.type_of(mention.id).map(|ty| type_name(ty, Modifier::NONE, later, &[])),
+        Mentioned::Relation => relation_name(mention.id, later, &[]),
+        _ => None,
     })
 }
 
+/// A new definition whose `timestamptz` literals mean the same in every time zone. One that does not bind is returned unchanged.
+pub(crate) fn with_absolute_times(text: &str, kind: Stored<'_>, environment: &Environment) -> String {
+    let record = kind.bind(text, environment).ok().and_then(|binder| binder.record.take());
+    let edit = |literal: Literal| {
+        let (first, others) = literal.absolute.split_first()?;
+        let absolute = first.as_ref().filter(|_| others.iter().all(|other| other == first))?;
+        Some((literal.span, quote_text(absolute)))
+    };
+    edited(text, record.unwrap_or_default().literals.into_iter().filter_map(edit).collect())
+}
+
+/// Applies edits. Of several that begin at one position, the first counts.
+pub(crate) fn edited(text: &str, mut edits: Vec<Edit>) -> String {
+    edits.sort_by_key(|(span, _)| span.start);
+    let mut written = String::with_capacity(text.len());
+    let mut done = 0;
+    for (span, replacement) in edits {
+        let (start, end) = (place(text, span.start), place(text, span.end));
+        if let Some(before) = text.get(done..start).filter(|_| end > start) {
+            written.push_str(before);
+            written.push_str(&replacement);
+            done = end;
+            // The parser writes type names in upper case.
+            if text[done..].starts_with("::REGCLASS") {
+                written.push_str("::regclass");
+                done += "::REGCLASS".len();
+            }
+        }
+    }
+    written.push_str(&text[done..]);
+    written
+}
+
 /// A binder that has read a query and knows what it mentions.
-fn reading<'a>(text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
+pub(super) fn reading<'a>(text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
     let Some(Statement::Query(query)) = crate::parse::statements(text)?.pop() else {
         return Err(SqlError::internal("a view has no query"));
     };
     let binder = Binder::stored(environment);
-    binder.mentions.replace(Some(Vec::new()));
+    binder.record.replace(Some(Record::default()));
     settle(binder.query(&query, None)?);
     Ok(binder)
 }
@@ -164,10 +219,23 @@ fn reading_expression<'a>(
     table: Option<&Table>,
     environment: &'a Environment,
 ) -> Result<Binder<'a>> {
+    reading_value(text, table, None, environment)
+}
+
+/// The same for an expression that may be assigned to a column of type `ty`.
+fn reading_value<'a>(
+    text: &str,
+    table: Option<&Table>,
+    ty: Option<Type>,
+    environment: &'a Environment,
+) -> Result<Binder<'a>> {
     let binder = Binder::stored(environment);
-    binder.mentions.replace(Some(Vec::new()));
+    binder.record.replace(Some(Record::default()));
     let fields = table.map(|table| table_fields(table, &table.name)).unwrap_or_default();
-    binder.expr(&crate::parse::expression(text)?, &Scope { fields, ..Scope::default() })?;
+    let expr = binder.expr(&crate::parse::expression(text)?, &Scope { fields, ..Scope::default() })?;
+    if let Some(ty) = ty {
+        binder.coerce(expr, ty, Modifier::NONE, CastKind::Assignment)?;
+    }
     Ok(binder)
 }
 
@@ -178,7 +246,7 @@ impl Binder<'_> {
 
     pub(super) fn mention_type(&self, written: &DataType) {
         match written {
-            _ if self.mentions.borrow().is_none() => {}
+            _ if self.record.borrow().is_none() => {}
             DataType::Custom(name, _) => {
                 if let Ok((ty @ Type::Enum(_), _)) = self.data_type(written) {
                     self.mention(name.span(), ty.oid(), Mentioned::Type);
@@ -203,10 +271,34 @@ impl Binder<'_> {
         }
     }
 
-    fn mention(&self, span: Span, id: ObjectId, what: Mentioned) {
-        if let Some(mentions) = &mut *self.mentions.borrow_mut() {
-            mentions.push(Mention { span, id, what });
+    /// Records something, if the text is a stored definition that is being examined.
+    pub(super) fn record(&self, add: impl FnOnce(&mut Record)) {
+        if let Some(record) = &mut *self.record.borrow_mut() {
+            add(record);
         }
+    }
+
+    fn mention(&self, span: Span, id: ObjectId, what: Mentioned) {
+        self.record(|record| record.mentions.push(Mention { span, id, what }));
+    }
+
+    /// A literal that has no type yet.
+    pub(super) fn mention_literal(&self, span: Span, literal: &Expr) {
+        if let Some(Value::Text(text)) = literal.as_const() {
+            self.record(|record| {
+                record.literals.push(Literal { span, text: text.clone(), absolute: Vec::new() })
+            });
+        }
+    }
+
+    /// A literal has become a value of this type.
+    pub(super) fn mention_constant(&self, literal: &Value, value: &Value, ty: Type) {
+        let Value::Text(text) = literal else { return };
+        self.record(|record| {
+            if let Some(literal) = record.literals.iter_mut().rfind(|other| Arc::ptr_eq(&other.text, text)) {
+                literal.absolute.push(ty.has_time_zone().then(|| to_text(value, ty)));
+            }
+        });
     }
 
     /// A `*` that stands for columns.
@@ -215,7 +307,7 @@ impl Binder<'_> {
         written: &SelectItem,
         columns: impl FnOnce() -> I,
     ) {
-        if self.mentions.borrow().is_none() {
+        if self.record.borrow().is_none() {
             return;
         }
         let (name, star) = match written {
@@ -245,48 +337,35 @@ impl Binder<'_> {
 
     /// The objects that were mentioned.
     fn named(&self) -> Vec<ObjectId> {
-        let mentions = self.mentions.borrow();
-        let named: BTreeSet<ObjectId> =
-            mentions.iter().flatten().map(|mention| mention.id).filter(|id| *id > 0).collect();
+        let record = self.record.borrow();
+        let named: BTreeSet<ObjectId> = record
+            .iter()
+            .flat_map(|record| &record.mentions)
+            .map(|mention| mention.id)
+            .filter(|id| *id > 0)
+            .collect();
         named.into_iter().collect()
     }
 
     /// Does something with another text, whose names stand elsewhere.
     pub(super) fn elsewhere<T>(&self, run: impl FnOnce() -> T) -> T {
-        let (here, was_stored) = (self.mentions.take(), self.is_stored.replace(true));
+        let (here, was_stored) = (self.record.take(), self.is_stored.replace(true));
         let result = run();
-        self.mentions.replace(here);
+        self.record.replace(here);
         self.is_stored.set(was_stored);
         result
     }
 
     /// The text that was read, with its names written for somebody else.
     fn rewrite(&self, text: &str, reader: Reader) -> String {
-        self.replace_mentions(text, |mention| self.name(mention, reader))
+        self.replace_mentions(text, |mention| {
+            (mention.what != Mentioned::Key).then(|| self.name(mention, reader))
+        })
     }
 
-    fn replace_mentions(&self, text: &str, name: impl Fn(&Mention) -> String) -> String {
-        let mut mentions = self.mentions.take().unwrap_or_default();
-        mentions.retain(|mention| mention.what != Mentioned::Key);
-        mentions.sort_by_key(|mention| mention.span.start);
-        mentions.dedup_by_key(|mention| mention.span.start);
-        let mut written = String::with_capacity(text.len());
-        let mut done = 0;
-        for mention in mentions {
-            let (start, end) = (place(text, mention.span.start), place(text, mention.span.end));
-            if let Some(before) = text.get(done..start).filter(|_| end > start) {
-                written.push_str(before);
-                written.push_str(&name(&mention));
-                done = end;
-                // The parser shouts the names of types.
-                if text[done..].starts_with("::REGCLASS") {
-                    written.push_str("::regclass");
-                    done += "::REGCLASS".len();
-                }
-            }
-        }
-        written.push_str(&text[done..]);
-        written
+    fn replace_mentions(&self, text: &str, name: impl Fn(&Mention) -> Option<String>) -> String {
+        let mentions = self.record.take().unwrap_or_default().mentions;
+        edited(text, mentions.iter().filter_map(|mention| Some((mention.span, name(mention)?))).collect())
     }
 
     fn name(&self, mention: &Mention, reader: Reader) -> String {

@@ -9,6 +9,7 @@
 //! | `scope.rs` | what names stand for |
 //! | `privileges.rs` | the privileges that a statement needs |
 //! | `kept.rs` | texts that the catalog keeps |
+//! | `references.rs` | the columns that a view uses |
 
 mod assign;
 mod bounds;
@@ -24,6 +25,7 @@ mod operators;
 mod privileges;
 mod query;
 mod records;
+mod references;
 mod scope;
 mod select;
 mod sets;
@@ -31,9 +33,10 @@ mod window;
 mod window_plan;
 
 pub use change::{computed, default_value, of_row, rules};
-pub(crate) use kept::{Stored, is_valid, with_type_names};
+pub(crate) use kept::{Stored, edited, is_valid, with_absolute_times, with_new_names};
 pub use kept::{kept_default, kept_query, named_in, shown_expression, shown_query};
 pub use query::settle;
+pub(crate) use references::{ColumnId, FromItem, References};
 pub use scope::{Field, NamedQuery, Scope};
 pub use window::Windows;
 
@@ -66,7 +69,7 @@ pub struct Binder<'a> {
     named: RefCell<Rc<Vec<NamedQuery>>>,
     row_types: RefCell<records::RowTypes>,
     /// Where the text names objects, if somebody wants to know.
-    mentions: RefCell<Option<Vec<kept::Mention>>>,
+    record: RefCell<Option<kept::Record>>,
     /// The query of a permanent view is being bound.
     is_in_view: Cell<bool>,
     /// The text is a stored definition, whose types must resolve under any search path.
@@ -120,7 +123,7 @@ impl<'a> Binder<'a> {
             copies: Cell::new(0),
             named: RefCell::default(),
             row_types: RefCell::default(),
-            mentions: RefCell::default(),
+            record: RefCell::default(),
             is_in_view: Cell::new(false),
             is_stored: Cell::new(false),
         }
@@ -188,9 +191,10 @@ impl<'a> Binder<'a> {
         }
         let is_explicit = kind == CastKind::Explicit;
         match (&expr.kind, expr.ty) {
-            (Kind::Const(value), Type::Unknown) => {
+            (Kind::Const(literal), Type::Unknown) => {
                 let value =
-                    cast(value.clone(), Type::Text, ty, modifier, is_explicit, Some(self.environment))?;
+                    cast(literal.clone(), Type::Text, ty, modifier, is_explicit, Some(self.environment))?;
+                self.mention_constant(literal, &value, ty);
                 return Ok(Expr { kind: Kind::Const(value), ty, modifier });
             }
             (Kind::Param(number), Type::Unknown) => {

@@ -101,6 +101,7 @@ impl Binder<'_> {
             .map(|(index, field)| (field, column(index, field)))
             .collect();
 
+        self.refer_to_whole_row(all.iter().map(|(field, _)| *field));
         let visible = || all.iter().filter(|(field, _)| !field.is_hidden);
         let mut types = self.row_types.borrow_mut();
         types.has_names = true;

@@ -46,8 +46,11 @@ impl Binder<'_> {
         let mut selected = Selected { input, scope_fields: names.fields.clone(), outputs, fields };
         // What is sorted by, and what stands in `DISTINCT ON`, may need other columns than those selected.
         let mut keys = Vec::new();
+        let mut origins: Vec<Option<usize>> = (0..selected.outputs.len()).map(Some).collect();
         for key in order {
-            let expr = match self.output_named(&key.expr, &selected.fields)? {
+            let output = self.output_named(&key.expr, &selected.fields)?;
+            origins.push(output);
+            let expr = match output {
                 Some(at) => self.copy(&selected.outputs[at])?,
                 None => self.expr(&key.expr, &names)?,
             };
@@ -56,7 +59,9 @@ impl Binder<'_> {
         let mut on = Vec::new();
         if let Some(Distinct::On(exprs)) = &select.distinct {
             for expr in exprs {
-                on.push(match self.output_named(expr, &selected.fields)? {
+                let output = self.output_named(expr, &selected.fields)?;
+                origins.push(output);
+                on.push(match output {
                     Some(at) => self.copy(&selected.outputs[at])?,
                     None => self.settled(self.expr(expr, &names)?)?,
                 });
@@ -70,7 +75,8 @@ impl Binder<'_> {
         let groups = self.group_exprs(&select.group_by, &selected.outputs, &selected.fields, &names)?;
         let others = keys.iter_mut().map(|key| &mut key.expr).chain(&mut on);
         let mut all: Vec<&mut Expr> = selected.outputs.iter_mut().chain(others).collect();
-        let grouped = self.group(&mut selected.input, groups, having, &mut all, &selected.scope_fields)?;
+        let grouped =
+            self.group(&mut selected.input, groups, having, &mut all, &origins, &selected.scope_fields)?;
         if let Some(conditions) = rechecked {
             let is_distinct = matches!(select.distinct, Some(Distinct::Distinct | Distinct::On(_)));
             refuse_combined_rows(grouped.is_some() || is_distinct, &all)?;
@@ -127,6 +133,7 @@ impl Binder<'_> {
                     for (index, field) in names.fields.iter().enumerate().filter(|(_, field)| is_meant(field))
                     {
                         is_empty = false;
+                        self.refer_to_column(0, field);
                         push(
                             Expr::column(index, field.ty, field.modifier),
                             field.name.clone(),
@@ -312,7 +319,7 @@ fn name_of(expr: &ast::Expr) -> String {
 
 pub(crate) fn refuse_aggregates(exprs: &[Expr], place: &str) -> Result<()> {
     for expr in exprs {
-        if expr.any(&mut |expr| matches!(expr.kind, Kind::Aggregate(_))) {
+        if expr.has_aggregate(0) {
             return Err(SqlError::new(
                 state::GROUPING_ERROR,
                 format!("aggregate functions are not allowed in {place}"),

@@ -71,10 +71,15 @@ impl Object {
 
     /// Whether it is a view that reads another object.
     pub fn reads(&self, id: ObjectId) -> bool {
+        self.id() != id && self.needs().contains(&id)
+    }
+
+    /// The objects that a view's query names.
+    pub(crate) fn needs(&self) -> &[ObjectId] {
         match self {
-            Self::View(view) => view.id != id && view.needs.contains(&id),
-            Self::Table(table) => table.holds.as_ref().is_some_and(|held| held.needs.contains(&id)),
-            _ => false,
+            Self::View(view) => &view.needs,
+            Self::Table(table) => table.holds.as_ref().map_or(&[], |held| &held.needs),
+            _ => &[],
         }
     }
 

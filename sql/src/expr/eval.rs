@@ -361,9 +361,10 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             Some(slot) => slot.0.clone(),
             None => return Err(SqlError::internal("a subquery was not run")),
         },
-        Kind::Aggregate(_) | Kind::Window(_) | Kind::Rows(_) => {
-            return Err(SqlError::internal("an aggregate was not planned"));
+        Kind::Aggregate(_) => {
+            return Err(SqlError::new(state::GROUPING_ERROR, "aggregate functions are not allowed here"));
         }
+        Kind::Window(_) | Kind::Rows(_) => return Err(SqlError::internal("a function call was not planned")),
     })
 }
 

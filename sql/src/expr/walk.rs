@@ -2,6 +2,7 @@
 
 use super::{AheadKind, Expr, Kind, SortKey};
 use crate::plan::Plan;
+use crate::types::Type;
 use crate::value::Value;
 use std::sync::Arc;
 
@@ -147,12 +148,43 @@ impl Expr {
         }
     }
 
-    /// Whether it always has the same value for the same row.
-    pub fn is_lasting(&self) -> bool {
+    /// Whether it has the same value for the same row in every session, as an index requires.
+    pub(crate) fn is_immutable(&self) -> bool {
+        let has_zone = |expr: &Expr| {
+            expr.ty.has_time_zone()
+                || expr.ty == Type::Record && expr.any(&mut |part| part.ty.has_time_zone())
+        };
         !self.any(&mut |expr| match &expr.kind {
             Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
-            Kind::Call { function, .. } => function.args.is_empty(),
+            Kind::Call { function, args } => {
+                // PostgreSQL refuses this one too, but it is the same in every time zone.
+                let is_epoch = matches!(function.name, "extract" | "date_part")
+                    && args[0].as_const().and_then(Value::as_text) == Some("epoch");
+                !function.is_immutable() && !is_epoch
+                    || args.iter().enumerate().any(|(at, arg)| function.formats_argument(at) && has_zone(arg))
+            }
+            Kind::Cast { expr: inner, .. } => has_zone(inner) != expr.ty.has_time_zone(),
+            Kind::ToJson(inner, _) => has_zone(inner),
             _ => false,
+        })
+    }
+
+    /// How many queries out an aggregate belongs: to the nearest one whose columns it uses. None for other expressions.
+    pub(crate) fn aggregate_level(&self) -> Option<usize> {
+        let Kind::Aggregate(_) = self.kind else { return None };
+        let uses = |level: &usize| {
+            let mut uses = false;
+            self.columns(*level, &mut |_| uses = true);
+            uses
+        };
+        Some((0..).take_while(|&level| self.reaches(level)).find(uses).unwrap_or(0))
+    }
+
+    /// Whether it contains an aggregate of the query that is `level` around it, subqueries included.
+    pub(crate) fn has_aggregate(&self, level: usize) -> bool {
+        self.any(&mut |expr| {
+            expr.aggregate_level() == Some(level)
+                || expr.subplan().is_some_and(|plan| plan.has_aggregate(level + 1))
         })
     }
 

@@ -209,6 +209,13 @@ impl Plan {
             || plans.into_iter().any(|(plan, deeper)| plan.reaches(level + deeper))
     }
 
+    /// See [`Expr::has_aggregate`].
+    pub(crate) fn has_aggregate(&self, level: usize) -> bool {
+        let (exprs, plans) = self.parts();
+        exprs.into_iter().any(|expr| expr.has_aggregate(level))
+            || plans.into_iter().any(|(plan, deeper)| plan.has_aggregate(level + deeper))
+    }
+
     /// Its own expressions, to be changed.
     pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         fn of_keys(keys: &mut [SortKey]) -> impl Iterator<Item = &mut Expr> {

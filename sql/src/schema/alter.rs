@@ -4,7 +4,7 @@ use super::Schema;
 use super::column_types::TypeChange;
 use super::constraint::Wanted;
 use crate::bind::{Binder, ident, object_name};
-use crate::catalog::{Identity, Object, ObjectId, Relation, Table};
+use crate::catalog::{Identity, Object, Relation, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Kind, eval};
 use crate::store::{Placement, Range, Reading};
@@ -51,6 +51,7 @@ impl Schema<'_> {
             }
         };
         table.paused_until = None;
+        let before = table.clone();
         let changes: Vec<TypeChange<'_>> = alter.operations.iter().filter_map(TypeChange::of).collect();
         let mut operations: Vec<&AlterTableOperation> = alter.operations.iter().collect();
         if changes.len() > 1 {
@@ -64,17 +65,9 @@ impl Schema<'_> {
                 self.change_types(&mut table, &changes).await?;
             }
         }
+        self.convert_defaults(&before, &mut table)?;
         crate::bind::rules(&table, self.environment)?;
         self.put(Object::Table(Arc::new(table))).await
-    }
-
-    /// Views are kept as text, which names what they read.
-    pub(super) fn refuse_read(&self, id: ObjectId, what: &str) -> Result<()> {
-        if self.catalog.objects().any(|object| object.reads(id)) {
-            Err(SqlError::unsupported(what))
-        } else {
-            Ok(())
-        }
     }
 
     async fn is_empty(&mut self, table: &Table) -> Result<bool> {
@@ -156,13 +149,6 @@ impl Schema<'_> {
                     let message = format!("column \"{new}\" of relation \"{}\" already exists", table.name);
                     return Err(SqlError::new(state::DUPLICATE_COLUMN, message));
                 }
-                let shows_it = |object: &Object| {
-                    let names_it = |query: &str| query.to_lowercase().contains(&old.to_lowercase());
-                    object.reads(table.id) && !matches!(object, Object::View(view) if !names_it(&view.query))
-                };
-                if self.catalog.objects().any(shows_it) {
-                    return Err(SqlError::unsupported("renaming a column that a view depends on"));
-                }
                 self.rename_column(table, id, new)?;
             }
             AlterTableOperation::RenameTable { table_name } => {
@@ -171,7 +157,6 @@ impl Schema<'_> {
                 if self.catalog.is_taken(table.schema, &name) {
                     return Err(self.already_there(&name));
                 }
-                self.refuse_read(table.id, "renaming a table that a view depends on")?;
                 table.name = name;
             }
             AlterTableOperation::AlterColumn { column_name, op } => {

@@ -42,7 +42,6 @@ impl Schema<'_> {
         if table.rows.columns.iter().any(|part| part.column == id) {
             return Err(SqlError::unsupported("dropping a column of the primary key"));
         }
-        self.refuse_read(table.id, "dropping a column of a table that a view depends on")?;
         let before = table.clone();
         let in_use = |by: String| {
             let (column, table) = (&before.columns[place].name, &before.name);
@@ -50,6 +49,9 @@ impl Schema<'_> {
                 format!("cannot drop column {column} of table {table} because other objects depend on it");
             SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(format!("{by} depends on it"))
         };
+        if let Some(view) = self.drop_views_using((table.id, id), cascade).await? {
+            return Err(in_use(view));
+        }
         for (from, key) in
             self.catalog.references_to(table.id).into_iter().filter(|(_, key)| key.to_columns.contains(&id))
         {

@@ -2,9 +2,11 @@
 
 use super::Schema;
 use super::anew::Source;
-use crate::bind::{ident, of_row};
+use super::index::not_immutable;
+use crate::bind::{Binder, Stored, ident, of_row, with_absolute_times};
 use crate::catalog::{Column, Table};
 use crate::error::{Result, SqlError, state};
+use crate::expr::functions::names::type_name;
 use crate::expr::{CastKind, can_cast};
 use crate::store::{Reading, check_type};
 use crate::types::{Modifier, Type};
@@ -71,7 +73,7 @@ impl Schema<'_> {
             }
         }
 
-        self.change_index_expression_types(table, !sources.is_empty())?;
+        self.change_index_expression_types(&before, table, !sources.is_empty())?;
         if sources.is_empty() {
             return Ok(());
         }
@@ -88,7 +90,7 @@ impl Schema<'_> {
         wanted @ (ty, _): (Type, Modifier),
         using: Option<&ast::Expr>,
     ) -> Result<Source> {
-        self.refuse_read(table.id, "changing the type of a column of a table that a view depends on")?;
+        self.refuse_type_change((table.id, column.id), &column.name)?;
         self.refuse_referred(table, column.id)?;
 
         let (name, to_type) = (&column.name, format!("cannot be cast automatically to type {ty}"));
@@ -111,9 +113,48 @@ impl Schema<'_> {
         Ok(Source::Expr(Box::new(expr)))
     }
 
+    /// Converts the defaults that a statement has left on columns whose types it has changed.
+    pub(super) fn convert_defaults(&self, before: &Table, table: &mut Table) -> Result<()> {
+        let binder = Binder::new(self.environment, Vec::new());
+        for column in table.columns.iter_mut().filter(|column| column.is_visible()) {
+            let (Some(old), Some(default)) = (before.column(column.id), &column.default) else { continue };
+            let fits = |text: &str| binder.default(text, column.ty(), column.modifier()).is_ok();
+            if old.ty() == column.ty() || old.default != column.default {
+                continue;
+            }
+            if fits(default) {
+                let kind = Stored::Default(column.ty());
+                column.default = Some(with_absolute_times(default, kind, self.environment));
+                continue;
+            }
+
+            // A literal without a cast has the column's old type.
+            let old_type = type_name(old.ty(), Modifier::NONE, &self.catalog, &[]);
+            let typed = format!("({default})::{old_type}");
+            if !fits(&typed) {
+                let (name, ty) = (&column.name, column.ty());
+                let message =
+                    format!("default for column \"{name}\" cannot be cast automatically to type {ty}");
+                return Err(SqlError::new(state::DATATYPE_MISMATCH, message));
+            }
+            column.default = Some(typed);
+        }
+        Ok(())
+    }
+
     /// The type of an index expression follows the types of its columns.
-    fn change_index_expression_types(&self, table: &mut Table, is_rewritten: bool) -> Result<()> {
-        for (place, expr) in crate::bind::computed(table, self.environment)? {
+    fn change_index_expression_types(
+        &self,
+        before: &Table,
+        table: &mut Table,
+        is_rewritten: bool,
+    ) -> Result<()> {
+        let old = crate::bind::computed(before, self.environment)?;
+        for ((place, expr), (_, old)) in crate::bind::computed(table, self.environment)?.into_iter().zip(old)
+        {
+            if old.is_immutable() && !expr.is_immutable() {
+                return Err(not_immutable());
+            }
             if is_rewritten || is_wider(&table.columns[place], expr.ty, expr.modifier) {
                 table.columns[place].set_type(expr.ty, expr.modifier);
             }

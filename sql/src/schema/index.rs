@@ -172,11 +172,8 @@ impl Schema<'_> {
             return Ok(column.id);
         }
         let bound = crate::bind::of_row(table, &text, None, self.environment)?;
-        if !bound.is_lasting() {
-            return Err(SqlError::new(
-                state::INVALID_OBJECT_DEFINITION,
-                "functions in index expression must be marked IMMUTABLE",
-            ));
+        if !bound.is_immutable() {
+            return Err(not_immutable());
         }
         let id = table.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1;
         table.columns.push(Column {
@@ -187,6 +184,10 @@ impl Schema<'_> {
         });
         Ok(id)
     }
+}
+
+pub(super) fn not_immutable() -> SqlError {
+    SqlError::new(state::INVALID_OBJECT_DEFINITION, "functions in index expression must be marked IMMUTABLE")
 }
 
 pub(crate) fn duplicate(table: &Table, index: &Index) -> SqlError {

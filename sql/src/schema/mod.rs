@@ -11,6 +11,7 @@ mod column_types;
 mod comment;
 mod constraint;
 mod database;
+mod dependent_views;
 mod drop;
 mod foreign_keys;
 mod index;
@@ -22,6 +23,7 @@ mod types;
 mod view;
 
 pub use analyze::look_at;
+pub(crate) use dependent_views::follow_relations;
 pub(crate) use index::{ROWS_AT_ONCE, duplicate, fill_next};
 pub(crate) use renames::follow_renames;
 
@@ -117,6 +119,7 @@ impl Schema<'_> {
 
     /// Writes an object.
     pub(crate) async fn put(&mut self, object: Object) -> Result<()> {
+        let object = renames::with_fixed_literals(object, &self.catalog, self.environment);
         let object = renames::with_qualified_types(object, &self.catalog, self.environment);
         if !object.is_temporary() {
             write_object(self.store, object.id(), Some(&object)).await?;

@@ -44,7 +44,6 @@ impl Schema<'_> {
                     let name = object_name(name)?.name;
                     let object = match other {
                         Relation::View(view) => {
-                            self.refuse_read(view.id, "renaming a view that another view depends on")?;
                             Object::View(Arc::new(View { name: name.clone(), ..(**view).clone() }))
                         }
                         Relation::Sequence(sequence) => Object::Sequence(Arc::new(Sequence {
@@ -106,7 +105,7 @@ impl Schema<'_> {
     /// Gives a schema another name.
     ///
     /// # Errors
-    /// `3F000` where there is none, `42P06` where the name is taken, `0A000` where a view may name it.
+    /// `3F000` where there is none, `42P06` where the name is taken.
     pub async fn alter_schema(&mut self, alter: &ast::AlterSchema) -> Result<()> {
         let name = parts(&alter.name).pop().unwrap_or_default();
         let missing =
@@ -125,9 +124,6 @@ impl Schema<'_> {
                         return Err(SqlError::unsupported(format!("renaming the schema {name}")));
                     };
                     let renamed = Object::Schema(Arc::new(Named { name: new, ..(**schema).clone() }));
-                    for object in self.catalog.objects().filter(|object| object.schema() == id) {
-                        self.refuse_read(object.id(), "renaming a schema whose objects a view depends on")?;
-                    }
                     self.put(renamed).await?;
                 }
                 other => return Err(SqlError::unsupported(format!("ALTER SCHEMA {other}"))),

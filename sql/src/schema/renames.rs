@@ -1,8 +1,8 @@
-//! Keeps stored definitions valid when a type, its schema or one of its labels is renamed.
+//! Keeps stored definitions valid when a schema, a type or one of its labels is renamed.
 //!
 //! Defaults, checks, generated columns, index expressions and views are stored as SQL text, so the text is rewritten.
 
-use crate::bind::{Stored, is_valid, with_type_names};
+use crate::bind::{Stored, is_valid, with_absolute_times, with_new_names};
 use crate::catalog::{Catalog, Object};
 use crate::enums::Enum;
 use crate::expr::Environment;
@@ -24,7 +24,8 @@ fn map_definitions(object: &Object, map: impl Fn(&str, Stored<'_>) -> String) ->
             let table = Arc::make_mut(table);
             for column in table.columns.iter_mut().filter(|column| !column.is_dropped) {
                 column.default = column.default.as_ref().map(|text| map(text, Stored::Default(column.ty())));
-                column.generated = column.generated.as_ref().map(|text| map(text, Stored::OfRow(before)));
+                column.generated =
+                    column.generated.as_ref().map(|text| map(text, Stored::Generated(before, column.ty())));
             }
             for check in &mut table.checks {
                 check.expression = map(&check.expression, Stored::OfRow(before));
@@ -44,9 +45,33 @@ pub(super) fn with_qualified_types(object: Object, catalog: &Catalog, environmen
         return object;
     }
     map_definitions(&object, |text, kind| match kind {
-        Stored::OfRow(_) => with_type_names(text, kind, environment, catalog),
+        Stored::OfRow(_) | Stored::Generated(..) => with_new_names(text, kind, environment, catalog),
         Stored::Query | Stored::Default(_) => text.to_owned(),
     })
+}
+
+/// A table whose new row expressions mean the same in every time zone. Older ones stay: their indexes were built from them.
+pub(super) fn with_fixed_literals(
+    mut object: Object,
+    catalog: &Catalog,
+    environment: &Environment,
+) -> Object {
+    let Object::Table(table) = &mut object else { return object };
+    let (old, new) = (catalog.table(table.id), table.clone());
+    let table = Arc::make_mut(table);
+    for column in &mut table.columns {
+        if old.is_none_or(|old| old.column(column.id).is_none()) {
+            let kind = Stored::Generated(&new, column.ty());
+            column.generated =
+                column.generated.as_ref().map(|text| with_absolute_times(text, kind, environment));
+        }
+    }
+    for check in &mut table.checks {
+        if old.is_none_or(|old| old.checks.iter().all(|known| known.id != check.id)) {
+            check.expression = with_absolute_times(&check.expression, Stored::OfRow(&new), environment);
+        }
+    }
+    object
 }
 
 /// The objects that must be stored again after a statement has changed the catalog of `before` into `after`.
@@ -55,12 +80,11 @@ pub(crate) fn follow_renames(
     after: &Catalog,
     environment_of: impl Fn(Catalog) -> Environment,
 ) -> Vec<Object> {
-    let mut has_new_names = false;
+    let mut has_new_names = before.catalog.schemas() != after.schemas();
     let mut label = None;
     for object in before.catalog.objects() {
         if let (Object::Type(old), Some(Object::Type(new))) = (object, after.object(object.id())) {
-            has_new_names |= old.name != new.name
-                || before.catalog.schema_name(old.schema) != after.schema_name(new.schema);
+            has_new_names |= old.name != new.name;
             label = label.or_else(|| RenamedLabel::find(old, new, before, &environment_of));
         }
     }
@@ -68,7 +92,7 @@ pub(crate) fn follow_renames(
     let rewrite = |object: &Object| match &label {
         Some(label) => label.follow(object),
         None if has_new_names => {
-            map_definitions(object, |text, kind| with_type_names(text, kind, before, after))
+            map_definitions(object, |text, kind| with_new_names(text, kind, before, after))
         }
         None => object.clone(),
     };
@@ -153,10 +177,14 @@ impl<'a> RenamedLabel<'a> {
 
     fn binds_with_both(&self, text: &str, kind: Stored<'_>) -> bool {
         let catalog = &self.both.catalog;
+        let type_of = |ty: Type| catalog.type_of(ty.oid()).unwrap_or(ty);
         let kind = match kind {
             Stored::Query => kind,
             Stored::OfRow(table) => catalog.table(table.id).map_or(kind, |table| Stored::OfRow(table)),
-            Stored::Default(ty) => Stored::Default(catalog.type_of(ty.oid()).unwrap_or(ty)),
+            Stored::Generated(table, ty) => {
+                Stored::Generated(catalog.table(table.id).map_or(table, |table| table), type_of(ty))
+            }
+            Stored::Default(ty) => Stored::Default(type_of(ty)),
         };
         is_valid(text, kind, &self.both)
     }

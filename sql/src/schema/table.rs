@@ -299,7 +299,7 @@ impl Schema<'_> {
                 _ => error,
             }
         })?;
-        kept_default(expr, self.environment)
+        kept_default(expr, column.ty(), self.environment)
     }
 }
 

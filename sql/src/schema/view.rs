@@ -77,6 +77,9 @@ impl Schema<'_> {
             let message = format!("column \"{name}\" specified more than once");
             return Err(SqlError::new(state::DUPLICATE_COLUMN, message));
         }
+        if before.as_ref().is_some_and(|before| before.columns.len() > columns.len()) {
+            return Err(SqlError::new(state::INVALID_TABLE_DEFINITION, "cannot drop columns from view"));
+        }
         if let Some(before) = &before
             && before.columns.iter().zip(&columns).any(|(old, new)| old != new)
         {

@@ -6,7 +6,7 @@ use crate::catalog::{Catalog, Held, Object, ObjectId, Relation, Table, TableStat
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
 use crate::parse::{NO_DATA, Own, own};
-use crate::schema::{Schema, follow_renames, look_at};
+use crate::schema::{Schema, follow_relations, follow_renames, look_at};
 use crate::store::Store;
 use crate::types::{Modifier, Type};
 use sqlparser::ast::{self, AlterIndexOperation, Statement};
@@ -59,6 +59,8 @@ impl Session {
         };
         let may_rename =
             matches!(what, Definition::Statement(Statement::AlterType(_) | Statement::AlterSchema(_)));
+        let may_change_relation =
+            matches!(what, Definition::Statement(Statement::AlterTable(_) | Statement::CreateView(_)));
         let is_temporary_only = !environment.authority.rights().is_owner
             && matches!(what, Definition::Statement(statement) if !matches!(statement, Statement::Truncate(_)));
         let result = match what {
@@ -87,6 +89,12 @@ impl Session {
         if may_rename {
             let objects = follow_renames(&environment, &after, |catalog| self.environment(Arc::new(catalog)));
             Box::pin(self.define(Definition::Objects(objects))).await?;
+        }
+        if may_change_relation {
+            let views = follow_relations(&environment, &after, |catalog| self.environment(catalog))?;
+            if !views.is_empty() {
+                Box::pin(self.define(Definition::Objects(views))).await?;
+            }
         }
         match fill {
             Some(fill) => self.fill(tag, fill).await,

@@ -32,5 +32,4 @@ SELECT regexp_split_to_table('äb', 'x*');
 SELECT quote_literal('a\b'), quote_nullable('a\b'), format('%L', 'a\b');
 SELECT j.* FROM ((SELECT 1 k, 2 a) a JOIN (SELECT 1 k, 3 b) b USING (k)) j;
 SELECT count(*) FILTER (WHERE sum(x) > 0) FROM (VALUES (1)) v (x);
--- differs: an aggregate of the outer query's columns alone is refused.
 SELECT (SELECT count(*) FILTER (WHERE x > 0)) FROM (VALUES (1), (2)) v (x);

@@ -9,6 +9,5 @@ SELECT * FROM b ORDER BY 1;
 -- differs: the parser knows only columns there.
 INSERT INTO b VALUES (7) ON CONFLICT (id) WHERE id > 0 DO NOTHING;
 CREATE VIEW v AS SELECT * FROM b;
--- differs: views are kept as text.
 ALTER TABLE b RENAME id TO number;
 SELECT * FROM v ORDER BY 1;

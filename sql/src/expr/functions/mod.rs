@@ -52,6 +52,17 @@ pub enum Returns {
     Element(usize),
 }
 
+/// What a function's result depends on, as in PostgreSQL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Volatility {
+    /// Only its arguments.
+    Immutable,
+    /// Also the session's settings, the time or the catalog. It does not change within a statement.
+    Stable,
+    /// Each call may return another result, or has an effect.
+    Volatile,
+}
+
 /// What computes a function.
 pub(crate) type Run = fn(&[Value], &Environment) -> Result<Value>;
 
@@ -69,8 +80,7 @@ pub struct Function {
     pub strict: bool,
     /// Nodes of the previous release do not know it, so it is never pushed down.
     is_local: bool,
-    /// A call has an effect, or may return another result each time within one statement.
-    is_volatile: bool,
+    volatility: Volatility,
     /// What computes it.
     pub run: Run,
 }
@@ -96,7 +106,7 @@ const fn f(name: &'static str, args: &'static [Type], returns: Type, run: Run) -
         returns: Returns::Is(returns),
         strict: true,
         is_local: false,
-        is_volatile: false,
+        volatility: Volatility::Immutable,
         run,
     }
 }
@@ -106,9 +116,14 @@ const fn local(function: Function) -> Function {
     Function { is_local: true, ..function }
 }
 
-/// See [`Function::is_volatile`].
+/// See [`Volatility::Stable`].
+const fn stable(function: Function) -> Function {
+    Function { volatility: Volatility::Stable, ..function }
+}
+
+/// See [`Volatility::Volatile`].
 const fn volatile(function: Function) -> Function {
-    Function { is_volatile: true, ..function }
+    Function { volatility: Volatility::Volatile, ..function }
 }
 
 /// A function that is told of NULL.
@@ -158,14 +173,29 @@ pub(crate) fn exists(name: &str) -> bool {
 impl Function {
     /// Whether it goes by its arguments and the time alone, so that other nodes can compute it.
     pub(crate) fn is_portable(&'static self) -> bool {
-        let asks_session = [system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS];
-        let is_among = |functions: &&[Function]| functions.iter().any(|function| function == self);
-        !self.is_local && !self.is_volatile && !asks_session.iter().any(is_among)
+        !self.is_local && !self.is_volatile() && !self.reads_session()
+    }
+
+    fn reads_session(&self) -> bool {
+        let tables = [system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS];
+        tables.iter().any(|functions| functions.iter().any(|function| function == self))
+    }
+
+    /// Whether its result depends only on its arguments.
+    pub(crate) fn is_immutable(&self) -> bool {
+        let is_pure = matches!(self.name, "num_nulls" | "num_nonnulls" | "pg_size_pretty");
+        self.volatility == Volatility::Immutable && (is_pure || !self.reads_session())
+    }
+
+    /// Whether it may format an argument as text.
+    pub(crate) fn formats_argument(&self, at: usize) -> bool {
+        matches!(self.arg(at), Some(ANY | ANY_ARRAY))
+            && matches!(self.returns, Returns::Is(Type::Text | Type::Json | Type::Jsonb))
     }
 
     /// Whether a call has an effect, or may answer differently each time within one statement.
     pub(crate) fn is_volatile(&self) -> bool {
-        self.is_volatile
+        self.volatility == Volatility::Volatile
     }
 
     fn arg(&self, at: usize) -> Option<Type> {

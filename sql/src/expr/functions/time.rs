@@ -1,7 +1,7 @@
 //! Dates, times and intervals.
 
 use super::to_char::{span_to_char, to_char};
-use super::{Function, f, float_at, int_at, invalid, local, text_at};
+use super::{Function, f, float_at, int_at, invalid, local, stable, text_at};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{
     self, Date, Float8, Int4, Interval as Span, Numeric, Text, Time, Timestamp, Timestamptz,
@@ -307,11 +307,11 @@ fn make(args: &[Value]) -> Result<DateParts> {
 }
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    f("+", &[Timestamptz, Span], Timestamptz, |args, _| add_in_zone(moment(args, 0), span(args, 1))),
-    f("+", &[Span, Timestamptz], Timestamptz, |args, _| add_in_zone(moment(args, 1), span(args, 0))),
-    f("-", &[Timestamptz, Span], Timestamptz, |args, _| {
+    stable(f("+", &[Timestamptz, Span], Timestamptz, |args, _| add_in_zone(moment(args, 0), span(args, 1)))),
+    stable(f("+", &[Span, Timestamptz], Timestamptz, |args, _| add_in_zone(moment(args, 1), span(args, 0)))),
+    stable(f("-", &[Timestamptz, Span], Timestamptz, |args, _| {
         add_in_zone(moment(args, 0), span(args, 1).negate().ok_or_else(|| out_of_range("interval"))?)
-    }),
+    })),
     f("+", &[Timestamp, Span], Timestamp, |args, _| add(moment(args, 0), span(args, 1))),
     f("+", &[Span, Timestamp], Timestamp, |args, _| add(moment(args, 1), span(args, 0))),
     f("-", &[Timestamp, Span], Timestamp, |args, _| subtract(moment(args, 0), span(args, 1))),
@@ -354,22 +354,28 @@ pub(super) const FUNCTIONS: &[Function] = &[
         0.0 => Err(SqlError::new(state::DIVISION_BY_ZERO, "division by zero")),
         divisor => fitting(span(args, 0).divide(divisor)),
     }),
-    f("now", &[], Timestamptz, |_, environment| Ok(Value::Timestamp(environment.now))),
-    f("transaction_timestamp", &[], Timestamptz, |_, environment| Ok(Value::Timestamp(environment.now))),
-    f("statement_timestamp", &[], Timestamptz, |_, environment| {
+    stable(f("now", &[], Timestamptz, |_, environment| Ok(Value::Timestamp(environment.now)))),
+    stable(f("transaction_timestamp", &[], Timestamptz, |_, environment| {
+        Ok(Value::Timestamp(environment.now))
+    })),
+    stable(f("statement_timestamp", &[], Timestamptz, |_, environment| {
         Ok(Value::Timestamp(environment.statement_time))
-    }),
-    f("clock_timestamp", &[], Timestamptz, |_, environment| Ok(Value::Timestamp(environment.statement_time))),
-    f("localtimestamp", &[], Timestamp, |_, environment| {
+    })),
+    stable(f("clock_timestamp", &[], Timestamptz, |_, environment| {
+        Ok(Value::Timestamp(environment.statement_time))
+    })),
+    stable(f("localtimestamp", &[], Timestamp, |_, environment| {
         Ok(Value::Timestamp(present().to_local(environment.now)))
-    }),
-    f("current_date", &[], Date, |_, environment| day(present().to_local(environment.now).div_euclid(DAY))),
-    f("current_time", &[], Time, |_, environment| {
+    })),
+    stable(f("current_date", &[], Date, |_, environment| {
+        day(present().to_local(environment.now).div_euclid(DAY))
+    })),
+    stable(f("current_time", &[], Time, |_, environment| {
         Ok(Value::Time(present().to_local(environment.now).rem_euclid(DAY)))
-    }),
-    f("extract", &[Text, Timestamptz], Numeric, |args, _| {
+    })),
+    stable(f("extract", &[Text, Timestamptz], Numeric, |args, _| {
         field_in_zone(text_at(args, 0), moment(args, 1)).map(Value::numeric)
-    }),
+    })),
     f("extract", &[Text, Timestamp], Numeric, |args, _| {
         field(text_at(args, 0), moment(args, 1), Timestamp).map(Value::numeric)
     }),
@@ -382,26 +388,28 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("extract", &[Text, Span], Numeric, |args, _| {
         span_field(text_at(args, 0), span(args, 1)).map(Value::numeric)
     }),
-    f("date_part", &[Text, Timestamptz], Float8, |args, _| {
+    stable(f("date_part", &[Text, Timestamptz], Float8, |args, _| {
         real(field_in_zone(text_at(args, 0), moment(args, 1))?)
-    }),
+    })),
     f("date_part", &[Text, Timestamp], Float8, |args, _| {
         real(field(text_at(args, 0), moment(args, 1), Timestamp)?)
     }),
     f("date_part", &[Text, Date], Float8, |args, _| real(field(text_at(args, 0), midnight(args, 1)?, Date)?)),
     f("date_part", &[Text, Span], Float8, |args, _| real(span_field(text_at(args, 0), span(args, 1))?)),
-    f("date_trunc", &[Text, Timestamptz], Timestamptz, |args, _| {
+    stable(f("date_trunc", &[Text, Timestamptz], Timestamptz, |args, _| {
         truncate_in_zone(text_at(args, 0), moment(args, 1), &present())
-    }),
+    })),
     f("date_trunc", &[Text, Timestamptz, Text], Timestamptz, |args, _| {
         truncate_in_zone(text_at(args, 0), moment(args, 1), &zone(text_at(args, 2))?)
     }),
     f("date_trunc", &[Text, Timestamp], Timestamp, |args, _| truncate(text_at(args, 0), moment(args, 1))),
-    f("age", &[Timestamptz, Timestamptz], Span, |args, _| Ok(age(local_time(args, 0), local_time(args, 1)))),
+    stable(f("age", &[Timestamptz, Timestamptz], Span, |args, _| {
+        Ok(age(local_time(args, 0), local_time(args, 1)))
+    })),
     f("age", &[Timestamp, Timestamp], Span, |args, _| Ok(age(moment(args, 0), moment(args, 1)))),
-    f("age", &[Timestamptz], Span, |args, environment| {
+    stable(f("age", &[Timestamptz], Span, |args, environment| {
         Ok(age(present().to_local(environment.now).div_euclid(DAY) * DAY, local_time(args, 0)))
-    }),
+    })),
     f("timezone", &[Text, Timestamptz], Timestamp, |args, _| {
         Ok(Value::Timestamp(zone(text_at(args, 0))?.to_local(moment(args, 1))))
     }),
@@ -430,9 +438,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
             timestamp(((seconds * 1e6).round() as i128).saturating_sub(TO_2000.into()).try_into().ok())
         }
     }),
-    f("to_char", &[Timestamptz, Text], Text, |args, _| {
+    stable(f("to_char", &[Timestamptz, Text], Text, |args, _| {
         to_char(moment(args, 0), Some(&present()), text_at(args, 1))
-    }),
+    })),
     f("to_char", &[Timestamp, Text], Text, |args, _| to_char(moment(args, 0), None, text_at(args, 1))),
     f("to_char", &[Span, Text], Text, |args, _| span_to_char(span(args, 0), text_at(args, 1))),
     f("justify_interval", &[Span], Span, |args, _| fitting(span(args, 0).justify())),
