@@ -60,8 +60,8 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
         ControlCall::Sessions(request) => {
             Ok(ControlAnswer::Sessions(context.sql_sessions.serve(request).await))
         }
-        ControlCall::Errand(call) => {
-            Ok(ControlAnswer::Errand(crate::database::serve_errand(context, call).await))
+        ControlCall::Fragment(call) => {
+            Ok(ControlAnswer::Fragment(crate::database::serve_fragment(context, call).await))
         }
         ControlCall::Transfer { group, to } => {
             hand_over(context, group, to).await.map(|()| ControlAnswer::Done)

@@ -86,11 +86,11 @@ pub trait Backend: Send + Sync + 'static {
     fn placed(&self, _scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
         Err(Error::unavailable("the partition map is not loaded yet"))
     }
-    /// Has another node do an errand of SQL: see [`run_errand`](crate::run_errand).
-    fn errand(
+    /// Runs a SQL plan fragment on another node: see [`run_fragment`](crate::run_fragment).
+    fn fragment(
         &self,
         _node: NodeId,
-        _errand: Bytes,
+        _fragment: Bytes,
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<Bytes, Error>> {
         Box::pin(async { Err(Error::unavailable("no other node can be reached yet")) })

@@ -27,7 +27,7 @@ pub use catalog_lease::{CATALOG_LEASE_MS, CatalogLease};
 pub use http::{Admission, HttpOptions, serve_http, serve_waiting};
 pub use native::serve_native;
 pub use options::{GatewayOptions, LARGE_BYTES, REQUEST_TIMEOUT_MAX_MS};
-pub use postgres::{PostgresOptions, SessionRequest, Sessions, run_errand, serve_postgres};
+pub use postgres::{PostgresOptions, SessionRequest, Sessions, run_fragment, serve_postgres};
 pub use trandb_sql::STACK_BYTES;
 pub use trandb_sql::store::Activity;
 pub use waiting::Startup;

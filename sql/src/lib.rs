@@ -12,7 +12,7 @@
 //! | `parse/`, `bind/` | from text to logical plans |
 //! | `optimize/`, `explain.rs` | the rewrite rules and physical planning; `EXPLAIN` |
 //! | `plan/`, `exec/`, `expr/` | plans, running them, and the expressions in them |
-//! | `errand/` | what is done with rows where they lie |
+//! | `pushdown/` | plan fragments that run at the partition leaders |
 //! | `effort.rs` | counts the work of a statement, so that a heavy one can be stopped |
 //! | `change/`, `schema/` | statements that change rows, and those that change tables |
 //! | `catalog/`, `system/` | what there is, and how clients ask about it |
@@ -26,7 +26,6 @@ pub mod catalog;
 pub mod change;
 pub mod effort;
 pub mod enums;
-pub mod errand;
 pub mod error;
 pub mod exec;
 mod explain;
@@ -36,6 +35,7 @@ mod optimize;
 pub mod parse;
 pub mod plan;
 pub mod privileges;
+pub mod pushdown;
 pub mod schema;
 pub mod sequences;
 pub mod session;

@@ -63,6 +63,8 @@ pub enum Type {
     Regtype,
     /// `regproc`, a function by its number or name
     Regproc,
+    /// `regprocedure`, a function by its number or signature
+    Regprocedure,
     /// `regnamespace`, a schema by its number or name
     Regnamespace,
     /// `regrole`, a role by its number or name
@@ -128,6 +130,7 @@ types! {
     Regclass 2205 2210 4 'N' ["regclass"];
     Regtype 2206 2211 4 'N' ["regtype"];
     Regproc 24 1008 4 'N' ["regproc"];
+    Regprocedure 2202 2207 4 'N' ["regprocedure"];
     Regnamespace 4089 4090 4 'N' ["regnamespace"];
     Regrole 4096 4097 4 'N' ["regrole"];
     Int2Vector 22 1006 -1 'A' ["int2vector"];
@@ -258,7 +261,13 @@ impl Type {
     pub fn is_object_number(self) -> bool {
         matches!(
             self,
-            Self::Oid | Self::Regclass | Self::Regtype | Self::Regproc | Self::Regnamespace | Self::Regrole
+            Self::Oid
+                | Self::Regclass
+                | Self::Regtype
+                | Self::Regproc
+                | Self::Regprocedure
+                | Self::Regnamespace
+                | Self::Regrole
         )
     }
 }

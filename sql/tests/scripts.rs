@@ -37,7 +37,7 @@ macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { aggregates arrays branches cascades changes characters columns comments cursors deferred definitions dumped enums evaluation expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema sequences statistics temporary times together tools transactions types views with zones }
+scripts! { aggregates arrays branches cascades changes characters columns comments cursors deferred definitions dumped enums evaluation expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema sequences settings statistics temporary times together tools transactions types views with zones }
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
@@ -75,6 +75,31 @@ fn rows_are_compared_with_parameters_of_unknown_types() {
     });
     let Ok(Answer::Rows { rows, .. }) = rows else { panic!("{rows:?}") };
     assert_eq!(rows, [[Value::Int(4)], [Value::Int(5)]]);
+}
+
+#[test]
+fn long_names_of_an_earlier_release_stay_distinct() {
+    let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
+    let [first, second] = ["x", "y"].map(|last| "n".repeat(70) + last);
+    for name in [&first, &second] {
+        // Only a session's parser truncates names.
+        let create = trandb_sql::parse::statements(&format!("CREATE TABLE {name} ({name}z int)"))
+            .expect("parses")
+            .pop();
+        now(async {
+            let prepared = session.prepare_statement(create, Vec::new()).await.expect("is prepared");
+            session.execute(&prepared, &[], true, None).await.expect("is created");
+        });
+    }
+    run(&mut session, &format!("INSERT INTO {second} ({second}z) VALUES (1)")).expect("finds the table");
+    assert_eq!(shown(&mut session, &format!("SELECT count({first}z) FROM {first}")), "0\n");
+    assert_eq!(
+        shown(
+            &mut session,
+            &format!("SELECT count(*), '{second}'::regclass::text = '{second}' FROM {second}")
+        ),
+        "1|t\n"
+    );
 }
 
 #[test]
@@ -340,9 +365,9 @@ fn a_transaction_notifies_and_listens_so_often_at_the_most() {
     run(&mut session, "LISTEN other").expect("has room");
 }
 
-/// The store does every second errand, and leaves the others to the session: see `memory`.
+/// The store runs every second fragment, and leaves the others to the session: see `memory`.
 #[test]
-fn errands_find_what_the_session_would() {
+fn fragments_find_what_the_session_would() {
     let memory = Memory::default();
     let shared = Shared::new(Arc::new(memory.clone()), Arc::default(), 64 << 20);
     let mut session = Session::new(Arc::new(shared), "trandb", 1);
@@ -373,12 +398,12 @@ fn errands_find_what_the_session_would() {
         "SELECT sum(1 / (id - 399)) FROM t",
         "SELECT id FROM t ORDER BY id OFFSET 395",
     ] {
-        let before = memory.errands.load(Ordering::Relaxed);
+        let before = memory.fragments.load(Ordering::Relaxed);
         let answers: Vec<String> = (0..4).map(|_| shown(&mut session, query)).collect();
         assert!(answers.iter().all(|answer| *answer == answers[0]), "{query}: {answers:?}");
         // One wants rows in order, the other one something else for each row.
         let stays_here = query.contains("ORDER BY id OFFSET") || query.contains("x.id, (SELECT");
-        assert_eq!(memory.errands.load(Ordering::Relaxed) == before, stays_here, "{query}");
+        assert_eq!(memory.fragments.load(Ordering::Relaxed) == before, stays_here, "{query}");
     }
     assert_eq!(shown(&mut session, "SELECT sum(1 / (id - 399)) FROM t"), "ERROR:  22012\n");
 }

@@ -47,14 +47,14 @@ impl Backend for Database {
         Database::placed(self, scan)
     }
 
-    fn errand(
+    fn fragment(
         &self,
         node: NodeId,
-        errand: Bytes,
+        fragment: Bytes,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<Bytes, Error>> {
         let database = self.clone();
-        Box::pin(async move { database.send_errand(node, errand, &context).await })
+        Box::pin(async move { database.send_fragment(node, fragment, &context).await })
     }
 
     fn txn(

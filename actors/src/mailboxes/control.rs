@@ -47,7 +47,8 @@ pub(crate) enum ControlCall {
         within_ms: u64,
     },
     /// Do a part of a query.
-    Errand(ErrandCall),
+    #[serde(rename = "Errand")]
+    Fragment(FragmentCall),
     /// List or signal this node's SQL sessions. Needs cluster version 2.
     Sessions(trandb_gateway::SessionRequest),
     /// Tell this node's clients.
@@ -72,9 +73,10 @@ pub(crate) enum ControlCall {
 
 /// A part of another node's query.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct ErrandCall {
-    /// The errand, and for which rows.
-    pub errand: Bytes,
+pub(crate) struct FragmentCall {
+    /// The fragment, and for which rows.
+    #[serde(rename = "errand")]
+    pub fragment: Bytes,
     /// How long the other node waits.
     pub within_ms: u64,
     /// The user who runs the query.
@@ -92,8 +94,9 @@ pub(crate) enum ControlAnswer {
     Done,
     /// What applying the system command answered.
     Applied(SystemApplied),
-    /// The rows that an errand has found.
-    Errand(Result<Bytes, Error>),
+    /// The rows that a fragment has found.
+    #[serde(rename = "Errand")]
+    Fragment(Result<Bytes, Error>),
     /// The log index that a durable checkpoint reaches to.
     Checkpointed(u64),
     /// The answer to a request to remove a member.

@@ -11,7 +11,7 @@ mod system;
 mod turns;
 
 pub(crate) use asker::{Asker, Port, ends_at};
-pub(crate) use control::{ControlAnswer, ControlCall, ControlMessage, ErrandCall};
+pub(crate) use control::{ControlAnswer, ControlCall, ControlMessage, FragmentCall};
 pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, DeadlockCall, SessionMessage, TxnAsk};
 pub(crate) use oracle::{GrantCall, GrantSink, LocalOracle, OracleMessage};
 pub(crate) use partition::{

@@ -58,7 +58,7 @@ CREATE TABLE public.customers (
     id integer NOT NULL,
     name text NOT NULL,
     email character varying(80),
-    mood public.mood DEFAULT 'ok',
+    mood public.mood DEFAULT 'ok'::public.mood,
     created timestamp with time zone DEFAULT now(),
     data jsonb,
     tags text[],
@@ -126,7 +126,7 @@ CREATE TABLE public.made (
 CREATE TABLE public.numbered (
     n bigint NOT NULL,
     kept integer,
-    late text DEFAULT 'x'
+    late text DEFAULT 'x'::text
 );
 
 -- Name: numbered_n_seq; Type: SEQUENCE; Schema: public; Owner: -
@@ -147,8 +147,8 @@ CREATE TABLE shop.orders (
     customer integer NOT NULL,
     total numeric(10,2),
     tax numeric GENERATED ALWAYS AS (total * 0.19) STORED,
-    placed date DEFAULT '2024-02-29',
-    state shop.state DEFAULT 'new',
+    placed date DEFAULT '2024-02-29'::date,
+    state shop.state DEFAULT 'new'::shop.state,
     doc json,
     number uuid,
     moods public.mood[],

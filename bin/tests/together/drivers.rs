@@ -90,6 +90,11 @@ fn pg_dump() {
     let dump = run("pg_dump", &["--no-owner", "trandb"]);
     compare(&dump, include_str!("../drivers/dump.sql"));
 
+    // Its workers import the snapshot of the first connection.
+    let folder = cluster.nodes[0].data_dir().join("parallel");
+    run("pg_dump", &["-Fd", "-j", "3", "-f", &folder.to_string_lossy(), "trandb"]);
+    compare(&run("pg_restore", &["--no-owner", "-f", "-", &folder.to_string_lossy()]), &dump);
+
     // It goes back in, and comes out again as it was.
     client.batch_execute("CREATE DATABASE restored").expect("is made");
     let file = cluster.nodes[0].data_dir().join("dump.sql");

@@ -157,7 +157,7 @@ fn a_long_call_lets_others_work_and_can_be_stopped() {
     }
 }
 
-/// Its errands keep answering, but only with how many rows they have left out.
+/// Its fragments keep responding, but only with the number of rows that they filtered out.
 #[test]
 fn a_slow_aggregate_ends_with_its_timeout() {
     let (_cluster, mut client) = start();

@@ -1,6 +1,6 @@
 //! A query that is all of its transaction: it reads at one moment, and needs no coordinator for that.
 
-use super::errands;
+use super::pushdown;
 use super::store::{REQUEST_MAX, Source, translated};
 use super::transaction::{page_of, reverse_page_of, scan_of};
 use bytes::Bytes;
@@ -8,10 +8,9 @@ use futures_util::future::{BoxFuture, try_join_all};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
-use trandb_sql::errand::{Answers, Errand};
+use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{Amendment, Lock, Once, Page, Put, Range, Reading, Store, Values};
 use trandb_sql::{Result, SqlError};
 
@@ -50,16 +49,7 @@ impl Alone {
 
     async fn moment(&mut self) -> Result<Option<Timestamp>> {
         if self.at.is_none() && self.once == Once::More {
-            // A name for a batch has a timestamp that no write before it can have.
-            let named = self.source.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await;
-            match named.map_err(translated)? {
-                TxnResponse::Names { first, .. } => self.at = Some(first.begin),
-                other => {
-                    return Err(SqlError::internal(format!(
-                        "unexpected response to a request for transaction ids: {other:?}"
-                    )));
-                }
-            }
+            self.at = Some(self.source.fresh_timestamp().await?);
         }
         Ok(self.at)
     }
@@ -170,10 +160,14 @@ impl Store for Alone {
         })
     }
 
-    fn send(&mut self, range: Range, errand: Arc<Errand>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+    fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
         Box::pin(async move {
             let Some(at) = self.moment().await? else { return Ok(None) };
-            errands::send(&self.source, range, errand, at).map(Some)
+            pushdown::send(&self.source, range, fragment, at).map(Some)
         })
     }
 

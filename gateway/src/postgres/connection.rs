@@ -434,7 +434,10 @@ async fn simple(
     batch: &mut Batch,
     text: &str,
 ) -> Result<Result<()>, End> {
-    let statements = match wire.take_encoding_error().and_then(|()| session.parse(text)) {
+    if let Err(error) = wire.take_encoding_error() {
+        return Ok(Err(error));
+    }
+    let statements = match session.parse(text).await {
         Ok(statements) => statements,
         Err(error) => return Ok(Err(error)),
     };

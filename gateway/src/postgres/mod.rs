@@ -10,11 +10,11 @@ mod batch;
 mod cancel;
 mod connection;
 mod encoding;
-mod errands;
 mod extended;
 mod meters;
 mod notifications;
 mod output;
+mod pushdown;
 mod roles;
 mod running;
 mod scratch;
@@ -25,7 +25,7 @@ mod store;
 mod transaction;
 mod watch;
 
-pub use errands::run_errand;
+pub use pushdown::run_fragment;
 pub use sessions::{SessionRequest, Sessions};
 
 use super::backend::Backend;

@@ -26,8 +26,8 @@ use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
 use trandb_sql::privileges::Authority;
 use trandb_sql::store::{
-    Activity, Begin, CATALOG, Database, Notification, Once, Placement, Reading, RoleChange, Scratch, Signal,
-    Store, repeat_if_unknown,
+    Activity, Begin, CATALOG, Database, Notification, Once, Placement, ReadAt, Reading, RoleChange, Scratch,
+    Signal, Snapshot, Store, repeat_if_unknown,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -43,9 +43,12 @@ const AHEAD_MICROS_MAX: i64 = 100_000;
 /// Microseconds from 1970 to 2000.
 const TO_2000: i64 = 946_684_800_000_000;
 
-/// The first timestamp of a time in microseconds since 2000.
-pub(super) fn timestamp_of(micros: i64) -> Timestamp {
-    Timestamp::from_millis(u64::try_from((micros + TO_2000) / 1000).unwrap_or(0))
+/// The timestamp of a past state. For a time, the first one of its millisecond.
+pub(super) fn timestamp_of(at: ReadAt) -> Timestamp {
+    match at {
+        ReadAt::Time(micros) => Timestamp::from_millis(u64::try_from((micros + TO_2000) / 1000).unwrap_or(0)),
+        ReadAt::Snapshot(Snapshot(timestamp)) => Timestamp(timestamp),
+    }
 }
 
 /// Who asks, and from where.
@@ -93,6 +96,16 @@ pub(super) struct Source {
 }
 
 impl Source {
+    /// A timestamp after every commit so far. It is that of a new transaction id.
+    pub(super) async fn fresh_timestamp(&self) -> Result<Timestamp> {
+        match self.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await.map_err(translated)? {
+            TxnResponse::Names { first, .. } => Ok(first.begin),
+            other => Err(SqlError::internal(format!(
+                "unexpected response to a request for transaction ids: {other:?}"
+            ))),
+        }
+    }
+
     pub(super) fn new(backend: Arc<dyn Backend>, user: User, options: PostgresOptions) -> Self {
         Self { backend, user, authority: AuthorityCache::default(), options, last: Arc::default() }
     }

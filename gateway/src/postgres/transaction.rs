@@ -1,5 +1,6 @@
 //! An open transaction as SQL asks for it.
 
+use super::pushdown;
 use super::store::{REQUEST_MAX, Source, timestamp_of, translated, unexpected};
 use crate::{CATALOG_LEASE_MS, CatalogLease};
 use bytes::Bytes;
@@ -14,13 +15,17 @@ use trandb_cluster::txn::{
 };
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
+use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{
-    Amendment, Begin, Isolation, Lease, Lock, LockMode, Page, Put, Range, Reading, Store, Values,
+    Amendment, Begin, Isolation, Lease, Lock, LockMode, Page, Put, Range, Reading, Snapshot, Store, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
 /// How much longer a commit may take for each row or entry of an index that was written.
 const COMMIT_MAX_EACH: Duration = Duration::from_micros(100);
+
+/// A range with fewer keys is not pushed down.
+const PROBE_KEYS: usize = 256;
 
 /// An open transaction. One that is dropped ends without effect.
 pub(super) struct Transaction {
@@ -28,6 +33,8 @@ pub(super) struct Transaction {
     /// None before anything is asked of it: what it sees begins then.
     txn: Option<TxnId>,
     begin: Begin,
+    /// Its first snapshot, once it has begun.
+    read_at: Timestamp,
     /// Its snapshot is that of an earlier statement. Who reads by it gets a new one first.
     is_stale: bool,
     /// How many keys, each as often as it was written.
@@ -62,6 +69,7 @@ impl Transaction {
             source,
             txn: None,
             begin,
+            read_at: Timestamp::ZERO,
             is_stale: false,
             written: 0,
             has_locked: false,
@@ -88,8 +96,8 @@ impl Transaction {
             run: 0,
         };
         match self.source.txn(request, REQUEST_MAX).await? {
-            TxnResponse::Begun { txn, .. } => {
-                (self.txn, self.is_stale) = (Some(txn), false);
+            TxnResponse::Begun { txn, read_at } => {
+                (self.txn, self.read_at, self.is_stale) = (Some(txn), read_at, false);
                 Ok(txn)
             }
             other => Err(Error::internal(format!("unexpected response to begin: {other:?}"))),
@@ -304,6 +312,18 @@ impl Store for Transaction {
         self.begin.read_only || self.begin.isolation.sees_one_moment()
     }
 
+    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
+        Box::pin(async move {
+            if !self.sees_one_moment() {
+                return self.source.fresh_timestamp().await.map(|now| Snapshot(now.0));
+            }
+            if self.txn.is_none() {
+                self.begin().await.map_err(translated)?;
+            }
+            Ok(Snapshot(self.read_at.0))
+        })
+    }
+
     fn try_lock<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
@@ -346,6 +366,27 @@ impl Store for Transaction {
             let page = self.wire_page(TxnOp::Scan(scan_of(range).0.reversed())).await?;
             self.first_scans.entry(keyspace).or_insert(page.at);
             Ok(reverse_page_of(page))
+        })
+    }
+
+    /// The leaders read committed rows at the statement's snapshot. That misses the transaction's own writes, and is not validated.
+    fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+        Box::pin(async move {
+            let is_validated = self.begin.isolation == Isolation::Serializable && !self.begin.read_only;
+            if is_validated || self.keyspaces.contains_key(&range.keyspace) || !fragment.reduces_rows() {
+                return Ok(None);
+            }
+
+            // This scan tells the statement's snapshot, and whether the range is worth a request to each leader.
+            let probe =
+                ScanRequest { keys_only: true, ..scan_of(Range { limit: PROBE_KEYS, ..range.clone() }).0 };
+            let page = self.wire_page(TxnOp::Scan(probe)).await?;
+            self.first_scans.entry(range.keyspace.clone()).or_insert(page.at);
+            page.cursor.map(|_| pushdown::send(&self.source, range, fragment, page.at)).transpose()
         })
     }
 

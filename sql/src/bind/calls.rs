@@ -276,6 +276,7 @@ impl Binder<'_> {
                 let args = vec![self.implicit(args.remove(0), Type::Int4)?];
                 Ok(self.ahead(AheadKind::Signal { signal, args }, Type::Bool, Modifier::NONE))
             }
+            ("pg_export_snapshot", 0) => Ok(self.ahead(AheadKind::Snapshot, Type::Text, Modifier::NONE)),
             ("pg_sleep", 1) => {
                 let args = vec![self.implicit(args.remove(0), Type::Float8)?];
                 Ok(self.ahead(AheadKind::Sleep { args }, Type::Void, Modifier::NONE))

@@ -5,7 +5,7 @@ use crate::error::{Result, SqlError, state};
 use crate::expr::functions::record_field;
 use crate::expr::{Ahead, AheadKind, CastKind, Comparison, Expr, Kind, Test};
 use crate::types::{Modifier, Type};
-use crate::value::{Decimal, Value};
+use crate::value::{Decimal, OutputStyle, Value};
 use sqlparser::ast::{
     self, AccessExpr, CeilFloorKind, DataType, DateTimeField, Subscript, TrimWhereField, UnaryOperator,
 };
@@ -144,7 +144,8 @@ impl Binder<'_> {
             E::Cast { expr: inner, data_type, format: None, .. } => {
                 let (ty, modifier) = self.data_type(data_type)?;
                 self.mention_type(data_type);
-                let cast = self.coerce(bind(inner)?, ty, modifier, CastKind::Explicit)?;
+                let cast =
+                    self.coerce(self.in_output_style(bind(inner)?, ty)?, ty, modifier, CastKind::Explicit)?;
                 self.mention_value(inner, &cast, true);
                 cast
             }
@@ -209,6 +210,18 @@ impl Binder<'_> {
             E::CompoundFieldAccess { root, access_chain } => self.subscripts(root, access_chain, scope)?,
             other => return Err(SqlError::unsupported(format!("the expression {other}"))),
         })
+    }
+
+    /// Formats the operand of a cast to text in the session's style. Stored definitions mean the same in all sessions.
+    fn in_output_style(&self, value: Expr, to: Type) -> Result<Expr> {
+        if !to.is_text()
+            || self.is_stored.get()
+            || !OutputStyle::of_settings(&self.environment.settings).affects(value.ty)
+        {
+            return Ok(value);
+        }
+        let ty = Expr::value(Value::Int(value.ty.oid().into()), Type::Oid);
+        self.call_bound("::text", vec![value, ty])
     }
 
     fn identifier(&self, name: &str, scope: &Scope<'_>) -> Result<Expr> {
@@ -381,6 +394,7 @@ impl Binder<'_> {
             AheadKind::Quantified { .. }
             | AheadKind::Sequence { .. }
             | AheadKind::Sleep { .. }
+            | AheadKind::Snapshot
             | AheadKind::Signal { .. }
             | AheadKind::Lock { .. } => true,
         };

@@ -24,7 +24,7 @@ use std::sync::Arc;
 /// A part of a text, and its replacement.
 pub(super) type Edit = (Span, String);
 
-/// What a binder records about a stored definition.
+/// The names, literals and column references that a binder found in a stored definition.
 #[derive(Debug, Default)]
 pub(super) struct Record {
     mentions: Vec<Mention>,

@@ -16,9 +16,10 @@ pub use records::{Object, VERSION, bump_version, load, lock_version, read_versio
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
 
 use crate::error::{Result, SqlError, state};
+use crate::parse::truncated;
 use crate::system::{self, SystemTable};
 use crate::types::Type;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The number of an object, by which records and clients know it.
@@ -228,6 +229,26 @@ impl Catalog {
     /// What a name in a schema stands for: a table, a view, a sequence or an index.
     pub fn named(&self, schema: ObjectId, name: &str) -> Option<&Object> {
         self.names.get(&(schema, name.to_owned())).and_then(|id| self.objects.get(id))
+    }
+
+    /// The names in all databases that are too long for an identifier.
+    pub(crate) fn long_names(&self) -> BTreeSet<&str> {
+        let mut names: Vec<&String> = Vec::new();
+        for object in self.objects.values() {
+            match object {
+                Object::Schema(schema) => names.extend(schema.database.iter().chain([&schema.name])),
+                Object::Table(table) => {
+                    names.extend(table.columns.iter().map(|column| &column.name));
+                    names.extend(table.all_indexes().map(|index| &index.name));
+                    names.extend(table.checks.iter().map(|check| &check.name));
+                    names.extend(table.foreign_keys.iter().map(|key| &key.name));
+                }
+                Object::View(view) => names.extend(view.columns.iter().map(|(name, ..)| name)),
+                Object::Sequence(_) | Object::Type(_) => {}
+            }
+        }
+        names.extend(self.names.keys().map(|(_, name)| name));
+        names.into_iter().map(String::as_str).filter(|name| truncated(name) != *name).collect()
     }
 
     /// Whether a name is taken, by an index, too.

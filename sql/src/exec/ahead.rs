@@ -150,6 +150,7 @@ impl Exec<'_> {
                 let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
                 self.sequence(*function, &args).await?
             }
+            AheadKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
             AheadKind::Sleep { args } => {
                 let Value::Float(seconds) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
                 let mut left = (seconds.clamp(0.0, 1e9) * 1e6) as u64;

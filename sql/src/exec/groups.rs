@@ -6,10 +6,10 @@ use super::kept::Kept;
 use super::sent::Sent;
 use super::{BATCH, Exec, Outer, Row, Running};
 use crate::effort::{STEP, spend};
-use crate::errand::Errand;
 use crate::error::Result;
 use crate::expr::{Accumulator, Aggregate, AggregateKind, Expr, Kind};
 use crate::plan::Grouping;
+use crate::pushdown::Fragment;
 use crate::value::{Value, equal};
 use std::borrow::Cow;
 
@@ -115,8 +115,8 @@ impl<'p> Groups<'p> {
 
     /// Has groups made where the rows lie, if there are many.
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<Source<'p>> {
-        if let Some((scan, errand)) = Errand::of_groups(self.grouping, exec)?
-            && let Some(sent) = Sent::new(scan, errand, &self.outer, exec).await?
+        if let Some((scan, fragment)) = Fragment::of_groups(self.grouping, exec)?
+            && let Some(sent) = Sent::new(scan, fragment, &self.outer, exec).await?
         {
             self.in_parts = true;
             return Ok(Source::Sent(sent));

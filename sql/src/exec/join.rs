@@ -13,10 +13,10 @@ use super::keys::keys_of;
 use super::scan::ScanState;
 use super::{Exec, Outer, Row, Running, computed_weight, place_of, weight, within};
 use crate::effort::{STEP, spend};
-use crate::errand::Sieve;
 use crate::error::Result;
 use crate::expr::{Expr, Kind};
 use crate::plan::{Join, JoinKind, Plan};
+use crate::pushdown::RuntimeFilter;
 use crate::store::is_exact;
 use crate::value::{Value, equal};
 
@@ -263,8 +263,8 @@ impl<'p> JoinState<'p> {
         if let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_left()) {
             for (number, (key, _)) in self.join.keys.iter().enumerate() {
                 if let Kind::Column { level: 0, index } = key.kind {
-                    left.sieve(index, &|| {
-                        Sieve::of(right.keys.iter().skip(number).step_by(self.join.keys.len()))
+                    left.add_runtime_filter(index, &|| {
+                        RuntimeFilter::of(right.keys.iter().skip(number).step_by(self.join.keys.len()))
                     });
                 }
             }
@@ -273,14 +273,16 @@ impl<'p> JoinState<'p> {
         Ok(())
     }
 
-    /// See [`Running::sieve`].
-    pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
+    /// See [`Running::add_runtime_filter`].
+    pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
         let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_right()) else {
             return;
         };
         match (column.checked_sub(self.join.left_width), &mut self.unread) {
-            (None, _) => left.sieve(column, make),
-            (Some(column), Some(right)) if self.join.kind == JoinKind::Inner => right.sieve(column, make),
+            (None, _) => left.add_runtime_filter(column, make),
+            (Some(column), Some(right)) if self.join.kind == JoinKind::Inner => {
+                right.add_runtime_filter(column, make)
+            }
             (Some(_), _) => {}
         }
     }

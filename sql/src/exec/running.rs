@@ -12,10 +12,10 @@ use super::sort::{Merge, Sorted, sort};
 use super::window::Windows;
 use super::{BATCH, Exec, Outer, Row, place_of};
 use crate::change::{Locking, run_part, run_query};
-use crate::errand::Sieve;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind};
 use crate::plan::Plan;
+use crate::pushdown::RuntimeFilter;
 use crate::value::Value;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -127,14 +127,16 @@ impl<'p> Running<'p> {
 
     /// Adds a runtime filter on this column: later rows that fail it may be skipped. The filter is created only if a long
     /// scan can use it.
-    pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
+    pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
         match &mut self.state {
-            State::Scan(scan) => scan.sieve(column, make),
-            State::Join(join) => join.sieve(column, make),
-            State::Filter(input, condition) if condition.is_movable() => input.sieve(column, make),
+            State::Scan(scan) => scan.add_runtime_filter(column, make),
+            State::Join(join) => join.add_runtime_filter(column, make),
+            State::Filter(input, condition) if condition.is_movable() => {
+                input.add_runtime_filter(column, make)
+            }
             State::Project(project) if project.exprs.iter().all(Expr::is_movable) => {
                 if let Kind::Column { level: 0, index } = project.exprs[column].kind {
-                    project.input.sieve(index, make);
+                    project.input.add_runtime_filter(index, make);
                 }
             }
             _ => {}

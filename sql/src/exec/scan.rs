@@ -5,10 +5,10 @@ use super::gather::Each;
 use super::keys::{Keys, keys_of};
 use super::sent::Sent;
 use super::{Exec, Outer, Row, place_of};
-use crate::errand::{Errand, Sieve};
 use crate::error::Result;
 use crate::expr::Expr;
 use crate::plan::{Access, Direction, KeyValues, Scan};
+use crate::pushdown::{Fragment, RuntimeFilter};
 use crate::store::{Range, Reading};
 use crate::stored::{StoredRow, row_of_entry};
 use bytes::Bytes;
@@ -48,7 +48,7 @@ pub(crate) struct ScanState<'p> {
     /// The rest of the scan, once it is pushed down.
     sent: Option<Sent<'p>>,
     /// Runtime filters of joins above, by column. They apply to the part that is pushed down.
-    sieves: Vec<(usize, Sieve)>,
+    runtime_filters: Vec<(usize, RuntimeFilter)>,
 }
 
 impl<'p> ScanState<'p> {
@@ -65,7 +65,7 @@ impl<'p> ScanState<'p> {
             returned: None,
             required: Vec::new(),
             sent: None,
-            sieves: Vec::new(),
+            runtime_filters: Vec::new(),
         }
     }
 
@@ -75,10 +75,10 @@ impl<'p> ScanState<'p> {
         Self { has_begun: true, unread, page_size: PAGE_MIN, ..Self::new(scan, outer) }
     }
 
-    /// See [`super::Running::sieve`].
-    pub(super) fn sieve(&mut self, column: usize, make: &dyn Fn() -> Option<Sieve>) {
+    /// See [`super::Running::add_runtime_filter`].
+    pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
         if self.scan.is_long() && self.sent.is_none() {
-            self.sieves.extend(make().map(|sieve| (column, sieve)));
+            self.runtime_filters.extend(make().map(|runtime_filter| (column, runtime_filter)));
         }
     }
 
@@ -251,13 +251,15 @@ impl<'p> ScanState<'p> {
     /// Pushes the rest of a long range down to the partitions.
     async fn push_down(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let Some((access, Keys::Range(start, end))) = self.unread.front() else { return Ok(()) };
-        if self.unread.len() > 1 || !std::ptr::eq(*access, &self.scan.access) {
+        if self.how != Reading::Snapshot || self.unread.len() > 1 || !std::ptr::eq(*access, &self.scan.access)
+        {
             return Ok(());
         }
-        let Some(errand) = Errand::of_scan(self.scan, std::mem::take(&mut self.sieves), exec)? else {
+        let Some(fragment) = Fragment::of_scan(self.scan, std::mem::take(&mut self.runtime_filters), exec)?
+        else {
             return Ok(());
         };
-        self.sent = Sent::of_range(self.scan, errand, (start.clone(), end.clone()), exec).await?;
+        self.sent = Sent::of_range(self.scan, fragment, (start.clone(), end.clone()), exec).await?;
         Ok(())
     }
 

@@ -1,10 +1,10 @@
-//! Errands that are on their way.
+//! Receives the results of a fragment that was pushed down.
 
 use super::keys::{Keys, keys_of};
 use super::{Exec, Outer, Row, place_of};
-use crate::errand::{Answers, Errand, Found};
 use crate::error::Result;
 use crate::plan::Scan;
+use crate::pushdown::{Answers, Found, Fragment};
 use crate::store::{Range, Reading};
 use futures_util::future::{Either, select};
 use std::sync::Arc;
@@ -12,24 +12,24 @@ use std::sync::Arc;
 /// After so many microseconds a statement that waits for answers looks whether it was cancelled.
 const WAIT_MICROS: u64 = 50_000;
 
-/// What an errand brings back of a scan's rows.
+/// The results of a scan's fragment.
 pub(super) struct Sent<'p> {
     scan: &'p Scan,
     answers: Box<dyn Answers>,
 }
 
 impl<'p> Sent<'p> {
-    /// Sends an errand to where a scan's rows lie, if they lie elsewhere.
+    /// Sends a fragment to the leaders of a scan's partitions. None if the store does not push it down.
     pub(super) async fn new(
         scan: &'p Scan,
-        errand: Arc<Errand>,
+        fragment: Arc<Fragment>,
         outer: &Outer,
         exec: &mut Exec<'_>,
     ) -> Result<Option<Self>> {
         let mut keys = keys_of(&scan.table, &scan.access, &[], outer, exec).await?;
         match keys.pop() {
             Some(Keys::Range(start, end)) if keys.is_empty() => {
-                Self::of_range(scan, errand, (start, end), exec).await
+                Self::of_range(scan, fragment, (start, end), exec).await
             }
             _ => Ok(None),
         }
@@ -38,13 +38,13 @@ impl<'p> Sent<'p> {
     /// The same for a part of them.
     pub(super) async fn of_range(
         scan: &'p Scan,
-        errand: Arc<Errand>,
+        fragment: Arc<Fragment>,
         (start, end): (bytes::Bytes, Option<bytes::Bytes>),
         exec: &mut Exec<'_>,
     ) -> Result<Option<Self>> {
         let keyspace = scan.table.rows.keyspace.clone();
         let range = Range { keyspace, start, end, limit: 0, how: Reading::Snapshot };
-        let answers = exec.store.send(range, errand).await?;
+        let answers = exec.store.send(range, fragment).await?;
         Ok(answers.map(|answers| Self { scan, answers }))
     }
 

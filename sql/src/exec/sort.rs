@@ -5,10 +5,10 @@ use super::kept::{Held, Kept};
 use super::sent::Sent;
 use super::{BATCH, Exec, Outer, Row, Running, computed_weight, weight};
 use crate::effort::{STEP, spend};
-use crate::errand::Errand;
 use crate::error::Result;
 use crate::expr::SortKey;
 use crate::plan::Plan;
+use crate::pushdown::Fragment;
 
 /// A row behind the values that it is sorted by.
 type Keyed = (Row, Row);
@@ -116,9 +116,9 @@ pub(super) async fn sort<'p>(
     let mut running = Running::new(input, outer.clone());
     let mut sent = None;
     if let Some(limit) = limit.filter(|_| presorted == 0)
-        && let Some((scan, errand)) = Errand::of_top(input, keys, limit, exec)?
+        && let Some((scan, fragment)) = Fragment::of_top(input, keys, limit, exec)?
     {
-        sent = Sent::new(scan, errand, outer, exec).await?;
+        sent = Sent::new(scan, fragment, outer, exec).await?;
     }
     // The keys of the previous row, and those of the last row that is still within the limit.
     let (mut previous, mut threshold, mut count): (Row, Option<Row>, usize) = Default::default();

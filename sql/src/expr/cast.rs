@@ -52,6 +52,7 @@ pub fn can_cast(from: Type, to: Type) -> Option<CastKind> {
         (from, to) if from.is_integer() && to.is_object_number() => Implicit,
         (from, Type::Int8 | Type::Int4) if from.is_object_number() => Assignment,
         (Type::Int2Vector, Type::Array(&Type::Int2)) | (Type::OidVector, Type::Array(&Type::Oid)) => Implicit,
+        (Type::OidVector, Type::Array(to)) if to.is_object_number() => Explicit,
         (Type::Json, Type::Jsonb) | (Type::Jsonb, Type::Json) => Assignment,
         (Type::Bool, Type::Int4) | (Type::Int4, Type::Bool) => Explicit,
         (Type::Jsonb, Type::Bool) => Explicit,

@@ -92,7 +92,7 @@ pub enum Test {
     /// A comparison.
     Compare(Comparison),
     /// A function of two arguments that answers a boolean, such as `LIKE`.
-    Call(#[serde(deserialize_with = "crate::errand::function")] &'static Function),
+    Call(#[serde(deserialize_with = "crate::pushdown::function")] &'static Function),
 }
 
 /// What an expression is. What asks the database cannot be sent to other nodes.
@@ -112,7 +112,7 @@ pub enum Kind {
     /// A function's result.
     Call {
         /// The function.
-        #[serde(deserialize_with = "crate::errand::function")]
+        #[serde(deserialize_with = "crate::pushdown::function")]
         function: &'static Function,
         /// Its arguments.
         args: Vec<Expr>,
@@ -254,6 +254,8 @@ pub enum AheadKind {
         /// Its arguments.
         args: Vec<Expr>,
     },
+    /// `pg_export_snapshot`
+    Snapshot,
     /// `pg_sleep`
     Sleep {
         /// For so many seconds.

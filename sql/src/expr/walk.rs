@@ -55,7 +55,7 @@ impl Expr {
                 | AheadKind::Sleep { args: exprs }
                 | AheadKind::Signal { args: exprs, .. }
                 | AheadKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
-                AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) => {}
+                AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) | AheadKind::Snapshot => {}
             },
             Kind::Aggregate(aggregate) => {
                 let order = aggregate.order.iter().map(|key| &key.expr);
@@ -89,6 +89,7 @@ impl Expr {
             | AheadKind::Quantified { plan, .. } => Some(plan),
             AheadKind::Sequence { .. }
             | AheadKind::Sleep { .. }
+            | AheadKind::Snapshot
             | AheadKind::Signal { .. }
             | AheadKind::Lock { .. } => None,
         }
@@ -252,7 +253,7 @@ impl Expr {
                 bounds.iter_mut().flatten().for_each(|bound| each(bound));
             }
             Kind::Ahead(ahead) => match &mut Arc::make_mut(ahead).what {
-                AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) => {}
+                AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) | AheadKind::Snapshot => {}
                 AheadKind::Quantified { left: args, .. }
                 | AheadKind::Sequence { args, .. }
                 | AheadKind::Sleep { args }

@@ -1,12 +1,14 @@
 //! Reading statements.
 
 mod bounds;
+mod long_names;
 mod own;
 mod rewrite;
 mod sequence;
 mod unsupported;
 
 pub(crate) use bounds::OPERATORS_MAX;
+pub(crate) use long_names::truncated;
 pub use own::{Own, name_in, own};
 pub use rewrite::NO_DATA;
 
@@ -14,7 +16,7 @@ use crate::error::{Result, SqlError, state};
 use sqlparser::ast::{Expr, SelectInto, SetExpr, Statement};
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Word};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, TokenizerError, Word};
 use std::fmt::Write;
 
 /// Expressions within expressions at the most.
@@ -52,10 +54,25 @@ fn syntax_error(error: ParserError, text: &str) -> SqlError {
 /// # Errors
 /// `42601` with the place.
 pub fn statements(text: &str) -> Result<Vec<Statement>> {
-    let dialect = PostgreSqlDialect {};
-    bounds::check_text(text)?;
-    let tokens = Tokenizer::new(&dialect, text).tokenize_with_location();
-    bounds::check_tokens(tokens.as_deref().unwrap_or_default())?;
+    statements_of(Tokens::of(text)?)
+}
+
+/// A text that is within the limits, and its tokens.
+pub(crate) struct Tokens<'a> {
+    text: &'a str,
+    tokens: Result<Vec<TokenWithSpan>, TokenizerError>,
+}
+
+impl<'a> Tokens<'a> {
+    pub(crate) fn of(text: &'a str) -> Result<Self> {
+        bounds::check_text(text)?;
+        let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize_with_location();
+        bounds::check_tokens(tokens.as_deref().unwrap_or_default())?;
+        Ok(Self { text, tokens })
+    }
+}
+
+pub(crate) fn statements_of(Tokens { text, tokens }: Tokens<'_>) -> Result<Vec<Statement>> {
     let has_zero = |token: &TokenWithSpan| matches!(&token.token, Token::UnicodeStringLiteral(text) if text.contains('\0'));
     if tokens.as_ref().is_ok_and(|tokens| tokens.iter().any(has_zero)) {
         return Err(SqlError::new(state::SYNTAX_ERROR, "invalid Unicode escape value"));

@@ -172,7 +172,8 @@ impl Schema<'_> {
 
     /// A name that is not taken yet, made of these parts.
     fn free_name(&self, schema: ObjectId, parts: &[&str], ending: &str, taken: &[String]) -> String {
-        let base: String = parts.join("_").chars().take(63 - ending.len() - 4).collect();
+        let mut base = parts.join("_");
+        base.truncate(base.floor_char_boundary(63 - ending.len() - 4));
         let name = |number: usize| {
             if number == 0 { format!("{base}_{ending}") } else { format!("{base}_{ending}{number}") }
         };

@@ -6,9 +6,9 @@ use crate::error::{Result, SqlError, state};
 use crate::expr::functions::system::shown_setting;
 use crate::expr::{CastKind, Context, eval};
 use crate::parse::Own;
-use crate::store::{Amendment, Isolation, Store};
+use crate::store::{Amendment, Begin, Isolation, Store};
 use crate::types::Modifier;
-use crate::value::Value;
+use crate::value::{Interval, Value};
 use sqlparser::ast::{
     self, ContextModifier, Reset, Set, Statement, TransactionAccessMode, TransactionIsolationLevel,
     TransactionMode,
@@ -58,6 +58,22 @@ fn modes(modes: &[TransactionMode]) -> Modes {
     (isolation, read_only)
 }
 
+/// The POSIX name of the zone that is `offset` ahead of UTC.
+fn zone_of_interval(offset: &str, unit: Option<&ast::DateTimeField>) -> Result<String> {
+    let unit = unit.filter(|_| offset.trim().parse::<f64>().is_ok());
+    let text = unit
+        .map_or_else(|| offset.to_owned(), |unit| format!("{offset} {}", unit.to_string().to_lowercase()));
+    let Some(Interval { months: 0, days: 0, micros }) = Interval::parse(&text) else {
+        let message = format!("invalid value for parameter \"TimeZone\": \"INTERVAL '{offset}'\"");
+        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
+    };
+
+    let seconds = (micros / 1_000_000).unsigned_abs();
+    let clock = format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let clock = clock.trim_end_matches(":00");
+    Ok(if micros < 0 { format!("<-{clock}>+{clock}") } else { format!("<+{clock}>-{clock}") })
+}
+
 fn no_savepoint(name: &str) -> SqlError {
     SqlError::new(state::INVALID_SAVEPOINT, format!("savepoint \"{name}\" does not exist"))
 }
@@ -103,6 +119,10 @@ impl Session {
             Statement::ReleaseSavepoint { name } => self.release(&ident(name)).await,
             Statement::Set(Set::SetTransaction { modes: wanted, snapshot: None, session: false }) => {
                 self.set_transaction(modes(wanted)).await
+            }
+            Statement::Set(Set::SetTransaction { snapshot: Some(identifier), .. }) => {
+                Box::pin(self.import_snapshot(&identifier.value.clone().into_string().unwrap_or_default()))
+                    .await
             }
             Statement::Set(set) => self.set_statement(set),
             Statement::Call(call) => match crate::parse::own(call) {
@@ -208,16 +228,8 @@ impl Session {
             }
             open.begin.read_only = read_only;
         } else if (isolation, read_only) != (open.begin.isolation, open.begin.read_only) {
-            let before = self.open.take();
-            if let Err(error) = self.begin(Some(isolation), Some(read_only), false, None).await {
-                self.open = before;
-                return Err(error);
-            }
-            if let (Some(open), Some(before)) = (&mut self.open, before) {
-                (open.settings, open.kept_settings) = (before.settings, before.kept_settings);
-                open.wanted = before.wanted;
-                Store::abort(before.store).await;
-            }
+            let begin = Begin { isolation, read_only: read_only || open.begin.at.is_some(), ..open.begin };
+            self.restart(begin).await?;
         }
         done("SET")
     }
@@ -344,7 +356,12 @@ impl Session {
                 self.change_setting(&name, value.as_deref(), *scope == Some(ContextModifier::Local))?;
             }
             Set::SetTimeZone { local, value } => {
-                let name = text(value);
+                let name = match value {
+                    ast::Expr::Interval(offset) => {
+                        zone_of_interval(&text(&offset.value), offset.leading_field.as_ref())?
+                    }
+                    other => text(other),
+                };
                 let is_first = ["default", "local"].iter().any(|word| name.eq_ignore_ascii_case(word));
                 self.change_setting("TimeZone", Some(&*name).filter(|_| !is_first), *local)?
             }

@@ -29,6 +29,7 @@ mod rules;
 mod schema_changes;
 mod settings;
 mod shared;
+mod snapshots;
 mod table_steps;
 mod temporary;
 
@@ -43,14 +44,15 @@ use crate::change::Deferred;
 use crate::error::{Result, SqlError, state};
 use crate::exec::Row;
 use crate::expr::Environment;
+use crate::expr::functions::access::role_id;
 use crate::expr::functions::names::{name_of, number_of};
 use crate::locks::Locks;
 use crate::schema::Keyspaces;
 use crate::sequences::Given;
-use crate::store::{Begin, Isolation, Once, Store};
+use crate::store::{Begin, Isolation, Once, ReadAt, Store};
 use crate::types::{Modifier, Type};
 use crate::value::zone::OwnZone;
-use crate::value::{DateOrder, Value, from_text, to_text};
+use crate::value::{DateOrder, OutputStyle, Value, from_text};
 use channels::Wanted;
 use futures_util::future::BoxFuture;
 use planning::Planned;
@@ -142,7 +144,7 @@ pub enum Answer {
 pub fn shown(value: &Value, ty: Type, names: Option<&Environment>) -> String {
     match value {
         Value::Int(number) if ty.is_object_number() && ty != Type::Oid => name_of(*number, ty, names),
-        value => to_text(value, ty),
+        value => OutputStyle::current().text(value, ty),
     }
 }
 
@@ -222,6 +224,7 @@ pub struct Session {
     pub zone: OwnZone,
     zone_name: String,
     date_order: DateOrder,
+    style: OutputStyle,
 }
 
 impl Session {
@@ -249,15 +252,17 @@ impl Session {
             zone: OwnZone::default(),
             zone_name: String::new(),
             date_order: DateOrder::default(),
+            style: OutputStyle::default(),
         }
     }
 
-    /// Applies the time zone and date order of the settings.
+    /// Applies the time zone, date order and output style of the settings.
     fn follow_zone(&mut self) {
         let known = self.settings.known();
-        if known.zone != self.zone_name || known.date_order != self.date_order {
-            self.zone.set(settings::zone_of(&known.zone).unwrap_or_default(), known.date_order);
-            (self.zone_name, self.date_order) = (known.zone.clone(), known.date_order);
+        if known.zone != self.zone_name || known.date_order != self.date_order || known.style != self.style {
+            self.zone.set(settings::zone_of(&known.zone).unwrap_or_default(), known.date_order, known.style);
+            (self.zone_name, self.date_order, self.style) =
+                (known.zone.clone(), known.date_order, known.style);
         }
     }
 
@@ -392,8 +397,16 @@ impl Session {
     ///
     /// # Errors
     /// `42601`.
-    pub fn parse(&self, text: &str) -> Result<Vec<Statement>> {
-        crate::parse::statements(text)
+    pub async fn parse(&mut self, text: &str) -> Result<Vec<Statement>> {
+        let mut tokens = crate::parse::Tokens::of(text)?;
+        if tokens.has_long_names() {
+            let environment = self.environment(Box::pin(self.catalog(false)).await?);
+            let stored = environment.catalog.long_names();
+            let exists = |name: &str| stored.contains(name) || role_id(name, &environment).is_ok();
+            let notices = tokens.truncate_names(exists);
+            self.notices.extend(notices.into_iter().map(|notice| ("NOTICE", notice)));
+        }
+        crate::parse::statements_of(tokens)
     }
 
     /// An error within a transaction leaves nothing but to roll it back.
@@ -533,16 +546,35 @@ impl Session {
         once: Option<Once>,
     ) -> Result<()> {
         let known = self.settings.known();
-        let at = known.as_of.map(|as_of| as_of.at(self.shared.database.now()));
+        let at = known.as_of.map(|as_of| ReadAt::Time(as_of.at(self.shared.database.now())));
         let begin = Begin {
             isolation: isolation.unwrap_or(known.isolation),
             read_only: at.is_some() || read_only.unwrap_or(known.is_read_only),
             at,
             once,
         };
+        self.open_transaction(begin, is_implicit).await
+    }
+
+    /// Replaces the open transaction, which has not run a query yet.
+    async fn restart(&mut self, begin: Begin) -> Result<()> {
+        let before = self.open.take();
+        if let Err(error) = self.open_transaction(begin, false).await {
+            self.open = before;
+            return Err(error);
+        }
+        if let (Some(open), Some(before)) = (&mut self.open, before) {
+            (open.settings, open.kept_settings) = (before.settings, before.kept_settings);
+            open.wanted = before.wanted;
+            Store::abort(before.store).await;
+        }
+        Ok(())
+    }
+
+    async fn open_transaction(&mut self, begin: Begin, is_implicit: bool) -> Result<()> {
         let mut catalog = self.catalog(false).await?;
         let mut store = self.shared.database.begin(begin).await?;
-        if at.is_some() {
+        if begin.at.is_some() {
             // An index that was made later has no entries of then.
             catalog = Arc::new(Box::pin(load(&mut *store, &catalog)).await?.with_temporary_of(&catalog));
         }
@@ -558,7 +590,7 @@ impl Session {
             first_catalog: None,
             written_by: catalog.clone(),
             catalog,
-            has_new_catalog: at.is_some(),
+            has_new_catalog: begin.at.is_some(),
             keyspaces: Keyspaces::default(),
             unfilled: Vec::new(),
             own: Vec::new(),

@@ -10,6 +10,7 @@ use crate::optimize::RuleSet;
 use crate::privileges::Authority;
 use crate::statistics::{Cost, Text, without_constants};
 use crate::types::Type;
+use crate::value::OutputStyle;
 use sqlparser::ast::{CopyLegacyOption, CopyOption, Statement};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -24,6 +25,7 @@ struct PlanKey {
     path: Arc<[String]>,
     authority: Weak<Authority>,
     disabled_rules: RuleSet,
+    style: OutputStyle,
 }
 
 /// A statement that is ready to run, any number of times.
@@ -166,7 +168,7 @@ impl Session {
     /// Those of names and types; `42601` for several statements.
     pub async fn prepare(&mut self, text: &str, params: Vec<Type>) -> Result<Prepared> {
         let result = async {
-            let mut statements = crate::parse::statements(text)?;
+            let mut statements = self.parse(text).await?;
             if statements.len() > 1 {
                 let message = "cannot insert multiple commands into a prepared statement";
                 return Err(SqlError::new(state::SYNTAX_ERROR, message));
@@ -254,6 +256,7 @@ impl Session {
             path: self.settings.known().path.clone(),
             authority: Arc::downgrade(authority),
             disabled_rules: self.settings.known().disabled_rules,
+            style: self.settings.known().style,
         }
     }
 
@@ -279,7 +282,7 @@ impl Session {
         let (authority, known) = (self.authority(), self.settings.known());
         if let Some((key, plans)) = &*plan
             && key.authority.as_ptr() == Arc::as_ptr(&authority)
-            && (&key.path, key.disabled_rules) == (&known.path, known.disabled_rules)
+            && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
             && key.stamp == catalog.stamp()
             && !is_new
         {

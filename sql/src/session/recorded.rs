@@ -7,10 +7,12 @@
 
 use super::migration::replaced;
 use crate::catalog::Table;
-use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError};
 use crate::locks::{Locks, TransactionLocks};
-use crate::store::{Amendment, Lease, Lock, Page, Patience, Put, Range, Reading, Store, Taken, Values};
+use crate::pushdown::{Answers, Fragment};
+use crate::store::{
+    Amendment, Lease, Lock, Page, Patience, Put, Range, Reading, Snapshot, Store, Taken, Values,
+};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
@@ -238,6 +240,10 @@ impl Store for Recorded {
         self.inner.sees_one_moment()
     }
 
+    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
+        self.inner.snapshot()
+    }
+
     fn try_lock<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
@@ -350,11 +356,15 @@ impl Store for Recorded {
         })
     }
 
-    fn send(&mut self, range: Range, errand: Arc<Errand>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+    fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
         Box::pin(async move {
             self.check_access(&range.keyspace)?;
             self.settle().await?;
-            self.inner.send(range, errand).await
+            self.inner.send(range, fragment).await
         })
     }
 

@@ -7,7 +7,7 @@ use crate::optimize::{RuleSet, rule_names};
 use crate::store::Isolation;
 use crate::types::Type;
 use crate::value::zone::Zone;
-use crate::value::{DateOrder, Interval, Value, from_text, to_text};
+use crate::value::{DateOrder, Interval, OutputStyle, Value, from_text, to_text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +50,19 @@ const SETTINGS: &[(&str, &str, bool)] = &[
     ("xmloption", "content", false),
     ("jit", "off", false),
     ("max_connections", "10000", false),
+    ("default_with_oids", "off", false),
+    // Hints for PostgreSQL's planner. They change no result, and have no effect here.
+    ("enable_bitmapscan", "on", false),
+    ("enable_hashagg", "on", false),
+    ("enable_hashjoin", "on", false),
+    ("enable_indexonlyscan", "on", false),
+    ("enable_indexscan", "on", false),
+    ("enable_material", "on", false),
+    ("enable_mergejoin", "on", false),
+    ("enable_nestloop", "on", false),
+    ("enable_seqscan", "on", false),
+    ("enable_sort", "on", false),
+    ("enable_tidscan", "on", false),
     ("trandb.as_of", "", false),
     ("trandb.disabled_rules", "", false),
 ];
@@ -58,7 +71,6 @@ const SETTINGS: &[(&str, &str, bool)] = &[
 const FIXED: &[&str] = &[
     "in_hot_standby",
     "integer_datetimes",
-    "IntervalStyle",
     "is_superuser",
     "max_identifier_length",
     "max_index_keys",
@@ -66,7 +78,7 @@ const FIXED: &[&str] = &[
     "server_version",
     "server_version_num",
     "standard_conforming_strings",
-    "bytea_output",
+    "default_with_oids",
     "max_connections",
     "jit",
     "default_tablespace",
@@ -74,14 +86,8 @@ const FIXED: &[&str] = &[
 ];
 
 /// Settings that only users of PostgreSQL's own storage need: they can be set and mean nothing here.
-const WITHOUT_EFFECT: &[&str] = &[
-    "synchronous_commit",
-    "row_security",
-    "synchronize_seqscans",
-    "check_function_bodies",
-    "xmloption",
-    "extra_float_digits",
-];
+const WITHOUT_EFFECT: &[&str] =
+    &["synchronous_commit", "row_security", "synchronize_seqscans", "check_function_bodies", "xmloption"];
 
 /// The values of `client_min_messages`, the most verbose first.
 const MESSAGE_LEVELS: [&str; 11] =
@@ -118,6 +124,8 @@ pub struct Known {
     pub is_latin1: bool,
     /// The field order of dates in input.
     pub date_order: DateOrder,
+    /// The formats of values in results.
+    pub style: OutputStyle,
     /// Transactions see what was there then.
     pub as_of: Option<AsOf>,
     /// Optimizer rules that do not run.
@@ -174,6 +182,7 @@ impl Known {
             zone: text("timezone").to_owned(),
             is_latin1: text("client_encoding") == "LATIN1",
             date_order: DateOrder::Mdy.of_style(text("datestyle")).unwrap_or_default(),
+            style: OutputStyle::of_settings(all),
             as_of: Some(text("trandb.as_of")).filter(|text| !text.is_empty()).and_then(AsOf::parse),
             disabled_rules: RuleSet::parse(text("trandb.disabled_rules")).unwrap_or_default(),
         }
@@ -182,6 +191,11 @@ impl Known {
 
 fn known(name: &str) -> Option<&'static (&'static str, &'static str, bool)> {
     SETTINGS.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name))
+}
+
+/// A Boolean setting as it is shown.
+fn switch(value: &str) -> Option<&'static str> {
+    from_text(value, Type::Bool).ok().map(|value| if value.is_true() { "on" } else { "off" })
 }
 
 fn same(left: &str, right: &str) -> bool {
@@ -303,6 +317,19 @@ impl Settings {
                     None => return invalid(&format!("Available values: {}.", MESSAGE_LEVELS.join(", "))),
                 }
             }
+            "IntervalStyle" | "bytea_output" => {
+                let styles =
+                    if *name == "bytea_output" { ["hex", "escape"] } else { ["postgres", "iso_8601"] };
+                match styles.iter().find(|style| style.eq_ignore_ascii_case(value)) {
+                    Some(style) => stored = (*style).to_owned(),
+                    None => return invalid(&format!("Available values: {}.", styles.join(", "))),
+                }
+            }
+            "extra_float_digits" => match value.trim().parse::<i8>() {
+                Ok(digits @ -15..=3) => stored = digits.to_string(),
+                _ => return invalid("Specify an integer from -15 to 3."),
+            },
+            "default_with_oids" if switch(value) == Some("off") => stored = "off".to_owned(),
             name if FIXED.contains(&name) && !same(value, first) => {
                 return invalid(&format!("Only \"{first}\" is supported."));
             }
@@ -340,13 +367,10 @@ impl Settings {
                 Some(AsOf::Ago(_)) => {}
                 None => return invalid("Specify a timestamp, or a negative interval such as '-10 min'."),
             },
-            "default_transaction_read_only" | "transaction_read_only" => {
-                match value.to_lowercase().as_str() {
-                    "on" | "true" | "yes" | "1" => stored = "on".to_owned(),
-                    "off" | "false" | "no" | "0" => stored = "off".to_owned(),
-                    _ => return invalid("Available values: on, off."),
-                }
-            }
+            name if name.ends_with("_read_only") || name.starts_with("enable_") => match switch(value) {
+                Some(value) => stored = value.to_owned(),
+                None => return invalid("Available values: on, off."),
+            },
             "default_transaction_isolation" | "transaction_isolation" => {
                 let levels = ["read uncommitted", "read committed", "repeatable read", "serializable"];
                 match levels.iter().find(|level| level.eq_ignore_ascii_case(value)) {

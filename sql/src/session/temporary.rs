@@ -3,9 +3,11 @@
 
 use super::recorded::Key;
 use crate::catalog::{AtCommit, Catalog, Object, ObjectId};
-use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError, state};
-use crate::store::{Amendment, Lease, Lock, Page, Put, Range, Reading, Store, Values, is_temporary};
+use crate::pushdown::{Answers, Fragment};
+use crate::store::{
+    Amendment, Lease, Lock, Page, Put, Range, Reading, Snapshot, Store, Values, is_temporary,
+};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -204,6 +206,10 @@ impl Store for WithRows {
         self.inner.sees_one_moment()
     }
 
+    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
+        self.inner.snapshot()
+    }
+
     fn try_lock<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
@@ -305,8 +311,12 @@ impl Store for WithRows {
         }
     }
 
-    fn send(&mut self, range: Range, errand: Arc<Errand>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
-        self.inner.send(range, errand)
+    fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+        self.inner.send(range, fragment)
     }
 
     fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {

@@ -7,6 +7,7 @@ mod lock;
 mod notification;
 mod roles;
 mod row;
+mod snapshot;
 
 pub use activity::{Activity, SessionState, Signal};
 pub(crate) use key::each_key_column;
@@ -18,10 +19,11 @@ pub use notification::Notification;
 pub(crate) use notification::check_notification;
 pub use roles::{AclChange, Grant, Grantee, RoleChange, Roles, User};
 pub use row::{Cell, decode_columns, decode_row, encode_row};
+pub use snapshot::{ReadAt, Snapshot};
 
-use crate::errand::{Answers, Errand};
 use crate::error::{Result, SqlError, state};
 use crate::privileges::Authority;
+use crate::pushdown::{Answers, Fragment};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -152,8 +154,8 @@ pub trait Store: Send + Sync {
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
         Box::pin(scan_each(self, ranges))
     }
-    /// Has an errand run wherever the keys of a range lie. None: they have to be read.
-    fn send(&mut self, _: Range, _: Arc<Errand>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+    /// Runs a fragment at the leaders of a range. None if the caller must scan the range itself.
+    fn send(&mut self, _: Range, _: Arc<Fragment>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
         Box::pin(std::future::ready(Ok(None)))
     }
     /// The values of several keys.
@@ -233,6 +235,10 @@ pub trait Store: Send + Sync {
     fn read_at(&self) -> u64 {
         0
     }
+    /// The transaction's snapshot. If each statement has its own, one that is at least as recent.
+    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
+        Box::pin(std::future::ready(Err(SqlError::unsupported("exporting this snapshot"))))
+    }
     /// Limits the time in which the commit may be decided.
     fn set_lease(&mut self, _: Lease) {}
     /// Makes all writes durable and visible, together.
@@ -290,8 +296,8 @@ pub struct Begin {
     pub read_only: bool,
     /// It is a single query, which takes no locks and is not repeated.
     pub once: Option<Once>,
-    /// It reads what was there at this time, in microseconds since 2000, and writes nothing.
-    pub at: Option<i64>,
+    /// It reads this past state, and writes nothing.
+    pub at: Option<ReadAt>,
 }
 
 impl Begin {

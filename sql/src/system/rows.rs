@@ -5,7 +5,7 @@ use crate::catalog::{Column, Deferral, FIRST_ID, Index, Object, PG_CATALOG, TEMP
 use crate::enums::Enum;
 use crate::expr::Environment;
 use crate::expr::functions::names::ARRAY_IN;
-use crate::expr::functions::system::{OWNER, constraint_of, default_of};
+use crate::expr::functions::system::{OWNER, constraint_of, default_of, typed_default_of};
 use crate::types::Type::{self, Bool, Oid, Text, Timestamptz};
 use crate::value::zone::all as all_zones;
 use crate::value::{Array, Interval, Value};
@@ -508,7 +508,7 @@ pub(super) fn default_number(table: &Table, column: &Column) -> u32 {
 pub(super) fn defaults(environment: &Environment) -> Vec<Vec<Value>> {
     let of_table = |table: &Arc<Table>| {
         let row = |column: &Column| {
-            let default = default_of(column).filter(|_| column.is_visible())?;
+            let default = typed_default_of(column, environment).filter(|_| column.is_visible())?;
             Some(vec![id(default_number(table, column)), id(table.id), id(column.id), text(default)])
         };
         table.columns.iter().filter_map(row).collect::<Vec<_>>()

@@ -4,7 +4,7 @@ use super::{SystemTable, id, optional, text};
 use crate::bind::{of_row, shown_expression, shown_query};
 use crate::catalog::{Column, Deferral, INFORMATION_SCHEMA, Identity, Object, OnChange, TEMPORARY, Table};
 use crate::expr::Environment;
-use crate::expr::functions::system::default_of;
+use crate::expr::functions::system::typed_default_of;
 use crate::types::Type::{self, Int4, Name, Text};
 use crate::value::Value;
 use std::sync::Arc;
@@ -125,7 +125,9 @@ fn columns(environment: &Environment) -> Vec<Vec<Value>> {
                         found.modifier,
                         Some((table, found)),
                     );
-                    if let Some(default) = default_of(found).filter(|_| found.generated.is_none()) {
+                    if let Some(default) =
+                        typed_default_of(found, environment).filter(|_| found.generated.is_none())
+                    {
                         row[5] = text(shown_expression(&default, Some(table), environment));
                     }
                     rows.push(row);

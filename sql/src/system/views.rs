@@ -79,6 +79,22 @@ fn tables(environment: &Environment) -> Vec<Vec<Value>> {
     rows
 }
 
+/// There are no disk blocks to count.
+fn table_io(environment: &Environment) -> Vec<Vec<Value>> {
+    let row = |row: Vec<Value>| row.into_iter().take(3).chain(vec![Value::Null; 4]).collect();
+    tables(environment).into_iter().map(row).collect()
+}
+
+const TABLE_IO: &[(&str, Type)] = &[
+    ("relid", Oid),
+    ("schemaname", Name),
+    ("relname", Name),
+    ("heap_blks_read", Int8),
+    ("heap_blks_hit", Int8),
+    ("idx_blks_read", Int8),
+    ("idx_blks_hit", Int8),
+];
+
 fn indexes(environment: &Environment) -> Vec<Vec<Value>> {
     let mut rows = Vec::new();
     for table in environment.catalog.tables() {
@@ -141,4 +157,6 @@ pub(super) const TABLES: &[SystemTable] = &[
         ],
         indexes,
     ),
+    table(12_035, "pg_statio_all_tables", TABLE_IO, table_io),
+    table(12_036, "pg_statio_user_tables", TABLE_IO, table_io),
 ];

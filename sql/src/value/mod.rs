@@ -11,6 +11,7 @@ mod interval;
 mod json;
 mod packed;
 pub(crate) mod size;
+mod style;
 mod text;
 pub mod zone;
 
@@ -26,6 +27,7 @@ pub use interval::Interval;
 pub use json::Json;
 pub(crate) use json::{JsonParts, write_text as write_json_string};
 pub(crate) use packed::{pack, unpack};
+pub use style::OutputStyle;
 pub(crate) use text::{bounds, natural_type};
 pub use text::{from_text, to_text};
 

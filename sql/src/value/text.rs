@@ -48,7 +48,12 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
             let number = trimmed.parse::<i64>().ok().filter(|number| (least..=greatest).contains(number));
             Value::Int(number.ok_or_else(|| out_of_range(text, ty))?)
         }
-        Type::Regclass | Type::Regtype | Type::Regproc | Type::Regnamespace | Type::Regrole => {
+        Type::Regclass
+        | Type::Regtype
+        | Type::Regproc
+        | Type::Regprocedure
+        | Type::Regnamespace
+        | Type::Regrole => {
             // Names are looked up where the catalog is known.
             Value::Int(trimmed.parse::<u32>().map_err(|_| invalid(text, ty))?.into())
         }

@@ -3,7 +3,7 @@
 //! Texts of moments depend on the session's zone, and are made in many places. So it is not handed through all of them: whoever polls a session
 //! does it [within](Within) its zone.
 
-use super::DateOrder;
+use super::{DateOrder, OutputStyle};
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use std::cell::RefCell;
@@ -77,6 +77,9 @@ impl Zone {
 
     /// Reads the name of a zone where it stands alone. An offset counts to the west here, as in POSIX.
     pub fn named(name: &str) -> Option<Self> {
+        // The abbreviation in `<+03>-03` is only a label.
+        let name =
+            name.strip_prefix('<').and_then(|name| name.split_once('>')).map_or(name, |(_, offset)| offset);
         let is_number = name.trim().starts_with(|first: char| first.is_ascii_digit());
         let name = if is_number { format!("+{}", name.trim()) } else { name.to_owned() };
         Self::parse(&name).map(|zone| match zone {
@@ -147,19 +150,20 @@ pub(crate) fn within<T>(zone: &Zone, inner: impl FnOnce() -> T) -> T {
     result
 }
 
-/// A session's zone and date order, which its statements can change.
+/// A session's zone, date order and output style, which its statements can change.
 #[derive(Debug, Clone, Default)]
-pub struct OwnZone(Arc<Mutex<(Zone, DateOrder)>>);
+pub struct OwnZone(Arc<Mutex<(Zone, DateOrder, OutputStyle)>>);
 
 impl OwnZone {
     /// It is this one from now on, also for the rest of the running statement.
-    pub fn set(&self, zone: Zone, date_order: DateOrder) {
+    pub fn set(&self, zone: Zone, date_order: DateOrder, style: OutputStyle) {
+        style.make_current();
         date_order.make_current();
         PRESENT.set(zone.clone());
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (zone, date_order);
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (zone, date_order, style);
     }
 
-    fn get(&self) -> (Zone, DateOrder) {
+    fn get(&self) -> (Zone, DateOrder, OutputStyle) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -179,8 +183,11 @@ impl<F: Future> Future for Within<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let (zone, date_order) = self.zone.get();
-        within(&zone, || date_order.within(|| self.inner.as_mut().poll(context)))
+        let (zone, date_order, style) = self.zone.get();
+        let before = style.make_current();
+        let polled = within(&zone, || date_order.within(|| self.inner.as_mut().poll(context)));
+        before.make_current();
+        polled
     }
 }
 

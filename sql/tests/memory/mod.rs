@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use trandb_sql::errand::{Answers, Count, Errand, Found, Run, rows_from_bytes, rows_to_bytes};
+use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
 use trandb_sql::store::{
     Amendment, Begin, Database, Lock, Notification, Page, Placement, Put, Range, Reading, Scratch, Store,
     Values,
@@ -15,10 +15,10 @@ use trandb_sql::{Result, SqlError, state};
 
 type Key = (Arc<str>, Bytes);
 
-/// Nodes that have a part of each table, as far as errands are told.
+/// Nodes that have a part of each table, as far as fragments are told.
 const NODES: usize = 3;
 
-/// What errands bring back, as it would come from other nodes.
+/// The results of fragments, as other nodes would return them.
 struct Brought(Vec<(Bytes, Count)>);
 
 impl Answers for Brought {
@@ -41,8 +41,8 @@ struct State {
 pub(crate) struct Memory {
     state: Arc<Mutex<State>>,
     time: Arc<AtomicU64>,
-    /// Errands that it was given.
-    pub(crate) errands: Arc<AtomicU64>,
+    /// Fragments that it was given.
+    pub(crate) fragments: Arc<AtomicU64>,
 }
 
 impl Memory {
@@ -160,15 +160,19 @@ impl Store for Txn {
         ready(Ok(Page { entries, next }))
     }
 
-    /// Every second errand is run.
-    fn send(&mut self, range: Range, errand: Arc<Errand>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
-        if self.memory.errands.fetch_add(1, Ordering::Relaxed) % 2 == 1 {
+    /// Every second fragment is run.
+    fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+        if self.memory.fragments.fetch_add(1, Ordering::Relaxed) % 2 == 1 {
             return ready(Ok(None));
         }
         let entries = self.entries(&range, usize::MAX, false);
         let run = |node: usize| {
-            let errand = Errand::from_bytes(&errand.to_bytes()?)?;
-            let mut run = Run::new(Arc::new(errand));
+            let fragment = Fragment::from_bytes(&fragment.to_bytes()?)?;
+            let mut run = Run::new(Arc::new(fragment));
             let share = entries.len().div_ceil(NODES);
             let (mut own, mut rows) = (entries.iter().skip(node * share).take(share).cloned(), Vec::new());
             while own.len() > 0 {

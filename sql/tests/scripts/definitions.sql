@@ -43,3 +43,11 @@ ALTER TABLE d ALTER b TYPE int, ALTER c TYPE text, ALTER f TYPE date;
 ALTER TABLE d ALTER a TYPE int USING a::int, ALTER a DROP DEFAULT;
 INSERT INTO d DEFAULT VALUES;
 SELECT * FROM d;
+
+-- Identifiers count up to 63 bytes.
+CREATE TABLE aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaBCDEF (id serial PRIMARY KEY, "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaä" int UNIQUE);
+CREATE TABLE aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaabxyz ();
+INSERT INTO aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab (aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa) VALUES (1);
+SELECT "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaö" FROM aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaabcd;
+SELECT relname FROM pg_class WHERE oid = 'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaabcdef'::regclass;
+SELECT count(*) FROM pg_class WHERE octet_length(relname::text) > 63;

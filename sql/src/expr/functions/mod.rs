@@ -52,7 +52,7 @@ pub enum Returns {
     Element(usize),
 }
 
-/// What a function's result depends on, as in PostgreSQL.
+/// The inputs that a function's result depends on, as in PostgreSQL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Volatility {
     /// Only its arguments.

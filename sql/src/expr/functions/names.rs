@@ -4,10 +4,17 @@ use super::super::Environment;
 use super::text::quote_name;
 use crate::catalog::{Catalog, Name, Object, ObjectId, PG_CATALOG, TEMPORARY};
 use crate::error::{Result, SqlError, state};
+use crate::parse::truncated;
 use crate::types::{Modifier, Type};
 
 /// The function that reads arrays, with its number.
 pub(crate) const ARRAY_IN: (&str, i64) = ("array_in", 750);
+
+/// Its signature, as `regprocedure` shows it.
+const ARRAY_IN_SIGNATURE: &str = "array_in(cstring,oid,integer)";
+
+/// The result type of trigger functions, which tools compare `pg_proc.prorettype` with.
+const TRIGGER: (&str, i64) = ("trigger", 2279);
 
 /// Takes a name apart as a statement would: lower case unless it is quoted.
 ///
@@ -47,7 +54,10 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
         |what: &str| SqlError::new(state::UNDEFINED_OBJECT, format!("{what} \"{text}\" does not exist"));
     match ty {
         Type::Regclass => {
-            let name = parse_name(text)?;
+            let mut name = parse_name(text)?;
+            if truncated(&name.name) != name.name && !catalog.long_names().contains(&*name.name) {
+                name.name = truncated(&name.name).to_owned();
+            }
             let index = || {
                 let schemas = catalog.schemas_of(&name, &environment.path);
                 schemas.into_iter().find_map(|schema| catalog.index_named(schema, &name.name))
@@ -59,6 +69,7 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
                 }),
             }
         }
+        Type::Regtype if parse_name(text)?.name == TRIGGER.0 => Ok(TRIGGER.1),
         Type::Regtype => {
             let found = catalog.type_named(&parse_name(text)?, &environment.path);
             found.map(|ty| ty.oid().into()).ok_or_else(|| missing("type"))
@@ -68,8 +79,11 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
         }
         Type::Regrole => super::access::role_id(&parse_name(text)?.name, environment).map(i64::from),
         // By it drivers tell arrays from other types.
-        _ if parse_name(text)?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
-        _ => Err(missing("function")),
+        Type::Regprocedure if parse_name(&text.replace(' ', ""))?.name == ARRAY_IN_SIGNATURE => {
+            Ok(ARRAY_IN.1)
+        }
+        Type::Regproc if parse_name(text)?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
+        _ => Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))),
     }
 }
 
@@ -80,6 +94,7 @@ pub(crate) fn name_of(number: i64, ty: Type, environment: Option<&Environment>) 
     let (catalog, path) = (&environment.catalog, &environment.path[..]);
     match ty {
         Type::Regclass => relation_name(id, catalog, path).unwrap_or_else(plain),
+        Type::Regtype if number == TRIGGER.1 => TRIGGER.0.to_owned(),
         Type::Regtype => {
             catalog.type_of(id).map_or_else(plain, |ty| type_name(ty, Modifier::NONE, catalog, path))
         }
@@ -88,6 +103,7 @@ pub(crate) fn name_of(number: i64, ty: Type, environment: Option<&Environment>) 
             name => quote_name(&name),
         },
         Type::Regrole => super::access::role_name(number, environment),
+        Type::Regprocedure if number == ARRAY_IN.1 => ARRAY_IN_SIGNATURE.to_owned(),
         _ if number == ARRAY_IN.1 => ARRAY_IN.0.to_owned(),
         _ => plain(),
     }

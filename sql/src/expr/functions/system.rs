@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::store::check_notification;
 use crate::types::Modifier;
 use crate::types::Type::{self, Bool, Int4, Int8, Name, Oid, Regclass, Regtype, Text};
-use crate::value::{Array, Value, natural_type};
+use crate::value::{Array, OutputStyle, Value, natural_type};
 use std::sync::{Arc, PoisonError};
 
 /// The number of the role that owns everything, as far as clients ask.
@@ -53,6 +53,21 @@ pub(crate) fn constraint_of(index: &Index) -> u32 {
 pub(crate) fn default_of(column: &Column) -> Option<String> {
     let default = column.default.as_ref().filter(|_| column.identity.is_none());
     column.generated.as_ref().or(default).cloned()
+}
+
+/// [`default_of`], but a string literal is followed by its type. ORMs recognize a constant default by that.
+pub(crate) fn typed_default_of(column: &Column, environment: &Environment) -> Option<String> {
+    let (default, ty) = (default_of(column)?, column.ty());
+    let inner = default.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
+    if ty.is_number() || ty == Bool || inner.is_none_or(|inner| inner.replace("''", "").contains('\'')) {
+        return Some(default);
+    }
+    Some(match ty {
+        // A cast to `character` would keep one character.
+        Type::Char => format!("{default}::bpchar"),
+        Type::Array(Type::Char) => format!("{default}::bpchar[]"),
+        _ => format!("{default}::{}", type_name(ty, Modifier::NONE, &environment.catalog, &[])),
+    })
 }
 
 fn comment(args: &[Value], environment: &Environment, column: u32) -> Option<String> {
@@ -172,6 +187,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         told.push((channel.to_owned(), payload.to_owned()));
         Ok(Value::text(""))
     })),
+    f("::text", &[ANY, Oid], Text, |args, environment| {
+        let ty = environment.catalog.type_of(int_at(args, 1) as u32).unwrap_or(Text);
+        Ok(Value::text(OutputStyle::of_settings(&environment.settings).text(&args[0], ty)))
+    }),
     f("getdatabaseencoding", &[], Name, |_, _| Ok(Value::text("UTF8"))),
     lax("pg_typeof", &[ANY], Regtype, |args, _| Ok(Value::Int(natural_type(&args[0]).oid().into()))),
     lax("format_type", &[Oid, Int4], Text, |args, environment| optional(type_called(args, environment))),

@@ -1,6 +1,6 @@
-//! Which part of a plan becomes an errand.
+//! Which part of a plan becomes a fragment.
 
-use super::{Errand, Sieve, Step};
+use super::{Fragment, RuntimeFilter, Step};
 use crate::error::Result;
 use crate::exec::Exec;
 use crate::expr::{Aggregate, Expr, Kind, SortKey, Test};
@@ -10,7 +10,7 @@ use crate::stored::RowReader;
 use crate::types::Type;
 use std::sync::Arc;
 
-/// Rows that a table is expected to have at least. Fewer are read faster than an errand is sent.
+/// Rows that a table is expected to have at least. Fewer are read faster than a fragment is sent.
 const ROWS_MIN: f64 = 2000.0;
 
 /// Whether values of a type are numbers that stand for labels. Another node may know older labels.
@@ -99,7 +99,7 @@ fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<(Vec<Expr>, Vec<Aggreg
     if grouping.sets.is_some() { None } else { Some((all_portable(&grouping.groups, exec)?, aggregates)) }
 }
 
-impl Errand {
+impl Fragment {
     fn new(scan: &Scan, steps: Vec<Step>, exec: &Exec<'_>) -> Result<Self> {
         let reader = match &scan.reader {
             Some(reader) => (**reader).clone(),
@@ -123,12 +123,14 @@ impl Errand {
     /// Where the catalog has a value that cannot be read.
     pub(crate) fn of_scan(
         scan: &Scan,
-        sieves: Vec<(usize, Sieve)>,
+        runtime_filters: Vec<(usize, RuntimeFilter)>,
         exec: &Exec<'_>,
     ) -> Result<Option<Arc<Self>>> {
         let Some(filter) = of_scan(scan, exec) else { return Ok(None) };
-        let sieves = sieves.into_iter().map(|(column, sieve)| Step::Sieve(column, sieve));
-        Ok(Some(Arc::new(Self::new(scan, sieves.chain(filter).collect(), exec)?)))
+        let runtime_filters = runtime_filters
+            .into_iter()
+            .map(|(column, runtime_filter)| Step::RuntimeFilter(column, runtime_filter));
+        Ok(Some(Arc::new(Self::new(scan, runtime_filters.chain(filter).collect(), exec)?)))
     }
 
     /// Returns a scan and a top-N pushdown that each node applies to it. None unless the scan is long.
@@ -163,7 +165,7 @@ impl Errand {
     ) -> Result<Option<(&'p Scan, Arc<Self>)>> {
         let Some((scan, steps)) = steps(&grouping.input, exec) else { return Ok(None) };
         let Some(groups) = groups(grouping, exec) else { return Ok(None) };
-        let errand = Self { groups: Some(groups), ..Self::new(scan, steps, exec)? };
-        Ok(Some((scan, Arc::new(errand))))
+        let fragment = Self { groups: Some(groups), ..Self::new(scan, steps, exec)? };
+        Ok(Some((scan, Arc::new(fragment))))
     }
 }

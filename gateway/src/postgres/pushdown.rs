@@ -1,6 +1,6 @@
-//! Errands of SQL: a query's part for the rows of each partition. The node that leads a partition does it, on several processors at once.
+//! Runs plan fragments at the leader of each partition, on several processors at once.
 //!
-//! Another node is asked for some of a partition's rows at a time, so it need not remember how far it came. If it cannot do an errand, the
+//! Another node is asked for some of a partition's rows at a time, so it need not remember how far it came. If it cannot run a fragment, the
 //! rows come here.
 
 use super::store::{REQUEST_MAX, Source, translated};
@@ -17,8 +17,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
-use trandb_sql::errand::{Answers, Count, Errand, Found, Run, rows_from_bytes, rows_to_bytes};
 use trandb_sql::exec::Row;
+use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
 use trandb_sql::store::{Range, Reading};
 use trandb_sql::{Result, SqlError};
 
@@ -37,7 +37,7 @@ const REQUESTS_PER_NODE: usize = 2;
 /// Batches of rows that wait for the query.
 const WAITING_MAX: usize = 4;
 
-/// The rows of one partition that an errand still has to read.
+/// The rows of one partition that a fragment still has to read.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Rest {
     partition: PartitionId,
@@ -50,7 +50,8 @@ struct Rest {
 /// A request to another node.
 #[derive(Debug, Serialize, Deserialize)]
 struct Request {
-    errand: Bytes,
+    #[serde(rename = "errand")]
+    fragment: Bytes,
     rest: Rest,
 }
 
@@ -76,7 +77,7 @@ impl Rest {
         ScanRequest { at: Some(self.at), partition: Some(self.partition), ..scan_of(range).0 }
     }
 
-    /// Runs an errand on that page. Answers rows that are ready, and whether there are more pages.
+    /// Runs a fragment on that page. Answers rows that are ready, and whether there are more pages.
     fn step(&mut self, run: &mut Run, page: wire::Page) -> Result<(Vec<Row>, bool)> {
         let page = page_of(page);
         let mut entries = page.entries.into_iter();
@@ -89,11 +90,11 @@ impl Rest {
     }
 }
 
-/// Does a part of another node's errand.
+/// Runs a part of another node's fragment.
 ///
 /// # Errors
 /// `invalid` for one that this node does not understand or that fails; those of the database.
-pub async fn run_errand(
+pub async fn run_fragment(
     backend: Arc<dyn Backend>,
     request: &[u8],
     context: RequestContext,
@@ -104,8 +105,8 @@ pub async fn run_errand(
 
 async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContext) -> Result<Bytes, Error> {
     let failed = |error: SqlError| Error::invalid(error.to_string());
-    let Request { errand, mut rest } = wire::decode(request)?;
-    let mut run = Run::new(Arc::new(Errand::from_bytes(&errand).map_err(failed)?));
+    let Request { fragment, mut rest } = wire::decode(request)?;
+    let mut run = Run::new(Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?));
     let (mut rows, mut count, mut has_more) = (Vec::new(), Count::default(), true);
     while has_more && count.read < ROWS_PER_REQUEST && rows.len() < BYTES_PER_REQUEST {
         let page = backend.scan(rest.scan(), context).await?;
@@ -123,7 +124,7 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
 /// What those have in common who work on one node's partitions.
 struct Work {
     source: Source,
-    errand: Arc<Errand>,
+    fragment: Arc<Fragment>,
     partitions: Mutex<VecDeque<Rest>>,
     answers: mpsc::Sender<Result<Found>>,
 }
@@ -148,7 +149,7 @@ impl Work {
     }
 
     async fn try_work(&self, node: Option<NodeId>) -> Result<()> {
-        let mut run = Run::new(self.errand.clone());
+        let mut run = Run::new(self.fragment.clone());
         while let Some(mut rest) = self.next() {
             let mut has_more = true;
             if let Some(node) = node {
@@ -172,11 +173,11 @@ impl Work {
 
     /// Has another node do it. Whether something is left, because it could not.
     async fn ask(&self, node: NodeId, rest: &mut Rest) -> Result<bool> {
-        let errand = self.errand.to_bytes()?;
+        let fragment = self.fragment.to_bytes()?;
         loop {
-            let request = Request { errand: errand.clone(), rest: rest.clone() };
+            let request = Request { fragment: fragment.clone(), rest: rest.clone() };
             let context = self.source.user.context(REQUEST_MAX);
-            let done = self.source.backend.errand(node, wire::encode(&request).into(), context).await;
+            let done = self.source.backend.fragment(node, wire::encode(&request).into(), context).await;
             let Done { rows, count, next } = match done.and_then(|done| wire::decode(&done)) {
                 Ok(done) => done,
                 Err(error) => {
@@ -224,14 +225,14 @@ impl Answers for Coming {
     }
 }
 
-/// Sends an errand to all partitions that have keys of a range.
+/// Sends a fragment to all partitions that have keys of a range.
 ///
 /// # Errors
 /// Those of the database.
 pub(super) fn send(
     source: &Source,
     range: Range,
-    errand: Arc<Errand>,
+    fragment: Arc<Fragment>,
     at: Timestamp,
 ) -> Result<Box<dyn Answers>> {
     let Range { keyspace, start, end, .. } = range.clone();
@@ -249,8 +250,8 @@ pub(super) fn send(
         // Of more than two worker threads, some are left to other statements.
         let processors = tokio::runtime::Handle::current().metrics().num_workers() / 2 + 1;
         let count = if node.is_some() { REQUESTS_PER_NODE } else { processors }.min(partitions.len());
-        let (source, errand, answers) = (source.clone(), errand.clone(), sender.clone());
-        let work = Arc::new(Work { source, errand, partitions: Mutex::new(partitions), answers });
+        let (source, fragment, answers) = (source.clone(), fragment.clone(), sender.clone());
+        let work = Arc::new(Work { source, fragment, partitions: Mutex::new(partitions), answers });
         for _ in 0..count {
             let limits =
                 Limits { is_cancelled: Some(is_cancelled.clone()), ..Limits::of(&work.source.backend) };

@@ -1,4 +1,4 @@
-//! How errands travel from one node to another.
+//! Serializes the types, values and functions in a fragment.
 
 use crate::expr::Function;
 use crate::expr::functions::known_by;

@@ -1,6 +1,6 @@
-//! Sieves: a hash join tells the scan of its other side which keys can have a partner, so that most other rows stay where they lie.
+//! Runtime filters: a hash join tells the scan of its other side which keys can match, so that most other rows are not transferred.
 //!
-//! A sieve is a bitmap over the low bits of whole numbers. It lets every key of the join pass, and some others. It uses no hash function, so
+//! A filter is a bitmap over the low bits of integers. It passes every key of the join, and some others. It uses no hash function, so
 //! all nodes and releases agree on it.
 
 use crate::value::Value;
@@ -9,26 +9,26 @@ use serde::{Deserialize, Serialize};
 /// Bits for each key: of other numbers, about one in so many passes.
 const BITS_PER_KEY: usize = 32;
 
-/// Bits of a sieve, which travels with every request of its errand. With more than a quarter as many keys no sieve is made.
+/// Bits of a runtime filter, which travels with every request of its fragment. With more than a quarter as many keys no runtime filter is made.
 const BITS_MAX: usize = 1 << 20;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Sieve(Vec<u64>);
+pub(crate) struct RuntimeFilter(Vec<u64>);
 
-impl Sieve {
+impl RuntimeFilter {
     /// None unless the keys are whole numbers, and few enough.
     pub(crate) fn of<'a>(keys: impl ExactSizeIterator<Item = &'a Value>) -> Option<Self> {
         if keys.len() > BITS_MAX / 4 {
             return None;
         }
         let bits = (keys.len() * BITS_PER_KEY).next_power_of_two().clamp(64, BITS_MAX);
-        let mut sieve = Self(vec![0; bits / 64]);
+        let mut runtime_filter = Self(vec![0; bits / 64]);
         for key in keys.filter(|key| !key.is_null()) {
-            let (word, bit) = sieve.place(key.as_int()?);
-            sieve.0[word] |= bit;
+            let (word, bit) = runtime_filter.place(key.as_int()?);
+            runtime_filter.0[word] |= bit;
         }
-        Some(sieve)
+        Some(runtime_filter)
     }
 
     /// False only if the value is none of the keys.
@@ -50,9 +50,9 @@ mod tests {
     fn all_keys_pass_and_few_others() {
         let keys: Vec<Value> =
             (-50..50).map(|n| n * 977).chain([i64::MIN, i64::MAX]).map(Value::Int).collect();
-        let sieve = Sieve::of(keys.iter()).expect("they are numbers");
-        assert!(keys.iter().all(|key| sieve.passes(key)));
-        assert!((0..10_000).filter(|&number| sieve.passes(&Value::Int(number))).count() < 500);
-        assert_eq!(Sieve::of([Value::text("a")].iter()), None);
+        let runtime_filter = RuntimeFilter::of(keys.iter()).expect("they are numbers");
+        assert!(keys.iter().all(|key| runtime_filter.passes(key)));
+        assert!((0..10_000).filter(|&number| runtime_filter.passes(&Value::Int(number))).count() < 500);
+        assert_eq!(RuntimeFilter::of([Value::text("a")].iter()), None);
     }
 }

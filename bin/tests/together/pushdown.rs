@@ -49,7 +49,7 @@ fn nodes_do_their_part_of_a_query_and_others_step_in_for_the_dead() {
         "SELECT count(*), sum(n)::bigint FROM (SELECT id, count(*) AS n FROM items GROUP BY id) AS s";
     let row = client.query_one(groups, &[]).expect("answers");
     assert_eq!((row.get(0), row.get(1)), (i64::from(ROWS), i64::from(ROWS)));
-    // A join's keys go along as a sieve, unless rows without a partner stay.
+    // A join's keys go along as a runtime filter, unless rows without a partner stay.
     for (join, count) in [("JOIN", 30), ("RIGHT JOIN", 31), ("LEFT JOIN", ROWS)] {
         let joined = format!(
             "SELECT count(*)::int FROM (SELECT id FROM items) i {join} generate_series(0, {ROWS}, 2000) n ON id = n"
@@ -60,4 +60,40 @@ fn nodes_do_their_part_of_a_query_and_others_step_in_for_the_dead() {
     assert!(done >= 12.0, "other nodes did {done} parts");
     cluster.nodes[2].kill9();
     assert_eq!(ask(&mut client), expected);
+}
+
+#[test]
+fn transactions_push_down_what_their_snapshot_allows() {
+    use crate::row_locks::{ask, run};
+
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    cluster.wait_spread();
+    let [mut reader, mut writer] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
+    run(&mut writer, "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE TABLE other (n int)");
+    let sent = || cluster.nodes.iter().map(|node| node.metric("trandb_sql_errands_total", &[])).sum::<f64>();
+    let total = "SELECT sum(n) FROM t";
+    run(&mut writer, "INSERT INTO t SELECT generate_series(1, 3000), 1");
+
+    for (level, sees_commits, is_pushed) in [
+        ("READ COMMITTED", true, true),
+        ("REPEATABLE READ", false, true),
+        ("SERIALIZABLE READ ONLY", false, true),
+        ("SERIALIZABLE", false, false),
+    ] {
+        run(&mut writer, "UPDATE t SET n = 1 WHERE id = 1");
+        run(&mut reader, &format!("BEGIN ISOLATION LEVEL {level}"));
+        assert_eq!(ask(&mut reader, total), "3000", "{level}");
+        run(&mut writer, "UPDATE t SET n = 2 WHERE id = 1");
+        let (before, seen) = (sent(), 3000 + i32::from(sees_commits));
+        assert_eq!(ask(&mut reader, total), seen.to_string(), "{level}");
+        assert_eq!(sent() > before, is_pushed, "{level}");
+
+        if !level.ends_with("READ ONLY") {
+            run(&mut reader, "INSERT INTO other VALUES (1)");
+            assert_eq!(ask(&mut reader, total), seen.to_string(), "{level}");
+            run(&mut reader, "INSERT INTO t VALUES (0, 100); DELETE FROM t WHERE id = 3000");
+            assert_eq!(ask(&mut reader, total), (seen + 99).to_string(), "{level}");
+        }
+        run(&mut reader, "ROLLBACK");
+    }
 }

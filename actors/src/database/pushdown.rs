@@ -1,48 +1,48 @@
-//! Errands of SQL between nodes: each does what a query wants of the rows that it leads.
+//! Sends SQL plan fragments to other nodes, and runs theirs.
 
 use super::{Database, RequestContext};
 use crate::context::NodeContext;
-use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage, ErrandCall};
+use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage, FragmentCall};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
-use trandb_gateway::run_errand;
+use trandb_gateway::run_fragment;
 
-/// Does another node's errand.
-pub(crate) async fn serve_errand(context: &Arc<NodeContext>, call: ErrandCall) -> Result<Bytes, Error> {
-    let ErrandCall { errand, within_ms, user, from } = call;
+/// Runs another node's fragment.
+pub(crate) async fn serve_fragment(context: &Arc<NodeContext>, call: FragmentCall) -> Result<Bytes, Error> {
+    let FragmentCall { fragment, within_ms, user, from } = call;
     let until = Instant::now() + Duration::from_millis(within_ms);
     let asked = RequestContext { user, from, ..RequestContext::until(until) };
     // A node of version 1 relies on this one to check the user's rights.
     let is_sql = context.system().version() >= ClusterVersion::V2;
-    run_errand(Arc::new(Database { is_sql, ..Database::new(context.clone()) }), &errand, asked).await
+    run_fragment(Arc::new(Database { is_sql, ..Database::new(context.clone()) }), &fragment, asked).await
 }
 
 impl Database {
-    /// Has another node do an errand.
+    /// Runs a fragment on another node.
     ///
     /// # Errors
     /// Those of that node, and `unavailable` if it cannot be asked.
-    pub(super) async fn send_errand(
+    pub(super) async fn send_fragment(
         &self,
         node: NodeId,
-        errand: Bytes,
+        fragment: Bytes,
         context: &RequestContext,
     ) -> Result<Bytes, Error> {
         let within = context.deadline.saturating_duration_since(Instant::now());
-        let weight = errand.len();
-        let call = ErrandCall {
-            errand,
+        let weight = fragment.len();
+        let call = FragmentCall {
+            fragment,
             within_ms: within.as_millis() as u64,
             user: context.user,
             from: context.from,
         };
-        let make = |reply| ControlMessage::Control(ControlCall::Errand(call), reply);
+        let make = |reply| ControlMessage::Control(ControlCall::Fragment(call), reply);
         match self.context.hub.call(node, "control", within, weight, make).await {
-            Ok(Ok(ControlAnswer::Errand(done))) => done,
+            Ok(Ok(ControlAnswer::Fragment(done))) => done,
             Ok(Ok(other)) => {
                 Err(Error::internal(format!("unexpected response to a plan fragment: {other:?}")))
             }

@@ -1,14 +1,14 @@
-//! Errands: what a query has done with a table's rows where they lie, so that fewer of them travel, and nodes and processors share the work.
+//! Pushdown: plan fragments that run at the partition leaders, so that fewer rows travel and nodes share the work.
 //!
-//! An errand leaves rows out, computes others of them, and makes groups of these, whose aggregates are put together where the query runs. It
-//! brings all that it needs: what asks the database or the catalog stays behind.
+//! A fragment filters, projects and partially aggregates the rows of a scan. It is self-contained: an expression that needs the database or
+//! the catalog is not pushed down.
 
 mod choose;
-mod sieve;
+mod runtime_filter;
 mod top;
 mod wire;
 
-pub(crate) use sieve::Sieve;
+pub(crate) use runtime_filter::RuntimeFilter;
 pub(crate) use wire::function;
 
 use crate::effort::{Allowance, TURN, reserve};
@@ -34,7 +34,7 @@ const GROUP_BYTES_MAX: usize = 4 << 20;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Errand {
+pub struct Fragment {
     reader: RowReader,
     steps: Vec<Step>,
     /// What groups are made by, and their aggregates.
@@ -54,7 +54,8 @@ enum Step {
     /// It becomes a row of these.
     Make(Vec<Expr>),
     /// It is left out unless its value in this column passes.
-    Sieve(usize, Sieve),
+    #[serde(rename = "Sieve")]
+    RuntimeFilter(usize, RuntimeFilter),
     /// It is left out once this many others sort before it. This is the last step.
     Top(Vec<SortKey>, usize),
 }
@@ -75,7 +76,7 @@ impl std::ops::AddAssign for Count {
     }
 }
 
-/// Rows that an errand brings back.
+/// Rows that a fragment returns.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct Found {
     /// They, or groups with what their aggregates have gathered.
@@ -84,7 +85,7 @@ pub struct Found {
     pub count: Count,
 }
 
-/// What errands bring back.
+/// The results of a fragment, from all partitions.
 pub trait Answers: Send + Sync {
     /// The next rows; none at the end.
     fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>>;
@@ -98,9 +99,9 @@ struct Group {
     next: Option<usize>,
 }
 
-/// An errand that is being run.
+/// A fragment that is being run.
 pub struct Run {
-    errand: Arc<Errand>,
+    fragment: Arc<Fragment>,
     environment: Environment,
     groups: Vec<Group>,
     by_hash: ByHash<usize>,
@@ -113,7 +114,12 @@ fn broken(why: impl ToString) -> SqlError {
     SqlError::new(state::INTERNAL_ERROR, format!("cannot decode a plan fragment: {}", why.to_string()))
 }
 
-impl Errand {
+impl Fragment {
+    /// Whether it filters or aggregates rows, instead of returning all of them.
+    pub fn reduces_rows(&self) -> bool {
+        self.groups.is_some() || self.steps.iter().any(|step| !matches!(step, Step::Make(_)))
+    }
+
     /// For another node.
     ///
     /// # Errors
@@ -152,10 +158,10 @@ pub fn rows_from_bytes(mut bytes: &[u8]) -> Result<Vec<Row>> {
 
 impl Run {
     /// Begins one.
-    pub fn new(errand: Arc<Errand>) -> Self {
-        let environment = Environment::of_times(errand.times);
+    pub fn new(fragment: Arc<Fragment>) -> Self {
+        let environment = Environment::of_times(fragment.times);
         Self {
-            errand,
+            fragment,
             environment,
             groups: Vec::new(),
             by_hash: ByHash::default(),
@@ -170,12 +176,12 @@ impl Run {
     /// # Errors
     /// Those of the expressions in it.
     pub fn take(&mut self, entries: &mut impl Iterator<Item = (Bytes, Bytes)>) -> Result<Vec<Row>> {
-        self.errand.date_order.within(|| self.take_in_zone(entries))
+        self.fragment.date_order.within(|| self.take_in_zone(entries))
     }
 
     fn take_in_zone(&mut self, entries: &mut impl Iterator<Item = (Bytes, Bytes)>) -> Result<Vec<Row>> {
-        let errand = self.errand.clone();
-        within(&errand.zone, || {
+        let fragment = self.fragment.clone();
+        within(&fragment.zone, || {
             // Most rows are left out or only counted, so they all use the same memory.
             let (mut ready, mut row, mut spare) = (Vec::new(), Row::new(), Row::new());
             let turn = Allowance::of(TURN);
@@ -183,13 +189,13 @@ impl Run {
                 && let Some((key, value)) = entries.next()
             {
                 self.count.read += 1;
-                errand.reader.read_into(&key, &value, &mut row)?;
-                if !self.take_steps(&errand, &mut row, &mut spare)? {
+                fragment.reader.read_into(&key, &value, &mut row)?;
+                if !self.take_steps(&fragment, &mut row, &mut spare)? {
                     continue;
                 }
                 self.count.kept += 1;
-                match &errand.groups {
-                    None if let Some(Step::Top(keys, limit)) = errand.steps.last() => {
+                match &fragment.groups {
+                    None if let Some(Step::Top(keys, limit)) = fragment.steps.last() => {
                         let values =
                             keys.iter().map(|key| eval(&key.expr, &row, Self::context(&self.environment)));
                         spare.clear();
@@ -217,7 +223,7 @@ impl Run {
 
     /// The groups of all rows since it was asked last, each with what its aggregates have gathered. Or the first of those rows.
     pub fn groups(&mut self) -> Vec<Row> {
-        if let Some(Step::Top(keys, limit)) = self.errand.steps.last() {
+        if let Some(Step::Top(keys, limit)) = self.fragment.steps.last() {
             return self.top.take(keys, *limit);
         }
         self.by_hash.clear();
@@ -239,14 +245,15 @@ impl Run {
         Context { params: &[], outer: &[], slots: &NO_SLOTS, environment }
     }
 
-    /// Takes a row through the errand's steps. False if it is left out.
-    fn take_steps(&self, errand: &Errand, row: &mut Row, spare: &mut Row) -> Result<bool> {
+    /// Applies the fragment's steps to a row. False if it is filtered out.
+    fn take_steps(&self, fragment: &Fragment, row: &mut Row, spare: &mut Row) -> Result<bool> {
         let context = Self::context(&self.environment);
-        for step in &errand.steps {
+        for step in &fragment.steps {
             match step {
                 Step::Keep(condition) if eval(condition, row, context)?.is_true() => {}
-                Step::Sieve(column, sieve) if row.get(*column).is_none_or(|value| sieve.passes(value)) => {}
-                Step::Keep(_) | Step::Sieve(..) => return Ok(false),
+                Step::RuntimeFilter(column, runtime_filter)
+                    if row.get(*column).is_none_or(|value| runtime_filter.passes(value)) => {}
+                Step::Keep(_) | Step::RuntimeFilter(..) => return Ok(false),
                 Step::Top(..) => {}
                 Step::Make(exprs) => {
                     eval_into(exprs, row, context, spare)?;
