@@ -154,8 +154,8 @@ pub(crate) fn is_valid(text: &str, kind: Stored<'_>, environment: &Environment) 
     kind.bind(text, environment).is_ok()
 }
 
-/// A stored definition with the schema-qualified names that its types and relations have in `later`. One that does not bind is returned
-/// unchanged.
+/// Rewrites a stored definition to use the schema-qualified type and relation names of `later`. Returns the text unchanged if it does
+/// not bind.
 pub(crate) fn with_new_names(
     text: &str,
     kind: Stored<'_>,
@@ -170,7 +170,7 @@ pub(crate) fn with_new_names(
     })
 }
 
-/// A new definition whose `timestamptz` literals mean the same in every time zone. One that does not bind is returned unchanged.
+/// Adds the UTC offset to each `timestamptz` literal of a new definition. Returns the text unchanged if it does not bind.
 pub(crate) fn with_absolute_times(text: &str, kind: Stored<'_>, environment: &Environment) -> String {
     let record = kind.bind(text, environment).ok().and_then(|binder| binder.record.take());
     let edit = |literal: Literal| {

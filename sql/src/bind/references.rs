@@ -1,4 +1,4 @@
-//! What the names in a view's query resolve to.
+//! Records the relations and columns that a view's query refers to.
 //!
 //! A view is stored as text. Two texts mean the same if their [`References`] list the same columns, which is how a schema change verifies
 //! that it preserves the meaning of a view.

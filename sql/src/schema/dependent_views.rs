@@ -185,7 +185,7 @@ fn loses_names(id: ObjectId, before: &Catalog, after: &Catalog) -> bool {
 }
 
 impl Schema<'_> {
-    /// The views that use a column. One that does not bind may use all columns.
+    /// Returns the views that use a column. A view that does not bind counts as using every column.
     fn views_using(&self, column @ (table, _): ColumnId) -> Vec<Object> {
         let uses =
             |query: &str| References::of(query, self.environment).map_or(true, |found| found.uses(column));
