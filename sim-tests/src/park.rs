@@ -2,7 +2,11 @@
 //! their ports are in what nodes tell each other, and so in the trace: they have to be the same in every run, while others run
 //! beside it.
 
+#![allow(unsafe_code, reason = "replaces a function of the C library")]
+
 use crate::plan::NODES_MAX;
+#[cfg(target_os = "linux")]
+use std::ffi::{c_int, c_void};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
 /// Port of the first node; the others have the next ones. Below those that the system hands out.
@@ -31,6 +35,26 @@ pub fn address() -> Option<SocketAddr> {
 /// Where the node in that place parks, if the first one does so at `first`.
 pub fn of(first: SocketAddr, node: usize) -> SocketAddr {
     SocketAddr::new(first.ip(), first.port() + node as u16)
+}
+
+/// Replaces the C library's function. Each host polls for I/O at every tick, which takes a tenth of a run and finds nothing.
+///
+/// # Safety
+/// As for `epoll_wait`.
+#[cfg(target_os = "linux")]
+#[unsafe(no_mangle)]
+unsafe extern "C" fn epoll_wait(epoll: c_int, events: *mut c_void, count: c_int, timeout: c_int) -> c_int {
+    unsafe extern "C" {
+        fn epoll_pwait(
+            epoll: c_int,
+            events: *mut c_void,
+            count: c_int,
+            timeout: c_int,
+            mask: *const c_void,
+        ) -> c_int;
+    }
+    // SAFETY: without a signal mask, the two functions have the same contract.
+    if timeout == 0 { 0 } else { unsafe { epoll_pwait(epoll, events, count, timeout, std::ptr::null()) } }
 }
 
 /// One of the addresses 127.64.0.0 to 127.127.255.255; processes that live at the same time have different ones.
