@@ -1,6 +1,5 @@
 //! Errors as PostgreSQL's clients know them: a state of five characters that programs look at, and words for people.
 
-use sqlparser::tokenizer::Span;
 use std::fmt;
 
 /// The states that are used here, by PostgreSQL's names for them.
@@ -194,8 +193,8 @@ pub struct Fields {
     pub hint: Option<String>,
     /// Where in the statement, in characters from one on.
     pub position: Option<usize>,
-    /// The same as line and column, until the statement's text is at hand: see [`SqlError::located_in`].
-    location: Option<(usize, usize)>,
+    /// The same as a byte offset, until the statement's text is at hand: see [`SqlError::located_in`].
+    offset: Option<usize>,
     /// What was being done.
     pub context: Option<String>,
     /// The schema of the table.
@@ -222,7 +221,7 @@ impl SqlError {
             detail: None,
             hint: None,
             position: None,
-            location: None,
+            offset: None,
             context: None,
             schema: None,
             schema_id: None,
@@ -293,22 +292,19 @@ impl SqlError {
         self
     }
 
-    /// Says which part of the parsed statement is wrong, unless an inner part is known.
+    /// Records the byte at which the wrong part of the statement begins, unless an inner part is known.
     #[must_use]
-    pub fn at_span(mut self, span: Span) -> Self {
-        // Parts that were not parsed from a text are in line zero.
-        let location = (span.start.line as usize, span.start.column as usize);
-        self.0.location = self.0.location.or(Some(location).filter(|(line, _)| *line > 0));
+    pub fn at_offset(mut self, offset: Option<usize>) -> Self {
+        self.0.offset = self.0.offset.or(offset);
         self
     }
 
-    /// Turns the place given to [`Self::at_span`] into a position within the statement's text.
+    /// Turns the offset given to [`Self::at_offset`] into a position within the statement's text.
     #[must_use]
     pub fn located_in(self, text: &str) -> Self {
-        let position = self.0.location.map(|(line, column)| {
-            text.split('\n').take(line - 1).map(|line| line.chars().count() + 1).sum::<usize>() + column
-        });
-        self.at(position.filter(|position| *position <= text.chars().count()))
+        let position =
+            self.0.offset.and_then(|offset| text.get(..offset)).map(|before| before.chars().count() + 1);
+        self.at(position)
     }
 
     /// Says what was being done.

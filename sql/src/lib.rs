@@ -9,7 +9,7 @@
 //! | module | what |
 //! |---|---|
 //! | `session/` | one connection: transactions, prepared statements, settings |
-//! | `parse/`, `bind/` | from text to logical plans |
+//! | `parse.rs`, `bind/` | from text to logical plans |
 //! | `optimize/`, `explain.rs` | the rewrite rules and physical planning; `EXPLAIN` |
 //! | `plan/`, `exec/`, `expr/` | plans, running them, and the expressions in them |
 //! | `pushdown/` | plan fragments that run at the partition leaders |

@@ -129,7 +129,7 @@ impl Statements {
 
 /// A statement's text without its constants.
 pub(crate) fn without_constants(text: &str) -> Text {
-    let mut short = crate::parse::without_constants(text);
+    let mut short = crate::parse::token::without_constants(text);
     if let Some((end, _)) = short.char_indices().nth(TEXT_MAX) {
         short.truncate(end);
         short += "…";
@@ -149,10 +149,9 @@ mod tests {
             ("SELECT * FROM t WHERE a = 'it''s' AND b > 12.5;", "SELECT * FROM t WHERE a = ? AND b > ?"),
             (" select  $1,\n  E'a\\'b' -- don't\n", "select $1, ?"),
             ("INSERT INTO t VALUES (-1, $$x$$, b'1')", "INSERT INTO t VALUES (-?, ?, ?)"),
-            ("not 'closed", "not 'closed"),
+            ("not 'closed", "not ?"),
         ] {
-            let expected = if short.contains("closed") { "" } else { short };
-            assert_eq!(&*without_constants(text).text, expected, "{text}");
+            assert_eq!(&*without_constants(text).text, short, "{text}");
         }
         assert!(without_constants(&"x ".repeat(3000)).text.ends_with('…'));
     }

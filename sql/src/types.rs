@@ -1,11 +1,8 @@
 //! Types, by PostgreSQL's numbers and names for them, so that clients recognise them.
 
 use crate::enums::Enum;
-use crate::error::{Result, SqlError, state};
+
 use serde::{Deserialize, Serialize};
-use sqlparser::ast::{
-    ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo, ObjectName, TimezoneInfo,
-};
 use std::fmt;
 
 /// A value's type. How long a text may be, and the like, stands in a [`Modifier`] beside it.
@@ -333,119 +330,6 @@ impl Modifier {
         };
         if matches!(ty, Type::Array(_)) { format!("{name}[]") } else { name }
     }
-}
-
-/// The type that a statement names. `resolve` looks up names that are not keywords.
-///
-/// # Errors
-/// `0A000` for one that is not supported, `42704` for an unknown name.
-pub fn of_sql(ty: &DataType, resolve: &dyn Fn(&ObjectName) -> Option<Type>) -> Result<(Type, Modifier)> {
-    let plain = |ty| Ok((ty, Modifier::NONE));
-    let text = |ty, length: &Option<CharacterLength>, default: Option<u32>| match length {
-        Some(CharacterLength::IntegerLength { length, .. }) => match u32::try_from(*length) {
-            Ok(length @ 1..=10_485_760) => Ok((ty, Modifier::length(length))),
-            Ok(0) => Err(SqlError::new(
-                state::INVALID_PARAMETER_VALUE,
-                format!("length for type {} must be at least 1", ty_name(ty)),
-            )),
-            _ => Err(SqlError::new(
-                state::INVALID_PARAMETER_VALUE,
-                format!("length for type {} cannot exceed 10485760", ty_name(ty)),
-            )),
-        },
-        _ => Ok((ty, default.map_or(Modifier::NONE, Modifier::length))),
-    };
-    let precise = |ty, precision: &Option<u64>| match precision {
-        None => Ok((ty, Modifier::NONE)),
-        Some(digits) => Ok((ty, Modifier((*digits).min(6) as i32))),
-    };
-    match ty {
-        DataType::Bool | DataType::Boolean => plain(Type::Bool),
-        DataType::SmallInt(None) | DataType::Int2(None) => plain(Type::Int2),
-        DataType::Int(None) | DataType::Integer(None) | DataType::Int4(None) => plain(Type::Int4),
-        DataType::BigInt(None) | DataType::Int8(None) => plain(Type::Int8),
-        DataType::Real | DataType::Float4 => plain(Type::Float4),
-        DataType::Float8 | DataType::DoublePrecision | DataType::Double(ExactNumberInfo::None) => {
-            plain(Type::Float8)
-        }
-        DataType::Float(ExactNumberInfo::None) => plain(Type::Float8),
-        DataType::Float(ExactNumberInfo::Precision(bits)) => match bits {
-            1..=24 => plain(Type::Float4),
-            25..=53 => plain(Type::Float8),
-            _ => Err(SqlError::new(
-                state::INVALID_PARAMETER_VALUE,
-                "precision for type float must be between 1 and 53 bits",
-            )),
-        },
-        DataType::Numeric(info) | DataType::Decimal(info) | DataType::Dec(info) => numeric(info),
-        DataType::Text => plain(Type::Text),
-        DataType::Varchar(length) | DataType::CharacterVarying(length) | DataType::CharVarying(length) => {
-            text(Type::Varchar, length, None)
-        }
-        DataType::Char(length) | DataType::Character(length) => text(Type::Char, length, Some(1)),
-        DataType::Bytea => plain(Type::Bytea),
-        DataType::Date => plain(Type::Date),
-        DataType::Time(precision, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
-            precise(Type::Time, precision)
-        }
-        DataType::Timestamp(precision, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
-            precise(Type::Timestamp, precision)
-        }
-        DataType::Timestamp(precision, TimezoneInfo::WithTimeZone | TimezoneInfo::Tz) => {
-            precise(Type::Timestamptz, precision)
-        }
-        DataType::Interval { fields: None, precision } => precise(Type::Interval, precision),
-        DataType::Uuid => plain(Type::Uuid),
-        DataType::JSON => plain(Type::Json),
-        DataType::JSONB => plain(Type::Jsonb),
-        DataType::Regclass => plain(Type::Regclass),
-        DataType::Array(
-            ArrayElemTypeDef::SquareBracket(element, _)
-            | ArrayElemTypeDef::AngleBracket(element)
-            | ArrayElemTypeDef::Qualified(element, _),
-        ) => {
-            let (element, modifier) = of_sql(element, resolve)?;
-            // PostgreSQL has no arrays of arrays: the number of dimensions belongs to the value.
-            let array = if let Type::Array(_) = element { Some(element) } else { element.array() };
-            array.map(|array| (array, modifier)).ok_or_else(|| SqlError::unsupported(format!("type {ty}")))
-        }
-        DataType::Custom(name, arguments) => match (custom(name, resolve)?, &arguments[..]) {
-            (ty, []) => plain(ty),
-            (Type::Char, [length]) if let Ok(length) = length.parse() => {
-                text(Type::Char, &Some(CharacterLength::IntegerLength { length, unit: None }), None)
-            }
-            _ => Err(SqlError::unsupported(format!("type {ty}"))),
-        },
-        other => Err(SqlError::unsupported(format!("type {other}"))),
-    }
-}
-
-fn ty_name(ty: Type) -> &'static str {
-    if ty == Type::Varchar { "varchar" } else { "char" }
-}
-
-fn numeric(info: &ExactNumberInfo) -> Result<(Type, Modifier)> {
-    let (precision, scale) = match *info {
-        ExactNumberInfo::None => return Ok((Type::Numeric, Modifier::NONE)),
-        ExactNumberInfo::Precision(precision) => (precision, 0),
-        ExactNumberInfo::PrecisionAndScale(precision, scale) => (precision, scale),
-    };
-    if !(1..=1000).contains(&precision) {
-        let message = format!("NUMERIC precision {precision} must be between 1 and 1000");
-        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
-    }
-    if !(-1000..=1000).contains(&scale) {
-        let message = format!("NUMERIC scale {scale} must be between -1000 and 1000");
-        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
-    }
-    Ok((Type::Numeric, Modifier::digits(precision as u16, scale as i16)))
-}
-
-fn custom(name: &ObjectName, resolve: &dyn Fn(&ObjectName) -> Option<Type>) -> Result<Type> {
-    let word = name.0.last().and_then(|part| part.as_ident());
-    let is_one_char = word.is_some_and(|word| word.quote_style.is_some() && word.value == "char");
-    let found = if is_one_char { Some(Type::OneChar) } else { resolve(name) };
-    found.ok_or_else(|| SqlError::new(state::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist")))
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { aggregates arrays branches cascades changes characters columns comments cursors deferred definitions dumped enums evaluation expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema sequences settings statistics temporary times together tools transactions types views with zones }
+scripts! { aggregates arrays branches cascades changes characters columns comments cursors deferred definitions dumped enums evaluation expressions extremes functions indexes json lateral locking merge modes numbers psql queries refused rewrites savepoints schema sequences settings statistics syntax temporary times together tools transactions types views with zones }
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
@@ -83,9 +83,8 @@ fn long_names_of_an_earlier_release_stay_distinct() {
     let [first, second] = ["x", "y"].map(|last| "n".repeat(70) + last);
     for name in [&first, &second] {
         // Only a session's parser truncates names.
-        let create = trandb_sql::parse::statements(&format!("CREATE TABLE {name} ({name}z int)"))
-            .expect("parses")
-            .pop();
+        let script = trandb_sql_parser::script(&format!("CREATE TABLE {name} ({name}z int)"), &|_| true);
+        let create = script.expect("parses").statements.pop().map(|(statement, _)| statement);
         now(async {
             let prepared = session.prepare_statement(create, Vec::new()).await.expect("is prepared");
             session.execute(&prepared, &[], true, None).await.expect("is created");
@@ -181,7 +180,7 @@ fn explain_analyze_does_what_it_shows() {
         ("EXPLAIN (ANALYZE 7) SELECT 1", "22023", "\"analyze\""),
         ("EXPLAIN (COLOUR) SELECT 1", "42601", "\"colour\""),
         ("EXPLAIN EXECUTE nothing", "26000", "\"nothing\""),
-        ("EXPLAIN CREATE TABLE u (a int)", "0A000", "CREATE TABLE"),
+        ("EXPLAIN CREATE TABLE u AS SELECT 1", "0A000", "CREATE TABLE"),
     ] {
         let error = run(&mut session, text).expect_err(text);
         assert!(error.state() == state && error.to_string().contains(why), "{text}: {error}");
@@ -441,18 +440,18 @@ fn rows_written_before_a_new_index_get_into_it_also_if_their_transaction_makes_t
 }
 
 #[test]
-fn forms_that_the_parser_lacks_are_refused_by_name() {
+fn unsupported_forms_are_refused_by_name() {
     let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
     run(&mut session, "CREATE TABLE t (a int)").expect("is made");
     for (text, state, why) in [
         ("alter table t set schema other", "0A000", "SET SCHEMA"),
         ("DO $$ BEGIN END $$", "0A000", "DO"),
-        ("UPDATE t SET a[1] = 2", "0A000", "["),
+        ("UPDATE t SET a[1] = 2", "0A000", "array element"),
         ("CREATE INDEX ON t (a other_ops)", "0A000", "other_ops"),
         ("SELECT '{}'::jsonb @? '$.a'", "0A000", "@?"),
         ("INSERT INTO t VALUES (1) ON CONFLICT DO", "42601", "end of input"),
         ("SELECT extract(year FROM 'infinity'::date)", "0A000", "infinite date"),
-        ("SELECT FROM t FOR KEY UPDATE", "42601", "KEY"),
+        ("SELECT FROM t FOR KEY UPDATE", "42601", "UPDATE"),
     ] {
         let error = run(&mut session, text).expect_err(text);
         assert!(error.state() == state && error.to_string().contains(why), "{text}: {error}");

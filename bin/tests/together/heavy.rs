@@ -51,19 +51,16 @@ fn the_deepest_statements_run_and_deeper_ones_are_refused() {
     };
     bound(1000, "1000", "54001", |count| format!("SELECT {} FROM t WHERE n = 1", list("n", "+", count)));
     bound(1000, "1", "54001", |count| list("SELECT 1", " UNION ", count));
-    bound(20_000, "t", "54001", |count| format!("SELECT {}", list("'t'", " OR ", count)));
+    bound(60_000, "t", "54001", |count| format!("SELECT {}", list("'t'", " OR ", count)));
     bound(1000, "1", "54001", |count| format!("SELECT 1 FROM {}", list("(SELECT 1) a#", ",", count)));
     bound(1000, "1", "54001", |count| format!("WITH {} SELECT 1", list("a# AS (SELECT 1)", ",", count)));
     bound(1664, "0", "54011", |count| format!("SELECT {}", list("#", ",", count)));
     bound(16, "{}", "54001", |count| format!("SELECT (ARRAY[1]){}", "[1:1]".repeat(count)));
-    bound(12, "1", "54001", |depth| {
-        format!("SELECT {}", nested("position('1' IN ", "'1'", ")::text", depth))
-    });
     bound(1000, "2000", "54001", |depth| {
         format!("SELECT length('{}'::jsonb::text)", nested("[", "", "]", depth))
     });
     bound(1000, "1000", "54001", |depth| repeated("'1'::jsonb", "jsonb_build_array(v)", depth));
-    // These are refused before their trees take any memory.
+    expect(&mut client, &format!("SELECT {}", nested("position('1' IN ", "'1'", ")::text", 400)), "1");
     expect(&mut client, &format!("CREATE TABLE u (n int CHECK ({} > 0))", list("n", "+", 19_900)), "54001");
     expect(&mut client, &format!("CREATE TABLE u AS {}", list("(SELECT 1)", " UNION ", 19_900)), "54001");
     expect(&mut client, &format!("SELECT 7 IN ({})", list("-#::int", ",", 30_000)), "f");

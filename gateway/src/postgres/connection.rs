@@ -445,13 +445,13 @@ async fn simple(
         wire.output.push(&EmptyQueryResponse::new());
     }
     let is_alone = statements.len() == 1;
-    for statement in statements {
+    for (statement, range) in statements {
         let limits = Limits::of_statement(&wire.backend, session);
         let prepared =
             limits.run(std::pin::pin!(session.prepare_statement(Some(statement), Vec::new()))).await;
         let result = match prepared {
             Ok(prepared) => {
-                let prepared = if is_alone { prepared.of_text(text) } else { prepared };
+                let prepared = prepared.of_text(&text[range]);
                 let early = Early { formats: &[], with_columns: true };
                 batch.execute(wire, session, &prepared, &[], is_alone, Some(early)).await?
             }

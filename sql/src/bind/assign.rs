@@ -1,13 +1,12 @@
 //! What `SET` gives to columns.
 
-use super::change::is_default;
-use super::{Binder, Scope, parts};
+use super::{Binder, Scope};
 use crate::catalog::{Identity, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{AheadKind, Expr, Kind};
+use crate::parse::ast::{self, Assignment, Ident};
 use crate::plan::{Assignments, Plan};
 use crate::types::Type;
-use sqlparser::ast::{self, Assignment, AssignmentTarget};
 
 impl Binder<'_> {
     pub(super) fn assignments(
@@ -18,9 +17,9 @@ impl Binder<'_> {
     ) -> Result<Assignments> {
         let mut all = Assignments::new();
         let mut taken = Vec::new();
-        let mut place_of = |name: &ast::ObjectName| -> Result<usize> {
-            let name = parts(name).pop().unwrap_or_default();
-            let place = self.column_place(table, &name)?;
+        let mut place_of = |Ident { name, span, .. }: &Ident| -> Result<usize> {
+            let place =
+                self.column_place(table, name).map_err(|error| error.at_offset(super::offset(*span)))?;
             if taken.contains(&place) {
                 return Err(SqlError::new(
                     state::SYNTAX_ERROR,
@@ -31,24 +30,15 @@ impl Binder<'_> {
             Ok(place)
         };
         for assignment in assignments {
-            match (&assignment.target, &assignment.value) {
-                (AssignmentTarget::ColumnName(name), value) => {
+            match assignment {
+                Assignment::Column(name, value) => {
                     let place = place_of(name)?;
                     all.push((vec![place], self.new_value(table, place, value, scope)?));
                 }
-                (AssignmentTarget::Tuple(names), ast::Expr::Tuple(values)) if names.len() == values.len() => {
-                    for (name, value) in names.iter().zip(values) {
-                        let place = place_of(name)?;
-                        all.push((vec![place], self.new_value(table, place, value, scope)?));
-                    }
-                }
-                (AssignmentTarget::Tuple(names), ast::Expr::Subquery(subquery)) => {
+                Assignment::Subquery(names, subquery) => {
                     let places = names.iter().map(&mut place_of).collect::<Result<Vec<_>>>()?;
                     let values = self.new_values(table, &places, subquery, scope)?;
                     all.push((places, values));
-                }
-                (AssignmentTarget::Tuple(_), _) => {
-                    return Err(SqlError::unsupported(format!("the assignment {assignment}")));
                 }
             }
         }
@@ -56,7 +46,7 @@ impl Binder<'_> {
     }
 
     fn new_value(&self, table: &Table, place: usize, value: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
-        if is_default(value) {
+        if *value == ast::Expr::Default {
             return self.default_or_null(table, place);
         }
         refuse_generated(table, place)?;

@@ -4,7 +4,9 @@ use super::Binder;
 use crate::effort::{reserve, spend};
 use crate::error::{Result, SqlError, state};
 use crate::expr::Expr;
-use crate::parse::OPERATORS_MAX;
+
+/// Operators nested in each other, where a chain of `AND` or `OR` counts as one.
+const OPERATORS_MAX: usize = 1000;
 
 /// Tables, subqueries and named queries of a statement, with those of its views.
 const TABLES_MAX: usize = 1000;

@@ -1,72 +1,26 @@
 //! Calls: of functions, aggregates and sequences.
 
-use super::{Binder, Scope, ident, parts};
+use super::{Binder, Scope};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::{self, rows_named};
 use crate::expr::{
     Aggregate, AggregateKind, AheadKind, CastKind, Expr, Kind, RowsCall, SequenceFunction, SortKey, can_cast,
 };
 use crate::locks::LockFunction;
+use crate::parse::ast::{self, CallSyntax, Ident, SortBy};
 use crate::store::Signal;
 use crate::types::{Modifier, Type};
 use crate::value::Value;
-use sqlparser::ast::{
-    self, DuplicateTreatment, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
-    OrderByExpr, OrderBySort,
-};
 
 /// Schemas whose functions are all here.
 const SCHEMAS: [&str; 3] = ["pg_catalog", "information_schema", "public"];
-
-/// What a call has between its parentheses.
-#[derive(Default)]
-struct Arguments<'a> {
-    exprs: Vec<&'a ast::Expr>,
-    /// The names that some of them, the last ones, were given with.
-    names: Vec<String>,
-    /// `*`
-    is_star: bool,
-    is_distinct: bool,
-    order: &'a [OrderByExpr],
-}
-
-fn arguments(function: &ast::Function) -> Result<Arguments<'_>> {
-    let FunctionArguments::List(list) = &function.args else { return Ok(Arguments::default()) };
-    let mut all = Arguments {
-        is_distinct: list.duplicate_treatment == Some(DuplicateTreatment::Distinct),
-        ..Arguments::default()
-    };
-    for arg in &list.args {
-        match arg {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => all.exprs.push(expr),
-            FunctionArg::Unnamed(FunctionArgExpr::Wildcard) => all.is_star = true,
-            FunctionArg::ExprNamed {
-                name: ast::Expr::Identifier(name),
-                arg: FunctionArgExpr::Expr(expr),
-                ..
-            }
-            | FunctionArg::Named { name, arg: FunctionArgExpr::Expr(expr), .. } => {
-                all.names.push(ident(name));
-                all.exprs.push(expr);
-            }
-            other => return Err(SqlError::unsupported(format!("the argument {other}"))),
-        }
-    }
-    for clause in &list.clauses {
-        match clause {
-            FunctionArgumentClause::OrderBy(order) => all.order = order,
-            other => return Err(SqlError::unsupported(format!("{other} in a call"))),
-        }
-    }
-    Ok(all)
-}
 
 /// Functions whose arguments have names, and are 0 where they are left out.
 const WITH_DEFAULTS: [(&str, &[&str]); 1] =
     [("make_interval", &["years", "months", "weeks", "days", "hours", "mins", "secs"])];
 
 /// The arguments in the order of a function's own `names`; the last of those given have the names of `given`.
-fn with_defaults(names: &[&str], args: Vec<Expr>, given: &[String]) -> Result<Vec<Expr>> {
+fn with_defaults(names: &[&str], args: Vec<Expr>, given: &[Ident]) -> Result<Vec<Expr>> {
     let refused = |what: String| SqlError::new(state::UNDEFINED_FUNCTION, what);
     let unnamed = args.len() - given.len();
     if unnamed > names.len() {
@@ -74,7 +28,7 @@ fn with_defaults(names: &[&str], args: Vec<Expr>, given: &[String]) -> Result<Ve
     }
     let mut all: Vec<Expr> = names.iter().map(|_| Expr::value(Value::Int(0), Type::Int4)).collect();
     for (at, arg) in args.into_iter().enumerate() {
-        let place = match at.checked_sub(unnamed).map(|at| &given[at]) {
+        let place = match at.checked_sub(unnamed).map(|at| &given[at].name) {
             None => at,
             Some(name) => names[unnamed..]
                 .iter()
@@ -88,27 +42,21 @@ fn with_defaults(names: &[&str], args: Vec<Expr>, given: &[String]) -> Result<Ve
 }
 
 impl Binder<'_> {
-    pub(super) fn call(&self, function: &ast::Function, scope: &Scope<'_>) -> Result<Expr> {
-        let mut names = parts(&function.name);
-        let name = names.pop().unwrap_or_default();
-        if let Some(schema) = names.pop().filter(|schema| !SCHEMAS.contains(&schema.as_str())) {
+    pub(super) fn call(&self, function: &ast::Call, scope: &Scope<'_>) -> Result<Expr> {
+        let name = function.name.name();
+        if let Some(schema) = function.name.qualifier().filter(|schema| !SCHEMAS.contains(schema)) {
             return Err(SqlError::new(
                 state::INVALID_SCHEMA_NAME,
                 format!("schema \"{schema}\" does not exist"),
             ));
         }
         if !function.within_group.is_empty() {
-            return self.within_group(&name, function, scope);
+            return self.within_group(name, function, scope);
         }
-        if let FunctionArguments::Subquery(subquery) = &function.args {
-            return self.array_of(subquery, scope);
-        }
-        let arguments = arguments(function)?;
-        let mut args =
-            arguments.exprs.iter().map(|expr| self.expr(expr, scope)).collect::<Result<Vec<_>>>()?;
+        let mut args = function.args.iter().map(|expr| self.expr(expr, scope)).collect::<Result<Vec<_>>>()?;
         let filter = function
             .filter
-            .as_deref()
+            .as_ref()
             .map(|filter| self.boolean(self.expr(filter, scope)?, "FILTER"))
             .transpose()?;
         if function.over.is_none() {
@@ -116,34 +64,41 @@ impl Binder<'_> {
         }
         let filter = filter.map(Box::new);
         if let Some(over) = &function.over {
-            return self.window(&name, args, filter, over, scope);
+            if function.is_distinct || !function.order_by.is_empty() {
+                return Err(SqlError::unsupported("DISTINCT or ORDER BY in a window function"));
+            }
+            return self.window(name, args, filter, over, scope);
         }
-        if let Some(found) = AggregateKind::named(&name, args.first().map(|first| first.ty)) {
+        if let Some(found) = AggregateKind::named(name, args.first().map(|first| first.ty)) {
             let (kind, ty) = found?;
-            if kind == AggregateKind::CountRows && !arguments.is_star {
+            if kind == AggregateKind::CountRows && !function.is_star {
                 let message = "count(*) must be used to call a parameterless aggregate function";
                 return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
             }
             let args = self.aggregate_args(kind, ty, args)?;
-            let order = self.order_keys(arguments.order, scope)?;
-            let aggregate = Aggregate { kind, args, distinct: arguments.is_distinct, filter, order, ty };
+            let order = self.order_keys(&function.order_by, scope)?;
+            let aggregate = Aggregate { kind, args, distinct: function.is_distinct, filter, order, ty };
             return Ok(Expr::new(Kind::Aggregate(Box::new(aggregate)), ty));
+        }
+        if function.syntax == CallSyntax::Position {
+            args.reverse();
+            return self.call_bound("strpos", args);
         }
         if name == "grouping" {
             return self.grouping(args);
         }
-        if filter.is_some() || arguments.is_distinct || !arguments.order.is_empty() {
+        if filter.is_some() || function.is_distinct || !function.order_by.is_empty() {
             let message =
                 format!("DISTINCT, FILTER or ORDER BY specified, but {name} is not an aggregate function");
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
         }
         if let Some((_, names)) = WITH_DEFAULTS.iter().find(|(function, _)| *function == name) {
-            args = with_defaults(names, args, &arguments.names)?;
-        } else if !arguments.names.is_empty() {
+            args = with_defaults(names, args, &function.arg_names)?;
+        } else if !function.arg_names.is_empty() {
             return Err(SqlError::unsupported(format!("{name} with named arguments")));
         }
-        let call = self.plain_call(&name, args)?;
-        if let (Kind::Ahead(ahead), Some(written)) = (&call.kind, arguments.exprs.first())
+        let call = self.plain_call(name, args)?;
+        if let (Kind::Ahead(ahead), Some(written)) = (&call.kind, function.args.first())
             && let AheadKind::Sequence { args, .. } = &ahead.what
             && let Some(sequence) = args.first()
         {
@@ -176,12 +131,12 @@ impl Binder<'_> {
     }
 
     /// An aggregate of values in order.
-    fn within_group(&self, name: &str, function: &ast::Function, scope: &Scope<'_>) -> Result<Expr> {
+    fn within_group(&self, name: &str, function: &ast::Call, scope: &Scope<'_>) -> Result<Expr> {
         if function.over.is_some() {
             return Err(SqlError::unsupported(format!("{name} WITHIN GROUP with OVER")));
         }
         let order = self.order_keys(&function.within_group, scope)?;
-        let given = arguments(function)?.exprs;
+        let given = &function.args;
         let (kind, [value], wanted) = (
             match name {
                 "percentile_cont" => AggregateKind::Percentile { between: true },
@@ -208,7 +163,7 @@ impl Binder<'_> {
         for fraction in given {
             args.push(self.implicit(self.expr(fraction, scope)?, Type::Float8)?);
         }
-        let filter = function.filter.as_deref();
+        let filter = function.filter.as_ref();
         let filter = filter.map(|filter| self.boolean(self.expr(filter, scope)?, "FILTER")).transpose()?;
         let aggregate = Aggregate { kind, args, distinct: false, filter: filter.map(Box::new), order, ty };
         Ok(Expr::new(Kind::Aggregate(Box::new(aggregate)), ty))
@@ -248,7 +203,7 @@ impl Binder<'_> {
                     _ => unreachable!("two went in"),
                 }
             }
-            ("row", _) => Ok(Expr::new(Kind::Row(args), Type::Record)),
+
             ("nextval", 1) => sequence(SequenceFunction::Next, vec![regclass(self, args.remove(0))?]),
             ("currval", 1) => sequence(SequenceFunction::Current, vec![regclass(self, args.remove(0))?]),
             ("lastval", 0) => sequence(SequenceFunction::Last, Vec::new()),
@@ -370,7 +325,7 @@ impl Binder<'_> {
     }
 
     /// `ARRAY(SELECT …)`
-    fn array_of(&self, subquery: &ast::Query, scope: &Scope<'_>) -> Result<Expr> {
+    pub(super) fn array_of(&self, subquery: &ast::Query, scope: &Scope<'_>) -> Result<Expr> {
         let query = self.subquery(subquery, scope)?;
         let [field] = &query.fields[..] else {
             return Err(SqlError::new(state::SYNTAX_ERROR, "subquery must return only one column"));
@@ -383,18 +338,12 @@ impl Binder<'_> {
     }
 
     /// What rows are sorted by.
-    pub(super) fn order_keys(&self, order: &[OrderByExpr], scope: &Scope<'_>) -> Result<Vec<SortKey>> {
+    pub(super) fn order_keys(&self, order: &[SortBy], scope: &Scope<'_>) -> Result<Vec<SortKey>> {
         order.iter().map(|key| self.sort_key(key, self.expr(&key.expr, scope)?)).collect()
     }
 
-    pub(super) fn sort_key(&self, key: &OrderByExpr, expr: Expr) -> Result<SortKey> {
-        let descending = match &key.options.sort {
-            None | Some(OrderBySort::Asc) => false,
-            Some(OrderBySort::Desc) => true,
-            Some(OrderBySort::Using(operator)) => {
-                return Err(SqlError::unsupported(format!("ORDER BY USING {operator}")));
-            }
-        };
+    pub(super) fn sort_key(&self, key: &SortBy, expr: Expr) -> Result<SortKey> {
+        let descending = key.descending;
         let expr = self.settled(expr)?;
         if matches!(expr.ty, Type::Json) {
             return Err(SqlError::new(
@@ -402,7 +351,7 @@ impl Binder<'_> {
                 "could not identify an ordering operator for type json",
             ));
         }
-        Ok(SortKey { expr, descending, nulls_first: key.options.nulls_first.unwrap_or(descending) })
+        Ok(SortKey { expr, descending, nulls_first: key.nulls_first.unwrap_or(descending) })
     }
 
     /// The default of a column of that type: a text as a statement would write it.
@@ -410,7 +359,7 @@ impl Binder<'_> {
     /// # Errors
     /// As of [`Self::expr`].
     pub fn default(&self, expression: &str, ty: Type, modifier: Modifier) -> Result<Expr> {
-        let parsed = crate::parse::expression(expression)?;
+        let parsed = crate::parse::stored_expression(expression)?;
         let mut bound = self.elsewhere(|| self.expr(&parsed, &Scope::default()))?;
         super::privileges::mark_default(&mut bound);
         self.coerce(bound, ty, modifier, CastKind::Assignment)

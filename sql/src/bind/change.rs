@@ -1,17 +1,14 @@
 //! Statements that change rows.
 
 use super::from::table_fields;
-use super::{Binder, Field, Scope, ident, object_name, parts};
+use super::{Binder, Field, Scope, object_name};
 use crate::catalog::{Identity, Relation, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, Environment, Expr, Kind};
-use crate::plan::{Change, ChangeKind, Conflict, Join, JoinKind, Plan, Rules};
+use crate::parse::ast::{self, Dml, DmlKind, Ident, JoinTree, QueryBody, SelectItem};
+use crate::plan::{Change, ChangeKind, Join, JoinKind, Plan, Rules};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
-use sqlparser::ast::{
-    self, ConflictTarget, FromTable, OnConflictAction, OnInsert, SelectItem, SetExpr, TableFactor,
-    TableObject, TableWithJoins, UpdateTableFromKind,
-};
 use std::sync::Arc;
 
 /// What holds of a table's rows.
@@ -24,14 +21,14 @@ pub fn rules(table: &Table, environment: &Environment) -> Result<Rules> {
     let mut rules = Rules::default();
     for (place, column) in table.columns.iter().enumerate() {
         if let Some(generated) = column.generated.as_ref().filter(|_| !column.is_dropped) {
-            let expr = binder.expr(&crate::parse::expression(generated)?, &scope)?;
+            let expr = binder.expr(&crate::parse::stored_expression(generated)?, &scope)?;
             rules
                 .generated
                 .push((place, binder.coerce(expr, column.ty(), column.modifier(), CastKind::Assignment)?));
         }
     }
     for check in &table.checks {
-        let expr = binder.expr(&crate::parse::expression(&check.expression)?, &scope)?;
+        let expr = binder.expr(&crate::parse::stored_expression(&check.expression)?, &scope)?;
         rules.checks.push((check.name.clone(), binder.boolean(expr, "CHECK")?));
     }
     Ok(rules)
@@ -49,7 +46,7 @@ pub fn of_row(
 ) -> Result<Expr> {
     let binder = Binder::stored(environment);
     let scope = Scope { fields: table_fields(table, &table.name), ..Scope::default() };
-    let expr = binder.expr(&crate::parse::expression(expression)?, &scope)?;
+    let expr = binder.expr(&crate::parse::stored_expression(expression)?, &scope)?;
     match wanted {
         Some((ty, modifier)) => binder.coerce(expr, ty, modifier, CastKind::Assignment),
         None => binder.settled(expr),
@@ -78,52 +75,53 @@ pub fn default_value(table: &Table, place: usize, environment: &Environment) -> 
     column.default.as_ref().map(|default| binder.default(default, column.ty(), column.modifier())).transpose()
 }
 
-pub(super) fn is_default(expr: &ast::Expr) -> bool {
-    matches!(expr, ast::Expr::Identifier(name) if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("default"))
-}
-
-/// A table that is changed, the plan that finds its rows, their condition, and the names.
-type Found = (Arc<Table>, Plan, Option<Expr>, Vec<Field>);
-
 impl Binder<'_> {
-    /// A statement that changes rows, and the columns that it answers.
+    /// Binds a statement that changes rows. Also returns the columns of `RETURNING`.
     ///
     /// # Errors
-    /// Those of names and types; `0A000` for other statements.
-    pub fn change(&self, statement: &ast::Statement) -> Result<(Change, Vec<Field>)> {
-        let (change, fields) = match statement {
-            ast::Statement::Insert(insert) => self.insert(insert),
-            ast::Statement::Update(update) => self.update(update),
-            ast::Statement::Delete(delete) => self.delete(delete),
-            ast::Statement::Merge(merge) => self.merge(merge),
-            other => Err(SqlError::unsupported(format!("{other} here"))),
-        }?;
+    /// Those of names, types and privileges.
+    pub fn change(&self, dml: &Dml) -> Result<(Change, Vec<Field>)> {
+        let mut outer = self.base();
+        let with = self.with(dml.with.as_ref(), &mut outer)?;
+        self.named.replace(outer.named);
+        let table =
+            self.writable(&dml.table).map_err(|error| error.at_offset(super::offset(dml.table.span())))?;
+        let alias = dml.alias.as_ref().map_or(&table.name, |alias| &alias.name);
+        let mut scope = Scope { fields: table_fields(&table, alias), ..self.base() };
+        let kind = match &dml.kind {
+            DmlKind::Insert(insert) => self.insert(&table, alias, insert)?,
+            DmlKind::Update { assignments, from, condition } => {
+                let (found, condition) = self.target_rows(&table, from, condition.as_ref(), &mut scope)?;
+                ChangeKind::Update {
+                    found,
+                    condition,
+                    assignments: self.assignments(&table, assignments, &scope)?,
+                }
+            }
+            DmlKind::Delete { using, condition } => {
+                let (found, condition) = self.target_rows(&table, using, condition.as_ref(), &mut scope)?;
+                ChangeKind::Delete { found, condition }
+            }
+            DmlKind::Merge(_) if dml.returning.is_some() => {
+                return Err(SqlError::unsupported("MERGE with RETURNING"));
+            }
+            DmlKind::Merge(merge) => self.merge(&table, scope.fields.clone(), merge)?,
+        };
+        let (returning, fields) = self.returning(dml.returning.as_ref(), &scope)?;
+        let rules = if matches!(kind, ChangeKind::Delete { .. }) {
+            Rules::default()
+        } else {
+            rules(&table, self.environment)?
+        };
+
+        let mut change = Change { table, kind, rules, returning };
         self.require_change(&change)?;
+        let source = change.source_mut();
+        *source = super::query::with_ctes(with, source.take());
         Ok((change, fields))
     }
 
-    /// The same behind a `WITH`; none for a query.
-    ///
-    /// # Errors
-    /// The same.
-    pub fn change_with(&self, query: &ast::Query) -> Result<Option<(Change, Vec<Field>)>> {
-        let (SetExpr::Insert(statement)
-        | SetExpr::Update(statement)
-        | SetExpr::Delete(statement)
-        | SetExpr::Merge(statement)) = &*query.body
-        else {
-            return Ok(None);
-        };
-        let mut scope = self.base();
-        let with = self.with(query.with.as_ref(), &mut scope)?;
-        self.named.replace(scope.named);
-        let (mut change, fields) = self.change(statement)?;
-        let source = change.source_mut();
-        *source = super::query::with_ctes(with, source.take());
-        Ok(Some((change, fields)))
-    }
-
-    pub(super) fn writable(&self, name: &ast::ObjectName) -> Result<Arc<Table>> {
+    pub(super) fn writable(&self, name: &ast::QualifiedName) -> Result<Arc<Table>> {
         let name = object_name(name)?;
         match self.environment.catalog.relation(&name, &self.environment.path)? {
             Relation::Table(table) if table.holds.is_none() => Ok(table),
@@ -177,14 +175,14 @@ impl Binder<'_> {
         })
     }
 
-    pub(super) fn refuse_written(&self, table: &Table, place: usize) -> Result<()> {
+    pub(super) fn refuse_written(&self, table: &Table, place: usize, overrides_identity: bool) -> Result<()> {
         let column = &table.columns[place];
         if column.generated.is_some() {
             let message = format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
             return Err(SqlError::new(state::GENERATED_ALWAYS, message)
                 .detail(format!("Column \"{}\" is a generated column.", column.name)));
         }
-        if column.identity == Some(Identity::Always) {
+        if column.identity == Some(Identity::Always) && !overrides_identity {
             let message = format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
             return Err(SqlError::new(state::GENERATED_ALWAYS, message).detail(format!(
                 "Column \"{}\" is an identity column defined as GENERATED ALWAYS.",
@@ -205,27 +203,15 @@ impl Binder<'_> {
         Ok((Some(exprs), fields))
     }
 
-    /// `INSERT`.
-    ///
-    /// # Errors
-    /// Those of names, types and what is not supported.
-    pub fn insert(&self, insert: &ast::Insert) -> Result<(Change, Vec<Field>)> {
-        let is_other = insert.or.is_some()
-            || insert.overwrite
-            || insert.replace_into
-            || insert.output.is_some()
-            || !insert.assignments.is_empty();
-        let TableObject::TableName(name) = &insert.table else {
-            return Err(SqlError::unsupported(format!("{}", insert.table)));
-        };
-        if is_other {
-            return Err(SqlError::unsupported("this form of INSERT"));
+    /// Returns the positions of the listed columns, or else of all.
+    pub(super) fn target_columns(&self, table: &Table, columns: &[Ident]) -> Result<Vec<usize>> {
+        if columns.is_empty() {
+            return Ok((0..table.columns.len()).filter(|&place| table.columns[place].is_visible()).collect());
         }
-        let table = self.writable(name)?;
         let mut places = Vec::new();
-        for column in &insert.columns {
-            let name = parts(column).pop().unwrap_or_default();
-            let place = self.column_place(&table, &name)?;
+        for Ident { name, span, .. } in columns {
+            let place =
+                self.column_place(table, name).map_err(|error| error.at_offset(super::offset(*span)))?;
             if places.contains(&place) {
                 return Err(SqlError::new(
                     state::DUPLICATE_COLUMN,
@@ -234,31 +220,29 @@ impl Binder<'_> {
             }
             places.push(place);
         }
-        let all: Vec<usize> =
-            (0..table.columns.len()).filter(|place| table.columns[*place].is_visible()).collect();
-        let is_listed = !places.is_empty();
-        if !is_listed {
-            places = all;
-        }
+        Ok(places)
+    }
+
+    fn insert(&self, table: &Table, alias: &str, insert: &ast::Insert) -> Result<ChangeKind> {
+        let (mut places, is_listed) =
+            (self.target_columns(table, &insert.columns)?, !insert.columns.is_empty());
         let source = match &insert.source {
             None => {
                 places.clear();
                 Plan::Nothing
             }
-            Some(query) => match &*query.body {
-                SetExpr::Values(values)
-                    if query.with.is_none() && query.order_by.is_none() && query.limit_clause.is_none() =>
-                {
-                    self.insert_values(&table, &mut places, values, is_listed)?
+            Some(query) => match &query.body {
+                QueryBody::Values(values) if !query.has_clauses() => {
+                    self.insert_values(table, &mut places, values, insert)?
                 }
                 _ => {
                     let found = self.query(query, None)?;
                     self.fit_width(found.fields.len(), &mut places, is_listed)?;
                     let mut exprs = Vec::new();
                     for ((index, field), place) in found.fields.iter().enumerate().zip(&places) {
-                        self.refuse_written(&table, *place)?;
+                        self.refuse_written(table, *place, insert.overrides_identity)?;
                         exprs.push(self.assigned(
-                            &table,
+                            table,
                             *place,
                             Expr::column(index, field.ty, field.modifier),
                         )?);
@@ -270,21 +254,12 @@ impl Binder<'_> {
         let mut defaults = Vec::new();
         for (place, column) in table.columns.iter().enumerate() {
             if !places.contains(&place) && !column.is_dropped && column.default.is_some() {
-                defaults.push((place, self.default_or_null(&table, place)?));
+                defaults.push((place, self.default_or_null(table, place)?));
             }
         }
-        let alias =
-            insert.table_alias.as_ref().map_or_else(|| table.name.clone(), |alias| ident(&alias.alias));
-        let scope = Scope { fields: table_fields(&table, &alias), ..self.base() };
-        let conflict = match &insert.on {
-            None => None,
-            Some(OnInsert::OnConflict(conflict)) => Some(self.conflict(&table, &alias, conflict)?),
-            Some(other) => return Err(SqlError::unsupported(format!("{other}"))),
-        };
-        let (returning, fields) = self.returning(insert.returning.as_ref(), &scope)?;
-        let kind = ChangeKind::Insert { source, places, defaults, conflict };
-        let rules = rules(&table, self.environment)?;
-        Ok((Change { table, kind, rules, returning }, fields))
+        let conflict =
+            insert.on_conflict.as_ref().map(|conflict| self.conflict(table, alias, conflict)).transpose()?;
+        Ok(ChangeKind::Insert { source, places, defaults, conflict })
     }
 
     pub(super) fn fit_width(&self, width: usize, places: &mut Vec<usize>, is_listed: bool) -> Result<()> {
@@ -308,24 +283,24 @@ impl Binder<'_> {
         &self,
         table: &Table,
         places: &mut Vec<usize>,
-        values: &ast::Values,
-        is_listed: bool,
+        values: &[Vec<ast::Expr>],
+        insert: &ast::Insert,
     ) -> Result<Plan> {
-        let width = values.rows.first().map_or(0, |row| row.content.len());
-        if values.rows.iter().any(|row| row.content.len() != width) {
+        let width = values.first().map_or(0, Vec::len);
+        if values.iter().any(|row| row.len() != width) {
             return Err(SqlError::new(state::SYNTAX_ERROR, "VALUES lists must all be the same length"));
         }
-        self.fit_width(width, places, is_listed)?;
+        self.fit_width(width, places, !insert.columns.is_empty())?;
         let scope = self.base();
-        let mut rows = Vec::with_capacity(values.rows.len());
-        for row in &values.rows {
+        let mut rows = Vec::with_capacity(values.len());
+        for row in values {
             let mut exprs = Vec::with_capacity(width);
-            for (expr, place) in row.content.iter().zip(&*places) {
-                if is_default(expr) {
+            for (expr, place) in row.iter().zip(&*places) {
+                if *expr == ast::Expr::Default {
                     exprs.push(self.default_or_null(table, *place)?);
                     continue;
                 }
-                self.refuse_written(table, *place)?;
+                self.refuse_written(table, *place, insert.overrides_identity)?;
                 let expr = self.expr(expr, &scope)?;
                 super::select::refuse_aggregates(std::slice::from_ref(&expr), "VALUES")?;
                 exprs.push(self.assigned(table, *place, expr)?);
@@ -335,146 +310,26 @@ impl Binder<'_> {
         Ok(Plan::Values(rows))
     }
 
-    fn conflict(&self, table: &Table, alias: &str, conflict: &ast::OnConflict) -> Result<Conflict> {
-        let unique = || table.all_indexes().filter(|index| index.is_unique);
-        let index = match &conflict.conflict_target {
-            None => None,
-            Some(ConflictTarget::OnConstraint(name)) => {
-                let name = parts(name).pop().unwrap_or_default();
-                let found = unique().find(|index| index.is_constraint && index.name == name);
-                Some(found.ok_or_else(|| {
-                    let message =
-                        format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
-                    SqlError::new(state::UNDEFINED_OBJECT, message)
-                })?)
-            }
-            Some(ConflictTarget::Columns(columns)) => {
-                let mut wanted = Vec::new();
-                for column in columns {
-                    wanted.push(table.columns[self.column_place(table, &ident(column))?].id);
-                }
-                let fits = |index: &&crate::catalog::Index| {
-                    index.columns.len() == wanted.len()
-                        && index.columns.iter().all(|part| wanted.contains(&part.column))
-                };
-                Some(unique().find(fits).ok_or_else(|| {
-                    let message =
-                        "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-                    SqlError::new(state::INVALID_COLUMN_REFERENCE, message)
-                })?)
-            }
-        };
-        let mut bound = Conflict { index: index.map(|index| index.id), update: None, condition: None };
-        if let OnConflictAction::DoUpdate(update) = &conflict.action {
-            if index.is_none() {
-                let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
-                return Err(SqlError::new(state::SYNTAX_ERROR, message)
-                    .hint("For example, ON CONFLICT (column_name)."));
-            }
-            let fields = table_fields(table, alias).into_iter().chain(
-                table_fields(table, "excluded").into_iter().map(|field| Field {
-                    // A plain name means the row that is there.
-                    is_merged: true,
-                    ..field
-                }),
-            );
-            let scope = Scope { fields: fields.collect(), ..self.base() };
-            bound.update = Some(self.assignments(table, &update.assignments, &scope)?);
-            bound.condition = update
-                .selection
-                .as_ref()
-                .map(|selection| self.boolean(self.expr(selection, &scope)?, "WHERE"))
-                .transpose()?;
-        }
-        Ok(bound)
-    }
-
-    /// A table with the rows that it is found with: the plan, the condition and the names.
-    fn found(
+    /// Returns the plan that finds the rows to change, and their condition. Adds the columns of `others` to the scope.
+    fn target_rows(
         &self,
-        table: &TableWithJoins,
-        others: &[TableWithJoins],
-        selection: Option<&ast::Expr>,
-    ) -> Result<Found> {
-        let TableFactor::Table { name, alias, args: None, .. } = &table.relation else {
-            return Err(SqlError::unsupported(format!("changing {table}")));
-        };
-        if !table.joins.is_empty() {
-            return Err(SqlError::unsupported("a join where one table is changed"));
-        }
-        let target = self.writable(name)?;
-        let called = alias.as_ref().map_or_else(|| target.name.clone(), |alias| ident(&alias.name));
-        let mut fields = table_fields(&target, &called);
-        let mut plan = self.scan(target.clone())?;
+        table: &Arc<Table>,
+        others: &[JoinTree],
+        condition: Option<&ast::Expr>,
+        scope: &mut Scope<'_>,
+    ) -> Result<(Plan, Option<Expr>)> {
+        let mut plan = self.scan(table.clone())?;
         if !others.is_empty() {
             let other = self.from(others, &self.base())?;
             plan = Join::new(JoinKind::Inner, plan, other.plan, None).into();
-            fields.extend(other.fields);
+            scope.fields.extend(other.fields);
         }
-        let scope = Scope { fields, ..self.base() };
-        let conditions = match selection {
+        let conditions = match condition {
             None => Vec::new(),
-            Some(selection) => self.boolean(self.expr(selection, &scope)?, "WHERE")?.conjuncts(),
+            Some(condition) => self.boolean(self.expr(condition, scope)?, "WHERE")?.conjuncts(),
         };
         super::select::refuse_aggregates(&conditions, "WHERE")?;
         let condition = Expr::all(conditions.clone());
-        Ok((target, plan.filter(conditions), condition, scope.fields))
-    }
-
-    /// `UPDATE`.
-    ///
-    /// # Errors
-    /// Those of names, types and what is not supported.
-    pub fn update(&self, update: &ast::Update) -> Result<(Change, Vec<Field>)> {
-        if update.or.is_some()
-            || update.output.is_some()
-            || !update.order_by.is_empty()
-            || update.limit.is_some()
-        {
-            return Err(SqlError::unsupported("this form of UPDATE"));
-        }
-        let others = match &update.from {
-            None => &[][..],
-            Some(UpdateTableFromKind::AfterSet(from) | UpdateTableFromKind::BeforeSet(from)) => from,
-        };
-        let (table, found, condition, fields) =
-            self.found(&update.table, others, update.selection.as_ref())?;
-        let scope = Scope { fields, ..self.base() };
-        let assignments = self.assignments(&table, &update.assignments, &scope)?;
-        let (returning, fields) = self.returning(update.returning.as_ref(), &scope)?;
-        let rules = rules(&table, self.environment)?;
-        Ok((
-            Change { table, kind: ChangeKind::Update { found, condition, assignments }, rules, returning },
-            fields,
-        ))
-    }
-
-    /// `DELETE`.
-    ///
-    /// # Errors
-    /// Those of names, types and what is not supported.
-    pub fn delete(&self, delete: &ast::Delete) -> Result<(Change, Vec<Field>)> {
-        if !delete.tables.is_empty()
-            || delete.output.is_some()
-            || !delete.order_by.is_empty()
-            || delete.limit.is_some()
-        {
-            return Err(SqlError::unsupported("this form of DELETE"));
-        }
-        let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
-        let [target] = &from[..] else { return Err(SqlError::unsupported("deleting from several tables")) };
-        let others = delete.using.as_deref().unwrap_or_default();
-        let (table, found, condition, fields) = self.found(target, others, delete.selection.as_ref())?;
-        let scope = Scope { fields, ..self.base() };
-        let (returning, fields) = self.returning(delete.returning.as_ref(), &scope)?;
-        Ok((
-            Change {
-                table,
-                kind: ChangeKind::Delete { found, condition },
-                rules: Rules::default(),
-                returning,
-            },
-            fields,
-        ))
+        Ok((plan.filter(conditions), condition))
     }
 }

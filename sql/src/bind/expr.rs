@@ -1,14 +1,12 @@
 //! Expressions.
 
-use super::{Binder, Scope, ident, parts, unknown};
+use super::{Binder, Scope, check_collation, offset, unknown};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::record_field;
 use crate::expr::{Ahead, AheadKind, CastKind, Comparison, Expr, Kind, Test};
+use crate::parse::ast::{self, Accessor, IsTest, LikeKind, Literal, QualifiedName, TypedLiteral};
 use crate::types::{Modifier, Type};
 use crate::value::{Decimal, OutputStyle, Value};
-use sqlparser::ast::{
-    self, AccessExpr, CeilFloorKind, DataType, DateTimeField, Subscript, TrimWhereField, UnaryOperator,
-};
 use std::sync::Arc;
 
 impl Binder<'_> {
@@ -23,193 +21,174 @@ impl Binder<'_> {
     fn any_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         use ast::Expr as E;
         let bind = |expr: &ast::Expr| self.expr(expr, scope);
-        let condition = |expr: &ast::Expr, what: &str| self.boolean(self.expr(expr, scope)?, what);
-        let is = |expr: &ast::Expr, wanted: bool| {
-            Ok::<_, SqlError>(Expr::new(Kind::Is(Box::new(condition(expr, "IS")?), wanted), Type::Bool))
+        let bind_all = |exprs: &[ast::Expr]| exprs.iter().map(bind).collect::<Result<Vec<_>>>();
+        let conditions = |exprs: &[ast::Expr], what| {
+            exprs.iter().map(|expr| self.boolean(bind(expr)?, what)).collect::<Result<Vec<_>>>()
         };
         Ok(match expr {
-            E::Identifier(name) => {
-                self.identifier(&ident(name), scope).map_err(|error| error.at_span(name.span))?
+            E::Column(name) => {
+                self.column_or_row(name, scope).map_err(|error| error.at_offset(offset(name.span())))?
             }
-            E::CompoundIdentifier(names) => match &names[..] {
-                [.., table, column] => self
-                    .column(scope, Some(&ident(table)), &ident(column))
-                    .map_err(|error| error.at_span(names[0].span))?,
-                _ => return Err(SqlError::unsupported(expr)),
-            },
-            E::Value(value) => {
-                let literal = self.literal(&value.value)?;
-                self.mention_literal(value.span, &literal);
+            E::WholeRow(table) => {
+                self.copy(&self.whole_row(table.name(), scope).ok_or_else(|| missing_table(table.name()))?)?
+            }
+            E::Literal(Literal::Null, _) => Expr::value(Value::Null, Type::Unknown),
+            E::Literal(Literal::Bool(value), _) => Expr::value(Value::Bool(*value), Type::Bool),
+            E::Literal(Literal::Number(digits), _) => number(digits)?,
+            E::Literal(Literal::String(text), span) => {
+                let literal = unknown(text);
+                self.mention_literal(*span, &literal);
                 literal
             }
-            E::Nested(inner) => bind(inner)?,
-            E::TypedString(typed) => {
-                let (ty, modifier) = match typed.data_type {
-                    // Only of columns and in casts it has one character.
-                    DataType::Char(None) | DataType::Character(None) => (Type::Char, Modifier::NONE),
-                    ref ty => self.data_type(ty)?,
+            E::Param(number) => self.param(*number)?,
+            E::Default => {
+                return Err(SqlError::new(state::SYNTAX_ERROR, "DEFAULT is not allowed in this context"));
+            }
+            E::TypedLiteral(literal) => self.typed_literal(literal)?,
+            E::Paren(inner) => bind(inner)?,
+            E::Prefix { operator, operand } => self.prefix(operator, operand, scope)?,
+            E::Binary { operator, left, right } => self.binary(operator, bind(left)?, bind(right)?)?,
+            E::And(operands) => Expr::new(Kind::And(conditions(operands, "AND")?), Type::Bool),
+            E::Or(operands) => Expr::new(Kind::Or(conditions(operands, "OR")?), Type::Bool),
+            E::Not(operand) => not(self.boolean(bind(operand)?, "NOT")?),
+            E::Is { operand, test, negated } => self.is(bind(operand)?, *test, *negated)?,
+            E::IsDistinctFrom { left, right, negated } => {
+                negate(self.same(bind(left)?, bind(right)?)?, !negated)
+            }
+            E::Between { operand, low, high, negated, symmetric } => {
+                negate(self.between(bind(operand)?, bind(low)?, bind(high)?, *symmetric)?, *negated)
+            }
+            E::InList { operand, list, negated } => {
+                negate(self.in_list(bind(operand)?, bind_all(list)?)?, *negated)
+            }
+            E::InSubquery { operand, query, negated } => negate(
+                self.quantified(bind(operand)?, Comparison::Equal.into(), query, false, scope)?,
+                *negated,
+            ),
+            E::Quantified { operator, left, right, all } => {
+                self.any_or_all(left, operator, right, *all, scope)?
+            }
+            E::Like { kind, operand, pattern, escape, negated } => {
+                let function = match kind {
+                    LikeKind::Like => "~~",
+                    LikeKind::ILike => "~~*",
+                    LikeKind::SimilarTo if escape.is_some() => {
+                        return Err(SqlError::unsupported("SIMILAR TO with ESCAPE"));
+                    }
+                    LikeKind::SimilarTo => "similar_to",
                 };
-                self.mention_type(&typed.data_type);
-                let literal = unknown(&typed.value.value.clone().into_string().unwrap_or_default());
-                self.mention_literal(typed.value.span, &literal);
-                self.coerce(literal, ty, modifier, CastKind::Explicit)?
+                let args = [operand, pattern]
+                    .into_iter()
+                    .chain(escape)
+                    .map(|arg| bind(arg))
+                    .collect::<Result<_>>()?;
+                negate(self.call_bound(function, args)?, *negated)
             }
-            E::Interval(interval) => self.interval(interval)?,
-            E::UnaryOp { op, expr: inner } => self.unary(*op, inner, scope)?,
-            E::BinaryOp { left, op, right } => self.binary(left, op, right, scope)?,
-            E::IsNull(inner) => is_null(self.settled(bind(inner)?)?),
-            E::IsNotNull(inner) => not_null(self.settled(bind(inner)?)?),
-            E::IsTrue(inner) => is(inner, true)?,
-            E::IsNotTrue(inner) => not(is(inner, true)?),
-            E::IsFalse(inner) => is(inner, false)?,
-            E::IsNotFalse(inner) => not(is(inner, false)?),
-            E::IsUnknown(inner) => is_null(condition(inner, "IS UNKNOWN")?),
-            E::IsNotUnknown(inner) => not(is_null(condition(inner, "IS UNKNOWN")?)),
-            E::IsDistinctFrom(left, right) => not(self.same(bind(left)?, bind(right)?)?),
-            E::IsNotDistinctFrom(left, right) => self.same(bind(left)?, bind(right)?)?,
-            E::Between { expr: inner, negated, low, high } => {
-                let (value, low, high) = (bind(inner)?, bind(low)?, bind(high)?);
-                let above = self.compare(Comparison::GreaterOrEqual, self.copy(&value)?, low)?;
-                let below = self.compare(Comparison::LessOrEqual, value, high)?;
-                negate(Expr::new(Kind::And(vec![above, below]), Type::Bool), *negated)
+            E::AtTimeZone { operand, zone } => {
+                self.call_bound("timezone", vec![bind(zone)?, bind(operand)?])?
             }
-            E::InList { expr: inner, list, negated } => {
-                let all =
-                    std::iter::once(bind(inner)).chain(list.iter().map(bind)).collect::<Result<Vec<_>>>()?;
-                if all.iter().any(|expr| expr.ty == Type::Record) {
-                    let wanted = all[0].clone();
-                    let any = all
-                        .into_iter()
-                        .skip(1)
-                        .map(|item| self.compare(Comparison::Equal, self.copy(&wanted)?, item));
-                    return Ok(negate(
-                        Expr::new(Kind::Or(any.collect::<Result<_>>()?), Type::Bool),
-                        *negated,
-                    ));
-                }
-                // A column keeps its type, so that its index can be used.
-                let (mut all, _) = self.unify_for_comparison(all)?;
-                let expr = Box::new(all.remove(0));
-                negate(Expr::new(Kind::In { expr, list: all }, Type::Bool), *negated)
+            E::Collate { operand, collation } => check_collation(collation).and_then(|()| bind(operand))?,
+            E::Cast { operand, ty: written, .. } => {
+                let (ty, modifier) = self.data_type(written)?;
+                self.mention_type(written);
+                let cast =
+                    self.coerce(self.in_output_style(bind(operand)?, ty)?, ty, modifier, CastKind::Explicit)?;
+                self.mention_value(operand, &cast, true);
+                cast
             }
-            E::InSubquery { expr: inner, subquery, negated } => {
-                let found =
-                    self.quantified(bind(inner)?, Comparison::Equal.into(), subquery, false, scope)?;
-                negate(found, *negated)
+            E::Call(call) => {
+                self.call(call, scope).map_err(|error| error.at_offset(offset(call.name.span())))?
             }
-            E::AnyOp { left, compare_op, right, .. } => {
-                self.any_or_all(left, compare_op, right, false, scope)?
+            E::Case { operand, branches, otherwise } => {
+                self.case(operand.as_deref(), branches, otherwise.as_deref(), scope)?
             }
-            E::AllOp { left, compare_op, right } => self.any_or_all(left, compare_op, right, true, scope)?,
-            E::Like { negated, any: false, expr: inner, pattern, escape_char } => {
-                self.like("~~", *negated, [inner, pattern], escape_char.as_deref(), scope)?
+            E::Array(elements) => self.array(bind_all(elements)?)?,
+            E::ArraySubquery(query) => self.array_of(query, scope)?,
+            // The types of its fields stay open until the row is compared with another one.
+            E::Row(fields) => Expr::new(Kind::Row(bind_all(fields)?), Type::Record),
+            E::Exists(query) => {
+                self.ahead(AheadKind::Exists(self.subquery(query, scope)?.plan), Type::Bool, Modifier::NONE)
             }
-            E::ILike { negated, any: false, expr: inner, pattern, escape_char } => {
-                self.like("~~*", *negated, [inner, pattern], escape_char.as_deref(), scope)?
-            }
-            E::SimilarTo { negated, expr: inner, pattern, escape_char: None } => {
-                negate(self.call_bound("similar_to", vec![bind(inner)?, bind(pattern)?])?, *negated)
-            }
-            E::Exists { subquery, negated } => {
-                let query = self.subquery(subquery, scope)?;
-                negate(self.ahead(AheadKind::Exists(query.plan), Type::Bool, Modifier::NONE), *negated)
-            }
-            E::Subquery(subquery) => {
-                let query = self.subquery(subquery, scope)?;
+            E::Subquery(query) => {
+                let query = self.subquery(query, scope)?;
                 let [field] = &query.fields[..] else {
                     return Err(SqlError::new(state::SYNTAX_ERROR, "subquery must return only one column"));
                 };
                 let (ty, modifier) = (field.ty, field.modifier);
                 self.ahead(AheadKind::Scalar(query.plan), ty, modifier)
             }
-            E::Case { operand, conditions, else_result, .. } => {
-                let operand = operand.as_deref().map(bind).transpose()?;
-                let mut tests = Vec::with_capacity(conditions.len());
-                // The last value comes first where their common type is looked for.
-                let mut values: Vec<Expr> =
-                    else_result.as_deref().map(bind).transpose()?.into_iter().collect();
-                for when in conditions {
-                    tests.push(match &operand {
-                        Some(operand) => {
-                            self.compare(Comparison::Equal, self.copy(operand)?, bind(&when.condition)?)?
-                        }
-                        None => condition(&when.condition, "CASE/WHEN")?,
-                    });
-                    values.push(bind(&when.result)?);
-                }
-                let (mut values, ty) = self.unify(values, "CASE")?;
-                let otherwise = (values.len() > tests.len()).then(|| Box::new(values.remove(0)));
-                Expr::new(Kind::Case { branches: tests.into_iter().zip(values).collect(), otherwise }, ty)
-            }
-            E::Cast { expr: inner, data_type, format: None, .. } => {
-                let (ty, modifier) = self.data_type(data_type)?;
-                self.mention_type(data_type);
-                let cast =
-                    self.coerce(self.in_output_style(bind(inner)?, ty)?, ty, modifier, CastKind::Explicit)?;
-                self.mention_value(inner, &cast, true);
-                cast
-            }
-            E::Function(function) => self.call(function, scope)?,
-            E::Extract { field, expr: inner, .. } => {
-                self.call_bound("extract", vec![unknown(&field.to_string().to_lowercase()), bind(inner)?])?
-            }
-            E::AtTimeZone { timestamp, time_zone } => {
-                self.call_bound("timezone", vec![bind(time_zone)?, bind(timestamp)?])?
-            }
-            E::Position { expr: inner, r#in } => {
-                self.call_bound("strpos", vec![bind(r#in)?, bind(inner)?])?
-            }
-            E::Substring { expr: inner, substring_from, substring_for, .. } => {
-                let from =
-                    substring_from.as_deref().map_or(Ok(Expr::value(Value::Int(1), Type::Int4)), bind)?;
-                let length = substring_for.as_deref().map(bind).transpose()?;
-                self.call_bound("substring", [bind(inner)?, from].into_iter().chain(length).collect())?
-            }
-            E::Trim { trim_where, trim_what, expr: inner, trim_characters } => {
-                let name = match trim_where {
-                    None | Some(TrimWhereField::Both) => "btrim",
-                    Some(TrimWhereField::Leading) => "ltrim",
-                    Some(TrimWhereField::Trailing) => "rtrim",
-                };
-                let listed = trim_characters.as_ref().and_then(|list| list.first());
-                let what = trim_what.as_deref().or(listed).map(bind).transpose()?;
-                self.call_bound(name, std::iter::once(bind(inner)?).chain(what).collect())?
-            }
-            E::Ceil { expr: inner, field: CeilFloorKind::DateTimeField(DateTimeField::NoDateTime) } => {
-                self.call_bound("ceil", vec![bind(inner)?])?
-            }
-            E::Floor { expr: inner, field: CeilFloorKind::DateTimeField(DateTimeField::NoDateTime) } => {
-                self.call_bound("floor", vec![bind(inner)?])?
-            }
-            E::Overlay { expr: inner, overlay_what, overlay_from, overlay_for } => {
-                let args = [&**inner, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref());
-                self.call_bound("overlay", args.map(bind).collect::<Result<_>>()?)?
-            }
-            E::Collate { expr: inner, collation } => match parts(collation).last().map(String::as_str) {
-                Some("default" | "C" | "POSIX" | "c" | "posix") => bind(inner)?,
-                _ => {
-                    let message = format!("collation {collation} for encoding \"UTF8\" does not exist");
-                    return Err(SqlError::new(state::UNDEFINED_OBJECT, message)
-                        .hint("Text is sorted by the collation \"C\"."));
-                }
-            },
-            E::Array(array) => {
-                let elements = array.elem.iter().map(bind).collect::<Result<Vec<_>>>()?;
-                if elements.is_empty() {
-                    return Ok(Expr::new(Kind::Array(Vec::new()), Type::Unknown));
-                }
-                let (elements, ty) = self.unify(elements, "ARRAY")?;
-                let array = if let Type::Array(_) = ty { Some(ty) } else { ty.array() };
-                let array = array.ok_or_else(|| SqlError::unsupported(format!("an array of type {ty}")))?;
-                Expr::new(Kind::Array(elements), array)
-            }
-            // The types of its fields stay open until the row is compared with another one.
-            E::Tuple(fields) => {
-                Expr::new(Kind::Row(fields.iter().map(bind).collect::<Result<_>>()?), Type::Record)
-            }
-            E::CompoundFieldAccess { root, access_chain } => self.subscripts(root, access_chain, scope)?,
-            other => return Err(SqlError::unsupported(format!("the expression {other}"))),
+            E::Indirection { base, accessors } => self.subscripts(bind(base)?, accessors, scope)?,
         })
+    }
+
+    fn is(&self, value: Expr, test: IsTest, negated: bool) -> Result<Expr> {
+        let holds = match test {
+            IsTest::Null if negated => return Ok(not_null(self.settled(value)?)),
+            IsTest::Null => is_null(self.settled(value)?),
+            IsTest::Unknown => is_null(self.boolean(value, "IS UNKNOWN")?),
+            IsTest::True | IsTest::False => {
+                Expr::new(Kind::Is(Box::new(self.boolean(value, "IS")?), test == IsTest::True), Type::Bool)
+            }
+        };
+        Ok(negate(holds, negated))
+    }
+
+    fn between(&self, value: Expr, low: Expr, high: Expr, symmetric: bool) -> Result<Expr> {
+        if symmetric {
+            let ascending = self.between(self.copy(&value)?, self.copy(&low)?, self.copy(&high)?, false)?;
+            return Ok(Expr::new(
+                Kind::Or(vec![ascending, self.between(value, high, low, false)?]),
+                Type::Bool,
+            ));
+        }
+        let above = self.compare(Comparison::GreaterOrEqual, self.copy(&value)?, low)?;
+        let below = self.compare(Comparison::LessOrEqual, value, high)?;
+        Ok(Expr::new(Kind::And(vec![above, below]), Type::Bool))
+    }
+
+    fn in_list(&self, value: Expr, mut list: Vec<Expr>) -> Result<Expr> {
+        if list.iter().chain([&value]).any(|expr| expr.ty == Type::Record) {
+            let any = list.into_iter().map(|item| self.compare(Comparison::Equal, self.copy(&value)?, item));
+            return Ok(Expr::new(Kind::Or(any.collect::<Result<_>>()?), Type::Bool));
+        }
+        // A column keeps its type, so that its index can be used.
+        list.insert(0, value);
+        let (mut list, _) = self.unify_for_comparison(list)?;
+        Ok(Expr::new(Kind::In { expr: Box::new(list.remove(0)), list }, Type::Bool))
+    }
+
+    fn case(
+        &self,
+        operand: Option<&ast::Expr>,
+        branches: &[(ast::Expr, ast::Expr)],
+        otherwise: Option<&ast::Expr>,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        let bind = |expr: &ast::Expr| self.expr(expr, scope);
+        let operand = operand.map(bind).transpose()?;
+        let mut tests = Vec::with_capacity(branches.len());
+        // The value of `ELSE` comes first in the search for their common type.
+        let mut values: Vec<Expr> = otherwise.map(bind).transpose()?.into_iter().collect();
+        for (condition, result) in branches {
+            tests.push(match &operand {
+                Some(operand) => self.compare(Comparison::Equal, self.copy(operand)?, bind(condition)?)?,
+                None => self.boolean(bind(condition)?, "CASE/WHEN")?,
+            });
+            values.push(bind(result)?);
+        }
+        let (mut values, ty) = self.unify(values, "CASE")?;
+        let otherwise = (values.len() > tests.len()).then(|| Box::new(values.remove(0)));
+        Ok(Expr::new(Kind::Case { branches: tests.into_iter().zip(values).collect(), otherwise }, ty))
+    }
+
+    fn array(&self, elements: Vec<Expr>) -> Result<Expr> {
+        if elements.is_empty() {
+            return Ok(Expr::new(Kind::Array(Vec::new()), Type::Unknown));
+        }
+        let (elements, ty) = self.unify(elements, "ARRAY")?;
+        let array = if let Type::Array(_) = ty { Some(ty) } else { ty.array() };
+        let array = array.ok_or_else(|| SqlError::unsupported(format!("an array of type {ty}")))?;
+        Ok(Expr::new(Kind::Array(elements), array))
     }
 
     /// Formats the operand of a cast to text in the session's style. Stored definitions mean the same in all sessions.
@@ -224,100 +203,68 @@ impl Binder<'_> {
         self.call_bound("::text", vec![value, ty])
     }
 
-    fn identifier(&self, name: &str, scope: &Scope<'_>) -> Result<Expr> {
-        match self.column(scope, None, name) {
-            Err(error) if error.state() == state::UNDEFINED_COLUMN => {
-                self.copy(&self.whole_row(name, scope).ok_or(error)?)
+    fn column_or_row(&self, name: &QualifiedName, scope: &Scope<'_>) -> Result<Expr> {
+        match self.column(scope, name.qualifier(), name.name()) {
+            Err(error) if error.state() == state::UNDEFINED_COLUMN && name.qualifiers.is_empty() => {
+                self.copy(&self.whole_row(name.name(), scope).ok_or(error)?)
             }
             other => other,
         }
     }
 
-    fn literal(&self, value: &ast::Value) -> Result<Expr> {
-        use ast::Value as V;
-        Ok(match value {
-            V::Number(digits, _) => number(digits)?,
-            V::Boolean(value) => Expr::value(Value::Bool(*value), Type::Bool),
-            V::Null => Expr::value(Value::Null, Type::Unknown),
-            V::Placeholder(name) => {
-                let number = name.strip_prefix('$').and_then(|number| number.parse::<usize>().ok());
-                let number = number.filter(|number| (1..=65_535).contains(number)).ok_or_else(|| {
-                    SqlError::new(state::UNDEFINED_PARAMETER, format!("there is no parameter {name}"))
-                })?;
-                self.set_param(number - 1, Type::Unknown);
-                let ty = self.params.borrow()[number - 1];
-                Expr::new(Kind::Param(number - 1), ty)
-            }
-            other => match other.clone().into_string() {
-                Some(text) => unknown(&text),
-                None => return Err(SqlError::unsupported(format!("the literal {other}"))),
-            },
-        })
+    fn param(&self, number: usize) -> Result<Expr> {
+        if !(1..=65_535).contains(&number) {
+            return Err(SqlError::new(
+                state::UNDEFINED_PARAMETER,
+                format!("there is no parameter ${number}"),
+            ));
+        }
+        self.set_param(number - 1, Type::Unknown);
+        Ok(Expr::new(Kind::Param(number - 1), self.params.borrow()[number - 1]))
     }
 
-    fn interval(&self, interval: &ast::Interval) -> Result<Expr> {
-        let ast::Expr::Value(value) = &*interval.value else {
-            return Err(SqlError::unsupported(format!("the interval {interval}")));
+    fn typed_literal(&self, written: &TypedLiteral) -> Result<Expr> {
+        let (ty, modifier) = match self.data_type(&written.ty)? {
+            // Only columns and casts have one character by default.
+            (Type::Char, _) if written.ty.modifiers.is_empty() => (Type::Char, Modifier::NONE),
+            other => other,
         };
-        let text = value.value.clone().into_string().unwrap_or_default();
-        let text = match &interval.leading_field {
-            Some(unit) if interval.last_field.is_none() && text.trim().parse::<f64>().is_ok() => {
-                format!("{text} {}", unit.to_string().to_lowercase())
+        self.mention_type(&written.ty);
+        let literal = match &written.unit {
+            None => unknown(&written.text),
+            Some(unit) if !unit.contains(" to ") && written.text.trim().parse::<f64>().is_ok() => {
+                unknown(&format!("{} {unit}", written.text))
             }
-            Some(_) => return Err(SqlError::unsupported(format!("the interval {interval}"))),
-            None => text,
+            Some(_) => return Err(SqlError::unsupported(format!("the interval {written}"))),
         };
-        let digits = interval.fractional_seconds_precision.or(interval.leading_precision);
-        let modifier = digits.map_or(Modifier::NONE, |digits| Modifier(digits.min(6) as i32));
-        self.coerce(unknown(&text), Type::Interval, modifier, CastKind::Implicit)
+        self.mention_literal(written.span, &literal);
+        self.coerce(literal, ty, modifier, CastKind::Explicit)
     }
 
-    fn unary(&self, op: UnaryOperator, inner: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
-        if op == UnaryOperator::Minus
-            && let ast::Expr::Value(value) = inner
-            && let ast::Value::Number(digits, _) = &value.value
-        {
+    fn prefix(&self, operator: &str, operand: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        if let ("-", ast::Expr::Literal(Literal::Number(digits), _)) = (operator, operand) {
             return number(&format!("-{digits}"));
         }
-        let value = self.expr(inner, scope)?;
-        match op {
-            UnaryOperator::Not => Ok(not(self.boolean(value, "NOT")?)),
-            UnaryOperator::Plus => Ok(value),
-            UnaryOperator::Minus => self.call_bound("-", vec![value]),
-            UnaryOperator::BitwiseNot => self.call_bound("~", vec![value]),
-            UnaryOperator::PGAbs => self.call_bound("abs", vec![value]),
-            UnaryOperator::PGSquareRoot => self.call_bound("sqrt", vec![self.implicit(value, Type::Float8)?]),
-            UnaryOperator::PGCubeRoot => self.call_bound("cbrt", vec![value]),
-            other => Err(SqlError::unsupported(format!("the operator {other}"))),
+        let value = self.expr(operand, scope)?;
+        match operator {
+            "+" => Ok(value),
+            "@" => self.call_bound("abs", vec![value]),
+            "|/" => self.call_bound("sqrt", vec![self.implicit(value, Type::Float8)?]),
+            "||/" => self.call_bound("cbrt", vec![value]),
+            _ => self.call_bound(operator, vec![value]),
         }
-    }
-
-    fn like(
-        &self,
-        operator: &str,
-        negated: bool,
-        sides: [&ast::Expr; 2],
-        escape: Option<&ast::Expr>,
-        scope: &Scope<'_>,
-    ) -> Result<Expr> {
-        let args =
-            sides.into_iter().chain(escape).map(|side| self.expr(side, scope)).collect::<Result<_>>()?;
-        Ok(negate(self.call_bound(operator, args)?, negated))
     }
 
     fn any_or_all(
         &self,
         left: &ast::Expr,
-        operator: &ast::BinaryOperator,
+        operator: &str,
         right: &ast::Expr,
         all: bool,
         scope: &Scope<'_>,
     ) -> Result<Expr> {
         let left = self.expr(left, scope)?;
-        let mut inner = right;
-        while let ast::Expr::Nested(nested) = inner {
-            inner = nested;
-        }
+        let inner = right.without_parens();
         if let ast::Expr::Subquery(subquery) = inner {
             let test = self.test(operator, left.ty, left.ty)?;
             return self.quantified(left, test, subquery, all, scope);
@@ -401,38 +348,25 @@ impl Binder<'_> {
         Expr { kind: Kind::Ahead(Arc::new(Ahead { slot: self.number(), is_correlated, what })), ty, modifier }
     }
 
-    fn subscripts(&self, root: &ast::Expr, chain: &[AccessExpr], scope: &Scope<'_>) -> Result<Expr> {
-        // `table.column[1]` comes with its names apart.
-        let mut chain = chain;
-        let mut value = match (root, chain) {
-            (ast::Expr::Identifier(table), [AccessExpr::Dot(ast::Expr::Identifier(column)), rest @ ..])
-                if scope.column(Some(&ident(table)), &ident(column)).is_ok() =>
-            {
-                chain = rest;
-                self.column(scope, Some(&ident(table)), &ident(column))?
-            }
-            _ => self.expr(root, scope)?,
-        };
+    fn subscripts(&self, mut value: Expr, chain: &[Accessor], scope: &Scope<'_>) -> Result<Expr> {
         super::bounds::check_subscripts(chain.len())?;
         let mut numbers = Vec::new();
-        let is_subscript = |access: &AccessExpr| matches!(access, AccessExpr::Subscript(_));
+        let is_subscript = |access: &Accessor| !matches!(access, Accessor::Field(_));
         for run in chain.chunk_by(|left, right| is_subscript(left) && is_subscript(right)) {
-            if run.iter().any(|access| matches!(access, AccessExpr::Subscript(Subscript::Slice { .. }))) {
+            if run.iter().any(|access| matches!(access, Accessor::Slice(..))) {
                 value = self.slice(value, run, scope)?;
                 continue;
             }
             for access in run {
                 match access {
-                    AccessExpr::Subscript(Subscript::Index { index }) => {
+                    Accessor::Subscript(index) => {
                         let number = self.expr(index, scope)?;
                         let is_json = value.ty == Type::Jsonb;
                         let ty = if is_json && !number.ty.is_integer() { Type::Text } else { Type::Int4 };
                         numbers.push(self.coerce(number, ty, Modifier::NONE, CastKind::Assignment)?);
                     }
-                    AccessExpr::Dot(ast::Expr::Identifier(field)) => {
-                        value = self.field(value, &ident(field))?
-                    }
-                    other => return Err(SqlError::unsupported(format!("the access {other}"))),
+                    Accessor::Field(field) => value = self.field(value, &field.name)?,
+                    Accessor::Slice(..) => unreachable!("this run has no slice"),
                 }
             }
         }
@@ -459,7 +393,7 @@ impl Binder<'_> {
     }
 
     /// Subscripts of which one is a slice. Then all are: `[2]` means `[1:2]`.
-    fn slice(&self, array: Expr, subscripts: &[AccessExpr], scope: &Scope<'_>) -> Result<Expr> {
+    fn slice(&self, array: Expr, subscripts: &[Accessor], scope: &Scope<'_>) -> Result<Expr> {
         let ty = array.ty;
         if ty.element().is_none() {
             return Err(SqlError::new(
@@ -478,11 +412,11 @@ impl Binder<'_> {
         let mut bounds = Vec::new();
         for subscript in subscripts {
             bounds.extend(match subscript {
-                AccessExpr::Subscript(Subscript::Index { index }) => [number(1), bound(Some(index), 0)?],
-                AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None }) => {
+                Accessor::Subscript(index) => [number(1), bound(Some(index), 0)?],
+                Accessor::Slice(lower_bound, upper_bound) => {
                     [bound(lower_bound.as_ref(), i32::MIN)?, bound(upper_bound.as_ref(), i32::MAX)?]
                 }
-                other => return Err(SqlError::unsupported(format!("the access {other}"))),
+                Accessor::Field(_) => unreachable!("a field is a run of its own"),
             });
         }
         match <[Expr; 2]>::try_from(bounds) {
@@ -529,6 +463,10 @@ fn number(digits: &str) -> Result<Expr> {
     let number = Decimal::parse(digits)
         .ok_or_else(|| SqlError::new(state::SYNTAX_ERROR, format!("not a number: {digits}")))?;
     Ok(Expr::value(Value::numeric(number), Type::Numeric))
+}
+
+pub(super) fn missing_table(name: &str) -> SqlError {
+    SqlError::new(state::UNDEFINED_TABLE, format!("missing FROM-clause entry for table \"{name}\""))
 }
 
 pub(super) fn not(expr: Expr) -> Expr {

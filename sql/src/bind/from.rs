@@ -2,16 +2,14 @@
 
 use super::calls::element_type;
 use super::scope::{Origin, TABLE_NUMBER};
-use super::{Binder, Field, Query, Scope, ident, object_name, parts, settle};
+use super::{Binder, Field, Query, Scope, object_name, settle};
 use crate::catalog::{Relation, Table, View};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Comparison, Expr, Kind};
+use crate::parse::ast::{self, Alias, JoinCondition, JoinTree, QueryBody, TableRef};
 use crate::plan::{Join, JoinKind, Plan, Scan};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
-use sqlparser::ast::{
-    self, FunctionArg, FunctionArgExpr, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins,
-};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -29,50 +27,37 @@ pub(super) fn table_fields(table: &Table, alias: &str) -> Vec<Field> {
 
 impl Binder<'_> {
     /// All of `FROM`. Items see those before them where they may.
-    pub(super) fn from(&self, from: &[TableWithJoins], scope: &Scope<'_>) -> Result<Query> {
+    pub(super) fn from(&self, from: &[JoinTree], scope: &Scope<'_>) -> Result<Query> {
         let mut all: Option<Query> = None;
         for item in from {
             let next = self.joined(item, scope, all.as_ref())?;
             all = Some(match all {
                 None => next.0,
-                Some(left) => self.join(left, next, JoinKind::Inner, None, scope)?,
+                Some(left) => self.join(left, next, JoinKind::Inner, &JoinCondition::None, scope)?,
             });
         }
         Ok(all.unwrap_or(Query { plan: Plan::Nothing, fields: Vec::new() }))
     }
 
     /// A table and all that is joined to it; whether it refers to what stands before it.
-    fn joined(
-        &self,
-        item: &TableWithJoins,
-        scope: &Scope<'_>,
-        before: Option<&Query>,
-    ) -> Result<(Query, bool)> {
-        let (mut all, is_lateral) = self.factor(&item.relation, scope, before)?;
+    fn joined(&self, item: &JoinTree, scope: &Scope<'_>, before: Option<&Query>) -> Result<(Query, bool)> {
+        let (mut all, is_lateral) = self.factor(&item.first, scope, before)?;
         if is_lateral && !item.joins.is_empty() {
             return Err(SqlError::unsupported("a join that begins with a lateral reference"));
         }
         for join in &item.joins {
-            let (kind, constraint) = match &join.join_operator {
-                JoinOperator::Join(constraint) | JoinOperator::Inner(constraint) => {
-                    (JoinKind::Inner, Some(constraint))
-                }
-                JoinOperator::CrossJoin(_) => (JoinKind::Inner, None),
-                JoinOperator::Left(constraint) | JoinOperator::LeftOuter(constraint) => {
-                    (JoinKind::Left, Some(constraint))
-                }
-                JoinOperator::Right(constraint) | JoinOperator::RightOuter(constraint) => {
-                    (JoinKind::Right, Some(constraint))
-                }
-                JoinOperator::FullOuter(constraint) => (JoinKind::Full, Some(constraint)),
-                _ => return Err(SqlError::unsupported(format!("the join {join}"))),
+            let kind = match join.kind {
+                ast::JoinKind::Inner => JoinKind::Inner,
+                ast::JoinKind::Left => JoinKind::Left,
+                ast::JoinKind::Right => JoinKind::Right,
+                ast::JoinKind::Full => JoinKind::Full,
             };
-            let right = self.factor(&join.relation, scope, Some(&all))?;
+            let right = self.factor(&join.right, scope, Some(&all))?;
             if right.1 && matches!(kind, JoinKind::Right | JoinKind::Full) {
                 let message = "the combining JOIN type must be INNER or LEFT for a LATERAL reference";
                 return Err(SqlError::new(state::INVALID_COLUMN_REFERENCE, message));
             }
-            all = self.join(all, right, kind, constraint, scope)?;
+            all = self.join(all, right, kind, &join.condition, scope)?;
         }
         Ok((all, is_lateral))
     }
@@ -82,7 +67,7 @@ impl Binder<'_> {
         left: Query,
         (right, is_lateral): (Query, bool),
         kind: JoinKind,
-        constraint: Option<&JoinConstraint>,
+        constraint: &JoinCondition,
         scope: &Scope<'_>,
     ) -> Result<Query> {
         let (left_width, right_width) = (left.fields.len(), right.fields.len());
@@ -100,8 +85,8 @@ impl Binder<'_> {
         let mut joined = Scope { fields: left.fields, ..scope.clone() };
         joined.fields.extend(right.fields);
         let using = match constraint {
-            Some(JoinConstraint::Using(names)) => names.iter().filter_map(|name| parts(name).pop()).collect(),
-            Some(JoinConstraint::Natural) => {
+            JoinCondition::Using(names) => names.iter().map(|column| column.name.clone()).collect(),
+            JoinCondition::Natural => {
                 let (left, right) = joined.fields.split_at(left_width);
                 let is_seen = |field: &&Field| !field.is_hidden && !field.is_merged;
                 let names = left.iter().filter(is_seen).map(|field| field.name.clone());
@@ -110,7 +95,7 @@ impl Binder<'_> {
             _ => Vec::new(),
         };
         let on = match constraint {
-            Some(JoinConstraint::On(on)) => Some(self.boolean(self.expr(on, &joined)?, "JOIN/ON")?),
+            JoinCondition::On(on) => Some(self.boolean(self.expr(on, &joined)?, "JOIN/ON")?),
             _ => None,
         };
         let mut merged = Vec::new();
@@ -174,12 +159,7 @@ impl Binder<'_> {
     }
 
     /// One item; whether it refers to those before it.
-    fn factor(
-        &self,
-        factor: &TableFactor,
-        scope: &Scope<'_>,
-        before: Option<&Query>,
-    ) -> Result<(Query, bool)> {
+    fn factor(&self, factor: &TableRef, scope: &Scope<'_>, before: Option<&Query>) -> Result<(Query, bool)> {
         self.count_table(before.map_or(0, |before| before.fields.len()))?;
         let siblings = Scope {
             fields: before.map(|before| before.fields.clone()).unwrap_or_default(),
@@ -198,58 +178,28 @@ impl Binder<'_> {
             (query, is_lateral)
         };
         Ok(match factor {
-            TableFactor::Table {
-                name,
-                alias,
-                args: None,
-                version: None,
-                sample: None,
-                with_ordinality: false,
-                json_path: None,
-                ..
-            } => (self.table(name, alias.as_ref(), scope)?, false),
-            TableFactor::Table { name, alias, args: Some(args), with_ordinality, .. } => {
-                let query = self.function(
-                    name,
-                    &args.args,
-                    *with_ordinality,
-                    alias.as_ref(),
-                    &Scope::below(Some(&siblings)),
-                )?;
-                lateral(query)
-            }
-            TableFactor::Function { name, args, with_ordinality, alias, .. } => {
-                let query = self.function(
-                    name,
-                    args,
-                    *with_ordinality,
-                    alias.as_ref(),
-                    &Scope::below(Some(&siblings)),
-                )?;
-                lateral(query)
-            }
-            TableFactor::UNNEST { alias, array_exprs, with_offset: false, with_ordinality, .. } => {
-                let below = Scope::below(Some(&siblings));
-                let args =
-                    array_exprs.iter().map(|expr| self.expr(expr, &below)).collect::<Result<Vec<_>>>()?;
-                lateral(self.functions(
-                    "unnest",
-                    args.into_iter().map(|arg| vec![arg]).collect(),
-                    *with_ordinality,
-                    alias.as_ref(),
-                )?)
-            }
-            TableFactor::Derived { lateral: is_lateral, subquery, alias, sample: None } => {
+            TableRef::Table { name, alias } => (
+                self.table(name, alias.as_ref(), scope)
+                    .map_err(|error| error.at_offset(super::offset(name.span())))?,
+                false,
+            ),
+            TableRef::Function { call, with_ordinality, alias } => lateral(self.function(
+                call,
+                *with_ordinality,
+                alias.as_ref(),
+                &Scope::below(Some(&siblings)),
+            )?),
+            TableRef::Subquery { query: subquery, is_lateral, alias } => {
                 let parent = if *is_lateral { Some(&siblings) } else { scope.parent };
                 let mut query = settle(self.nested(|| self.query_in(subquery, parent, &scope.named))?);
                 rename(&mut query.fields, alias.as_ref(), None)?;
-                if !matches!(*subquery.body, ast::SetExpr::Values(_)) {
+                if !matches!(subquery.body, QueryBody::Values(_)) {
                     query.fields.iter_mut().for_each(|field| field.origin = Origin::Derived);
                 }
                 if *is_lateral { lateral(query) } else { (query, false) }
             }
-            TableFactor::NestedJoin { table_with_joins, alias } => {
-                let (mut query, is_lateral) = self.joined(table_with_joins, scope, before)?;
+            TableRef::Nested { tree, alias } => {
+                let (mut query, is_lateral) = self.joined(tree, scope, before)?;
                 if alias.is_some() {
                     // The alias hides the tables, and with them their own columns of a `USING`.
                     query.fields.iter_mut().for_each(|field| field.is_hidden |= field.is_merged);
@@ -257,11 +207,10 @@ impl Binder<'_> {
                 }
                 (query, is_lateral)
             }
-            other => return Err(SqlError::unsupported(format!("{other} in FROM"))),
         })
     }
 
-    fn table(&self, name: &ast::ObjectName, alias: Option<&TableAlias>, scope: &Scope<'_>) -> Result<Query> {
+    fn table(&self, name: &ast::QualifiedName, alias: Option<&Alias>, scope: &Scope<'_>) -> Result<Query> {
         let written = name;
         let name = object_name(written)?;
         if name.schema.is_none()
@@ -317,10 +266,7 @@ impl Binder<'_> {
     }
 
     fn view(&self, view: &Arc<View>) -> Result<Query> {
-        let mut statements = crate::parse::statements(&view.query)?;
-        let Some(ast::Statement::Query(query)) = statements.pop() else {
-            return Err(SqlError::internal(format!("the view {} has no query", view.name)));
-        };
+        let query = crate::parse::stored_query(&view.query)?;
         let bind = || self.nested(|| self.query_in(&query, None, &Rc::default()));
         let mut query = settle(self.as_owner_of(view, || self.elsewhere(bind))?);
         for (number, (field, (name, _, _))) in (1..).zip(query.fields.iter_mut().zip(&view.columns)) {
@@ -333,22 +279,20 @@ impl Binder<'_> {
 
     fn function(
         &self,
-        name: &ast::ObjectName,
-        args: &[FunctionArg],
+        call: &ast::Call,
         with_ordinality: bool,
-        alias: Option<&TableAlias>,
+        alias: Option<&Alias>,
         scope: &Scope<'_>,
     ) -> Result<Query> {
-        let function = parts(name).pop().unwrap_or_default();
-        let bind = |arg: &FunctionArg| match arg {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => self.expr(expr, scope),
-            other => Err(SqlError::unsupported(format!("the argument {other}"))),
-        };
-        let args = args.iter().map(bind).collect::<Result<Vec<_>>>()?;
-        // Several arrays are taken apart side by side.
+        if !call.is_plain() {
+            return Err(SqlError::unsupported(format!("{call} in FROM")));
+        }
+        let args = call.args.iter().map(|arg| self.expr(arg, scope)).collect::<Result<Vec<_>>>()?;
+        // Several arrays are expanded side by side.
+        let function = call.name.name();
         let calls =
             if function == "unnest" { args.into_iter().map(|arg| vec![arg]).collect() } else { vec![args] };
-        self.functions(&function, calls, with_ordinality, alias)
+        self.functions(function, calls, with_ordinality, alias)
     }
 
     fn functions(
@@ -356,9 +300,9 @@ impl Binder<'_> {
         name: &str,
         all: Vec<Vec<Expr>>,
         with_number: bool,
-        alias: Option<&TableAlias>,
+        alias: Option<&Alias>,
     ) -> Result<Query> {
-        let called = alias.map_or_else(|| name.to_owned(), |alias| ident(&alias.name));
+        let called = alias.map_or_else(|| name.to_owned(), |alias| alias.name.name.clone());
         let (mut calls, mut fields) = (Vec::new(), Vec::new());
         for args in all {
             match self.rows_call(name, &args)? {
@@ -398,8 +342,8 @@ impl Binder<'_> {
 }
 
 /// Gives columns the alias of their table, and names of their own where the alias has some.
-pub(super) fn rename(fields: &mut [Field], alias: Option<&TableAlias>, name: Option<&str>) -> Result<()> {
-    let table = alias.map(|alias| ident(&alias.name)).or_else(|| name.map(str::to_owned));
+pub(super) fn rename(fields: &mut [Field], alias: Option<&Alias>, name: Option<&str>) -> Result<()> {
+    let table = alias.map(|alias| alias.name.name.clone()).or_else(|| name.map(str::to_owned));
     let columns = alias.map(|alias| &alias.columns[..]).unwrap_or_default();
     let visible = fields.iter().filter(|field| !field.is_hidden).count();
     if columns.len() > visible {
@@ -416,7 +360,7 @@ pub(super) fn rename(fields: &mut [Field], alias: Option<&TableAlias>, name: Opt
         if !field.is_hidden
             && let Some(column) = names.next()
         {
-            field.name = ident(&column.name);
+            field.name.clone_from(&column.name);
         }
     }
     Ok(())

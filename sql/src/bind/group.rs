@@ -4,8 +4,8 @@ use super::{Binder, Field, Scope};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::system::constraint_of;
 use crate::expr::{Aggregate, AggregateKind, Expr, Kind};
+use crate::parse::ast::{self, GroupBy};
 use crate::plan::{Grouping, Plan};
-use sqlparser::ast::{self, GroupByExpr};
 
 /// What groups are made by.
 pub(super) struct Groups {
@@ -19,17 +19,60 @@ pub(super) struct Groups {
 /// Grouping sets of one query at the most.
 const SETS_MAX: usize = 4096;
 
+fn check_sets(count: usize) -> Result<()> {
+    if count <= SETS_MAX {
+        return Ok(());
+    }
+    Err(SqlError::new(
+        state::STATEMENT_TOO_COMPLEX,
+        format!("too many grouping sets present (maximum {SETS_MAX})"),
+    ))
+}
+
+/// Expands an item of `GROUP BY`. `place` returns the number of a grouping expression.
+fn grouping_sets(
+    item: &GroupBy,
+    place: &mut dyn FnMut(&ast::Expr) -> Result<usize>,
+) -> Result<Vec<Vec<usize>>> {
+    let mut each = |lists: &[Vec<ast::Expr>]| -> Result<Vec<Vec<usize>>> {
+        lists.iter().map(|list| list.iter().map(&mut *place).collect()).collect()
+    };
+    Ok(match item {
+        GroupBy::Expr(expr) => vec![vec![place(expr)?]],
+        GroupBy::List(list) => each(std::slice::from_ref(list))?,
+        GroupBy::Rollup(lists) => {
+            let lists = each(lists)?;
+            (0..=lists.len()).rev().map(|count| lists[..count].concat()).collect()
+        }
+        GroupBy::Cube(lists) if lists.len() > 12 => {
+            return Err(SqlError::new(state::STATEMENT_TOO_COMPLEX, "CUBE is limited to 12 elements"));
+        }
+        GroupBy::Cube(lists) => {
+            let lists = each(lists)?;
+            let chosen = |bits: usize| {
+                (0..lists.len()).filter(|at| bits >> at & 1 == 1).flat_map(|at| lists[at].clone()).collect()
+            };
+            (0..1 << lists.len()).rev().map(chosen).collect()
+        }
+        GroupBy::Sets(items) => {
+            let mut sets = Vec::new();
+            for item in items {
+                sets.extend(grouping_sets(item, place)?);
+                check_sets(sets.len())?;
+            }
+            sets
+        }
+    })
+}
+
 impl Binder<'_> {
     pub(super) fn group_exprs(
         &self,
-        group_by: &GroupByExpr,
+        items: &[GroupBy],
         outputs: &[Expr],
         fields: &[Field],
         names: &Scope<'_>,
     ) -> Result<Groups> {
-        let GroupByExpr::Expressions(items, _) = group_by else {
-            return Err(SqlError::unsupported("GROUP BY ALL"));
-        };
         let mut exprs: Vec<Expr> = Vec::new();
         let mut named: Vec<Option<usize>> = Vec::new();
         let mut count = 0;
@@ -37,7 +80,7 @@ impl Binder<'_> {
             count += 1;
             super::bounds::check_columns(count)?;
             // A name means a column of a table first, and an output only if there is none.
-            let is_name = matches!(item, ast::Expr::Identifier(_));
+            let is_name = item.as_name().is_some();
             let is_own = |expr: &Expr| matches!(expr.kind, Kind::Column { level: 0, .. });
             let column = if is_name { self.expr(item, names).ok().filter(is_own) } else { None };
             let (expr, output) = match (column, self.output_named(item, fields)?) {
@@ -57,51 +100,17 @@ impl Binder<'_> {
         };
         // Each item gives some sets; all combinations of them count.
         let mut sets: Vec<Vec<usize>> = vec![Vec::new()];
-        let mut has_sets = false;
+        let has_sets = items.iter().any(|item| match item {
+            GroupBy::Expr(_) => false,
+            GroupBy::List(list) => list.is_empty(),
+            _ => true,
+        });
         for item in items {
-            let mut each = |lists: &[Vec<ast::Expr>]| -> Result<Vec<Vec<usize>>> {
-                lists.iter().map(|list| list.iter().map(&mut place).collect()).collect()
-            };
-            let choices = match item {
-                ast::Expr::GroupingSets(lists) => each(lists)?,
-                ast::Expr::Rollup(lists) => {
-                    let lists = each(lists)?;
-                    (0..=lists.len()).rev().map(|count| lists[..count].concat()).collect()
-                }
-                ast::Expr::Cube(lists) => {
-                    let lists = each(lists)?;
-                    if lists.len() > 12 {
-                        return Err(SqlError::new(
-                            state::STATEMENT_TOO_COMPLEX,
-                            "CUBE is limited to 12 elements",
-                        ));
-                    }
-                    let chosen = |bits: usize| {
-                        lists
-                            .iter()
-                            .enumerate()
-                            .filter(move |(at, _)| bits >> at & 1 == 1)
-                            .flat_map(|(_, list)| list.clone())
-                            .collect()
-                    };
-                    (0..1 << lists.len()).rev().map(chosen).collect()
-                }
-                ast::Expr::Tuple(list) if list.is_empty() => {
-                    has_sets = true;
-                    continue;
-                }
-                plain => {
-                    let at = place(plain)?;
-                    sets.iter_mut().for_each(|set| set.push(at));
-                    continue;
-                }
-            };
-            has_sets = true;
-            if sets.len() * choices.len() > SETS_MAX {
-                return Err(SqlError::new(
-                    state::STATEMENT_TOO_COMPLEX,
-                    format!("too many grouping sets present (maximum {SETS_MAX})"),
-                ));
+            let choices = grouping_sets(item, &mut place)?;
+            check_sets(sets.len() * choices.len())?;
+            if let [only] = &choices[..] {
+                sets.iter_mut().for_each(|set| set.extend(only));
+                continue;
             }
             sets = sets
                 .iter()

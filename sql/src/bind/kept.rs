@@ -8,17 +8,16 @@ use super::from::table_fields;
 use super::references::References;
 use super::{Binder, Field, Scope, settle};
 use crate::catalog::{Catalog, ObjectId, Table};
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, state};
 use crate::expr::functions::names::{relation_name, type_name};
 use crate::expr::functions::text::{quote_name, quote_text};
 use crate::expr::{CastKind, Environment, Expr, Kind};
+use crate::parse::ast::{self, QualifiedName, Span, TypeName};
+use crate::parse::{stored_expression, stored_query};
 use crate::types::{Modifier, Type};
 use crate::value::{Value, to_text};
-use sqlparser::ast::{
-    self, DataType, ObjectName, SelectItem, SelectItemQualifiedWildcardKind, Spanned, Statement,
-};
-use sqlparser::tokenizer::{Location, Span};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A part of a text, and its replacement.
@@ -81,6 +80,12 @@ pub fn kept_query(
     columns: Vec<String>,
     environment: &Environment,
 ) -> Result<(String, Vec<ObjectId>)> {
+    if query.with.iter().flat_map(|with| &with.ctes).any(|cte| matches!(cte.body, ast::CteBody::Dml(_))) {
+        return Err(SqlError::new(
+            state::FEATURE_NOT_SUPPORTED,
+            "views must not contain data-modifying statements in WITH",
+        ));
+    }
     let text = with_absolute_times(&query.to_string(), Stored::Query, environment);
     let binder = reading(&text, environment)?;
     let named = binder.named();
@@ -108,21 +113,16 @@ pub fn kept_default(expr: &ast::Expr, ty: Type, environment: &Environment) -> Re
 
 /// The text of a view's query for the session that asks. If the query cannot be read any more, its text stays as it is.
 pub fn shown_query(text: &str, environment: &Environment) -> String {
-    let binder = reading(text, environment);
-    binder.map_or_else(|_| text.to_owned(), |binder| binder.rewrite(text, Reader::Session))
+    let text = stored_query(text).map_or_else(|_| text.to_owned(), |query| query.to_string());
+    reading(&text, environment).map(|binder| binder.rewrite(&text, Reader::Session)).unwrap_or(text)
 }
 
 /// The text of an expression, about rows of a table if there is one, for the session that asks.
 pub fn shown_expression(text: &str, table: Option<&Table>, environment: &Environment) -> String {
-    let binder = reading_expression(text, table, environment);
-    let shown = binder.map_or_else(|_| text.to_owned(), |binder| binder.rewrite(text, Reader::Session));
-    // The parser writes types in capitals. Migration tools expect a default such as `'{}'::jsonb`.
-    match shown.rsplit_once("'::") {
-        Some((value, ty)) if value.starts_with('\'') && !ty.contains(['\'', '"', '$']) => {
-            format!("{value}'::{}", ty.to_ascii_lowercase())
-        }
-        _ => shown,
-    }
+    let text = stored_expression(text).map_or_else(|_| text.to_owned(), |expr| expr.to_string());
+    reading_expression(&text, table, environment)
+        .map(|binder| binder.rewrite(&text, Reader::Session))
+        .unwrap_or(text)
 }
 
 /// The kinds of stored definitions.
@@ -187,16 +187,11 @@ pub(crate) fn edited(text: &str, mut edits: Vec<Edit>) -> String {
     let mut written = String::with_capacity(text.len());
     let mut done = 0;
     for (span, replacement) in edits {
-        let (start, end) = (place(text, span.start), place(text, span.end));
+        let Range { start, end } = span.range();
         if let Some(before) = text.get(done..start).filter(|_| end > start) {
             written.push_str(before);
             written.push_str(&replacement);
             done = end;
-            // The parser writes type names in upper case.
-            if text[done..].starts_with("::REGCLASS") {
-                written.push_str("::regclass");
-                done += "::REGCLASS".len();
-            }
         }
     }
     written.push_str(&text[done..]);
@@ -205,9 +200,7 @@ pub(crate) fn edited(text: &str, mut edits: Vec<Edit>) -> String {
 
 /// A binder that has read a query and knows what it mentions.
 pub(super) fn reading<'a>(text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
-    let Some(Statement::Query(query)) = crate::parse::statements(text)?.pop() else {
-        return Err(SqlError::internal("a view has no query"));
-    };
+    let query = stored_query(text)?;
     let binder = Binder::stored(environment);
     binder.record.replace(Some(Record::default()));
     settle(binder.query(&query, None)?);
@@ -232,7 +225,7 @@ fn reading_value<'a>(
     let binder = Binder::stored(environment);
     binder.record.replace(Some(Record::default()));
     let fields = table.map(|table| table_fields(table, &table.name)).unwrap_or_default();
-    let expr = binder.expr(&crate::parse::expression(text)?, &Scope { fields, ..Scope::default() })?;
+    let expr = binder.expr(&stored_expression(text)?, &Scope { fields, ..Scope::default() })?;
     if let Some(ty) = ty {
         binder.coerce(expr, ty, Modifier::NONE, CastKind::Assignment)?;
     }
@@ -240,34 +233,26 @@ fn reading_value<'a>(
 }
 
 impl Binder<'_> {
-    pub(super) fn mention_relation(&self, name: &ObjectName, id: ObjectId) {
+    pub(super) fn mention_relation(&self, name: &QualifiedName, id: ObjectId) {
         self.mention(name.span(), id, Mentioned::Relation);
     }
 
-    pub(super) fn mention_type(&self, written: &DataType) {
-        match written {
-            _ if self.record.borrow().is_none() => {}
-            DataType::Custom(name, _) => {
-                if let Ok((ty @ Type::Enum(_), _)) = self.data_type(written) {
-                    self.mention(name.span(), ty.oid(), Mentioned::Type);
-                }
-            }
-            DataType::Array(
-                ast::ArrayElemTypeDef::SquareBracket(element, _)
-                | ast::ArrayElemTypeDef::AngleBracket(element)
-                | ast::ArrayElemTypeDef::Qualified(element, _),
-            ) => self.mention_type(element),
-            _ => {}
+    pub(super) fn mention_type(&self, written: &TypeName) {
+        if self.record.borrow().is_some()
+            && let Ok((ty @ Type::Enum(_), _)) =
+                self.data_type(&TypeName { is_array: false, ..written.clone() })
+        {
+            self.mention(written.name.span(), ty.oid(), Mentioned::Type);
         }
     }
 
     /// A literal, if its value stands for a relation.
     pub(super) fn mention_value(&self, written: &ast::Expr, value: &Expr, has_type: bool) {
         let constant = if let Kind::Cast { expr, .. } = &value.kind { expr } else { value };
-        if let (ast::Expr::Value(written), Type::Regclass, Kind::Const(Value::Int(id))) =
+        if let (ast::Expr::Literal(_, span), Type::Regclass, Kind::Const(Value::Int(id))) =
             (written, value.ty, &constant.kind)
         {
-            self.mention(written.span, *id as ObjectId, Mentioned::Value { has_type });
+            self.mention(*span, *id as ObjectId, Mentioned::Value { has_type });
         }
     }
 
@@ -304,35 +289,27 @@ impl Binder<'_> {
     /// A `*` that stands for columns.
     pub(super) fn mention_columns<'a, I: Iterator<Item = &'a Field>>(
         &self,
-        written: &SelectItem,
+        span: Span,
         columns: impl FnOnce() -> I,
     ) {
         if self.record.borrow().is_none() {
             return;
         }
-        let (name, star) = match written {
-            SelectItem::Wildcard(star) => (None, star),
-            SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), star) => {
-                (Some(name.span()), star)
-            }
-            _ => return,
-        };
         let column = |field: &Field| match &field.table {
             Some(table) => format!("{}.{}", quote_name(table), quote_name(&field.name)),
             None => quote_name(&field.name),
         };
         let columns: Vec<String> = columns().map(column).collect();
-        let star = star.wildcard_token.0.span;
+
         // Without columns it has to stay: nothing else says that.
         if !columns.is_empty() {
-            let span = Span::new(name.map_or(star.start, |name| name.start), star.end);
             self.mention(span, 0, Mentioned::Columns(columns.join(", ")));
         }
     }
 
     /// The query needs the primary key with this number: its groups have one row of a table each.
     pub(super) fn mention_key(&self, id: ObjectId) {
-        self.mention(Span::empty(), id, Mentioned::Key);
+        self.mention(Span::default(), id, Mentioned::Key);
     }
 
     /// The objects that were mentioned.
@@ -386,13 +363,4 @@ impl Binder<'_> {
             Mentioned::Value { has_type: false } => format!("{value}::regclass"),
         }
     }
-}
-
-/// Where a place in a text is, in bytes.
-fn place(text: &str, at: Location) -> usize {
-    let lines = text.split_inclusive('\n');
-    let line_start: usize = lines.take(at.line.saturating_sub(1) as usize).map(str::len).sum();
-    let line = text.get(line_start..).unwrap_or_default();
-    let column = line.char_indices().nth(at.column.saturating_sub(1) as usize);
-    line_start + column.map_or(line.len(), |(offset, _)| offset)
 }

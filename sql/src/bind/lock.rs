@@ -1,14 +1,14 @@
 //! `FOR UPDATE` and `FOR SHARE`.
 
 use super::scope::Origin;
-use super::{Binder, Field, parts};
+use super::{Binder, Field};
 use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind, SortKey};
+use crate::parse::ast::{self, LockStrength, LockingClause};
 use crate::plan::{JoinKind, LockWait, Plan};
 use crate::privileges::Privileges;
 use crate::store::LockMode;
-use sqlparser::ast::{LockClause, LockType, NonBlock};
 use std::sync::Arc;
 
 impl Binder<'_> {
@@ -18,14 +18,13 @@ impl Binder<'_> {
         input: Plan,
         keys: Vec<SortKey>,
         condition: Option<Expr>,
-        locks: &[LockClause],
+        locks: &[LockingClause],
         fields: &[Field],
     ) -> Result<Plan> {
-        let says = |how| locks.iter().any(|lock| lock.nonblock == Some(how));
-        let wait = match (says(NonBlock::Nowait), says(NonBlock::SkipLocked)) {
-            (true, _) => LockWait::Fail,
-            (false, true) => LockWait::Skip,
-            (false, false) => LockWait::Wait,
+        let wait = match locks.iter().map(|lock| lock.wait).max() {
+            Some(ast::LockWait::NoWait) => LockWait::Fail,
+            Some(ast::LockWait::SkipLocked) => LockWait::Skip,
+            _ => LockWait::Wait,
         };
         Ok(Plan::Lock {
             input: Box::new(input.sort(keys)),
@@ -38,22 +37,26 @@ impl Binder<'_> {
     /// The tables that the clauses name, each with the place of its first column and the strongest mode.
     fn locked_tables(
         &self,
-        locks: &[LockClause],
+        locks: &[LockingClause],
         fields: &[Field],
     ) -> Result<Vec<(Arc<Table>, usize, LockMode)>> {
-        let names: Vec<_> =
-            locks.iter().map(|lock| lock.of.as_ref().and_then(|name| parts(name).pop())).collect();
-        let is_unknown = |name: &&String| fields.iter().all(|field| field.table.as_ref() != Some(name));
-        if let Some(name) = names.iter().flatten().find(is_unknown) {
+        let names = || locks.iter().flat_map(|lock| &lock.of).map(|table| &table.name);
+        if let Some(name) =
+            names().find(|&name| fields.iter().all(|field| field.table.as_ref() != Some(name)))
+        {
             let message = format!("relation \"{name}\" in FOR UPDATE clause not found in FROM clause");
             return Err(SqlError::new(state::UNDEFINED_TABLE, message));
         }
         let mut tables = Vec::new();
         for (place, field) in fields.iter().enumerate() {
-            let is_named = field.table.is_some() && names.contains(&field.table);
-            let clauses =
-                locks.iter().zip(&names).filter(|(_, name)| name.is_none() || **name == field.table);
-            let Some(mode) = clauses.map(|(clause, _)| mode_of(clause, locks)).max() else { continue };
+            let names_it =
+                |lock: &LockingClause| lock.of.iter().any(|table| Some(&table.name) == field.table.as_ref());
+            let is_named = locks.iter().any(names_it);
+            let Some(mode) =
+                locks.iter().filter(|lock| lock.of.is_empty() || names_it(lock)).map(mode_of).max()
+            else {
+                continue;
+            };
             match (field.origin, field.source) {
                 (Origin::Table, Some((id, column))) => {
                     self.require(id, Privileges::UPDATE)?;
@@ -73,15 +76,13 @@ impl Binder<'_> {
     }
 }
 
-/// The parser knows two modes. `parse::rewrite` writes each of the two weaker ones as the same clause twice.
-fn mode_of(clause: &LockClause, all: &[LockClause]) -> LockMode {
-    let times =
-        all.iter().filter(|other| other.lock_type == clause.lock_type && other.of == clause.of).count();
-    match (clause.lock_type, times == 2) {
-        (LockType::Share, true) => LockMode::KeyShare,
-        (LockType::Share, false) => LockMode::Share,
-        (LockType::Update, true) => LockMode::Update,
-        (LockType::Update, false) => LockMode::Exclusive,
+/// The lock that a clause takes.
+fn mode_of(clause: &LockingClause) -> LockMode {
+    match clause.strength {
+        LockStrength::KeyShare => LockMode::KeyShare,
+        LockStrength::Share => LockMode::Share,
+        LockStrength::NoKeyUpdate => LockMode::Update,
+        LockStrength::Update => LockMode::Exclusive,
     }
 }
 

@@ -15,6 +15,8 @@ mod assign;
 mod bounds;
 mod calls;
 mod change;
+mod column_name;
+mod conflict;
 mod expr;
 mod from;
 mod group;
@@ -29,6 +31,7 @@ mod references;
 mod scope;
 mod select;
 mod sets;
+mod type_name;
 mod window;
 mod window_plan;
 
@@ -38,15 +41,16 @@ pub use kept::{kept_default, kept_query, named_in, shown_expression, shown_query
 pub use query::settle;
 pub(crate) use references::{ColumnId, FromItem, References};
 pub use scope::{Field, NamedQuery, Scope};
+pub(crate) use type_name::{check_collation, is_bytewise};
 pub use window::Windows;
 
 use crate::catalog::Name;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, Environment, Expr, Kind, can_cast, cast};
+use crate::parse::ast::{QualifiedName, Span, TypeName};
 use crate::plan::Plan;
-use crate::types::{Modifier, Type, of_sql};
+use crate::types::{Modifier, Type};
 use crate::value::Value;
-use sqlparser::ast::{DataType, Ident, ObjectName};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
@@ -85,29 +89,30 @@ pub struct Query {
     pub fields: Vec<Field>,
 }
 
-/// A name as it counts: lower case, unless it is quoted.
-pub fn ident(ident: &Ident) -> String {
-    if ident.quote_style.is_some() { ident.value.clone() } else { ident.value.to_lowercase() }
+/// Returns the offset of a part of a statement, unless that part was not parsed.
+fn offset(span: Span) -> Option<usize> {
+    (span.end > 0).then(|| span.range().start)
 }
 
-/// The parts of a name.
-pub fn parts(name: &ObjectName) -> Vec<String> {
-    name.0.iter().filter_map(|part| part.as_ident()).map(ident).collect()
+/// Returns a name as messages show it, without quotes.
+pub(crate) fn dotted(name: &QualifiedName) -> String {
+    name.qualifiers.iter().chain([&name.last]).map(|part| &*part.name).collect::<Vec<_>>().join(".")
 }
 
 /// A name with or without a schema.
 ///
 /// # Errors
 /// `0A000` for another database.
-pub fn object_name(name: &ObjectName) -> Result<Name> {
-    let mut parts = parts(name);
-    let last = parts.pop().unwrap_or_default();
-    let schema = parts.pop();
-    if parts.pop().is_some_and(|database| database != crate::DATABASE) {
-        let message = format!("cross-database references are not implemented: \"{name}\"");
-        return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+pub fn object_name(name: &QualifiedName) -> Result<Name> {
+    match &name.qualifiers[..] {
+        [] | [_] => {}
+        [database, _] if database.name == crate::DATABASE => {}
+        _ => {
+            let message = format!("cross-database references are not implemented: \"{}\"", dotted(name));
+            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+        }
     }
-    Ok(Name { schema, name: last })
+    Ok(Name { schema: name.qualifier().map(str::to_owned), name: name.name().to_owned() })
 }
 
 impl<'a> Binder<'a> {
@@ -138,11 +143,10 @@ impl<'a> Binder<'a> {
     ///
     /// # Errors
     /// `0A000` for an unsupported type, `42704` for an unknown one.
-    pub fn data_type(&self, written: &DataType) -> Result<(Type, Modifier)> {
+    pub fn data_type(&self, written: &TypeName) -> Result<(Type, Modifier)> {
         let Environment { catalog, path, .. } = self.environment;
-        of_sql(written, &|name| {
-            let mut parts = parts(name);
-            let name = Name { name: parts.pop()?, schema: parts.pop() };
+        type_name::resolve(written, &|name| {
+            let name = object_name(name).ok()?;
             let anywhere = || catalog.type_in_any_schema(&name.name).filter(|_| self.is_stored.get());
             catalog.type_named(&name, path).or_else(anywhere)
         })

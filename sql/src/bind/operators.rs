@@ -1,11 +1,10 @@
 //! Operators: comparisons, and those that are functions.
 
-use super::{Binder, Scope};
+use super::Binder;
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::resolve;
 use crate::expr::{CastKind, Comparison, Expr, Kind, Test, can_cast};
 use crate::types::{Modifier, Type};
-use sqlparser::ast::{self, BinaryOperator as Op};
 
 impl From<Comparison> for Test {
     fn from(comparison: Comparison) -> Self {
@@ -13,37 +12,16 @@ impl From<Comparison> for Test {
     }
 }
 
-fn comparison(op: &Op) -> Option<Comparison> {
-    Some(match op {
-        Op::Eq => Comparison::Equal,
-        Op::NotEq => Comparison::NotEqual,
-        Op::Lt => Comparison::Less,
-        Op::LtEq => Comparison::LessOrEqual,
-        Op::Gt => Comparison::Greater,
-        Op::GtEq => Comparison::GreaterOrEqual,
-        Op::PGCustomBinaryOperator(parts) => match parts.last()?.as_str() {
-            "=" => Comparison::Equal,
-            "<>" | "!=" => Comparison::NotEqual,
-            "<" => Comparison::Less,
-            "<=" => Comparison::LessOrEqual,
-            ">" => Comparison::Greater,
-            ">=" => Comparison::GreaterOrEqual,
-            _ => return None,
-        },
+fn comparison(operator: &str) -> Option<Comparison> {
+    Some(match operator {
+        "=" => Comparison::Equal,
+        "<>" => Comparison::NotEqual,
+        "<" => Comparison::Less,
+        "<=" => Comparison::LessOrEqual,
+        ">" => Comparison::Greater,
+        ">=" => Comparison::GreaterOrEqual,
         _ => return None,
     })
-}
-
-/// The sign by which an operator stands among the functions.
-fn sign(op: &Op) -> String {
-    match op {
-        Op::PGCustomBinaryOperator(parts) => parts.last().cloned().unwrap_or_default(),
-        Op::PGExp => "^".to_owned(),
-        Op::PGBitwiseXor => "#".to_owned(),
-        Op::PGLikeMatch => "~~".to_owned(),
-        Op::PGNotLikeMatch => "!~~".to_owned(),
-        other => other.to_string(),
-    }
 }
 
 /// Numbers that are used together have the type of the one that holds more.
@@ -63,36 +41,10 @@ fn row(fields: Vec<Expr>) -> Box<Expr> {
 }
 
 impl Binder<'_> {
-    pub(super) fn binary(
-        &self,
-        left: &ast::Expr,
-        op: &Op,
-        right: &ast::Expr,
-        scope: &Scope<'_>,
-    ) -> Result<Expr> {
-        if let Op::And | Op::Or = op {
-            let what = if *op == Op::And { "AND" } else { "OR" };
-            // Long chains lean to the left: they are taken apart without a call for each.
-            let mut sides = vec![right];
-            let mut rest = left;
-            while let ast::Expr::BinaryOp { left, op: inner, right } = rest
-                && inner == op
-            {
-                sides.push(right);
-                rest = left;
-            }
-            sides.push(rest);
-            let parts = sides.into_iter().rev().map(|side| self.boolean(self.expr(side, scope)?, what));
-            let parts = parts.collect::<Result<_>>()?;
-            return Ok(Expr::new(
-                if *op == Op::And { Kind::And(parts) } else { Kind::Or(parts) },
-                Type::Bool,
-            ));
-        }
-        let (left, right) = (self.expr(left, scope)?, self.expr(right, scope)?);
-        match comparison(op) {
+    pub(super) fn binary(&self, operator: &str, left: Expr, right: Expr) -> Result<Expr> {
+        match comparison(operator) {
             Some(comparison) => self.compare(comparison, left, right),
-            None => self.operate(&sign(op), left, right),
+            None => self.operate(operator, left, right),
         }
     }
 
@@ -243,12 +195,12 @@ impl Binder<'_> {
     }
 
     /// What an operator asks of each element or row.
-    pub(super) fn test(&self, op: &Op, left: Type, right: Type) -> Result<Test> {
+    pub(super) fn test(&self, op: &str, left: Type, right: Type) -> Result<Test> {
         match comparison(op) {
             Some(comparison) => Ok(comparison.into()),
             None => {
                 let settled = |ty| if ty == Type::Unknown { Type::Text } else { ty };
-                let function = resolve(&sign(op), &[settled(left), settled(right)])?;
+                let function = resolve(op, &[settled(left), settled(right)])?;
                 Ok(Test::Call(function))
             }
         }

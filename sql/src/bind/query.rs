@@ -1,14 +1,14 @@
 //! Queries: `WITH`, sets of them, and what is sorted and counted at their end. `select.rs` has what stands in between.
 
-use super::{Binder, Field, NamedQuery, Query, Scope, ident, scope};
-use crate::catalog::Relation;
+use super::{Binder, Field, NamedQuery, Query, Scope, scope};
+
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, Expr};
 use crate::plan::Plan;
 use crate::types::{Modifier, Type};
-use crate::value::Value;
+
+use crate::parse::ast::{self, CteBody, Literal, QueryBody, SetOperator, SortBy};
 use scope::Scope as Names;
-use sqlparser::ast::{self, LimitClause, OrderByExpr, OrderByKind, SetExpr, SetOperator, SetQuantifier};
 use std::rc::Rc;
 
 /// Gives columns whose type nobody has said the type `text`.
@@ -64,25 +64,12 @@ impl Binder<'_> {
         parent: Option<&Scope<'_>>,
         named: &Rc<Vec<NamedQuery>>,
     ) -> Result<Query> {
-        if !query.pipe_operators.is_empty()
-            || query.for_clause.is_some()
-            || query.settings.is_some()
-            || query.format_clause.is_some()
-        {
-            return Err(SqlError::unsupported(format!("the clause in {query}")));
-        }
         let mut scope = Names { parent, named: named.clone(), ..Names::default() };
         let with = self.with(query.with.as_ref(), &mut scope)?;
-        let order = match &query.order_by {
-            None => &[][..],
-            Some(order) => match &order.kind {
-                OrderByKind::Expressions(keys) => keys,
-                OrderByKind::All(_) => return Err(SqlError::unsupported("ORDER BY ALL")),
-            },
-        };
+        let order = &query.order_by;
         let (count, skip) = self.limit(query)?;
-        let mut result = match &*query.body {
-            SetExpr::Select(select) => self.select(select, order, &query.locks, &scope)?,
+        let mut result = match &query.body {
+            QueryBody::Select(select) => self.select(select, order, &query.locks, &scope)?,
             body => {
                 if !query.locks.is_empty() {
                     return Err(SqlError::unsupported("FOR UPDATE on anything but a plain SELECT"));
@@ -103,55 +90,47 @@ impl Binder<'_> {
             let expr = self.expr(expr, &Scope::default())?;
             self.coerce(expr, Type::Int8, Modifier::NONE, CastKind::Assignment)
         };
-        let (mut count, skip) = match &query.limit_clause {
-            None => (None, None),
-            Some(LimitClause::LimitOffset { limit, offset, limit_by }) if limit_by.is_empty() => (
-                limit.as_ref().map(number).transpose()?,
-                offset.as_ref().map(|offset| number(&offset.value)).transpose()?,
-            ),
-            Some(other) => return Err(SqlError::unsupported(format!("the clause {other}"))),
-        };
-        if let Some(fetch) = &query.fetch {
-            if fetch.with_ties || fetch.percent {
-                return Err(SqlError::unsupported(format!("{fetch}")));
-            }
-            count = Some(fetch.quantity.as_ref().map_or(Ok(Expr::value(Value::Int(1), Type::Int8)), number)?);
-        }
-        Ok((count, skip))
+        Ok((query.limit.as_ref().map(number).transpose()?, query.offset.as_ref().map(number).transpose()?))
     }
 
     /// Queries with names: plans by the numbers that they are known by.
     pub(super) fn with(&self, with: Option<&ast::With>, scope: &mut Names<'_>) -> Result<Vec<Cte>> {
         let mut plans = Vec::new();
-        for cte in with.iter().flat_map(|with| &with.cte_tables) {
+        for cte in with.iter().flat_map(|with| &with.ctes) {
             self.count_table(0)?;
-            let name = ident(&cte.alias.name);
-            let is_recursive = with.is_some_and(|with| with.recursive);
-            let mut query = match (&*cte.query.body, is_recursive) {
-                (SetExpr::SetOperation { left, op: SetOperator::Union, right, set_quantifier }, true)
-                    if mentions(&cte.query, &name) =>
+            let name = cte.alias.name.name.clone();
+            let mut query = match &cte.body {
+                CteBody::Query(query)
+                    if cte.names_itself
+                        && let QueryBody::SetOperation { operator: SetOperator::Union, all, left, right } =
+                            &query.body =>
                 {
-                    let all = matches!(set_quantifier, SetQuantifier::All);
-                    self.recursive(&cte.alias, left, right, all, scope)?
+                    if query.has_clauses() {
+                        return Err(SqlError::unsupported(
+                            "WITH, ORDER BY, LIMIT, OFFSET or FOR UPDATE in a recursive query",
+                        ));
+                    }
+                    self.recursive(&cte.alias, left, right, *all, scope)?
                 }
-                (SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_), _) => {
+                CteBody::Query(query) => {
+                    settle(self.nested(|| self.query_in(query, scope.parent, &scope.named))?)
+                }
+                CteBody::Dml(dml) => {
                     if self.depth.get() > 0 || scope.parent.is_some() {
                         let message =
                             "WITH clause containing a data-modifying statement must be at the top level";
                         return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
                     }
                     let before = self.named.replace(scope.named.clone());
-                    let found = self.change_with(&cte.query)?;
+                    let (change, fields) = self.change(dml)?;
                     self.named.replace(before);
-                    let (change, fields) = found.ok_or_else(|| SqlError::internal("a statement was lost"))?;
                     settle(Query { plan: Plan::Change(Box::new(change)), fields })
                 }
-                _ => settle(self.nested(|| self.query_in(&cte.query, scope.parent, &scope.named))?),
             };
             super::from::rename(&mut query.fields, Some(&cte.alias), None)?;
             let id = self.number();
             Rc::make_mut(&mut scope.named).push(NamedQuery { name, id, fields: query.fields });
-            let is_materialized = cte.materialized == Some(ast::CteAsMaterialized::Materialized);
+            let is_materialized = cte.is_materialized == Some(true);
             plans.push(Cte { id, rows: query.plan, is_materialized });
         }
         Ok(plans)
@@ -159,9 +138,9 @@ impl Binder<'_> {
 
     fn recursive(
         &self,
-        alias: &ast::TableAlias,
-        start: &SetExpr,
-        step: &SetExpr,
+        alias: &ast::Alias,
+        start: &QueryBody,
+        step: &QueryBody,
         all: bool,
         scope: &Names<'_>,
     ) -> Result<Query> {
@@ -170,7 +149,7 @@ impl Binder<'_> {
         let id = self.number();
         let mut inner = scope.clone();
         Rc::make_mut(&mut inner.named).push(NamedQuery {
-            name: ident(&alias.name),
+            name: alias.name.name.clone(),
             id,
             fields: start.fields.clone(),
         });
@@ -187,7 +166,7 @@ impl Binder<'_> {
             exprs.push(self.implicit(column, wanted.ty).map_err(|_| {
                 let message = format!(
                     "recursive query \"{}\" column {} has type {} in non-recursive term but type {} overall",
-                    ident(&alias.name),
+                    alias.name.name,
                     index + 1,
                     wanted.ty,
                     field.ty
@@ -201,58 +180,34 @@ impl Binder<'_> {
         Ok(Query { plan, fields: start.fields })
     }
 
-    fn set_expr(&self, body: &SetExpr, scope: &Names<'_>) -> Result<Query> {
+    fn set_expr(&self, body: &QueryBody, scope: &Names<'_>) -> Result<Query> {
         match body {
-            SetExpr::Select(select) => self.select(select, &[], &[], scope),
-            SetExpr::Query(query) => self.nested(|| self.query_in(query, scope.parent, &scope.named)),
-            SetExpr::Values(values) => self.values(values, scope),
-            SetExpr::Table(table) => {
-                let name = crate::catalog::Name {
-                    schema: table.schema_name.clone(),
-                    name: table.table_name.clone().unwrap_or_default(),
-                };
-                let relation = self.environment.catalog.relation(&name, &self.environment.path)?;
-                self.whole(relation)
-            }
-            SetExpr::SetOperation { left, op, set_quantifier, right } => {
-                let all = match set_quantifier {
-                    SetQuantifier::All => true,
-                    SetQuantifier::Distinct | SetQuantifier::None => false,
-                    other => return Err(SqlError::unsupported(format!("{op} {other}"))),
-                };
+            QueryBody::Select(select) => self.select(select, &[], &[], scope),
+            QueryBody::Paren(query) => self.nested(|| self.query_in(query, scope.parent, &scope.named)),
+            QueryBody::Values(values) => self.values(values, scope),
+            QueryBody::SetOperation { operator, all, left, right } => {
                 let (left, right) =
                     self.operands(|| Ok((self.set_expr(left, scope)?, self.set_expr(right, scope)?)))?;
-                self.combine(*op, all, left, right)
+                self.combine(*operator, *all, left, right)
             }
-            other => Err(SqlError::unsupported(format!("{other} as a query"))),
         }
     }
 
-    /// All visible columns of a relation.
-    fn whole(&self, relation: Relation) -> Result<Query> {
-        self.count_table(0)?;
-        let query = self.relation(relation)?;
-        let visible = query.fields.iter().enumerate().filter(|(_, field)| !field.is_hidden);
-        let exprs = visible.map(|(index, field)| Expr::column(index, field.ty, field.modifier)).collect();
-        let fields = query.fields.iter().filter(|field| !field.is_hidden).cloned().collect();
-        Ok(Query { plan: Plan::Project { input: Box::new(query.plan), exprs }, fields })
-    }
-
-    fn values(&self, values: &ast::Values, scope: &Names<'_>) -> Result<Query> {
-        let width = values.rows.first().map_or(0, |row| row.content.len());
+    fn values(&self, values: &[Vec<ast::Expr>], scope: &Names<'_>) -> Result<Query> {
+        let width = values.first().map_or(0, Vec::len);
         super::bounds::check_columns(width)?;
         let inner = Scope::below(scope.parent);
-        let mut columns: Vec<Vec<Expr>> = vec![Vec::with_capacity(values.rows.len()); width];
-        for row in &values.rows {
-            if row.content.len() != width {
+        let mut columns: Vec<Vec<Expr>> = vec![Vec::with_capacity(values.len()); width];
+        for row in values {
+            if row.len() != width {
                 return Err(SqlError::new(state::SYNTAX_ERROR, "VALUES lists must all be the same length"));
             }
-            for (column, expr) in columns.iter_mut().zip(&row.content) {
+            for (column, expr) in columns.iter_mut().zip(row) {
                 column.push(self.expr(expr, &inner)?);
             }
         }
         let mut fields = Vec::with_capacity(width);
-        let mut rows = vec![Vec::with_capacity(width); values.rows.len()];
+        let mut rows = vec![Vec::with_capacity(width); values.len()];
         for (number, column) in columns.into_iter().enumerate() {
             // Literals alone stay open: an `INSERT` gives them the types of its columns.
             let is_open = column.iter().all(|expr| expr.ty == Type::Unknown);
@@ -264,7 +219,7 @@ impl Binder<'_> {
     }
 
     /// Sorts what has no other columns than those that it answers.
-    fn sort_outputs(&self, query: Query, order: &[OrderByExpr], scope: &Names<'_>) -> Result<Query> {
+    fn sort_outputs(&self, query: Query, order: &[SortBy], scope: &Names<'_>) -> Result<Query> {
         if order.is_empty() {
             return Ok(query);
         }
@@ -289,8 +244,7 @@ impl Binder<'_> {
     /// The output that a number or a name in `ORDER BY` or `GROUP BY` stands for.
     pub(super) fn output_named(&self, expr: &ast::Expr, fields: &[Field]) -> Result<Option<usize>> {
         match expr {
-            ast::Expr::Value(value) => {
-                let ast::Value::Number(digits, _) = &value.value else { return Ok(None) };
+            ast::Expr::Literal(Literal::Number(digits), _) => {
                 let number =
                     digits.parse::<usize>().ok().filter(|number| (1..=fields.len()).contains(number));
                 number.map(|number| Some(number - 1)).ok_or_else(|| {
@@ -300,19 +254,11 @@ impl Binder<'_> {
                     )
                 })
             }
-            ast::Expr::Identifier(name) => {
-                let name = ident(name);
+            _ if let Some(name) = expr.as_name() => {
                 let mut found = fields.iter().enumerate().filter(|(_, field)| field.name == name);
                 Ok(found.next().map(|(at, _)| at))
             }
             _ => Ok(None),
         }
     }
-}
-
-/// Whether a query names a table: then it may be recursive.
-fn mentions(query: &ast::Query, name: &str) -> bool {
-    crate::parse::first_words(&query.to_string(), usize::MAX)
-        .iter()
-        .any(|word| word.eq_ignore_ascii_case(name))
 }

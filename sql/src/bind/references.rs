@@ -8,8 +8,7 @@ use super::{Binder, Field, Scope};
 use crate::catalog::ObjectId;
 use crate::error::Result;
 use crate::expr::{Environment, Expr, Kind};
-use sqlparser::ast::{ObjectName, Spanned, TableAlias};
-use sqlparser::tokenizer::{Location, Span};
+use crate::parse::ast::{Alias, QualifiedName, Span};
 
 /// A relation's OID and the number of one of its columns.
 pub(crate) type ColumnId = (ObjectId, u32);
@@ -83,27 +82,22 @@ impl Binder<'_> {
     pub(super) fn refer_to_relation(
         &self,
         relation: ObjectId,
-        (written, name): (&ObjectName, &str),
-        alias: Option<&TableAlias>,
+        (written, name): (&QualifiedName, &str),
+        alias: Option<&Alias>,
         fields: &[Field],
     ) {
         self.record(|record| {
-            let end = alias.map_or(written.span().end, |alias| match alias.columns.last() {
-                // Stored text has no space before the closing parenthesis.
-                Some(last) => Location::new(last.name.span.end.line, last.name.span.end.column + 1),
-                None => alias.name.span.end,
-            });
             let visible = (1..).zip(fields).filter(|(_, field)| !field.is_hidden);
             let column = |(number, field): (u32, &Field)| {
                 (field.source.map_or(number, |(_, column)| column), field.name.clone())
             };
             record.references.items.push(FromItem {
                 relation,
-                name: alias.map_or_else(|| name.to_owned(), |alias| super::ident(&alias.name)),
+                name: alias.map_or_else(|| name.to_owned(), |alias| alias.name.name.clone()),
                 has_alias: alias.is_some(),
                 columns: visible.map(column).collect(),
                 aliased_columns: alias.map_or(0, |alias| alias.columns.len()),
-                span: Span::new(written.span().start, end),
+                span: written.span().to(alias.map_or(written.span(), |alias| alias.span)),
             });
         });
     }

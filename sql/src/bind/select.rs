@@ -1,16 +1,15 @@
 //! `SELECT`.
 
+use super::column_name::name_of;
+use super::expr::missing_table;
 use super::lock::{join_conditions, refuse_combined_rows};
-use super::{Binder, Field, Query, ident, object_name, parts, scope};
+use super::{Binder, Field, Query, scope};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Expr, Kind, SortKey};
+use crate::parse::ast::{self, Distinct, LockingClause, SelectItem, SortBy};
 use crate::plan::{Grouping, Plan, pass_through};
 use crate::types::Type;
 use scope::Scope as Names;
-use sqlparser::ast::{
-    self, Distinct, GroupByExpr, LockClause, OrderByExpr, SelectItem, SelectItemQualifiedWildcardKind,
-    SetExpr,
-};
 use std::rc::Rc;
 
 /// What is selected, and where rows come from, before they are sorted.
@@ -26,23 +25,22 @@ impl Binder<'_> {
     pub(super) fn select(
         &self,
         select: &ast::Select,
-        order: &[OrderByExpr],
-        locks: &[LockClause],
+        order: &[SortBy],
+        locks: &[LockingClause],
         scope: &Names<'_>,
     ) -> Result<Query> {
-        refuse_others(select)?;
         let from = self.from(&select.from, scope)?;
-        let windows = Rc::new(super::window::windows(&select.named_window)?);
+        let windows = Rc::new(super::window::windows(&select.windows)?);
         let names = Names { fields: from.fields, windows, ..scope.clone() };
         let mut conditions = Vec::new();
-        if let Some(selection) = &select.selection {
+        if let Some(selection) = &select.condition {
             conditions = self.boolean(self.expr(selection, &names)?, "WHERE")?.conjuncts();
             refuse_aggregates(&conditions, "WHERE")?;
         }
         let rechecked =
             (!locks.is_empty()).then(|| [join_conditions(&from.plan), conditions.clone()].concat());
         let input = from.plan.filter(conditions);
-        let (outputs, fields) = self.outputs(&select.projection, &names)?;
+        let (outputs, fields) = self.outputs(&select.items, &names)?;
         let mut selected = Selected { input, scope_fields: names.fields.clone(), outputs, fields };
         // What is sorted by, and what stands in `DISTINCT ON`, may need other columns than those selected.
         let mut keys = Vec::new();
@@ -57,7 +55,7 @@ impl Binder<'_> {
             keys.push(self.sort_key(key, expr)?);
         }
         let mut on = Vec::new();
-        if let Some(Distinct::On(exprs)) = &select.distinct {
+        if let Distinct::On(exprs) = &select.distinct {
             for expr in exprs {
                 let output = self.output_named(expr, &selected.fields)?;
                 origins.push(output);
@@ -78,7 +76,7 @@ impl Binder<'_> {
         let grouped =
             self.group(&mut selected.input, groups, having, &mut all, &origins, &selected.scope_fields)?;
         if let Some(conditions) = rechecked {
-            let is_distinct = matches!(select.distinct, Some(Distinct::Distinct | Distinct::On(_)));
+            let is_distinct = select.distinct != Distinct::All;
             refuse_combined_rows(grouped.is_some() || is_distinct, &all)?;
             selected.input = self.lock(selected.input, keys, Expr::all(conditions), locks, &names.fields)?;
             return finish(selected, Vec::new(), on, false);
@@ -86,7 +84,7 @@ impl Binder<'_> {
         let mut width = grouped.unwrap_or(selected.scope_fields.len());
         width = super::window_plan::plan_windows(&mut selected.input, &mut all, width)?;
         lift_rows(&mut selected.input, &mut all, width);
-        let is_distinct = matches!(select.distinct, Some(Distinct::Distinct));
+        let is_distinct = select.distinct == Distinct::Rows;
         finish(selected, keys, on, is_distinct)
     }
 
@@ -104,28 +102,18 @@ impl Binder<'_> {
         };
         for item in projection {
             match item {
-                SelectItem::UnnamedExpr(expr) => {
+                SelectItem::Expr { expr, alias } => {
                     let bound = self.expr(expr, names)?;
                     let source = source_of(&bound, names);
-                    push(bound, name_of(expr), source)?;
+                    push(
+                        bound,
+                        alias.as_ref().map_or_else(|| name_of(expr), |alias| alias.name.clone()),
+                        source,
+                    )?;
                 }
-                SelectItem::ExprWithAlias { expr, alias } => {
-                    let bound = self.expr(expr, names)?;
-                    let source = source_of(&bound, names);
-                    push(bound, ident(alias), source)?;
-                }
-                SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => {
-                    let table = match item {
-                        SelectItem::QualifiedWildcard(
-                            SelectItemQualifiedWildcardKind::ObjectName(name),
-                            _,
-                        ) => Some(object_name(name)?.name),
-                        SelectItem::QualifiedWildcard(..) => {
-                            return Err(SqlError::unsupported(format!("{item}")));
-                        }
-                        _ => None,
-                    };
-                    let is_meant = |field: &&Field| match &table {
+                SelectItem::Star { table, span } => {
+                    let table = table.as_ref().map(|table| &table.last.name);
+                    let is_meant = |field: &&Field| match table {
                         Some(table) => !field.is_hidden && field.table.as_ref() == Some(table),
                         None => !field.is_hidden && !field.is_merged,
                     };
@@ -140,13 +128,10 @@ impl Binder<'_> {
                             field.source,
                         )?;
                     }
-                    self.mention_columns(item, || names.fields.iter().filter(is_meant));
+                    self.mention_columns(*span, || names.fields.iter().filter(is_meant));
                     if is_empty && (table.is_some() || names.fields.is_empty()) {
                         return Err(match table {
-                            Some(table) => SqlError::new(
-                                state::UNDEFINED_TABLE,
-                                format!("missing FROM-clause entry for table \"{table}\""),
-                            ),
+                            Some(table) => missing_table(table),
                             None => SqlError::new(
                                 state::SYNTAX_ERROR,
                                 "SELECT * with no tables specified is not valid",
@@ -154,7 +139,6 @@ impl Binder<'_> {
                         });
                     }
                 }
-                other => return Err(SqlError::unsupported(format!("{other} in a select list"))),
             }
         }
         Ok((outputs, fields))
@@ -257,66 +241,6 @@ fn source_of(expr: &Expr, names: &Names<'_>) -> Option<(u32, u32)> {
     }
 }
 
-/// The column name that a cast gives to a value without one.
-fn name_of_type(written: &ast::DataType) -> Option<String> {
-    match (crate::types::of_sql(written, &|name| Type::named(&parts(name).pop()?)), written) {
-        (Ok((ty, _)), _) => Some(ty.catalog_name()),
-        (_, ast::DataType::Custom(name, _)) => parts(name).pop(),
-        (_, ast::DataType::Array(ast::ArrayElemTypeDef::SquareBracket(element, _))) => name_of_type(element),
-        _ => None,
-    }
-}
-
-/// What a column is called that has no alias.
-fn name_of(expr: &ast::Expr) -> String {
-    use ast::Expr as E;
-    match expr {
-        E::Identifier(name) => ident(name),
-        E::CompoundIdentifier(names) => names.last().map(ident).unwrap_or_default(),
-        E::Function(function) => match parts(&function.name).pop().unwrap_or_default() {
-            name if name == "current_timestamp" => name,
-            name => name,
-        },
-        E::Nested(inner) | E::Collate { expr: inner, .. } => name_of(inner),
-        E::Cast { expr: inner, data_type, .. } => match name_of(inner) {
-            name if name == "?column?" => name_of_type(data_type).unwrap_or(name),
-            name => name,
-        },
-        E::TypedString(typed) => name_of_type(&typed.data_type).unwrap_or_else(|| "?column?".to_owned()),
-        E::CompoundFieldAccess { root, access_chain } => match access_chain.last() {
-            Some(ast::AccessExpr::Dot(inner)) => name_of(inner),
-            _ => name_of(root),
-        },
-        E::Subquery(query) => match &*query.body {
-            SetExpr::Select(select) => match select.projection.first() {
-                Some(SelectItem::ExprWithAlias { alias, .. }) => ident(alias),
-                Some(SelectItem::UnnamedExpr(expr)) => name_of(expr),
-                _ => "?column?".to_owned(),
-            },
-            _ => "?column?".to_owned(),
-        },
-        E::Case { else_result, .. } => match else_result.as_deref().map(name_of) {
-            Some(name) if name != "?column?" && !matches!(else_result.as_deref(), Some(E::Function(_))) => {
-                name
-            }
-            _ => "case".to_owned(),
-        },
-        E::Value(value) if matches!(value.value, ast::Value::Boolean(_)) => "bool".to_owned(),
-        E::Array(_) => "array".to_owned(),
-        E::Tuple(_) => "row".to_owned(),
-        E::Exists { .. } => "exists".to_owned(),
-        E::Extract { .. } => "extract".to_owned(),
-        E::Position { .. } => "position".to_owned(),
-        E::Substring { .. } => "substring".to_owned(),
-        E::Trim { .. } => "btrim".to_owned(),
-        E::Ceil { .. } => "ceil".to_owned(),
-        E::Floor { .. } => "floor".to_owned(),
-        E::Interval(_) => "interval".to_owned(),
-        E::AtTimeZone { .. } => "timezone".to_owned(),
-        _ => "?column?".to_owned(),
-    }
-}
-
 pub(crate) fn refuse_aggregates(exprs: &[Expr], place: &str) -> Result<()> {
     for expr in exprs {
         if expr.has_aggregate(0) {
@@ -339,30 +263,4 @@ pub(crate) fn refuse_aggregates(exprs: &[Expr], place: &str) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Clauses of other dialects, and those that are not supported.
-fn refuse_others(select: &ast::Select) -> Result<()> {
-    let is_plain_group = match &select.group_by {
-        GroupByExpr::All(_) => false,
-        GroupByExpr::Expressions(_, modifiers) => modifiers.is_empty(),
-    };
-    let found = [
-        (select.top.is_some(), "TOP"),
-        (select.into.is_some(), "SELECT INTO"),
-        (select.prewhere.is_some(), "PREWHERE"),
-        (select.qualify.is_some(), "QUALIFY"),
-        (!select.lateral_views.is_empty(), "LATERAL VIEW"),
-        (!select.connect_by.is_empty(), "CONNECT BY"),
-        (
-            !select.cluster_by.is_empty() || !select.distribute_by.is_empty() || !select.sort_by.is_empty(),
-            "CLUSTER BY",
-        ),
-        (select.exclude.is_some(), "EXCLUDE"),
-        (!is_plain_group, "this form of GROUP BY"),
-    ];
-    match found.into_iter().find(|(is_there, _)| *is_there) {
-        Some((_, what)) => Err(SqlError::unsupported(what)),
-        None => Ok(()),
-    }
 }

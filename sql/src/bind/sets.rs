@@ -3,10 +3,10 @@
 use super::{Binder, Field, Query};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Aggregate, AggregateKind, Expr, Kind};
+use crate::parse::ast::SetOperator;
 use crate::plan::{Grouping, Plan, SetOperation};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
-use sqlparser::ast::SetOperator;
 
 impl Binder<'_> {
     pub(super) fn combine(
@@ -19,7 +19,7 @@ impl Binder<'_> {
         let (what, operation) = match operator {
             SetOperator::Union => ("UNION", None),
             SetOperator::Intersect => ("INTERSECT", Some(SetOperation::Intersect)),
-            SetOperator::Except | SetOperator::Minus => ("EXCEPT", Some(SetOperation::Except)),
+            SetOperator::Except => ("EXCEPT", Some(SetOperation::Except)),
         };
         if left.fields.len() != right.fields.len() {
             return Err(SqlError::new(

@@ -1,22 +1,19 @@
 //! Window functions, and the windows that they look through.
 
-use super::{Binder, Scope, ident};
+use super::{Binder, Scope};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{
     AggregateKind, CastKind, Expr, Frame, FrameBound, FrameUnit, Kind, WindowCall, WindowFunction,
 };
+use crate::parse::ast::{self, Ident, Over, WindowSpec};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
-use sqlparser::ast::{
-    self, BinaryOperator, Ident, NamedWindowDefinition, NamedWindowExpr, WindowFrameBound, WindowFrameUnits,
-    WindowSpec, WindowType,
-};
 
 /// The windows that a query gives names.
 pub type Windows = Vec<(String, WindowSpec)>;
 
 fn named<'a>(windows: &'a Windows, name: &Ident) -> Result<&'a WindowSpec> {
-    let name = ident(name);
+    let name = name.name.clone();
     let found = windows.iter().find(|(known, _)| *known == name);
     found
         .map(|(_, spec)| spec)
@@ -25,7 +22,7 @@ fn named<'a>(windows: &'a Windows, name: &Ident) -> Result<&'a WindowSpec> {
 
 /// A window that may go on from one with a name.
 fn extended(windows: &Windows, spec: &WindowSpec) -> Result<WindowSpec> {
-    let Some(name) = &spec.window_name else { return Ok(spec.clone()) };
+    let Some(name) = &spec.base else { return Ok(spec.clone()) };
     let base = named(windows, name)?;
     let refused =
         |what| Err(SqlError::new(state::WINDOWING_ERROR, format!("cannot {what} window \"{name}\"")));
@@ -35,26 +32,23 @@ fn extended(windows: &Windows, spec: &WindowSpec) -> Result<WindowSpec> {
     if !spec.order_by.is_empty() && !base.order_by.is_empty() {
         return refused("override ORDER BY clause of");
     }
-    if base.window_frame.is_some() {
+    if base.frame.is_some() {
         return refused("copy the frame of");
     }
     Ok(WindowSpec {
-        window_name: None,
+        base: None,
         partition_by: base.partition_by.clone(),
         order_by: if spec.order_by.is_empty() { base.order_by.clone() } else { spec.order_by.clone() },
-        window_frame: spec.window_frame.clone(),
+        frame: spec.frame.clone(),
     })
 }
 
 /// The windows of a `WINDOW` clause.
-pub(super) fn windows(definitions: &[NamedWindowDefinition]) -> Result<Windows> {
+pub(super) fn windows(definitions: &[(Ident, WindowSpec)]) -> Result<Windows> {
     let mut windows = Windows::new();
-    for NamedWindowDefinition(name, window) in definitions {
-        let spec = match window {
-            NamedWindowExpr::NamedWindow(other) => named(&windows, other)?.clone(),
-            NamedWindowExpr::WindowSpec(spec) => extended(&windows, spec)?,
-        };
-        let name = ident(name);
+    for (name, window) in definitions {
+        let spec = extended(&windows, window)?;
+        let name = name.name.clone();
         if windows.iter().any(|(known, _)| *known == name) {
             return Err(SqlError::new(
                 state::WINDOWING_ERROR,
@@ -83,12 +77,12 @@ impl Binder<'_> {
         name: &str,
         args: Vec<Expr>,
         filter: Option<Box<Expr>>,
-        over: &WindowType,
+        over: &Over,
         scope: &Scope<'_>,
     ) -> Result<Expr> {
         let spec = &match over {
-            WindowType::NamedWindow(name) => named(&scope.windows, name)?.clone(),
-            WindowType::WindowSpec(spec) => extended(&scope.windows, spec)?,
+            Over::Named(name) => named(&scope.windows, name)?.clone(),
+            Over::Spec(spec) => extended(&scope.windows, spec)?,
         };
         let first = args.first().map(|arg| arg.ty);
         let int = |binder: &Self, args: Vec<Expr>, at: usize| -> Result<Vec<Expr>> {
@@ -139,19 +133,19 @@ impl Binder<'_> {
             .map(|expr| self.settled(self.expr(expr, scope)?))
             .collect::<Result<_>>()?;
         let order = self.order_keys(&spec.order_by, scope)?;
-        let frame = match &spec.window_frame {
+        let frame = match &spec.frame {
             None => Frame {
                 unit: FrameUnit::Range,
                 start: FrameBound::Unbounded,
                 end: if order.is_empty() { FrameBound::Unbounded } else { FrameBound::Current },
             },
             Some(frame) => {
-                let unit = match frame.units {
-                    WindowFrameUnits::Rows => FrameUnit::Rows,
-                    WindowFrameUnits::Groups => FrameUnit::Groups,
-                    WindowFrameUnits::Range => FrameUnit::Range,
+                let unit = match frame.unit {
+                    ast::FrameUnit::Rows => FrameUnit::Rows,
+                    ast::FrameUnit::Groups => FrameUnit::Groups,
+                    ast::FrameUnit::Range => FrameUnit::Range,
                 };
-                let bound = |bound: &WindowFrameBound| {
+                let bound = |bound: &ast::FrameBound| {
                     let offset = |expr: &ast::Expr, back: bool| {
                         if unit == FrameUnit::Range {
                             return self.edge(spec, expr, back, scope).map(FrameBound::Edge);
@@ -160,16 +154,16 @@ impl Binder<'_> {
                         Ok(if back { FrameBound::Preceding(by) } else { FrameBound::Following(by) })
                     };
                     match bound {
-                        WindowFrameBound::CurrentRow => Ok(FrameBound::Current),
-                        WindowFrameBound::Preceding(None) | WindowFrameBound::Following(None) => {
+                        ast::FrameBound::CurrentRow => Ok(FrameBound::Current),
+                        ast::FrameBound::UnboundedPreceding | ast::FrameBound::UnboundedFollowing => {
                             Ok(FrameBound::Unbounded)
                         }
-                        WindowFrameBound::Preceding(Some(expr)) => offset(expr, true),
-                        WindowFrameBound::Following(Some(expr)) => offset(expr, false),
+                        ast::FrameBound::Preceding(expr) => offset(expr, true),
+                        ast::FrameBound::Following(expr) => offset(expr, false),
                     }
                 };
-                let end = frame.end_bound.as_ref().map_or(Ok(FrameBound::Current), bound)?;
-                Frame { unit, start: bound(&frame.start_bound)?, end }
+
+                Frame { unit, start: bound(&frame.start)?, end: bound(&frame.end)? }
             }
         };
         Ok(Expr::new(Kind::Window(Box::new(WindowCall { function, args, partition, order, frame })), ty))
@@ -188,8 +182,14 @@ impl Binder<'_> {
             return Err(SqlError::new(state::WINDOWING_ERROR, message));
         };
         let sort = self.sort_key(key, self.expr(&key.expr, scope)?)?;
-        let op = if back != sort.descending { BinaryOperator::Minus } else { BinaryOperator::Plus };
-        let is_constant = match &self.expr(offset, scope)?.kind {
+        let operator = if back != sort.descending { "-" } else { "+" };
+        let offset = match self.expr(offset, scope)? {
+            offset if offset.ty == Type::Unknown && !sort.expr.ty.is_number() => {
+                self.implicit(offset, Type::Interval)?
+            }
+            offset => offset,
+        };
+        let is_constant = match &offset.kind {
             Kind::Const(Value::Null) => false,
             Kind::Const(value) if is_negative(value) => {
                 let message = "invalid preceding or following size in window function";
@@ -203,9 +203,7 @@ impl Binder<'_> {
         if !is_constant {
             return Err(SqlError::unsupported("RANGE with a non-constant offset"));
         }
-        let edge =
-            ast::Expr::BinaryOp { left: Box::new(key.expr.clone()), op, right: Box::new(offset.clone()) };
-        let edge = self.copy(&self.expr(&edge, scope)?)?;
+        let edge = self.copy(&self.binary(operator, sort.expr.clone(), offset)?)?;
         self.coerce(edge, sort.expr.ty, Modifier::NONE, CastKind::Assignment).map(Box::new)
     }
 }

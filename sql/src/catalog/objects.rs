@@ -425,9 +425,9 @@ impl Table {
 
     /// The columns that an expression names.
     pub fn columns_in(&self, expression: &str) -> impl Iterator<Item = &Column> {
-        let words = crate::parse::first_words(expression, usize::MAX);
-        let is_named = move |name: &str| words.iter().any(|word| word.eq_ignore_ascii_case(name));
-        self.columns.iter().filter(move |column| !column.is_dropped && is_named(&column.name))
+        let names: Vec<String> =
+            crate::parse::token::tokens(expression).filter_map(|token| token.name()).collect();
+        self.columns.iter().filter(move |column| !column.is_dropped && names.contains(&column.name))
     }
 
     /// Whether a row is in an index.

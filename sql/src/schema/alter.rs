@@ -3,24 +3,25 @@
 use super::Schema;
 use super::column_types::TypeChange;
 use super::constraint::Wanted;
-use crate::bind::{Binder, ident, object_name};
+use crate::bind::{Binder, object_name};
 use crate::catalog::{Identity, Object, Relation, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Kind, eval};
+use crate::parse::ast::{self, AlterColumn, AlterTableAction};
 use crate::store::{Placement, Range, Reading};
 use crate::value::to_text;
 use bytes::Bytes;
-use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation, RenameTableNameKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The order of the clauses around type changes, which run together: restrictions are lifted before them, and the rest follows.
-fn pass(operation: &AlterTableOperation) -> u8 {
-    use AlterColumnOperation::{DropDefault, DropNotNull, SetDataType};
-    match operation {
-        AlterTableOperation::DropConstraint { .. }
-        | AlterTableOperation::AlterColumn { op: DropDefault | DropNotNull, .. } => 0,
-        AlterTableOperation::AlterColumn { op: SetDataType { .. }, .. } => 1,
+fn pass(action: &AlterTableAction) -> u8 {
+    match action {
+        AlterTableAction::DropConstraint { .. }
+        | AlterTableAction::AlterColumn {
+            action: AlterColumn::DropDefault | AlterColumn::DropNotNull, ..
+        } => 0,
+        AlterTableAction::AlterColumn { action: AlterColumn::SetType { .. }, .. } => 1,
         _ => 2,
     }
 }
@@ -35,7 +36,7 @@ impl Schema<'_> {
         let found = self.catalog.find_relation(&name, &self.environment.path)?;
         let mut table = match found {
             Some(Relation::Table(table)) => (*table).clone(),
-            Some(other) if self.alter_other(&other, &alter.operations).await? => return Ok(()),
+            Some(other) if self.alter_other(&other, &alter.actions).await? => return Ok(()),
             None if alter.if_exists => {
                 self.notices.push(format!("relation \"{name}\" does not exist, skipping"));
                 return Ok(());
@@ -52,8 +53,8 @@ impl Schema<'_> {
         };
         table.paused_until = None;
         let before = table.clone();
-        let changes: Vec<TypeChange<'_>> = alter.operations.iter().filter_map(TypeChange::of).collect();
-        let mut operations: Vec<&AlterTableOperation> = alter.operations.iter().collect();
+        let changes: Vec<TypeChange<'_>> = alter.actions.iter().filter_map(TypeChange::of).collect();
+        let mut operations: Vec<&AlterTableAction> = alter.actions.iter().collect();
         if changes.len() > 1 {
             operations.sort_by_key(|operation| pass(operation));
         }
@@ -81,7 +82,7 @@ impl Schema<'_> {
         Ok(self.store.scan(range).await?.entries.is_empty())
     }
 
-    async fn alter(&mut self, table: &mut Table, operation: &AlterTableOperation) -> Result<()> {
+    async fn alter(&mut self, table: &mut Table, operation: &AlterTableAction) -> Result<()> {
         let missing = |name: &str, table: &Table| {
             SqlError::new(
                 state::UNDEFINED_COLUMN,
@@ -89,8 +90,8 @@ impl Schema<'_> {
             )
         };
         match operation {
-            AlterTableOperation::AddColumn { if_not_exists, column_def, column_position: None, .. } => {
-                let name = ident(&column_def.name);
+            AlterTableAction::AddColumn { column: column_def, if_not_exists } => {
+                let name = column_def.name.name.clone();
                 if table.column_named(&name).is_some() {
                     if *if_not_exists {
                         self.notices.push(format!(
@@ -126,24 +127,17 @@ impl Schema<'_> {
                 }
                 self.fill_own(table, indexes).await?;
             }
-            AlterTableOperation::DropColumn { column_names, if_exists, drop_behavior, .. } => {
-                for name in column_names {
-                    let name = ident(name);
-                    let Some(id) = table.column_named(&name).map(|column| column.id) else {
-                        if *if_exists {
-                            self.notices.push(format!(
-                                "column \"{name}\" of relation \"{}\" does not exist, skipping",
-                                table.name
-                            ));
-                            continue;
-                        }
-                        return Err(missing(&name, table));
-                    };
-                    self.drop_column(table, id, *drop_behavior == Some(ast::DropBehavior::Cascade)).await?;
+            AlterTableAction::DropColumn { name: ast::Ident { name, .. }, if_exists, cascade } => {
+                match table.column_named(name).map(|column| column.id) {
+                    Some(id) => self.drop_column(table, id, *cascade).await?,
+                    None if *if_exists => {
+                        self.notices.push(format!("{}, skipping", missing(name, table).fields().message))
+                    }
+                    None => return Err(missing(name, table)),
                 }
             }
-            AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
-                let (old, new) = (ident(old_column_name), ident(new_column_name));
+            AlterTableAction::RenameColumn { from, to } => {
+                let (old, new) = (from.name.clone(), to.name.clone());
                 let id = table.column_named(&old).ok_or_else(|| missing(&old, table))?.id;
                 if table.column_named(&new).is_some() {
                     let message = format!("column \"{new}\" of relation \"{}\" already exists", table.name);
@@ -151,25 +145,24 @@ impl Schema<'_> {
                 }
                 self.rename_column(table, id, new)?;
             }
-            AlterTableOperation::RenameTable { table_name } => {
-                let (RenameTableNameKind::As(name) | RenameTableNameKind::To(name)) = table_name;
-                let name = object_name(name)?.name;
+            AlterTableAction::Rename(name) => {
+                let name = name.name.clone();
                 if self.catalog.is_taken(table.schema, &name) {
                     return Err(self.already_there(&name));
                 }
                 table.name = name;
             }
-            AlterTableOperation::AlterColumn { column_name, op } => {
-                let name = ident(column_name);
+            AlterTableAction::AlterColumn { name, action } => {
+                let name = name.name.clone();
                 let place = table
                     .columns
                     .iter()
                     .position(|column| column.is_visible() && column.name == name)
                     .ok_or_else(|| missing(&name, table))?;
-                self.alter_column(table, place, op).await?;
+                self.alter_column(table, place, action).await?;
             }
-            AlterTableOperation::AddConstraint { constraint, not_valid: false } => {
-                let wanted = Wanted::of(constraint, None)?;
+            AlterTableAction::AddConstraint(constraint) => {
+                let wanted = Wanted::of(constraint);
                 if wanted.is_primary() {
                     return self.add_primary_key(table, wanted).await;
                 }
@@ -182,12 +175,10 @@ impl Schema<'_> {
                     self.check_rows(table, Reading::Checked).await?;
                 }
             }
-            AlterTableOperation::DropConstraint { if_exists, name, drop_behavior } => {
-                let name = ident(name);
+            AlterTableAction::DropConstraint { name, if_exists, cascade } => {
+                let name = name.name.clone();
                 if table.has_primary_key() && table.rows.name == name {
-                    return self
-                        .drop_primary_key(table, *drop_behavior == Some(ast::DropBehavior::Cascade))
-                        .await;
+                    return self.drop_primary_key(table, *cascade).await;
                 }
                 let before = (table.checks.len(), table.foreign_keys.len(), table.indexes.len());
                 table.checks.retain(|check| check.name != name);
@@ -197,8 +188,7 @@ impl Schema<'_> {
                 if let Some(index) = index {
                     self.keyspaces.dropped.push(index.keyspace.to_string());
                     table.remove_indexes(|other| other.id == index.id);
-                    self.release_index(table, &index, *drop_behavior == Some(ast::DropBehavior::Cascade))
-                        .await?;
+                    self.release_index(table, &index, *cascade).await?;
                 }
                 if before == (table.checks.len(), table.foreign_keys.len(), table.indexes.len()) {
                     if !if_exists {
@@ -212,12 +202,11 @@ impl Schema<'_> {
                     ));
                 }
             }
-            AlterTableOperation::RenameConstraint { old_name, new_name } => {
-                self.rename_constraint(table, &ident(old_name), ident(new_name))?;
+            AlterTableAction::RenameConstraint { from, to } => {
+                self.rename_constraint(table, &from.name, to.name.clone())?;
             }
             // The new owner is a superuser (`session/authorize.rs`), and those own everything already.
-            AlterTableOperation::OwnerTo { .. } => {}
-            other => return Err(SqlError::unsupported(format!("ALTER TABLE {other}"))),
+            AlterTableAction::SetOwner(_) => {}
         }
         Ok(())
     }
@@ -254,32 +243,27 @@ impl Schema<'_> {
         Ok(None)
     }
 
-    async fn alter_column(
-        &mut self,
-        table: &mut Table,
-        place: usize,
-        operation: &AlterColumnOperation,
-    ) -> Result<()> {
+    async fn alter_column(&mut self, table: &mut Table, place: usize, operation: &AlterColumn) -> Result<()> {
         let column = &mut table.columns[place];
         match operation {
-            AlterColumnOperation::SetDefault { value } => {
+            AlterColumn::SetDefault(value) => {
                 let text = self.default_text(value, &table.columns[place])?;
                 table.columns[place].default = Some(text);
             }
-            AlterColumnOperation::DropDefault => column.default = None,
-            AlterColumnOperation::DropNotNull => {
+            AlterColumn::DropDefault => column.default = None,
+            AlterColumn::DropNotNull => {
                 if table.rows.columns.iter().any(|part| part.column == table.columns[place].id) {
                     let message = format!("column \"{}\" is in a primary key", table.columns[place].name);
                     return Err(SqlError::new(state::INVALID_TABLE_DEFINITION, message));
                 }
                 table.columns[place].not_null = false;
             }
-            AlterColumnOperation::SetNotNull => {
+            AlterColumn::SetNotNull => {
                 column.not_null = true;
                 self.check_rows(table, Reading::Checked).await?;
             }
-            AlterColumnOperation::SetDataType { .. } => unreachable!("types are changed together"),
-            AlterColumnOperation::AddGenerated { generated_as, sequence_options } => {
+            AlterColumn::SetType { .. } => unreachable!("types are changed together"),
+            AlterColumn::AddIdentity(identity) => {
                 let mut column = column.clone();
                 let fault = if !column.not_null {
                     Some("must be declared NOT NULL before identity can be added")
@@ -293,9 +277,10 @@ impl Schema<'_> {
                         format!("column \"{}\" of relation \"{}\" {fault}", column.name, table.name);
                     return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
                 }
-                let always = *generated_as == Some(ast::GeneratedAs::Always);
-                column.identity = Some(if always { Identity::Always } else { Identity::ByDefault });
-                self.number(table, &mut column, sequence_options.as_deref().unwrap_or_default()).await?;
+
+                column.identity =
+                    Some(if identity.is_always { Identity::Always } else { Identity::ByDefault });
+                self.number(table, &mut column, &identity.options).await?;
                 table.columns[place] = column;
             }
         }

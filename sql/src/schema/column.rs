@@ -5,8 +5,21 @@ use crate::bind::of_row;
 use crate::catalog::{Index, Object, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::text::quote_name;
-use crate::parse::with_column_renamed;
+use crate::parse::token::{Token, tokens};
 use std::sync::Arc;
+
+/// Renames a column in an expression. Names of functions, tables and types stay. It goes by tokens alone, so the caller checks the result.
+fn with_column_renamed(text: &str, old: &str, new: &str) -> String {
+    let tokens: Vec<Token<'_>> = tokens(text).collect();
+    let is = |at: Option<usize>, symbols: &[&str]| {
+        at.and_then(|at| tokens.get(at)).is_some_and(|token| symbols.contains(&token.text))
+    };
+    let is_column = |at: usize| {
+        let is_type = is(at.checked_sub(1), &[":"]) && is(at.checked_sub(2), &[":"]);
+        tokens[at].name().as_deref() == Some(old) && !is_type && !is(Some(at + 1), &["(", "."])
+    };
+    (0..tokens.len()).map(|at| if is_column(at) { new } else { tokens[at].text }).collect()
+}
 
 impl Schema<'_> {
     /// Whether an expression about a table's rows reads the column at a place.

@@ -3,27 +3,31 @@
 use super::Schema;
 use super::anew::Source;
 use super::index::not_immutable;
-use crate::bind::{Binder, Stored, ident, of_row, with_absolute_times};
+use crate::bind::{Binder, Stored, check_collation, of_row, with_absolute_times};
 use crate::catalog::{Column, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::names::type_name;
 use crate::expr::{CastKind, can_cast};
+use crate::parse::ast::{self, AlterColumn, AlterTableAction};
 use crate::store::{Reading, check_type};
 use crate::types::{Modifier, Type};
-use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation};
 
 /// One `ALTER COLUMN … TYPE` clause.
 pub(super) struct TypeChange<'a> {
     column: String,
-    ty: &'a ast::DataType,
+    ty: &'a ast::TypeName,
+    collation: Option<&'a ast::QualifiedName>,
     using: Option<&'a ast::Expr>,
 }
 
 impl<'a> TypeChange<'a> {
-    pub(super) fn of(operation: &'a AlterTableOperation) -> Option<Self> {
-        let AlterTableOperation::AlterColumn { column_name, op } = operation else { return None };
-        let AlterColumnOperation::SetDataType { data_type, using, .. } = op else { return None };
-        Some(Self { column: ident(column_name), ty: data_type, using: using.as_ref() })
+    pub(super) fn of(action: &'a AlterTableAction) -> Option<Self> {
+        let AlterTableAction::AlterColumn { name, action: AlterColumn::SetType { ty, collation, using } } =
+            action
+        else {
+            return None;
+        };
+        Some(Self { column: name.name.clone(), ty, collation: collation.as_ref(), using: using.as_ref() })
     }
 }
 
@@ -54,6 +58,7 @@ impl Schema<'_> {
                 return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
             }
             changed.push(place);
+            change.collation.map(check_collation).transpose()?;
 
             let (column, (ty, modifier)) = (&before.columns[place], self.data_type(change.ty)?);
             let mut keys =
@@ -102,7 +107,7 @@ impl Schema<'_> {
                 .hint(format!("You might need to specify \"USING {name}::{ty}\".")));
         }
 
-        let text = using.map_or_else(|| ast::Ident::with_quote('"', name).to_string(), ToString::to_string);
+        let text = using.map_or_else(|| ast::Ident::quoted(name).to_string(), ToString::to_string);
         let expr = of_row(table, &text, Some(wanted), self.environment).map_err(|error| {
             if error.state() != state::DATATYPE_MISMATCH {
                 return error;

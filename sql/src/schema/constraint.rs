@@ -1,16 +1,13 @@
 //! Constraints: keys, checks, and references to other tables.
 
 use super::Schema;
-use crate::bind::{ident, object_name};
+use crate::bind::object_name;
 use crate::catalog::{Check, Deferral, ForeignKey, Index, IndexColumn, OnChange, Relation, TEMPORARY, Table};
 use crate::change::is_key_of;
 use crate::error::{Result, SqlError, state};
 use crate::expr::{CastKind, can_cast};
+use crate::parse::ast::{Constraint, ConstraintKind, References, ReferentialAction};
 use crate::store::{Placement, check_type};
-use sqlparser::ast::{
-    ColumnOption, ConstraintCharacteristics, DeferrableInitial, Expr, ForeignKeyConstraint, Ident,
-    IndexColumn as KeyPart, ReferentialAction, TableConstraint,
-};
 use std::sync::Arc;
 
 /// A constraint that a statement asks for.
@@ -25,91 +22,22 @@ enum Kind {
     Primary(Vec<String>),
     Unique(Vec<String>),
     Check(String, Option<String>),
-    Foreign(Vec<String>, Box<ForeignKeyConstraint>),
-}
-
-fn columns(parts: &[KeyPart]) -> Result<Vec<String>> {
-    let name = |part: &KeyPart| match &part.column.expr {
-        Expr::Identifier(name) => Ok(ident(name)),
-        other => Err(SqlError::unsupported(format!("the expression {other} in a key"))),
-    };
-    parts.iter().map(name).collect()
-}
-
-/// Dumps have expressions in brackets once more.
-pub(super) fn without_brackets(mut expr: &Expr) -> &Expr {
-    while let Expr::Nested(inner) = expr {
-        expr = inner;
-    }
-    expr
-}
-
-fn refuse_deferred(characteristics: Option<&ConstraintCharacteristics>) -> Result<()> {
-    match characteristics {
-        Some(found)
-            if found.deferrable == Some(true)
-                || found.initially.is_some()
-                || found.enforced == Some(false) =>
-        {
-            Err(SqlError::unsupported("a deferrable constraint other than a foreign key"))
-        }
-        _ => Ok(()),
-    }
+    Foreign(Vec<String>, Box<References>),
 }
 
 impl Wanted {
-    /// One that stands by itself.
-    pub(super) fn of(constraint: &TableConstraint, column: Option<&str>) -> Result<Self> {
-        let own = |found: Vec<String>| {
-            if found.is_empty() { column.map(str::to_owned).into_iter().collect() } else { found }
+    /// Resolves nothing yet: the table may not exist.
+    pub(super) fn of(constraint: &Constraint) -> Self {
+        let mut columns: Vec<String> = constraint.columns.iter().map(|column| column.name.clone()).collect();
+        let kind = match &constraint.kind {
+            ConstraintKind::PrimaryKey => Kind::Primary(columns),
+            ConstraintKind::Unique => Kind::Unique(columns),
+            ConstraintKind::Check(condition) => {
+                Kind::Check(condition.without_parens().to_string(), columns.pop())
+            }
+            ConstraintKind::ForeignKey(key) => Kind::Foreign(columns, key.clone()),
         };
-        let (name, kind) = match constraint {
-            TableConstraint::PrimaryKey(key) => {
-                refuse_deferred(key.characteristics.as_ref())?;
-                (&key.name, Kind::Primary(own(columns(&key.columns)?)))
-            }
-            TableConstraint::Unique(key) => {
-                refuse_deferred(key.characteristics.as_ref())?;
-                if key.nulls_distinct == sqlparser::ast::NullsDistinctOption::NotDistinct {
-                    return Err(SqlError::unsupported("NULLS NOT DISTINCT"));
-                }
-                (&key.name, Kind::Unique(own(columns(&key.columns)?)))
-            }
-            TableConstraint::Check(check) => {
-                if check.enforced == Some(false) {
-                    return Err(SqlError::unsupported("a check that is not enforced"));
-                }
-                let expression = without_brackets(&check.expr).to_string();
-                (&check.name, Kind::Check(expression, column.map(str::to_owned)))
-            }
-            TableConstraint::ForeignKey(key) => {
-                if key.characteristics.is_some_and(|found| found.enforced == Some(false)) {
-                    return Err(SqlError::unsupported("a foreign key that is not enforced"));
-                }
-                if key.match_kind.as_ref().is_some_and(|kind| !kind.to_string().contains("SIMPLE")) {
-                    return Err(SqlError::unsupported("MATCH FULL or PARTIAL"));
-                }
-                (
-                    &key.name,
-                    Kind::Foreign(own(key.columns.iter().map(ident).collect()), Box::new(key.clone())),
-                )
-            }
-            other => return Err(SqlError::unsupported(format!("the constraint {other}"))),
-        };
-        Ok(Self { name: name.as_ref().map(ident), kind })
-    }
-
-    /// One that stands at a column.
-    pub(super) fn of_column(option: &ColumnOption, name: Option<&Ident>, column: &str) -> Result<Self> {
-        let constraint = match option.clone() {
-            ColumnOption::PrimaryKey(key) => TableConstraint::PrimaryKey(key),
-            ColumnOption::Unique(key) => TableConstraint::Unique(key),
-            ColumnOption::Check(check) => TableConstraint::Check(check),
-            ColumnOption::ForeignKey(key) => TableConstraint::ForeignKey(key),
-            other => return Err(SqlError::unsupported(format!("the column option {other}"))),
-        };
-        let wanted = Self::of(&constraint, Some(column))?;
-        Ok(Self { name: name.map(ident).or(wanted.name), kind: wanted.kind })
+        Self { name: constraint.name.as_ref().map(|name| name.name.clone()), kind }
     }
 
     pub(super) fn is_primary(&self) -> bool {
@@ -201,21 +129,18 @@ impl Schema<'_> {
             }
             Kind::Foreign(names, key) => {
                 let columns = places(table, &names)?;
-                let to = match self
-                    .catalog
-                    .relation(&object_name(&key.foreign_table)?, &self.environment.path)
-                {
+                let to = match self.catalog.relation(&object_name(&key.table)?, &self.environment.path) {
                     // This statement may have added the key that it refers to.
                     Ok(Relation::Table(to)) if to.id == table.id => Arc::new(table.clone()),
                     Ok(Relation::Table(to)) if to.holds.is_none() => to,
                     Ok(_) => {
                         return Err(SqlError::new(
                             state::WRONG_OBJECT_TYPE,
-                            format!("referenced relation \"{}\" is not a table", key.foreign_table),
+                            format!("referenced relation \"{}\" is not a table", key.table),
                         ));
                     }
                     // It refers to itself, and is not there yet.
-                    Err(_) if object_name(&key.foreign_table)?.name == table.name => Arc::new(table.clone()),
+                    Err(_) if object_name(&key.table)?.name == table.name => Arc::new(table.clone()),
                     Err(error) => return Err(error),
                 };
                 if (table.schema == TEMPORARY) != (to.schema == TEMPORARY) {
@@ -246,11 +171,11 @@ fn foreign_key(
     table: &Table,
     to: &Table,
     columns: Vec<u32>,
-    key: &ForeignKeyConstraint,
+    key: &References,
     id: u32,
     name: String,
 ) -> Result<ForeignKey> {
-    let referred: Vec<String> = key.referred_columns.iter().map(ident).collect();
+    let referred: Vec<String> = key.columns.iter().map(|column| column.name.clone()).collect();
     let to_columns = if !referred.is_empty() {
         places(to, &referred).map_err(|_| {
             let message = format!(
@@ -293,24 +218,17 @@ fn foreign_key(
             )));
         }
     }
-    let action = |action: Option<ReferentialAction>| match action {
-        None | Some(ReferentialAction::NoAction) => OnChange::NoAction,
-        Some(ReferentialAction::Restrict) => OnChange::Restrict,
-        Some(ReferentialAction::Cascade) => OnChange::Cascade,
-        Some(ReferentialAction::SetNull) => OnChange::SetNull,
-        Some(ReferentialAction::SetDefault) => OnChange::SetDefault,
+    let action = |action: ReferentialAction| match action {
+        ReferentialAction::NoAction => OnChange::NoAction,
+        ReferentialAction::Restrict => OnChange::Restrict,
+        ReferentialAction::Cascade => OnChange::Cascade,
+        ReferentialAction::SetNull => OnChange::SetNull,
+        ReferentialAction::SetDefault => OnChange::SetDefault,
     };
-    let characteristics = key.characteristics;
-    let is_deferred =
-        characteristics.is_some_and(|found| found.initially == Some(DeferrableInitial::Deferred));
-    let deferral = match characteristics.and_then(|found| found.deferrable) {
-        Some(false) if is_deferred => {
-            let message = "constraint declared INITIALLY DEFERRED must be DEFERRABLE";
-            return Err(SqlError::new(state::SYNTAX_ERROR, message));
-        }
-        _ if is_deferred => Deferral::Always,
-        Some(true) => Deferral::OnDemand,
-        _ => Deferral::Never,
+    let deferral = match (key.is_deferrable, key.is_initially_deferred) {
+        (_, true) => Deferral::Always,
+        (true, false) => Deferral::OnDemand,
+        (false, false) => Deferral::Never,
     };
     Ok(ForeignKey {
         deferral,

@@ -1,14 +1,31 @@
 //! Databases: each has schemas of its own, and a connection sees those of one.
 
 use super::Schema;
-use crate::bind::parts;
+use crate::bind::is_bytewise;
 use crate::catalog::{Object, Schema as Named};
 use crate::error::{Result, SqlError, state};
-use sqlparser::ast::ObjectName;
+use crate::parse::ast::{NamedOption, QualifiedName};
 use std::sync::Arc;
 
 fn is_built_in(name: &str) -> bool {
     name == crate::DATABASE || name == "postgres"
+}
+
+/// Accepts the options of `CREATE DATABASE` that describe every database. The session checks the owner.
+fn check_option(NamedOption { name, value }: &NamedOption) -> Result<()> {
+    let Some(value) = value else { return Ok(()) };
+    let holds = match name.as_str() {
+        "owner" => true,
+        "encoding" => ["utf8", "utf-8", "unicode"].iter().any(|known| value.eq_ignore_ascii_case(known)),
+        "template" => matches!(value.as_str(), "template0" | "template1"),
+        "locale" | "lc_collate" | "lc_ctype" => is_bytewise(value),
+        _ => false,
+    };
+    if holds {
+        Ok(())
+    } else {
+        Err(SqlError::unsupported(format!("a database with {} {value}", name.to_uppercase())))
+    }
 }
 
 impl Schema<'_> {
@@ -16,8 +33,14 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// `42P04` where there is one of that name.
-    pub async fn create_database(&mut self, name: &ObjectName, if_not_exists: bool) -> Result<()> {
-        let name = parts(name).pop().unwrap_or_default();
+    pub async fn create_database(
+        &mut self,
+        name: &str,
+        if_not_exists: bool,
+        options: &[NamedOption],
+    ) -> Result<()> {
+        options.iter().try_for_each(check_option)?;
+        let name = name.to_owned();
         let is_there = self.has_database(&name);
         if is_there && if_not_exists {
             self.notices.push(format!("database \"{name}\" already exists, skipping"));
@@ -40,8 +63,8 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// `3D000` if there is none, `42P04` if the name is taken, `0A000` for the session's own and the built-in one.
-    pub async fn rename_database(&mut self, old: &ObjectName, new: &ObjectName) -> Result<()> {
-        let [old, new] = [old, new].map(|name| parts(name).pop().unwrap_or_default());
+    pub async fn rename_database(&mut self, old: &str, new: &str) -> Result<()> {
+        let [old, new] = [old, new].map(str::to_owned);
         if !self.has_database(&old) {
             return Err(SqlError::new(
                 state::INVALID_CATALOG_NAME,
@@ -68,8 +91,8 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// `3D000` where there is none, `55006` for the one that the session is connected to.
-    pub(super) async fn drop_database(&mut self, name: &ObjectName, if_exists: bool) -> Result<()> {
-        let name = parts(name).pop().unwrap_or_default();
+    pub(super) async fn drop_database(&mut self, name: &QualifiedName, if_exists: bool) -> Result<()> {
+        let name = name.name().to_owned();
         if name == self.catalog.database_name() {
             let message = "cannot drop the currently open database";
             return Err(SqlError::new(state::OBJECT_IN_USE, message));

@@ -1,10 +1,10 @@
 //! `DROP` and `TRUNCATE`.
 
 use super::Schema;
-use crate::bind::{object_name, parts};
+use crate::bind::object_name;
 use crate::catalog::{Held, Index, Name, Object, ObjectId, Table};
 use crate::error::{Result, SqlError, state};
-use sqlparser::ast::{self, CascadeOption, ObjectType, TruncateIdentityOption};
+use crate::parse::ast::{self, DropObjects, ObjectKind};
 use std::sync::Arc;
 
 impl Schema<'_> {
@@ -12,20 +12,15 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// `42P01` where there is none, `2BP01` where others need it.
-    pub async fn drop_all(
-        &mut self,
-        kind: ObjectType,
-        names: &[ast::ObjectName],
-        if_exists: bool,
-        cascade: bool,
-    ) -> Result<()> {
+    pub async fn drop_all(&mut self, drop: &DropObjects) -> Result<()> {
+        let &DropObjects { kind, ref names, if_exists, cascade } = drop;
         for name in names {
             match kind {
-                ObjectType::Table
-                | ObjectType::View
-                | ObjectType::MaterializedView
-                | ObjectType::Sequence => {
-                    let what = kind.to_string().to_lowercase();
+                ObjectKind::Table
+                | ObjectKind::View
+                | ObjectKind::MaterializedView
+                | ObjectKind::Sequence => {
+                    let what = kind.keyword().to_lowercase();
                     let name = object_name(name)?;
                     let schemas = self.catalog.schemas_of(&name, &self.environment.path);
                     let found = schemas.into_iter().find_map(|schema| self.catalog.named(schema, &name.name));
@@ -46,17 +41,16 @@ impl Schema<'_> {
                     }
                     self.drop_object(object, cascade).await?;
                 }
-                ObjectType::Index => self.drop_index(name, if_exists, cascade).await?,
-                ObjectType::Type => self.drop_type(name, if_exists, cascade).await?,
-                ObjectType::Schema => self.drop_schema(name, if_exists, cascade).await?,
-                ObjectType::Database => self.drop_database(name, if_exists).await?,
-                other => return Err(SqlError::unsupported(format!("DROP {other}"))),
+                ObjectKind::Index => self.drop_index(name, if_exists, cascade).await?,
+                ObjectKind::Type => self.drop_type(name, if_exists, cascade).await?,
+                ObjectKind::Schema => self.drop_schema(name, if_exists, cascade).await?,
+                ObjectKind::Database => self.drop_database(name, if_exists).await?,
             }
         }
         Ok(())
     }
 
-    async fn drop_type(&mut self, name: &ast::ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
+    async fn drop_type(&mut self, name: &ast::QualifiedName, if_exists: bool, cascade: bool) -> Result<()> {
         let name = object_name(name)?;
         match self.enum_named(&name) {
             Some(found) => self.drop_object(Object::Type(found), cascade).await,
@@ -146,7 +140,7 @@ impl Schema<'_> {
             .ok_or_else(|| SqlError::new(state::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist")))
     }
 
-    async fn drop_index(&mut self, name: &ast::ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
+    async fn drop_index(&mut self, name: &ast::QualifiedName, if_exists: bool, cascade: bool) -> Result<()> {
         let name = object_name(name)?;
         let (table, index) = match self.index_named(&name) {
             Err(error) if if_exists => {
@@ -170,8 +164,8 @@ impl Schema<'_> {
         self.put(Object::Table(Arc::new(table))).await
     }
 
-    async fn drop_schema(&mut self, name: &ast::ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
-        let name = parts(name).pop().unwrap_or_default();
+    async fn drop_schema(&mut self, name: &ast::QualifiedName, if_exists: bool, cascade: bool) -> Result<()> {
+        let name = name.name().to_owned();
         let Some(schema) = self.catalog.schema(&name) else {
             if if_exists {
                 self.notices.push(format!("schema \"{name}\" does not exist, skipping"));
@@ -231,8 +225,8 @@ impl Schema<'_> {
     /// `0A000` where other tables refer to them.
     pub async fn truncate(&mut self, truncate: &ast::Truncate) -> Result<()> {
         let mut tables: Vec<Arc<Table>> = Vec::new();
-        for target in &truncate.table_names {
-            let name = object_name(&target.name)?;
+        for name in &truncate.tables {
+            let name = object_name(name)?;
             match self.catalog.relation(&name, &self.environment.path)? {
                 crate::catalog::Relation::Table(table) if table.holds.is_none() => tables.push(table),
                 _ => {
@@ -249,7 +243,7 @@ impl Schema<'_> {
                 if tables.iter().any(|other| other.id == from.id) {
                     continue;
                 }
-                if truncate.cascade != Some(CascadeOption::Cascade) {
+                if !truncate.cascade {
                     return Err(SqlError::new(
                         state::FEATURE_NOT_SUPPORTED,
                         "cannot truncate a table referenced in a foreign key constraint",
@@ -267,7 +261,7 @@ impl Schema<'_> {
         }
         for table in tables {
             self.empty(&table, table.holds.clone()).await?;
-            if truncate.identity == Some(TruncateIdentityOption::Restart) {
+            if truncate.restarts_identity {
                 for sequence in self.sequences_of(table.id) {
                     self.restart_sequence((*sequence).clone(), None).await?;
                 }

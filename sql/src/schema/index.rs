@@ -3,17 +3,17 @@
 //! An index of a table that others write to is filled after the commit. `session::building` takes it through its states.
 
 use super::Schema;
-use super::constraint::{names_of, without_brackets};
+use super::constraint::names_of;
 use super::table::plain_column;
-use crate::bind::{computed, ident, object_name, parts};
+use crate::bind::{check_collation, computed, object_name};
 use crate::catalog::{Column, Index, IndexColumn, Object, Relation, TEMPORARY, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::{Context, Environment, eval};
+use crate::parse::ast::{self, Expr};
 use crate::store::{Begin, Database, Lock, LockMode, Placement, Put, Range, Reading, Store, check_type};
 use crate::stored::{entry_key, read_row, row_value};
 use crate::system::operator_class;
 use bytes::Bytes;
-use sqlparser::ast::{self, Expr, OrderBySort};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,31 +71,26 @@ impl Schema<'_> {
     /// # Errors
     /// Those of names and types, and `0A000` by name for what is not supported.
     pub async fn create_index(&mut self, create: &ast::CreateIndex) -> Result<()> {
-        let found = [
-            (!create.include.is_empty(), "INCLUDE"),
-            (create.nulls_distinct == Some(false), "NULLS NOT DISTINCT"),
-            (!create.with.is_empty(), "an index with options"),
-            (
-                create
-                    .using
-                    .as_ref()
-                    .is_some_and(|using| !matches!(using, ast::IndexType::BTree | ast::IndexType::Hash)),
-                "this kind of index",
-            ),
-        ];
-        if let Some((_, what)) = found.into_iter().find(|(is_there, _)| *is_there) {
-            return Err(SqlError::unsupported(what));
+        if let Some(method) =
+            create.method.as_ref().filter(|method| !matches!(&*method.name, "btree" | "hash"))
+        {
+            return Err(SqlError::unsupported(format!("this kind of index ({method})")));
         }
-        let table_name = object_name(&create.table_name)?;
+        let table_name = object_name(&create.table)?;
         let Relation::Table(table) = self.catalog.relation(&table_name, &self.environment.path)? else {
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{table_name}\" is not a table")));
         };
         let mut table = (*table).clone();
         let (mut columns, mut names) = (Vec::new(), Vec::new());
-        for part in &create.columns {
-            let (name, column) = match &part.column.expr {
-                Expr::Identifier(name) => {
-                    let name = ident(name);
+        for part in &create.keys {
+            let mut key = &part.sort.expr;
+            if let Expr::Collate { operand, collation } = key {
+                check_collation(collation)?;
+                key = operand;
+            }
+            let (name, column) = match key {
+                _ if let Some(name) = key.without_parens().as_name() => {
+                    let name = name.to_owned();
                     let column = table.column_named(&name).map(|column| column.id).ok_or_else(|| {
                         SqlError::new(state::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))
                     })?;
@@ -103,27 +98,27 @@ impl Schema<'_> {
                 }
                 expr => {
                     let name = match expr {
-                        Expr::Function(function) => parts(&function.name).pop().unwrap_or_default(),
+                        Expr::Call(call) => call.name.name().to_owned(),
                         _ => "expr".to_owned(),
                     };
                     (name, self.computed_column(&mut table, expr)?)
                 }
             };
-            if let Some(class) = part.operator_class.as_ref().and_then(|class| parts(class).pop())
-                && !TEXT_CLASSES.contains(&&*class)
+            if let Some(class) = part.operator_class.as_ref().map(|class| class.name())
+                && !TEXT_CLASSES.contains(&class)
                 && table.column(column).is_some_and(|column| operator_class(column.ty()).1 != class)
             {
                 return Err(SqlError::unsupported(format!("the operator class {class} for {name}")));
             }
-            let descending = part.column.options.sort == Some(OrderBySort::Desc);
-            let moves_nulls = part.column.options.nulls_first == Some(!descending);
+            let descending = part.sort.descending;
+            let moves_nulls = part.sort.nulls_first == Some(!descending);
             columns.push(IndexColumn { column, descending, moves_nulls });
             let numbered = (1..).map(|number| format!("{name}{number}"));
             let free = std::iter::once(name.clone()).chain(numbered).find(|name| !names.contains(name));
             names.extend(free);
         }
         let name = match &create.name {
-            Some(name) => object_name(name)?.name,
+            Some(name) => name.name.clone(),
             None => {
                 let parts: Vec<&str> =
                     std::iter::once(&*table.name).chain(names.iter().map(String::as_str)).collect();
@@ -148,7 +143,7 @@ impl Schema<'_> {
             name,
             keyspace: "".into(),
             columns,
-            is_unique: create.unique,
+            is_unique: create.is_unique,
             is_constraint: false,
             is_building: false,
             only_deletes: false,
@@ -163,7 +158,7 @@ impl Schema<'_> {
 impl Schema<'_> {
     /// A hidden column that always has the value of an expression.
     fn computed_column(&self, table: &mut Table, expr: &Expr) -> Result<u32> {
-        let text = without_brackets(expr).to_string();
+        let text = expr.without_parens().to_string();
         if let Some(column) = table
             .columns
             .iter()

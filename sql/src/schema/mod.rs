@@ -33,11 +33,11 @@ use crate::catalog::{
 };
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
+use crate::parse::ast::TypeName;
 use crate::sequences::Sequences;
 use crate::store::{Database, Placement, Store, temporary_keyspace};
 use crate::types::{Modifier, Type};
 use bytes::Bytes;
-use sqlparser::ast::DataType;
 use std::sync::Arc;
 
 /// The key of the number that the next object gets.
@@ -113,7 +113,7 @@ impl Schema<'_> {
         }
     }
 
-    fn data_type(&self, written: &DataType) -> Result<(Type, Modifier)> {
+    fn data_type(&self, written: &TypeName) -> Result<(Type, Modifier)> {
         Binder::new(self.environment, Vec::new()).data_type(written)
     }
 

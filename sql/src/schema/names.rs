@@ -2,31 +2,57 @@
 
 use super::Schema;
 use super::constraint::names_of;
-use crate::bind::{object_name, parts};
+use crate::bind::object_name;
 use crate::catalog::{Object, Relation, Schema as Named, Sequence, Table, View};
 use crate::error::{Result, SqlError, state};
-use sqlparser::ast::{self, AlterSchemaOperation, AlterTableOperation, RenameTableNameKind};
+use crate::parse::ast::{AlterTable, AlterTableAction, Ident, ObjectKind, QualifiedName};
 use std::sync::Arc;
 
 impl Schema<'_> {
     /// `ALTER … OWNER TO …`. The new owner is a superuser (`session/authorize.rs`), and those own everything already.
     ///
     /// # Errors
-    /// Those of names, and `0A000` for kinds of objects that there are not.
-    pub fn give(&self, kind: &str, name: &ast::ObjectName) -> Result<()> {
+    /// Those of names.
+    pub fn set_owner(&mut self, kind: ObjectKind, name: &QualifiedName, if_exists: bool) -> Result<()> {
         let wanted = object_name(name)?;
         let missing =
             |code, what: &str| Err(SqlError::new(code, format!("{what} \"{name}\" does not exist")));
         match kind {
-            "VIEW" | "MATERIALIZED VIEW" | "SEQUENCE" => {
-                self.catalog.relation(&wanted, &self.environment.path).map(drop)
+            ObjectKind::Type if self.enum_named(&wanted).is_none() => {
+                missing(state::UNDEFINED_OBJECT, "type")
             }
-            "TYPE" if self.enum_named(&wanted).is_none() => missing(state::UNDEFINED_OBJECT, "type"),
-            "SCHEMA" if self.catalog.schema(&wanted.name).is_none() => {
+            ObjectKind::Schema if self.catalog.schema(&wanted.name).is_none() => {
                 missing(state::INVALID_SCHEMA_NAME, "schema")
             }
-            "TYPE" | "SCHEMA" | "DATABASE" => Ok(()),
-            other => Err(SqlError::unsupported(format!("ALTER {other}"))),
+            ObjectKind::Type | ObjectKind::Schema | ObjectKind::Database => Ok(()),
+            _ if if_exists && self.catalog.find_relation(&wanted, &self.environment.path)?.is_none() => {
+                self.notices.push(format!("relation \"{wanted}\" does not exist, skipping"));
+                Ok(())
+            }
+            _ => self.catalog.relation(&wanted, &self.environment.path).map(drop),
+        }
+    }
+
+    /// `ALTER … RENAME TO`.
+    ///
+    /// # Errors
+    /// Those of names.
+    pub async fn rename(
+        &mut self,
+        kind: ObjectKind,
+        name: &QualifiedName,
+        if_exists: bool,
+        to: &Ident,
+    ) -> Result<()> {
+        match kind {
+            ObjectKind::Index => self.rename_index(name, if_exists, &to.name).await,
+            ObjectKind::Type => self.rename_type(name, &to.name).await,
+            ObjectKind::Schema => self.rename_schema(name.name(), &to.name).await,
+            ObjectKind::Database => self.rename_database(name.name(), &to.name).await,
+            ObjectKind::Table | ObjectKind::View | ObjectKind::MaterializedView | ObjectKind::Sequence => {
+                let actions = vec![AlterTableAction::Rename(to.clone())];
+                Box::pin(self.alter_table(&AlterTable { name: name.clone(), if_exists, actions })).await
+            }
         }
     }
 
@@ -34,14 +60,13 @@ impl Schema<'_> {
     pub(super) async fn alter_other(
         &mut self,
         other: &Relation,
-        operations: &[AlterTableOperation],
+        operations: &[AlterTableAction],
     ) -> Result<bool> {
         for operation in operations {
             match operation {
-                AlterTableOperation::OwnerTo { .. } => {}
-                AlterTableOperation::RenameTable { table_name } => {
-                    let (RenameTableNameKind::As(name) | RenameTableNameKind::To(name)) = table_name;
-                    let name = object_name(name)?.name;
+                AlterTableAction::SetOwner(_) => {}
+                AlterTableAction::Rename(name) => {
+                    let name = name.name.clone();
                     let object = match other {
                         Relation::View(view) => {
                             Object::View(Arc::new(View { name: name.clone(), ..(**view).clone() }))
@@ -84,16 +109,16 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// `ALTER INDEX … RENAME TO …`.
-    ///
-    /// # Errors
-    /// `42P01` where there is none, `42P07` where the name is taken.
-    pub async fn rename_index(&mut self, name: &ast::ObjectName, new: &ast::ObjectName) -> Result<()> {
-        let name = object_name(name)?;
-        let missing =
-            |_| SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
-        let (table, index) = self.index_named(&name).map_err(missing)?;
-        let new = object_name(new)?.name;
+    async fn rename_index(&mut self, name: &QualifiedName, if_exists: bool, new: &str) -> Result<()> {
+        let (name, new) = (object_name(name)?, new.to_owned());
+        let Ok((table, index)) = self.index_named(&name) else {
+            let message = format!("relation \"{name}\" does not exist");
+            if if_exists {
+                self.notices.push(format!("{message}, skipping"));
+                return Ok(());
+            }
+            return Err(SqlError::new(state::UNDEFINED_TABLE, message));
+        };
         if self.catalog.is_taken(table.schema, &new) {
             return Err(self.already_there(&new));
         }
@@ -102,33 +127,16 @@ impl Schema<'_> {
         self.put(Object::Table(Arc::new(table))).await
     }
 
-    /// Gives a schema another name.
-    ///
-    /// # Errors
-    /// `3F000` where there is none, `42P06` where the name is taken.
-    pub async fn alter_schema(&mut self, alter: &ast::AlterSchema) -> Result<()> {
-        let name = parts(&alter.name).pop().unwrap_or_default();
+    async fn rename_schema(&mut self, name: &str, new: &str) -> Result<()> {
         let missing =
             || SqlError::new(state::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
-        let id = self.catalog.schema(&name).ok_or_else(missing)?;
-        for operation in &alter.operations {
-            match operation {
-                AlterSchemaOperation::OwnerTo { .. } => {}
-                AlterSchemaOperation::Rename { name: new } => {
-                    let new = parts(new).pop().unwrap_or_default();
-                    if self.catalog.schema(&new).is_some() {
-                        let message = format!("schema \"{new}\" already exists");
-                        return Err(SqlError::new(state::DUPLICATE_SCHEMA, message));
-                    }
-                    let Some(Object::Schema(schema)) = self.catalog.object(id) else {
-                        return Err(SqlError::unsupported(format!("renaming the schema {name}")));
-                    };
-                    let renamed = Object::Schema(Arc::new(Named { name: new, ..(**schema).clone() }));
-                    self.put(renamed).await?;
-                }
-                other => return Err(SqlError::unsupported(format!("ALTER SCHEMA {other}"))),
-            }
+        let id = self.catalog.schema(name).ok_or_else(missing)?;
+        if self.catalog.schema(new).is_some() {
+            return Err(SqlError::new(state::DUPLICATE_SCHEMA, format!("schema \"{new}\" already exists")));
         }
-        Ok(())
+        let Some(Object::Schema(schema)) = self.catalog.object(id) else {
+            return Err(SqlError::unsupported(format!("renaming the schema {name}")));
+        };
+        self.put(Object::Schema(Arc::new(Named { name: new.to_owned(), ..(**schema).clone() }))).await
     }
 }

@@ -6,10 +6,9 @@ use crate::bind::{Stored, is_valid, with_absolute_times, with_new_names};
 use crate::catalog::{Catalog, Object};
 use crate::enums::Enum;
 use crate::expr::Environment;
+use crate::parse::token::{Token, tokens};
 use crate::types::Type;
 use crate::value::{Array, Value};
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Token, Tokenizer};
 use std::sync::Arc;
 
 /// An object with each stored definition replaced.
@@ -148,25 +147,13 @@ impl<'a> RenamedLabel<'a> {
 
     /// Renames the label in the literals of this type. Only there does the new label bind with `both` and fail to bind with `before`.
     fn in_definition(&self, text: &str, kind: Stored<'_>) -> String {
-        let tokenizer = || Tokenizer::new(&PostgreSqlDialect {}, text);
-        let Ok(tokens) = tokenizer().tokenize_with_location() else { return text.to_owned() };
-        let offset = |line: u64, column: u64| {
-            let start: usize = text.split_inclusive('\n').take(line as usize - 1).map(str::len).sum();
-            text[start..].char_indices().nth(column as usize - 1).map_or(text.len(), |(at, _)| start + at)
-        };
-
+        let tokens: Vec<Token<'_>> = tokens(text).collect();
         // From the end, so that the offsets of earlier tokens stay valid.
         let mut rewritten = text.to_owned();
         for token in tokens.iter().rev() {
-            let value = match &token.token {
-                Token::SingleQuotedString(value) | Token::EscapedStringLiteral(value) => value,
-                Token::DollarQuotedString(quoted) => &quoted.value,
-                _ => continue,
-            };
-            let Some(renamed) = self.in_value(value) else { continue };
+            let Some(renamed) = token.string().and_then(|value| self.in_value(&value)) else { continue };
             let literal = format!("'{}'", renamed.replace('\'', "''"));
-            let [start, end] = [token.span.start, token.span.end].map(|at| offset(at.line, at.column));
-
+            let std::ops::Range { start, end } = token.range();
             let probe = format!("{}{literal}{}", &text[..start], &text[end..]);
             if !is_valid(&probe, kind, self.before) && self.binds_with_both(&probe, kind) {
                 rewritten.replace_range(start..end, &literal);

@@ -1,21 +1,15 @@
 //! Sequences, and the columns that take their numbers from them.
 
 use super::Schema;
-use crate::bind::{object_name, parts};
-use crate::catalog::{Column, Name, Object, ObjectId, Relation, Sequence, Table};
+use crate::bind::object_name;
+use crate::catalog::{Column, Object, ObjectId, Relation, Sequence, Table};
 use crate::error::{Result, SqlError, state};
-use crate::parse::name_in;
-use crate::sequences::key_of;
-use crate::types::{Type, of_sql};
-use crate::value::bounds;
-use sqlparser::ast::{self, DataType, Expr, SequenceOptions, Statement};
-use std::sync::Arc;
 
-fn type_of(ty: &DataType) -> Result<Type> {
-    let (ty, _) = of_sql(ty, &|name| Type::named(&parts(name).pop()?))?;
-    let message = "sequence type must be smallint, integer, or bigint";
-    if ty.is_integer() { Ok(ty) } else { Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message)) }
-}
+use crate::parse::ast::{self, SequenceOption};
+use crate::sequences::key_of;
+use crate::types::Type;
+use crate::value::bounds;
+use std::sync::Arc;
 
 impl Schema<'_> {
     /// Makes a sequence.
@@ -24,11 +18,9 @@ impl Schema<'_> {
     /// `42P07` and `22023`.
     pub async fn create_sequence(
         &mut self,
-        name: &ast::ObjectName,
+        name: &ast::QualifiedName,
         if_not_exists: bool,
-        ty: Option<&DataType>,
-        options: &[SequenceOptions],
-        owner: Option<&ast::ObjectName>,
+        options: &[SequenceOption],
     ) -> Result<()> {
         let (schema, name) = self.catalog.place(&object_name(name)?, &self.environment.path)?;
         if self.catalog.is_taken(schema, &name) {
@@ -38,11 +30,40 @@ impl Schema<'_> {
             }
             return Err(self.already_there(&name));
         }
-        let ty = ty.map_or(Ok(Type::Int8), type_of)?;
+        let ty = self.sequence_type(options, Type::Int8)?;
         let new = new_sequence(self.next_id().await?, schema, name, ty);
         let mut sequence = with_options(new, options, ty, true)?;
-        sequence.owner = owner.map(|owner| self.owner(owner, schema)).transpose()?.flatten();
-        self.put(Object::Sequence(Arc::new(sequence))).await
+        self.set_owning_column(&mut sequence, options)?;
+        match restart(options) {
+            Some(number) => self.restart_sequence(sequence, number).await,
+            None => self.put(Object::Sequence(Arc::new(sequence))).await,
+        }
+    }
+
+    fn sequence_type(&self, options: &[SequenceOption], default: Type) -> Result<Type> {
+        let written = options
+            .iter()
+            .rev()
+            .find_map(|option| if let SequenceOption::As(ty) = option { Some(ty) } else { None });
+        let ty = written.map_or(Ok(default), |ty| self.data_type(ty).map(|(ty, _)| ty))?;
+        let message = "sequence type must be smallint, integer, or bigint";
+        if ty.is_integer() { Ok(ty) } else { Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message)) }
+    }
+
+    fn set_owning_column(&self, sequence: &mut Sequence, options: &[SequenceOption]) -> Result<()> {
+        for option in options {
+            match option {
+                SequenceOption::OwnedBy(column) => {
+                    sequence.owner =
+                        column.as_ref().map(|column| self.owner(column, sequence.schema)).transpose()?
+                }
+                SequenceOption::Name(_) => {
+                    return Err(SqlError::new(state::SYNTAX_ERROR, "invalid sequence option SEQUENCE NAME"));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Changes a sequence.
@@ -51,13 +72,10 @@ impl Schema<'_> {
     /// `42P01` where there is none, and `22023`.
     pub async fn alter_sequence(
         &mut self,
+        name: &ast::QualifiedName,
         if_exists: bool,
-        wanted: &Statement,
-        restart: Option<Option<i64>>,
+        options: &[SequenceOption],
     ) -> Result<()> {
-        let Statement::CreateSequence { name, data_type, sequence_options, owned_by, .. } = wanted else {
-            return Err(SqlError::new(state::SYNTAX_ERROR, "the options of a sequence are missing"));
-        };
         let name = object_name(name)?;
         let before = match self.catalog.find_relation(&name, &self.environment.path)? {
             Some(Relation::Sequence(sequence)) => sequence,
@@ -73,13 +91,10 @@ impl Schema<'_> {
                 return Err(SqlError::new(state::UNDEFINED_TABLE, message));
             }
         };
-        let ty =
-            data_type.as_ref().map_or(Ok(Type::of_oid(before.type_id).unwrap_or(Type::Int8)), type_of)?;
-        let mut sequence = with_options((*before).clone(), sequence_options, ty, false)?;
-        if let Some(owner) = owned_by {
-            sequence.owner = self.owner(owner, before.schema)?;
-        }
-        match restart {
+        let ty = self.sequence_type(options, Type::of_oid(before.type_id).unwrap_or(Type::Int8))?;
+        let mut sequence = with_options((*before).clone(), options, ty, false)?;
+        self.set_owning_column(&mut sequence, options)?;
+        match restart(options) {
             Some(number) => self.restart_sequence(sequence, number).await,
             None => self.change_sequence(&before, sequence).await,
         }
@@ -160,19 +175,14 @@ impl Schema<'_> {
         self.catalog.objects().filter_map(owned).collect()
     }
 
-    /// The column that `OWNED BY` names; none for `NONE`.
-    fn owner(&self, name: &ast::ObjectName, schema: ObjectId) -> Result<Option<(ObjectId, u32)>> {
-        let mut names = parts(name);
-        let column = names.pop().unwrap_or_default();
-        let Some(table) = names.pop() else {
-            let message = "invalid OWNED BY option";
-            return match column.as_str() {
-                "none" => Ok(None),
-                _ => Err(SqlError::new(state::SYNTAX_ERROR, message)
-                    .hint("Specify OWNED BY table.column or OWNED BY NONE.")),
-            };
+    /// The column that `OWNED BY` names.
+    fn owner(&self, name: &ast::QualifiedName, schema: ObjectId) -> Result<(ObjectId, u32)> {
+        let column = name.name();
+        let Some(table) = name.parent() else {
+            return Err(SqlError::new(state::SYNTAX_ERROR, "invalid OWNED BY option")
+                .hint("Specify OWNED BY table.column or OWNED BY NONE."));
         };
-        let name = Name { schema: names.pop(), name: table };
+        let name = object_name(&table)?;
         let Relation::Table(table) = self.catalog.relation(&name, &self.environment.path)? else {
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table")));
         };
@@ -184,7 +194,7 @@ impl Schema<'_> {
             let message = format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
             SqlError::new(state::UNDEFINED_COLUMN, message)
         };
-        Ok(Some((table.id, table.column_named(&column).ok_or_else(missing)?.id)))
+        Ok((table.id, table.column_named(column).ok_or_else(missing)?.id))
     }
 
     /// Has a column take its numbers from a sequence of its own.
@@ -192,15 +202,17 @@ impl Schema<'_> {
         &mut self,
         table: &Table,
         column: &mut Column,
-        options: &[SequenceOptions],
+        options: &[SequenceOption],
     ) -> Result<()> {
-        // A dump says how it is called: the parser has no other place for that.
-        let named = options.iter().find_map(|option| match option {
-            SequenceOptions::Cache(name) => name_in(&name.to_string()).ok(),
-            _ => None,
-        });
-        let name = named.map(|name| object_name(&name)).transpose()?.map(|name| name.name);
-        let name = match name.filter(|name| !name.is_empty()) {
+        let named = options
+            .iter()
+            .find_map(|option| if let SequenceOption::Name(name) = option { Some(name) } else { None });
+        if options.iter().any(|option| {
+            matches!(option, SequenceOption::As(_) | SequenceOption::OwnedBy(_) | SequenceOption::Restart(_))
+        }) {
+            return Err(SqlError::unsupported("AS, OWNED BY or RESTART for an identity column"));
+        }
+        let name = match named.map(|name| name.name().to_owned()) {
             Some(name) if self.catalog.is_taken(table.schema, &name) => return Err(self.already_there(&name)),
             Some(name) => name,
             None => self.free_name(table.schema, &[&table.name, &column.name], "seq", &[]),
@@ -213,6 +225,14 @@ impl Schema<'_> {
         column.default = Some(format!("nextval({}::regclass)", sequence.id));
         self.put(Object::Sequence(Arc::new(sequence))).await
     }
+}
+
+/// Returns the number of `RESTART`, if a statement has that option.
+fn restart(options: &[SequenceOption]) -> Option<Option<i64>> {
+    options
+        .iter()
+        .rev()
+        .find_map(|option| if let SequenceOption::Restart(number) = option { Some(*number) } else { None })
 }
 
 fn check_range(sequence: &Sequence, value: i64) -> Result<()> {
@@ -251,16 +271,10 @@ fn new_sequence(id: ObjectId, schema: ObjectId, name: String, ty: Type) -> Seque
 /// The same with what a statement says of it. The rest stays as it is, unless it is new.
 fn with_options(
     mut sequence: Sequence,
-    options: &[SequenceOptions],
+    options: &[SequenceOption],
     ty: Type,
     is_new: bool,
 ) -> Result<Sequence> {
-    let number = |expr: &Expr| {
-        expr.to_string()
-            .replace(' ', "")
-            .parse::<i64>()
-            .map_err(|_| SqlError::new(state::SYNTAX_ERROR, format!("{expr} is not an integer")))
-    };
     // A bound that was the limit of the old type becomes the limit of the new one.
     let (before, (least, greatest)) = (Type::of_oid(sequence.type_id).map_or((0, 0), bounds), bounds(ty));
     let kept = |value: i64, old: i64, new: i64| (!is_new).then_some(if value == old { new } else { value });
@@ -268,16 +282,17 @@ fn with_options(
     let mut start = Some(sequence.start).filter(|_| !is_new);
     sequence.type_id = ty.oid();
     for option in options {
-        match option {
-            SequenceOptions::IncrementBy(by, _) => sequence.increment = number(by)?,
-            SequenceOptions::MinValue(Some(value)) => min = Some(number(value)?),
-            SequenceOptions::MaxValue(Some(value)) => max = Some(number(value)?),
-            SequenceOptions::StartWith(value, _) => start = Some(number(value)?),
-            SequenceOptions::Cycle(no) => sequence.cycles = !no,
-            SequenceOptions::MinValue(None) => min = None,
-            SequenceOptions::MaxValue(None) => max = None,
-            // Or it is the sequence's name.
-            SequenceOptions::Cache(value) => sequence.cache = number(value).unwrap_or(sequence.cache),
+        match *option {
+            SequenceOption::Increment(by) => sequence.increment = by,
+            SequenceOption::MinValue(value) => min = value,
+            SequenceOption::MaxValue(value) => max = value,
+            SequenceOption::Start(value) => start = Some(value),
+            SequenceOption::Cycle(cycles) => sequence.cycles = cycles,
+            SequenceOption::Cache(count) => sequence.cache = count,
+            SequenceOption::As(_)
+            | SequenceOption::Restart(_)
+            | SequenceOption::OwnedBy(_)
+            | SequenceOption::Name(_) => {}
         }
     }
     if sequence.increment == 0 {

@@ -2,16 +2,14 @@
 
 use super::Schema;
 use super::constraint::Wanted;
-use crate::bind::{Binder, Scope, ident, kept_default, object_name};
+use crate::bind::{Binder, Scope, check_collation, kept_default, object_name};
 use crate::catalog::{AtCommit, Column, Identity, Index, IndexColumn, Object, TEMPORARY, Table};
 use crate::error::{Result, SqlError, state};
 use crate::expr::CastKind;
-use crate::parse::NO_DATA;
+
+use crate::parse::ast::{self, ColumnDef, ColumnValue, NamedOption, OnCommit, TypeName};
 use crate::store::Placement;
 use crate::types::{Modifier, Type};
-use sqlparser::ast::{
-    self, ColumnDef, ColumnOption, CreateTableOptions, DataType, GeneratedAs, OnCommit, SqlOption,
-};
 use std::sync::Arc;
 
 /// Columns of one table at the most, as in PostgreSQL.
@@ -20,38 +18,10 @@ const COLUMNS_MAX: usize = 1600;
 /// The name of the hidden column in tables without a primary key.
 const ROW_ID: &str = "row id";
 
-fn refuse_others(create: &ast::CreateTable) -> Result<()> {
-    let found = [
-        (create.or_replace, "OR REPLACE"),
-        (create.unlogged, "an unlogged table"),
-        (create.like.is_some(), "LIKE"),
-        (create.inherits.is_some(), "INHERITS"),
-        (create.partition_by.is_some() || create.partition_of.is_some(), "declarative partitioning"),
-        (
-            create.external || create.strict || create.without_rowid || create.clone.is_some(),
-            "this form of CREATE TABLE",
-        ),
-    ];
-    match found.into_iter().find(|(is_there, _)| *is_there) {
-        Some((_, what)) => Err(SqlError::unsupported(what)),
-        None => Ok(()),
-    }
-}
-
-fn placement(options: &CreateTableOptions) -> Result<Placement> {
-    let (CreateTableOptions::With(options)
-    | CreateTableOptions::Options(options)
-    | CreateTableOptions::Plain(options)) = options
-    else {
-        return Ok(Placement::default());
-    };
+fn placement(options: &[NamedOption]) -> Result<Placement> {
     let mut placement = Placement::default();
-    for option in options {
-        let SqlOption::KeyValue { key, value } = option else {
-            return Err(SqlError::unsupported(format!("the option {option}")));
-        };
-        let value = value.to_string().trim_matches('\'').to_lowercase();
-        placement = match (ident(key).as_str(), value.as_str()) {
+    for NamedOption { name, value } in options {
+        placement = match (name.as_str(), value.as_deref().unwrap_or("true").to_lowercase().as_str()) {
             ("placement", "column") => Placement::Column,
             ("placement", "range") => Placement::Range,
             ("placement", other) => {
@@ -61,7 +31,7 @@ fn placement(options: &CreateTableOptions) -> Result<Placement> {
                 );
             }
             // How full PostgreSQL fills its pages means nothing here.
-            ("fillfactor", _) | (NO_DATA, _) => placement,
+            ("fillfactor", _) => placement,
             (other, _) => {
                 return Err(SqlError::new(
                     state::INVALID_PARAMETER_VALUE,
@@ -74,10 +44,9 @@ fn placement(options: &CreateTableOptions) -> Result<Placement> {
 }
 
 /// The type behind `serial` and its kin.
-fn serial(ty: &DataType) -> Option<Type> {
-    let DataType::Custom(name, arguments) = ty else { return None };
-    match name.to_string().to_lowercase().as_str() {
-        _ if !arguments.is_empty() => None,
+fn serial(ty: &TypeName) -> Option<Type> {
+    match ty.name.name() {
+        _ if !ty.modifiers.is_empty() || ty.is_array => None,
         "serial" | "serial4" => Some(Type::Int4),
         "bigserial" | "serial8" => Some(Type::Int8),
         "smallserial" | "serial2" => Some(Type::Int2),
@@ -91,8 +60,7 @@ impl Schema<'_> {
     /// # Errors
     /// Those of names and types, and `0A000` by name for what is not supported.
     pub async fn create_table(&mut self, create: &ast::CreateTable) -> Result<Option<Arc<Table>>> {
-        refuse_others(create)?;
-        let (schema, name) = self.place(&object_name(&create.name)?, create.temporary)?;
+        let (schema, name) = self.place(&object_name(&create.name)?, create.is_temporary)?;
         if create.on_commit.is_some() && schema != TEMPORARY {
             let message = "ON COMMIT can only be used on temporary tables";
             return Err(SqlError::new(state::INVALID_TABLE_DEFINITION, message));
@@ -104,7 +72,7 @@ impl Schema<'_> {
             }
             return Err(self.already_there(&name));
         }
-        let placement = placement(&create.table_options)?;
+        let placement = placement(&create.options)?;
         let id = self.next_id().await?;
         let rows = Index {
             id,
@@ -141,13 +109,7 @@ impl Schema<'_> {
             let column = self.column(&mut table, definition, &mut wanted).await?;
             table.columns.push(column);
         }
-        wanted.extend(
-            create
-                .constraints
-                .iter()
-                .map(|constraint| Wanted::of(constraint, None))
-                .collect::<Result<Vec<_>>>()?,
-        );
+        wanted.extend(create.constraints.iter().map(Wanted::of));
         self.finish_table(table, wanted, placement).await.map(Some)
     }
 
@@ -160,16 +122,17 @@ impl Schema<'_> {
         create: &ast::CreateTable,
         columns: &[(String, Type, Modifier)],
     ) -> Result<Option<Arc<Table>>> {
-        let plain = ast::CreateTable { query: None, columns: Vec::new(), ..create.clone() };
-        let Some(empty) = self.create_table(&plain).await? else { return Ok(None) };
+        let Some(empty) = self.create_table(create).await? else { return Ok(None) };
         let mut table = (*empty).clone();
         let row_id = table.columns.pop();
         for (number, (name, ty, modifier)) in (1..).zip(columns) {
-            let name = create
-                .columns
-                .get(number as usize - 1)
-                .map_or_else(|| name.clone(), |column| ident(&column.name));
-            table.columns.push(Column { id: number + 1, ..plain_column(name, *ty, *modifier) });
+            if table.column_named(name).is_some() {
+                return Err(SqlError::new(
+                    state::DUPLICATE_COLUMN,
+                    format!("column \"{name}\" specified more than once"),
+                ));
+            }
+            table.columns.push(Column { id: number + 1, ..plain_column(name.clone(), *ty, *modifier) });
         }
         table.columns.extend(row_id);
         self.put(Object::Table(Arc::new(table.clone()))).await?;
@@ -218,17 +181,17 @@ impl Schema<'_> {
         definition: &ColumnDef,
         wanted: &mut Vec<Wanted>,
     ) -> Result<Column> {
-        let name = ident(&definition.name);
+        let name = definition.name.name.clone();
         if table.column_named(&name).is_some() {
             return Err(SqlError::new(
                 state::DUPLICATE_COLUMN,
                 format!("column \"{name}\" specified more than once"),
             ));
         }
-        let serial = serial(&definition.data_type);
+        let serial = serial(&definition.ty);
         let (ty, modifier) = match serial {
             Some(ty) => (ty, Modifier::NONE),
-            None => self.data_type(&definition.data_type)?,
+            None => self.data_type(&definition.ty)?,
         };
         if matches!(ty, Type::Unknown | Type::Record | Type::Void) {
             return Err(SqlError::new(
@@ -238,39 +201,27 @@ impl Schema<'_> {
         }
         let id = table.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1;
         let mut column = Column { id, ..plain_column(name.clone(), ty, modifier) };
-        let mut numbered = serial.map(|_| None);
-        for option in &definition.options {
-            match &option.option {
-                ColumnOption::Null => {}
-                ColumnOption::NotNull => column.not_null = true,
-                ColumnOption::Default(expr) => column.default = Some(self.default_text(expr, &column)?),
-                ColumnOption::Generated {
-                    generated_as: GeneratedAs::ExpStored,
-                    generation_expr: Some(expr),
-                    ..
-                }
-                | ColumnOption::Generated { generation_expr: Some(expr), .. } => {
-                    column.generated = Some(expr.to_string())
-                }
-                ColumnOption::Generated { generated_as, sequence_options, generation_expr: None, .. } => {
-                    if !ty.is_integer() {
-                        let message = "identity column type must be smallint, integer, or bigint";
-                        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
-                    }
-                    let always = *generated_as == GeneratedAs::Always;
-                    column.identity = Some(if always { Identity::Always } else { Identity::ByDefault });
-                    numbered = Some(sequence_options.clone());
-                }
-                ColumnOption::Collation(collation)
-                    if ["C", "default", "POSIX"]
-                        .iter()
-                        .any(|known| collation.to_string().contains(known)) => {}
-                constraint => wanted.push(Wanted::of_column(constraint, option.name.as_ref(), &name)?),
+        column.not_null = definition.not_null;
+        definition.collation.as_ref().map(check_collation).transpose()?;
+        wanted.extend(definition.constraints.iter().map(Wanted::of));
+        let mut sequence = serial.map(|_| &[][..]);
+        match &definition.value {
+            None => {}
+            Some(ColumnValue::Default(expr)) => column.default = Some(self.default_text(expr, &column)?),
+            Some(ColumnValue::Generated(expr)) => column.generated = Some(expr.to_string()),
+            Some(ColumnValue::Identity(_)) if !ty.is_integer() => {
+                let message = "identity column type must be smallint, integer, or bigint";
+                return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
+            }
+            Some(ColumnValue::Identity(identity)) => {
+                column.identity =
+                    Some(if identity.is_always { Identity::Always } else { Identity::ByDefault });
+                sequence = Some(&identity.options);
             }
         }
-        if let Some(options) = numbered {
+        if let Some(options) = sequence {
             column.not_null = true;
-            self.number(table, &mut column, options.as_deref().unwrap_or_default()).await?;
+            self.number(table, &mut column, options).await?;
         }
         Ok(column)
     }

@@ -5,9 +5,7 @@ use crate::bind::{named_in, object_name};
 use crate::catalog::{Column, Name, Object, Table};
 use crate::enums::Enum;
 use crate::error::{Result, SqlError, state};
-use sqlparser::ast::{
-    self, AlterTypeAddValuePosition, AlterTypeOperation, Ident, UserDefinedTypeRepresentation,
-};
+use crate::parse::ast::{self, AlterEnum};
 use std::sync::Arc;
 
 pub(super) fn missing(name: &Name) -> SqlError {
@@ -31,78 +29,63 @@ impl Schema<'_> {
     /// Makes a type.
     ///
     /// # Errors
-    /// `42710` where there is one of that name, `0A000` for all but a list of labels.
-    pub async fn create_type(
-        &mut self,
-        name: &ast::ObjectName,
-        representation: Option<&UserDefinedTypeRepresentation>,
-    ) -> Result<()> {
-        let Some(UserDefinedTypeRepresentation::Enum { labels }) = representation else {
-            return Err(SqlError::unsupported("CREATE TYPE other than AS ENUM"));
-        };
+    /// `42710` where there is one of that name.
+    pub async fn create_enum(&mut self, name: &ast::QualifiedName, labels: &[String]) -> Result<()> {
         let (schema, name) = self.catalog.place(&object_name(name)?, &self.environment.path)?;
         if self.catalog.is_taken(schema, &name) {
             return Err(SqlError::new(state::DUPLICATE_OBJECT, format!("type \"{name}\" already exists")));
         }
-        let labels: Vec<String> = labels.iter().map(|label| label.value.clone()).collect();
+
         if let Some(twice) = labels.iter().enumerate().find(|(at, label)| labels[..*at].contains(label)) {
             let message = format!("enum label \"{}\" used more than once", twice.1);
             return Err(SqlError::new(state::UNIQUE_VIOLATION, message));
         }
         let (id, array_id) = (self.next_id().await?, self.next_id().await?);
-        self.put(Object::Type(Arc::new(Enum::new(id, array_id, schema, name, labels)))).await
+        self.put(Object::Type(Arc::new(Enum::new(id, array_id, schema, name, labels.to_vec())))).await
     }
 
-    /// Changes a type's labels or name.
+    pub(super) async fn rename_type(&mut self, name: &ast::QualifiedName, to: &str) -> Result<()> {
+        let name = object_name(name)?;
+        let mut renamed = (*self.enum_named(&name).ok_or_else(|| missing(&name))?).clone();
+        if self.catalog.is_taken(renamed.schema, to) {
+            return Err(SqlError::new(state::DUPLICATE_OBJECT, format!("type \"{to}\" already exists")));
+        }
+        to.clone_into(&mut renamed.name);
+        self.put(Object::Type(Arc::new(renamed))).await
+    }
+
+    /// Changes a type's labels.
     ///
     /// # Errors
     /// `42704` where there is no such type, `42710` for a label that is there.
-    pub async fn alter_type(&mut self, alter: &ast::AlterType) -> Result<()> {
-        let name = object_name(&alter.name)?;
+    pub async fn alter_enum(&mut self, name: &ast::QualifiedName, action: &AlterEnum) -> Result<()> {
+        let name = object_name(name)?;
         let mut changed = (*self.enum_named(&name).ok_or_else(|| missing(&name))?).clone();
-        let number = |changed: &Enum, label: &Ident| {
-            let found = changed.number(&label.value);
-            found.map_err(|_| {
-                let message = format!("\"{}\" is not an existing enum label", label.value);
-                SqlError::new(state::INVALID_PARAMETER_VALUE, message)
+        let number = |label: &str| {
+            changed.number(label).map_err(|_| {
+                SqlError::new(
+                    state::INVALID_PARAMETER_VALUE,
+                    format!("\"{label}\" is not an existing enum label"),
+                )
             })
         };
-        let taken = |label: &Ident| {
-            SqlError::new(state::DUPLICATE_OBJECT, format!("enum label \"{}\" already exists", label.value))
+        let taken = |label: &str| format!("enum label \"{label}\" already exists");
+        let (place, label) = match action {
+            AlterEnum::AddLabel { label, if_not_exists: true, .. } if number(label).is_ok() => {
+                self.notices.push(format!("{}, skipping", taken(label)));
+                return Ok(());
+            }
+            AlterEnum::AddLabel { label, neighbor, .. } => {
+                let neighbor =
+                    neighbor.as_ref().map(|(other, is_after)| number(other).map(|other| (other, *is_after)));
+                (changed.room(neighbor.transpose()?)?, label)
+            }
+            AlterEnum::RenameLabel { from, to } => (number(from)?, to),
         };
-        match &alter.operation {
-            AlterTypeOperation::Rename(rename) => {
-                let name = crate::bind::ident(&rename.new_name);
-                if self.catalog.is_taken(changed.schema, &name) {
-                    let message = format!("type \"{name}\" already exists");
-                    return Err(SqlError::new(state::DUPLICATE_OBJECT, message));
-                }
-                changed.name = name;
-            }
-            AlterTypeOperation::AddValue(add) => {
-                if changed.number(&add.value.value).is_ok() {
-                    if !add.if_not_exists {
-                        return Err(taken(&add.value));
-                    }
-                    self.notices.push(format!("enum label \"{}\" already exists, skipping", add.value.value));
-                    return Ok(());
-                }
-                let beside = match &add.position {
-                    None => None,
-                    Some(AlterTypeAddValuePosition::Before(label)) => Some((number(&changed, label)?, false)),
-                    Some(AlterTypeAddValuePosition::After(label)) => Some((number(&changed, label)?, true)),
-                };
-                let place = changed.room(beside)?;
-                changed.labels.insert(place, add.value.value.clone());
-            }
-            AlterTypeOperation::RenameValue(rename) => {
-                let place = number(&changed, &rename.from)?;
-                if changed.number(&rename.to.value).is_ok() {
-                    return Err(taken(&rename.to));
-                }
-                changed.labels.insert(place, rename.to.value.clone());
-            }
+        if number(label).is_ok() {
+            return Err(SqlError::new(state::DUPLICATE_OBJECT, taken(label)));
         }
+        changed.labels.insert(place, label.clone());
         self.put(Object::Type(Arc::new(changed))).await
     }
 

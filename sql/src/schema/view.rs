@@ -1,22 +1,18 @@
 //! Views, also those that hold their rows, and `CREATE SCHEMA`.
 
 use super::Schema;
-use crate::bind::{Binder, ident, kept_query, object_name, parts, settle};
+use crate::bind::{Binder, kept_query, object_name, settle};
 use crate::catalog::{Held, Object, Relation, Schema as Named, Table, View};
 use crate::error::{Result, SqlError, state};
-use sqlparser::ast::{self, SchemaName};
+use crate::parse::ast::{self, NamedOption};
 use std::sync::Arc;
 
 /// Refuses the options of a view that would have an effect in PostgreSQL. Ignoring them would expose rows.
-fn check_options(options: &ast::CreateTableOptions) -> Result<()> {
-    let ast::CreateTableOptions::With(options) = options else { return Ok(()) };
+fn check_options(options: &[NamedOption]) -> Result<()> {
     options.iter().try_for_each(|option| {
-        let (name, value) = match option {
-            ast::SqlOption::KeyValue { key, value } => (ident(key), value.to_string().to_lowercase()),
-            other => (other.to_string().to_lowercase(), "true".to_owned()),
-        };
-        match (name.as_str(), value.trim_matches('\'')) {
-            ("security_invoker" | "security_barrier", "false" | "off" | "no" | "0") => Ok(()),
+        let name = &option.name;
+        match (name.as_str(), option.is_on()) {
+            ("security_invoker" | "security_barrier", Some(false)) => Ok(()),
             ("security_invoker" | "security_barrier" | "check_option", _) => {
                 Err(SqlError::unsupported(format!("the view option {name}")))
             }
@@ -44,14 +40,14 @@ impl Schema<'_> {
             }
             query.fields
         };
-        let names = create.columns.iter().map(|column| ident(&column.name)).collect();
+        let names = create.columns.iter().map(|column| column.name.clone()).collect();
         let (query, needs) = kept_query(&create.query, &name.name, names, self.environment)?;
         let reads_temporary =
             needs.iter().any(|id| self.catalog.object(*id).is_some_and(Object::is_temporary));
-        if reads_temporary && !create.temporary {
+        if reads_temporary && !create.is_temporary {
             self.notices.push(format!("view \"{}\" will be a temporary view", name.name));
         }
-        let (schema, name) = self.place(&name, create.temporary || reads_temporary)?;
+        let (schema, name) = self.place(&name, create.is_temporary || reads_temporary)?;
         let before = match self.catalog.named(schema, &name) {
             Some(Object::View(view)) if create.or_replace => Some(view.clone()),
             _ if self.catalog.is_taken(schema, &name) => {
@@ -65,7 +61,7 @@ impl Schema<'_> {
         };
         let named = |(at, field): (usize, &crate::bind::Field)| {
             let name =
-                create.columns.get(at).map_or_else(|| field.name.clone(), |column| ident(&column.name));
+                create.columns.get(at).map_or_else(|| field.name.clone(), |column| column.name.clone());
             (name, field.ty.oid(), field.modifier.0)
         };
         let columns: Vec<(String, u32, i32)> = fields.iter().enumerate().map(named).collect();
@@ -99,7 +95,7 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// `0A000` for something else.
-    pub async fn refresh(&mut self, name: &ast::ObjectName) -> Result<Held> {
+    pub async fn refresh(&mut self, name: &ast::QualifiedName) -> Result<Held> {
         let found = self.catalog.relation(&object_name(name)?, &self.environment.path)?;
         let table = match found {
             Relation::Table(table) if table.holds.is_some() => table,
@@ -118,7 +114,7 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// Those of the store.
-    pub async fn hold(&mut self, name: &ast::ObjectName, held: Held) -> Result<()> {
+    pub async fn hold(&mut self, name: &ast::QualifiedName, held: Held) -> Result<()> {
         if let Relation::Table(table) = self.catalog.relation(&object_name(name)?, &self.environment.path)? {
             let table = Table { holds: Some(Box::new(held)), ..(*table).clone() };
             self.put(Object::Table(Arc::new(table))).await?;
@@ -130,13 +126,8 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// `42P06`.
-    pub async fn create_schema(&mut self, name: &SchemaName, if_not_exists: bool) -> Result<()> {
-        let name = match name {
-            SchemaName::Simple(name) | SchemaName::NamedAuthorization(name, _) => {
-                parts(name).pop().unwrap_or_default()
-            }
-            SchemaName::UnnamedAuthorization(name) => ident(name),
-        };
+    pub async fn create_schema(&mut self, name: &str, if_not_exists: bool) -> Result<()> {
+        let name = name.to_owned();
         if self.catalog.schema(&name).is_some() {
             if if_not_exists {
                 self.notices.push(format!("schema \"{name}\" already exists, skipping"));

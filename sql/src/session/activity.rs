@@ -2,8 +2,8 @@
 
 use super::{Answer, Prepared, Session, Status};
 use crate::error::{Result, state};
+use crate::parse::ast::{Access, Statement};
 use crate::store::{Activity, SessionState};
-use sqlparser::ast::Statement;
 use std::sync::Arc;
 
 /// Bytes of a statement that are reported, as with PostgreSQL's default `track_activity_query_size`. The rest is cut off.
@@ -60,7 +60,14 @@ impl Session {
             {
                 Some(error)
             }
-            Ok(_) if matches!(prepared.statement, Some(Statement::Grant(_) | Statement::Revoke(_))) => None,
+            Ok(_)
+                if matches!(
+                    prepared.statement,
+                    Some(Statement::Access(Access::Membership { .. } | Access::Privileges { .. }))
+                ) =>
+            {
+                None
+            }
             _ => return,
         };
         self.shared.database.audit(&shortened(prepared), refusal);

@@ -1,76 +1,54 @@
 //! Authorizes the statements that have no plan, before they change anything. The binder authorizes the others.
 
 use super::{Answer, Session};
-use crate::bind::{ident, object_name, parts};
+use crate::bind::object_name;
 use crate::catalog::{Catalog, Name, Object, ObjectId, Relation, TEMPORARY};
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
-use crate::parse::{Own, own};
-use crate::privileges::{Authority, Privileges, Rights};
-use sqlparser::ast::{
-    self, AlterTableOperation, CascadeOption, CopySource, ObjectName, ObjectType, SchemaName, Statement,
-    TruncateIdentityOption,
-};
-use std::sync::Arc;
 
-/// Whether the binder checks all that a statement needs.
-fn has_plan(statement: &Statement) -> bool {
-    matches!(
-        statement,
-        Statement::Query(_)
-            | Statement::Insert(_)
-            | Statement::Update(_)
-            | Statement::Delete(_)
-            | Statement::Merge(_)
-    )
-}
+use crate::parse::ast::{
+    self, AlterTableAction, CopyKind, Ddl, DropObjects, ObjectKind, QualifiedName, Statement,
+};
+use crate::privileges::{Authority, Privileges, Rights};
+use std::sync::Arc;
 
 /// Whether any user may start a statement: it concerns only the session, or consists of queries.
 fn is_unprivileged(statement: &Statement) -> bool {
-    has_plan(statement)
-        || matches!(
-            statement,
-            Statement::Declare { .. }
-                | Statement::Explain { .. }
-                | Statement::Copy { to: true, .. }
-                | Statement::StartTransaction { .. }
-                | Statement::Commit { .. }
-                | Statement::Rollback { .. }
-                | Statement::Savepoint { .. }
-                | Statement::ReleaseSavepoint { .. }
-                | Statement::Set(_)
-                | Statement::ShowVariable { .. }
-                | Statement::Reset(_)
-                | Statement::Fetch { .. }
-                | Statement::Close { .. }
-                | Statement::Discard { .. }
-                | Statement::Prepare { .. }
-                | Statement::Deallocate { .. }
-                | Statement::Execute { .. }
-                | Statement::LISTEN { .. }
-                | Statement::UNLISTEN { .. }
-                | Statement::NOTIFY { .. }
-                | Statement::Vacuum(ast::VacuumStatement { boost: false, .. })
-        )
-        || matches!(statement, Statement::Call(call) if matches!(own(call), Ok(Some(Own::Constraints { .. }))))
+    match statement {
+        Statement::Copy(copy) => !matches!(copy.kind, CopyKind::FromStdin { .. }),
+        Statement::Maintain { analyzes, .. } => !analyzes,
+        Statement::Ddl(_) | Statement::Access(_) | Statement::Lock(_) | Statement::Unsupported(_) => false,
+        Statement::Query(_)
+        | Statement::Dml(_)
+        | Statement::Transaction(_)
+        | Statement::Set { .. }
+        | Statement::Reset(_)
+        | Statement::Show(_)
+        | Statement::Discard(_)
+        | Statement::Prepare { .. }
+        | Statement::Execute { .. }
+        | Statement::Deallocate(_)
+        | Statement::Declare(_)
+        | Statement::Fetch { .. }
+        | Statement::Close(_)
+        | Statement::Listen(_)
+        | Statement::Unlisten(_)
+        | Statement::Notify { .. }
+        | Statement::Explain { .. } => true,
+    }
 }
 
 /// The role that a statement makes an owner, unless that is the current user.
-fn new_owner(statement: &Statement) -> Option<String> {
-    let named = |operation: &AlterTableOperation| match operation {
-        AlterTableOperation::OwnerTo { new_owner: ast::Owner::Ident(name) } => Some(ident(name)),
-        _ => None,
-    };
-    let name = match statement {
-        Statement::AlterTable(alter) => alter.operations.iter().rev().find_map(named),
-        Statement::CreateSchema {
-            schema_name: SchemaName::NamedAuthorization(_, name) | SchemaName::UnnamedAuthorization(name),
-            ..
-        } => Some(ident(name)),
-        Statement::Call(call) => match own(call) {
-            Ok(Some(Own::Owner { owner, .. })) => parts(&owner).pop(),
+fn new_owner(statement: &Statement) -> Option<&String> {
+    let name = match statement.as_ddl()? {
+        Ddl::AlterTable(alter) => alter.actions.iter().rev().find_map(|action| match action {
+            AlterTableAction::SetOwner(owner) => Some(&owner.name),
             _ => None,
-        },
+        }),
+        Ddl::CreateSchema { owner: Some(owner), .. } | Ddl::SetOwner { owner, .. } => Some(&owner.name),
+        Ddl::CreateDatabase { options, .. } => {
+            options.iter().rfind(|option| option.name == "owner")?.value.as_ref()
+        }
         _ => None,
     };
     name.filter(|name| !super::roles::is_current_user(name))
@@ -84,13 +62,6 @@ impl Session {
 
     /// Fails unless the user may run a statement. Returns an answer if nothing is left to run.
     pub(super) async fn authorize(&mut self, statement: &Statement) -> Result<Option<Answer>> {
-        // `EXECUTE` does not come here again.
-        if let Statement::Prepare { statement, .. } = statement
-            && !has_plan(statement)
-        {
-            let message = "PREPARE takes SELECT, INSERT, UPDATE, DELETE, MERGE or VALUES";
-            return Err(SqlError::new(state::SYNTAX_ERROR, message));
-        }
         if is_unprivileged(statement) {
             return Ok(None);
         }
@@ -102,7 +73,7 @@ impl Session {
             return Ok(Some(answer));
         }
         if let Some(owner) = new_owner(statement) {
-            self.check_new_owner(&owner, &authority)?;
+            self.check_new_owner(owner, &authority)?;
         }
         Ok(None)
     }
@@ -135,55 +106,59 @@ impl Session {
     async fn authorize_ordinary_user(&mut self, statement: &Statement) -> Result<Option<Answer>> {
         let environment = self.environment(self.catalog(true).await?);
         let Environment { authority, catalog, path, .. } = &environment;
-        let require = |name: &ObjectName, any_of| match catalog.relation(&object_name(name)?, path)? {
+        let require = |name: &QualifiedName, any_of| match catalog.relation(&object_name(name)?, path)? {
             Relation::System(_) => Ok(()),
             relation => authority.require(relation.id(), any_of, catalog),
         };
 
-        match statement {
-            Statement::Copy { source: CopySource::Table { table_name, .. }, .. } => {
-                require(table_name, Privileges::INSERT)?;
+        match (statement, statement.as_ddl()) {
+            (Statement::Copy(copy), _) if let CopyKind::FromStdin { table, .. } = &copy.kind => {
+                require(table, Privileges::INSERT)?
             }
-            Statement::Lock(lock) => {
-                lock.tables.iter().try_for_each(|target| require(&target.name, Privileges::SELECT))?;
+            (Statement::Lock(tables), _) => {
+                tables.iter().try_for_each(|table| require(table, Privileges::SELECT))?
             }
-            Statement::Analyze(ast::Analyze { table_name, .. }) => {
-                return self.authorize_analyze(table_name.as_ref(), "ANALYZE", &environment);
+            (Statement::Maintain { tables, .. }, _) => {
+                return self.authorize_analyze(tables, &statement.command(), &environment);
             }
-            Statement::Vacuum(vacuum) => {
-                return self.authorize_analyze(vacuum.table_name.as_ref(), "VACUUM", &environment);
+            (_, Some(Ddl::Truncate(truncate))) => authorize_truncate(truncate, &environment)?,
+            (_, Some(Ddl::CreateTable(table) | Ddl::CreateTableAs(ast::CreateTableAs { table, .. }))) => {
+                authorize_create(&table.name, table.is_temporary, &environment)?
             }
-            Statement::Truncate(truncate) => authorize_truncate(truncate, &environment)?,
-            Statement::CreateTable(create) => {
-                authorize_create(&create.name, create.temporary, &environment)?;
+            (_, Some(Ddl::CreateView(view))) => {
+                authorize_create(&view.name, view.is_temporary, &environment)?
             }
-            Statement::CreateView(create) => {
-                authorize_create(&create.name, create.temporary && !create.materialized, &environment)?;
-            }
-            Statement::CreateSequence { name, .. } | Statement::CreateType { name, .. } => {
+            (_, Some(Ddl::CreateSequence { name, .. } | Ddl::CreateEnum { name, .. })) => {
                 return Err(denied_in_schema(&object_name(name)?, &environment));
             }
-            Statement::CreateIndex(ast::CreateIndex { table_name: name, .. })
-            | Statement::AlterTable(ast::AlterTable { name, .. }) => {
+            (
+                _,
+                Some(
+                    Ddl::CreateIndex(ast::CreateIndex { table: name, .. })
+                    | Ddl::AlterTable(ast::AlterTable { name, .. })
+                    | Ddl::Rename {
+                        kind: ObjectKind::View | ObjectKind::MaterializedView | ObjectKind::Sequence,
+                        name,
+                        ..
+                    },
+                ),
+            ) => {
                 require_owner(catalog.relation(&object_name(name)?, path)?.id(), &environment)?;
             }
-            Statement::Drop {
-                object_type: ObjectType::Table | ObjectType::View | ObjectType::Index, ..
-            } => return self.authorize_drop(statement, &environment),
-            Statement::CreateDatabase { .. } => {
+            (_, Some(Ddl::Drop(drop)))
+                if matches!(drop.kind, ObjectKind::Table | ObjectKind::View | ObjectKind::Index) =>
+            {
+                return self.authorize_drop(drop, &environment);
+            }
+            (_, Some(Ddl::CreateDatabase { .. })) => {
                 return Err(authority.refusal("permission denied to create database"));
             }
-            Statement::CreateSchema { .. } => {
-                let database = catalog.database_name();
-                return Err(authority.refusal(format!("permission denied for database {database}")));
+            (_, Some(Ddl::CreateSchema { .. })) => {
+                return Err(
+                    authority.refusal(format!("permission denied for database {}", catalog.database_name()))
+                );
             }
-            other => {
-                let command = match other {
-                    Statement::Call(call) => parts(&call.name).join("."),
-                    _ => crate::parse::first_words(&other.to_string(), 2).join(" "),
-                };
-                return Err(authority.refusal(format!("must be superuser to run {command}")));
-            }
+            _ => return Err(authority.refusal(format!("must be superuser to run {}", statement.command()))),
         }
         Ok(None)
     }
@@ -191,35 +166,37 @@ impl Session {
     /// As in PostgreSQL, a table that the user may not analyze is skipped with a warning.
     fn authorize_analyze(
         &mut self,
-        name: Option<&ObjectName>,
+        tables: &[QualifiedName],
         tag: &str,
         environment: &Environment,
     ) -> Result<Option<Answer>> {
         let Environment { authority, catalog, path, .. } = environment;
-        let skipped = match name {
-            _ if authority.rights().writes_everywhere() => return Ok(None),
-            None => "all tables".to_owned(),
-            Some(name) if is_temporary(catalog.relation(&object_name(name)?, path)?.id(), catalog) => {
-                return Ok(None);
-            }
-            Some(name) => format!("\"{}\"", object_name(name)?.name),
-        };
+        if authority.rights().writes_everywhere() {
+            return Ok(None);
+        }
+        let mut are_temporary = !tables.is_empty();
+        for table in tables {
+            are_temporary &= is_temporary(catalog.relation(&object_name(table)?, path)?.id(), catalog);
+        }
+        if are_temporary {
+            return Ok(None);
+        }
+        let names: Vec<String> = tables.iter().map(|table| format!("\"{}\"", table.name())).collect();
+        let skipped = if names.is_empty() { "all tables".to_owned() } else { names.join(", ") };
         self.notices.push(("WARNING", format!("skipping {skipped}: permission denied to analyze")));
         Ok(Some(Answer::Done(tag.to_owned())))
     }
 
     /// An ordinary user drops only temporary objects. A name that does not resolve is never passed on: by then it might.
-    fn authorize_drop(&mut self, statement: &Statement, environment: &Environment) -> Result<Option<Answer>> {
-        let Statement::Drop { object_type, names, if_exists, .. } = statement else {
-            return Err(SqlError::internal("a statement is not DROP"));
-        };
+    fn authorize_drop(&mut self, drop: &DropObjects, environment: &Environment) -> Result<Option<Answer>> {
+        let DropObjects { kind: object_type, names, if_exists, .. } = drop;
         let Environment { catalog, path, .. } = environment;
         let mut missing = Vec::new();
         for name in names {
             let name = object_name(name)?;
             let mut schemas = catalog.schemas_of(&name, path).into_iter();
             let found = schemas.find_map(|schema| match object_type {
-                ObjectType::Index => catalog.index_named(schema, &name.name).map(|(table, _)| table.id),
+                ObjectKind::Index => catalog.index_named(schema, &name.name).map(|(table, _)| table.id),
                 _ => catalog.named(schema, &name.name).map(Object::id),
             });
             match found {
@@ -228,16 +205,16 @@ impl Session {
             }
         }
 
-        let kind = object_type.to_string().to_lowercase();
+        let kind = object_type.keyword().to_lowercase();
         let absent = |name: &Name| format!("{kind} \"{name}\" does not exist");
         match missing.first() {
             None => Ok(None),
             Some(_) if *if_exists && missing.len() == names.len() => {
                 let notice = |name| ("NOTICE", format!("{}, skipping", absent(name)));
                 self.notices.extend(missing.iter().map(notice));
-                Ok(Some(Answer::Done(format!("DROP {object_type}"))))
+                Ok(Some(Answer::Done(format!("DROP {}", object_type.keyword()))))
             }
-            Some(name) if *object_type == ObjectType::Index => {
+            Some(name) if *object_type == ObjectKind::Index => {
                 Err(SqlError::new(state::UNDEFINED_OBJECT, absent(name)))
             }
             Some(name) => Err(SqlError::new(state::UNDEFINED_TABLE, absent(name))),
@@ -289,7 +266,7 @@ fn require_owner(id: ObjectId, environment: &Environment) -> Result<()> {
     }
 }
 
-fn authorize_create(name: &ObjectName, is_temporary: bool, environment: &Environment) -> Result<()> {
+fn authorize_create(name: &QualifiedName, is_temporary: bool, environment: &Environment) -> Result<()> {
     let name = object_name(name)?;
     let schema = name.schema.as_ref().and_then(|schema| environment.catalog.schema(schema));
     if is_temporary || schema == Some(TEMPORARY) { Ok(()) } else { Err(denied_in_schema(&name, environment)) }
@@ -309,14 +286,14 @@ fn denied_in_schema(name: &Name, environment: &Environment) -> SqlError {
 fn authorize_truncate(truncate: &ast::Truncate, environment: &Environment) -> Result<()> {
     let Environment { authority, catalog, path, .. } = environment;
     let mut tables = Vec::new();
-    for target in &truncate.table_names {
-        tables.push(catalog.relation(&object_name(&target.name)?, path)?.id());
+    for name in &truncate.tables {
+        tables.push(catalog.relation(&object_name(name)?, path)?.id());
     }
 
     let mut next = 0;
     while let Some(&id) = tables.get(next) {
         authority.require(id, Privileges::TRUNCATE, catalog)?;
-        if truncate.cascade == Some(CascadeOption::Cascade) {
+        if truncate.cascade {
             for (child, _) in catalog.references_to(id) {
                 if !tables.contains(&child.id) {
                     tables.push(child.id);
@@ -326,7 +303,7 @@ fn authorize_truncate(truncate: &ast::Truncate, environment: &Environment) -> Re
         next += 1;
     }
 
-    if truncate.identity == Some(TruncateIdentityOption::Restart) {
+    if truncate.restarts_identity {
         for object in catalog.objects() {
             if let Object::Sequence(sequence) = object
                 && sequence.owner.is_some_and(|(table, _)| tables.contains(&table))

@@ -13,10 +13,10 @@ use super::{Answer, Prepared, Session};
 use crate::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table, write_object};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::text::quote_name;
+use crate::parse::ast::Statement;
 use crate::schema::{ROWS_AT_ONCE, duplicate, fill_next};
 use crate::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode, Store};
 use bytes::Bytes;
-use sqlparser::ast::Statement;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -82,12 +82,13 @@ impl Session {
             let Some((table, index)) = find(&catalog, build).filter(|(_, index)| index.is_unique) else {
                 continue;
             };
-            for query in crate::parse::statements(&duplicates_query(&catalog, table, index))? {
-                let prepared = self.prepare_statement(Some(query.clone()), Vec::new()).await?;
-                let answer = self.run(&prepared, &query, &[], None).await?;
-                if matches!(answer, Answer::Rows { rows, .. } if !rows.is_empty()) {
-                    return Err(duplicate(table, index));
-                }
+            let query = Statement::Query(Box::new(crate::parse::stored_query(&duplicates_query(
+                &catalog, table, index,
+            ))?));
+            let prepared = self.prepare_statement(Some(query.clone()), Vec::new()).await?;
+            let answer = self.run(&prepared, &query, &[], None).await?;
+            if matches!(answer, Answer::Rows { rows, .. } if !rows.is_empty()) {
+                return Err(duplicate(table, index));
             }
         }
         self.enter_first_state().await

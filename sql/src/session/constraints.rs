@@ -2,17 +2,16 @@
 
 use super::recorded::Key;
 use super::{Answer, Session, Status};
-use crate::bind::parts;
 use crate::catalog::{Deferral, ObjectId};
 use crate::change::check_deferred;
 use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
+use crate::parse::ast::QualifiedName;
 use crate::store::{Begin, Once, Reading, Store, Taken};
-use sqlparser::ast::ObjectName;
 
 impl Session {
     /// Has foreign keys looked at when the transaction ends, or from now on after each statement. No names: all that may wait.
-    pub(super) async fn set_constraints(&mut self, names: &[ObjectName], waits: bool) -> Result<Answer> {
+    pub(super) async fn set_constraints(&mut self, names: &[QualifiedName], waits: bool) -> Result<Answer> {
         let done = Ok(Answer::Done("SET CONSTRAINTS".to_owned()));
         if self.status() == Status::Idle {
             let warning = "SET CONSTRAINTS can only be used in transaction blocks";
@@ -22,7 +21,7 @@ impl Session {
         let catalog = self.catalog(false).await?;
         let mut keys: Vec<ObjectId> = Vec::with_capacity(names.len());
         for name in names {
-            let wanted = parts(name).pop().unwrap_or_default();
+            let wanted = name.name().to_owned();
             let known = keys.len();
             for key in catalog.tables().flat_map(|table| &table.foreign_keys).filter(|key| key.name == wanted)
             {

@@ -1,69 +1,43 @@
 //! Statements about the session itself: its transaction, its settings, and statements with names.
 
 use super::{Answer, Open, Prepared, Savepoint, Session, Status, text_field};
-use crate::bind::{Binder, Field, Scope, ident, parts};
+use crate::bind::{Binder, Field, Scope};
 use crate::error::{Result, SqlError, state};
 use crate::expr::functions::system::shown_setting;
 use crate::expr::{CastKind, Context, eval};
-use crate::parse::Own;
+
+use crate::parse::ast::{self, Discard, IsolationLevel, SetValue, Statement, Transaction, TransactionModes};
 use crate::store::{Amendment, Begin, Isolation, Store};
 use crate::types::Modifier;
 use crate::value::{Interval, Value};
-use sqlparser::ast::{
-    self, ContextModifier, Reset, Set, Statement, TransactionAccessMode, TransactionIsolationLevel,
-    TransactionMode,
-};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The columns that such a statement answers.
 pub(super) fn fields_of(statement: &Statement) -> Option<Vec<Field>> {
     match statement {
-        Statement::ShowVariable { variable } => Some(text_field(&setting_name(variable))),
+        Statement::Show(name) => Some(text_field(name)),
         Statement::Explain { .. } => Some(text_field("QUERY PLAN")),
         _ => None,
-    }
-}
-
-fn setting_name(words: &[ast::Ident]) -> String {
-    let name = words.iter().map(|word| word.value.clone()).collect::<Vec<_>>().join(" ");
-    match name.to_lowercase().as_str() {
-        "time zone" => "TimeZone".to_owned(),
-        "transaction isolation level" => "transaction_isolation".to_owned(),
-        "session authorization" => "session_authorization".to_owned(),
-        _ => name,
     }
 }
 
 /// The isolation level and whether it only reads, where a statement says that of a transaction.
 type Modes = (Option<Isolation>, Option<bool>);
 
-fn modes(modes: &[TransactionMode]) -> Modes {
-    let (mut isolation, mut read_only) = (None, None);
-    for mode in modes {
-        match mode {
-            TransactionMode::AccessMode(mode) => read_only = Some(*mode == TransactionAccessMode::ReadOnly),
-            TransactionMode::IsolationLevel(level) => {
-                isolation = Some(match level {
-                    TransactionIsolationLevel::ReadUncommitted => Isolation::ReadUncommitted,
-                    TransactionIsolationLevel::ReadCommitted => Isolation::ReadCommitted,
-                    TransactionIsolationLevel::RepeatableRead | TransactionIsolationLevel::Snapshot => {
-                        Isolation::RepeatableRead
-                    }
-                    TransactionIsolationLevel::Serializable => Isolation::Serializable,
-                });
-            }
-        }
-    }
-    (isolation, read_only)
+fn modes(modes: TransactionModes) -> Modes {
+    let isolation = modes.isolation.map(|level| match level {
+        IsolationLevel::ReadUncommitted => Isolation::ReadUncommitted,
+        IsolationLevel::ReadCommitted => Isolation::ReadCommitted,
+        IsolationLevel::RepeatableRead => Isolation::RepeatableRead,
+        IsolationLevel::Serializable => Isolation::Serializable,
+    });
+    (isolation, modes.read_only)
 }
 
 /// The POSIX name of the zone that is `offset` ahead of UTC.
-fn zone_of_interval(offset: &str, unit: Option<&ast::DateTimeField>) -> Result<String> {
-    let unit = unit.filter(|_| offset.trim().parse::<f64>().is_ok());
-    let text = unit
-        .map_or_else(|| offset.to_owned(), |unit| format!("{offset} {}", unit.to_string().to_lowercase()));
-    let Some(Interval { months: 0, days: 0, micros }) = Interval::parse(&text) else {
+fn zone_of_interval(offset: &str) -> Result<String> {
+    let Some(Interval { months: 0, days: 0, micros }) = Interval::parse(offset) else {
         let message = format!("invalid value for parameter \"TimeZone\": \"INTERVAL '{offset}'\"");
         return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
     };
@@ -89,112 +63,100 @@ impl Session {
             return Some(answer);
         }
         Some(match statement {
-            Statement::StartTransaction { modes: wanted, modifier: None, statements, .. }
-                if statements.is_empty() =>
-            {
-                self.start(wanted).await
-            }
-            Statement::Commit { chain: false, modifier: None, .. } => match self.status() {
-                Status::Failed => {
-                    self.roll_back().await;
-                    done("ROLLBACK")
-                }
-                status => {
-                    if status == Status::Idle {
-                        self.notices.push(("WARNING", "there is no transaction in progress".to_owned()));
-                    }
-                    self.commit().await.and_then(|()| done("COMMIT"))
-                }
-            },
-            Statement::Rollback { chain: false, savepoint: None } => {
-                if self.status() == Status::Idle {
-                    self.notices.push(("WARNING", "there is no transaction in progress".to_owned()));
-                }
-                self.roll_back().await;
-                done("ROLLBACK")
-            }
-            Statement::Rollback { chain: false, savepoint: Some(name) } => self.back_to(&ident(name)).await,
+            Statement::Transaction(Transaction::Begin(wanted)) => self.start(*wanted).await,
+            Statement::Transaction(Transaction::Commit) => self.end_block(true).await,
+            Statement::Transaction(Transaction::Rollback) => self.end_block(false).await,
+            Statement::Transaction(Transaction::RollbackTo(name)) => self.back_to(&name.name).await,
             _ if self.is_failed => return None,
-            Statement::Savepoint { name } => self.savepoint(&ident(name)).await,
-            Statement::ReleaseSavepoint { name } => self.release(&ident(name)).await,
-            Statement::Set(Set::SetTransaction { modes: wanted, snapshot: None, session: false }) => {
-                self.set_transaction(modes(wanted)).await
+            Statement::Transaction(Transaction::Savepoint(name)) => self.savepoint(&name.name).await,
+            Statement::Transaction(Transaction::Release(name)) => self.release(&name.name).await,
+            Statement::Transaction(Transaction::SetModes(wanted)) => {
+                self.set_transaction(modes(*wanted)).await
             }
-            Statement::Set(Set::SetTransaction { snapshot: Some(identifier), .. }) => {
-                Box::pin(self.import_snapshot(&identifier.value.clone().into_string().unwrap_or_default()))
-                    .await
+            Statement::Transaction(Transaction::SetDefaultModes(wanted)) => {
+                self.set_default_modes(modes(*wanted))
             }
-            Statement::Set(set) => self.set_statement(set),
-            Statement::Call(call) => match crate::parse::own(call) {
-                Ok(Some(Own::Constraints { names, wait })) => {
-                    Box::pin(self.set_constraints(&names, wait)).await
-                }
-                _ => return None,
-            },
-            Statement::ShowVariable { variable } => self.show(variable),
-            Statement::Reset(reset) => {
-                let result = match &reset.reset {
-                    Reset::ALL => {
-                        self.reset_settings();
-                        Ok(())
-                    }
-                    Reset::ConfigurationParameter(name) => {
-                        self.change_setting(&name.to_string(), None, false)
-                    }
-                    Reset::SessionAuthorization => Err(SqlError::unsupported("RESET SESSION AUTHORIZATION")),
-                };
-                result.and_then(|()| done("RESET"))
+            Statement::Transaction(Transaction::SetSnapshot(identifier)) => {
+                Box::pin(self.import_snapshot(identifier)).await
             }
-            Statement::Fetch { name, direction, into: None, .. } => self.fetch(name, direction),
-            Statement::Close { cursor } => self.close(cursor),
-            Statement::Discard { object_type } => {
-                let is_all = *object_type == ast::DiscardObject::ALL;
-                if is_all || *object_type == ast::DiscardObject::TEMP {
-                    if self.open.is_some() {
-                        let message = format!("DISCARD {object_type} cannot run inside a transaction block");
-                        return Some(Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message)));
-                    }
-                    self.temporary = super::Temporary::default();
-                }
-                if is_all {
-                    self.prepared.clear();
-                    self.cursors.clear();
-                    self.channels.clear();
-                    self.locks.give_all_back().await;
-                    self.reset_settings();
-                }
-                done(&format!("DISCARD {object_type}"))
+            Statement::Transaction(Transaction::SetConstraints { names, is_deferred }) => {
+                Box::pin(self.set_constraints(names, *is_deferred)).await
             }
-            Statement::Prepare { name, data_types, statement } => {
-                Box::pin(self.prepare_named(&ident(name), data_types, statement)).await
+            Statement::Set { name, value, is_local } => self.set_statement(name, value.as_ref(), *is_local),
+            Statement::Show(name) => self.show(name),
+            Statement::Reset(None) => {
+                self.reset_settings();
+                done("RESET")
             }
-            Statement::Deallocate { name, .. } => {
-                let (is_keyword, name) = (name.quote_style.is_none(), ident(name));
-                if is_keyword && name == "all" {
-                    self.prepared.clear();
-                    done("DEALLOCATE ALL")
-                } else {
-                    let found = self.statement(&name);
-                    self.close_statement(&name);
-                    found.and_then(|_| done("DEALLOCATE"))
-                }
+            Statement::Reset(Some(name)) => {
+                self.change_setting(name, None, false).and_then(|()| done("RESET"))
             }
-            Statement::Execute { name: Some(name), parameters, immediate: false, .. } => {
-                Box::pin(self.execute_named(name, parameters)).await
+            Statement::Fetch { cursor, direction, returns_rows } => {
+                self.fetch(&cursor.name, *direction, *returns_rows)
             }
-            Statement::LISTEN { channel } => self.listen(Some(ident(channel)), true).await,
-            Statement::UNLISTEN { channel } => {
-                self.listen(Some(ident(channel)).filter(|channel| channel != "*"), false).await
+            Statement::Close(cursor) => self.close(cursor.as_ref()),
+            Statement::Discard(what) => Box::pin(self.discard(*what)).await,
+            Statement::Prepare { name, types, statement } => {
+                Box::pin(self.prepare_named(&name.name, types, statement)).await
             }
-            Statement::NOTIFY { channel, payload } => {
-                let told = vec![(ident(channel), payload.clone().unwrap_or_default())];
-                self.notify(told).await.map(|()| Answer::Done("NOTIFY".to_owned()))
+            Statement::Deallocate(None) => {
+                self.prepared.clear();
+                done("DEALLOCATE ALL")
+            }
+            Statement::Deallocate(Some(name)) => {
+                let found = self.statement(&name.name);
+                self.close_statement(&name.name);
+                found.and_then(|_| done("DEALLOCATE"))
+            }
+            Statement::Execute { name, args } => Box::pin(self.execute_named(&name.name, args)).await,
+            Statement::Listen(channel) => self.listen(Some(channel.name.clone()), true).await,
+            Statement::Unlisten(channel) => {
+                self.listen(channel.as_ref().map(|channel| channel.name.clone()), false).await
+            }
+            Statement::Notify { channel, payload } => {
+                self.notify(vec![(channel.name.clone(), payload.clone())]).await.and_then(|()| done("NOTIFY"))
             }
             _ => return None,
         })
     }
 
-    async fn start(&mut self, wanted: &[TransactionMode]) -> Result<Answer> {
+    /// `COMMIT` or `ROLLBACK`. A failed transaction is rolled back by both.
+    async fn end_block(&mut self, commits: bool) -> Result<Answer> {
+        if self.status() == Status::Idle {
+            self.notices.push(("WARNING", "there is no transaction in progress".to_owned()));
+        }
+        if commits && self.status() != Status::Failed {
+            return self.commit().await.and_then(|()| done("COMMIT"));
+        }
+        self.roll_back().await;
+        done("ROLLBACK")
+    }
+
+    async fn discard(&mut self, what: Discard) -> Result<Answer> {
+        let tag = match what {
+            Discard::All => "DISCARD ALL",
+            Discard::Temp => "DISCARD TEMP",
+            Discard::Plans => return done("DISCARD PLANS"),
+            Discard::Sequences => return done("DISCARD SEQUENCES"),
+        };
+        if self.open.is_some() {
+            return Err(SqlError::new(
+                state::ACTIVE_SQL_TRANSACTION,
+                format!("{tag} cannot run inside a transaction block"),
+            ));
+        }
+        self.temporary = super::Temporary::default();
+        if what == Discard::All {
+            self.prepared.clear();
+            self.cursors.clear();
+            self.channels.clear();
+            self.locks.give_all_back().await;
+            self.reset_settings();
+        }
+        done(tag)
+    }
+
+    async fn start(&mut self, wanted: TransactionModes) -> Result<Answer> {
         if self.status() != Status::Idle {
             self.notices.push(("WARNING", "there is already a transaction in progress".to_owned()));
             return done("BEGIN");
@@ -334,69 +296,47 @@ impl Session {
         }
     }
 
-    fn set_statement(&mut self, set: &Set) -> Result<Answer> {
-        let text = |value: &ast::Expr| match value {
-            ast::Expr::Value(value) => {
-                value.value.clone().into_string().unwrap_or_else(|| value.value.to_string())
+    fn set_statement(&mut self, name: &str, value: Option<&SetValue>, is_local: bool) -> Result<Answer> {
+        let value = match value {
+            None => None,
+            Some(SetValue::Interval(offset)) => Some(zone_of_interval(offset)?),
+            Some(SetValue::Text(text))
+                if name == "TimeZone" && ["default", "local"].contains(&&*text.to_lowercase()) =>
+            {
+                None
             }
-            ast::Expr::Identifier(name) => name.value.clone(),
-            other => other.to_string(),
+            Some(SetValue::Text(text)) => Some(text.clone()),
         };
-        match set {
-            Set::SingleAssignment { scope, variable, values, hivevar: false } => {
-                let name = variable.to_string();
-                let value = match &values[..] {
-                    [ast::Expr::Identifier(word)]
-                        if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default") =>
-                    {
-                        None
-                    }
-                    values => Some(values.iter().map(text).collect::<Vec<_>>().join(", ")),
-                };
-                self.change_setting(&name, value.as_deref(), *scope == Some(ContextModifier::Local))?;
-            }
-            Set::SetTimeZone { local, value } => {
-                let name = match value {
-                    ast::Expr::Interval(offset) => {
-                        zone_of_interval(&text(&offset.value), offset.leading_field.as_ref())?
-                    }
-                    other => text(other),
-                };
-                let is_first = ["default", "local"].iter().any(|word| name.eq_ignore_ascii_case(word));
-                self.change_setting("TimeZone", Some(&*name).filter(|_| !is_first), *local)?
-            }
-            Set::SetNames { charset_name, collation_name: None } => {
-                self.change_setting("client_encoding", Some(&charset_name.value), false)?
-            }
-            Set::SetTransaction { modes: wanted, snapshot: None, session: true } => {
-                let (isolation, read_only) = modes(wanted);
-                if let Some(level) = isolation {
-                    self.change_setting("default_transaction_isolation", Some(level.name()), false)?;
-                }
-                if let Some(read_only) = read_only {
-                    let value = if read_only { "on" } else { "off" };
-                    self.change_setting("default_transaction_read_only", Some(value), false)?;
-                }
-            }
-            other => return Err(SqlError::unsupported(format!("{other}"))),
+        self.change_setting(name, value.as_deref(), is_local).and_then(|()| done("SET"))
+    }
+
+    fn set_default_modes(&mut self, (isolation, read_only): Modes) -> Result<Answer> {
+        if let Some(level) = isolation {
+            self.change_setting("default_transaction_isolation", Some(level.name()), false)?;
+        }
+        if let Some(read_only) = read_only {
+            self.change_setting(
+                "default_transaction_read_only",
+                Some(if read_only { "on" } else { "off" }),
+                false,
+            )?;
         }
         done("SET")
     }
 
-    fn show(&mut self, variable: &[ast::Ident]) -> Result<Answer> {
-        let name = setting_name(variable);
+    fn show(&mut self, name: &str) -> Result<Answer> {
         if name.eq_ignore_ascii_case("all") {
             return Err(SqlError::unsupported("SHOW ALL")
                 .hint("SELECT name, setting FROM pg_settings shows all settings."));
         }
-        let Some(value) = self.modes().setting(&name.to_lowercase()).or_else(|| self.settings.get(&name))
+        let Some(value) = self.modes().setting(&name.to_lowercase()).or_else(|| self.settings.get(name))
         else {
             let message = format!("unrecognized configuration parameter \"{name}\"");
             return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
         };
         Ok(Answer::Rows {
-            fields: text_field(&name),
-            rows: vec![vec![Value::text(shown_setting(&name, value))]],
+            fields: text_field(name),
+            rows: vec![vec![Value::text(shown_setting(name, value))]],
             tag: "SHOW".to_owned(),
             names: None,
             taken: 0,
@@ -406,7 +346,7 @@ impl Session {
     async fn prepare_named(
         &mut self,
         name: &str,
-        types: &[ast::DataType],
+        types: &[ast::TypeName],
         statement: &Statement,
     ) -> Result<Answer> {
         let environment = self.environment(self.catalog(false).await?);
@@ -417,7 +357,7 @@ impl Session {
         done("PREPARE")
     }
 
-    async fn execute_named(&mut self, name: &ast::ObjectName, arguments: &[ast::Expr]) -> Result<Answer> {
+    async fn execute_named(&mut self, name: &str, arguments: &[ast::Expr]) -> Result<Answer> {
         let (prepared, values) = self.named(name, arguments).await?;
         let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
         self.in_transaction(&prepared, statement, &values, self.open.is_none(), None).await
@@ -426,11 +366,10 @@ impl Session {
     /// The prepared statement of this name, with the values of its parameters.
     pub(super) async fn named(
         &self,
-        name: &ast::ObjectName,
+        name: &str,
         arguments: &[ast::Expr],
     ) -> Result<(Arc<Prepared>, Vec<Value>)> {
-        let name = parts(name).pop().unwrap_or_default();
-        let prepared = self.statement(&name)?;
+        let prepared = self.statement(name)?;
         if arguments.len() != prepared.params.len() {
             let message = format!("wrong number of parameters for prepared statement \"{name}\"");
             let detail =

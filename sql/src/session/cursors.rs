@@ -1,11 +1,11 @@
 //! Cursors: queries whose rows are asked for a few at a time. All rows are gathered when one is declared.
 
 use super::{Answer, Session, Status};
-use crate::bind::{Field, ident};
+use crate::bind::Field;
 use crate::error::{Result, SqlError, state};
 use crate::exec::Row;
 use crate::expr::Environment;
-use sqlparser::ast::{CloseCursor, Declare, FetchDirection, Ident, Value, ValueWithSpan};
+use crate::parse::ast::{Declare, FetchDirection, Ident};
 use std::sync::Arc;
 
 /// Cursors of one session at the most.
@@ -24,18 +24,6 @@ pub(super) struct Cursor {
     is_held: bool,
     /// Its transaction has been committed.
     is_kept: bool,
-}
-
-fn number(limit: &ValueWithSpan) -> Result<i64> {
-    match &limit.value {
-        Value::Number(digits, _) => digits.parse().map_err(|_| {
-            SqlError::new(
-                state::NUMERIC_VALUE_OUT_OF_RANGE,
-                format!("{digits} is out of range for type integer"),
-            )
-        }),
-        other => Err(SqlError::unsupported(format!("{other} as a number of rows"))),
-    }
 }
 
 impl Cursor {
@@ -71,24 +59,13 @@ impl Cursor {
         Ok(self.row(to).into_iter().collect())
     }
 
-    fn fetch(&mut self, direction: &FetchDirection) -> Result<Vec<Row>> {
-        let count = |limit: &Option<ValueWithSpan>| limit.as_ref().map_or(Ok(1), number);
+    fn fetch(&mut self, direction: FetchDirection) -> Result<Vec<Row>> {
         let (at, last) = (self.at as i64, self.rows.len() as i64);
         match direction {
-            FetchDirection::Next => self.walk(1),
-            FetchDirection::Prior => self.walk(-1),
-            FetchDirection::All | FetchDirection::ForwardAll => self.walk(i64::MAX),
-            FetchDirection::BackwardAll => self.walk(-i64::MAX),
-            FetchDirection::First => self.jump(1),
-            FetchDirection::Last => self.jump(last),
-            FetchDirection::Absolute { limit } => match number(limit)? {
-                from_end if from_end < 0 => self.jump((last + 1).saturating_add(from_end).max(0)),
-                number => self.jump(number),
-            },
-            FetchDirection::Relative { limit } => self.jump(at.saturating_add(number(limit)?)),
-            FetchDirection::Count { limit } => self.some(number(limit)?),
-            FetchDirection::Forward { limit } => self.some(count(limit)?),
-            FetchDirection::Backward { limit } => self.some(-count(limit)?),
+            FetchDirection::Count(steps) => self.some(steps),
+            FetchDirection::Absolute(from_end @ ..0) => self.jump((last + 1).saturating_add(from_end).max(0)),
+            FetchDirection::Absolute(number) => self.jump(number),
+            FetchDirection::Relative(steps) => self.jump(at.saturating_add(steps)),
         }
     }
 
@@ -109,16 +86,13 @@ impl Session {
     }
 
     /// Whether a cursor can be declared so.
-    pub(super) fn check_declaration(&self, declared: &[Declare]) -> Result<()> {
-        let [Declare { names, hold, .. }] = declared else {
-            return Err(SqlError::unsupported("several declarations in one statement"));
-        };
-        let name = names.first().map(ident).unwrap_or_default();
-        if *hold != Some(true) && self.status() == Status::Idle {
+    pub(super) fn check_declaration(&self, declared: &Declare) -> Result<()> {
+        let name = &declared.name.name;
+        if !declared.with_hold && self.status() == Status::Idle {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
             return Err(SqlError::new(state::NO_ACTIVE_SQL_TRANSACTION, message));
         }
-        if self.cursors.contains_key(&name) {
+        if self.cursors.contains_key(name) {
             return Err(SqlError::new(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
         }
         if self.cursors.len() >= CURSORS_MAX {
@@ -130,7 +104,7 @@ impl Session {
 
     pub(super) fn declare(
         &mut self,
-        declared: &[Declare],
+        declared: &Declare,
         (fields, rows): (Vec<Field>, Vec<Row>),
         names: Option<Arc<Environment>>,
     ) -> Result<Answer> {
@@ -143,38 +117,39 @@ impl Session {
                 .detail(detail)
                 .hint("Close cursors, or raise postgres.statement_bytes_max."));
         }
-        let [Declare { names: called, scroll, hold, .. }] = declared else {
-            return Err(SqlError::unsupported("several declarations in one statement"));
-        };
         let cursor = Cursor {
             fields,
             rows,
             names,
             at: 0,
             bytes,
-            may_go_back: *scroll != Some(false),
-            is_held: *hold == Some(true),
+            may_go_back: declared.may_scroll,
+            is_held: declared.with_hold,
             is_kept: false,
         };
-        self.cursors.insert(called.first().map(ident).unwrap_or_default(), cursor);
+        self.cursors.insert(declared.name.name.clone(), cursor);
         Ok(Answer::Done("DECLARE CURSOR".to_owned()))
     }
 
-    pub(super) fn fetch(&mut self, name: &Ident, direction: &FetchDirection) -> Result<Answer> {
-        let name = ident(name);
-        let cursor = self.cursors.get_mut(&name).ok_or_else(|| missing(&name))?;
+    pub(super) fn fetch(
+        &mut self,
+        name: &str,
+        direction: FetchDirection,
+        returns_rows: bool,
+    ) -> Result<Answer> {
+        let cursor = self.cursors.get_mut(name).ok_or_else(|| missing(name))?;
         let rows = cursor.fetch(direction)?;
+        if !returns_rows {
+            return Ok(Answer::Done(format!("MOVE {}", rows.len())));
+        }
         let tag = format!("FETCH {}", rows.len());
         Ok(Answer::Rows { fields: cursor.fields.clone(), rows, tag, names: cursor.names.clone(), taken: 0 })
     }
 
-    pub(super) fn close(&mut self, cursor: &CloseCursor) -> Result<Answer> {
+    pub(super) fn close(&mut self, cursor: Option<&Ident>) -> Result<Answer> {
         match cursor {
-            CloseCursor::All => self.cursors.clear(),
-            CloseCursor::Specific { name } => {
-                let name = ident(name);
-                self.cursors.remove(&name).ok_or_else(|| missing(&name))?;
-            }
+            None => self.cursors.clear(),
+            Some(Ident { name, .. }) => drop(self.cursors.remove(name).ok_or_else(|| missing(name))?),
         }
         Ok(Answer::Done("CLOSE CURSOR".to_owned()))
     }

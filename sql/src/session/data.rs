@@ -10,12 +10,12 @@ use crate::change::run;
 use crate::error::{Result, SqlError, state};
 use crate::exec::{Exec, Row, Running, weight};
 use crate::expr::Environment;
+use crate::parse::ast::{self, CopyKind, Ident, QualifiedName, Statement};
 use crate::plan::{Change, ChangeKind, Plan};
 use crate::store::{Patience, Store};
 use crate::types::Type;
 use crate::value::Value;
 use futures_util::future::BoxFuture;
-use sqlparser::ast::{CopySource, CopyTarget, Lock, LockTableMode, Statement};
 use std::sync::{Arc, PoisonError};
 
 /// Bytes of a `COPY` that are looked at together.
@@ -56,14 +56,9 @@ impl Session {
         }
         let environment = Arc::new(self.environment(catalog.clone()));
         match statement {
-            Statement::Query(_)
-            | Statement::Insert(_)
-            | Statement::Update(_)
-            | Statement::Delete(_)
-            | Statement::Merge(_)
-            | Statement::Declare { .. } => {
-                if let Statement::Declare { stmts } = statement {
-                    self.check_declaration(stmts)?;
+            Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_) => {
+                if let Statement::Declare(declared) = statement {
+                    self.check_declaration(declared)?;
                 }
                 let planned =
                     self.plan_for(&*self.planned(prepared, &catalog, is_new)?, params, &environment)?;
@@ -96,7 +91,7 @@ impl Session {
                         self.do_as_told(&environment).await?;
                         let fields = query.fields.clone();
                         match statement {
-                            Statement::Declare { stmts } => self.declare(stmts, (fields, rows), names),
+                            Statement::Declare(declared) => self.declare(declared, (fields, rows), names),
                             _ => Ok(Answer::Rows { fields, rows, tag, names, taken }),
                         }
                     }
@@ -126,19 +121,19 @@ impl Session {
             Statement::Explain { .. } => {
                 Box::pin(self.explain(prepared, statement, params, &environment, may_wait)).await
             }
-            Statement::Copy { source, to: false, .. }
-                if may_wait && let Some(table) = paused_copy(source, &environment) =>
-            {
+            Statement::Copy(copy) if may_wait && let Some(table) = paused_copy(&copy.kind, &environment) => {
                 self.run_after_pause(table, prepared, statement, params, receiver).await
             }
-            Statement::Copy { source, to, target, options, legacy_options, .. } => {
-                let format = Format::new(options, legacy_options)?;
-                match (target, to) {
-                    (CopyTarget::Stdin, false) => self.copy_in(source, format, &environment),
-                    (CopyTarget::Stdout, true) => {
-                        Box::pin(self.copy_out(source, &format, &environment, receiver)).await
+            Statement::Copy(copy) => {
+                let format = Format::new(&copy.options)?;
+                match &copy.kind {
+                    CopyKind::FromStdin { table, columns } => {
+                        self.copy_in(table, columns, format, &environment)
                     }
-                    _ => Err(SqlError::new(
+                    CopyKind::ToStdout(query) => {
+                        Box::pin(self.copy_out(query, &format, &environment, receiver)).await
+                    }
+                    CopyKind::Server => Err(SqlError::new(
                         state::INSUFFICIENT_PRIVILEGE,
                         "COPY cannot read or write files on the server",
                     )
@@ -146,21 +141,17 @@ impl Session {
                 }
             }
             Statement::Lock(lock) => self.lock_tables(lock, &environment),
-            // Old versions go by themselves. The parser has no better place for the word ANALYZE than a word that only Redshift knows.
-            Statement::Vacuum(vacuum) => {
-                if vacuum.boost {
-                    Box::pin(self.analyze(vacuum.table_name.as_ref(), &environment)).await?;
+            Statement::Maintain { analyzes, tables, .. } => {
+                if *analyzes {
+                    Box::pin(self.analyze(tables, &environment)).await?;
                 }
-                Ok(Answer::Done("VACUUM".to_owned()))
+                Ok(Answer::Done(statement.command()))
             }
-            Statement::Analyze(analyze) => {
-                Box::pin(self.analyze(analyze.table_name.as_ref(), &environment)).await?;
-                Ok(Answer::Done("ANALYZE".to_owned()))
+            Statement::Ddl(ddl) => {
+                self.refuse_read_only(statement)?;
+                Box::pin(self.define(Definition::Statement(ddl))).await
             }
-            other => {
-                self.refuse_read_only(other)?;
-                Box::pin(self.define(Definition::Statement(other))).await
-            }
+            other => Err(SqlError::internal(format!("{} needs no transaction", other.command()))),
         }
     }
 
@@ -176,8 +167,7 @@ impl Session {
 
     pub(super) fn refuse_read_only(&self, statement: &Statement) -> Result<()> {
         if self.open.as_ref().is_some_and(|open| open.begin.read_only) {
-            let word = crate::parse::first_words(&statement.to_string(), 1).pop().unwrap_or_default();
-            let message = format!("cannot execute {word} in a read-only transaction");
+            let message = format!("cannot execute {} in a read-only transaction", statement.command());
             return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
         }
         Ok(())
@@ -185,16 +175,13 @@ impl Session {
 
     /// Makes sure that tables are there. The weakest mode only holds off changes of the table itself, as reading it does; nothing else is
     /// locked here but rows.
-    fn lock_tables(&self, lock: &Lock, environment: &Environment) -> Result<Answer> {
+    fn lock_tables(&self, tables: &[QualifiedName], environment: &Environment) -> Result<Answer> {
         if self.open.as_ref().is_none_or(|open| open.is_implicit) {
             let message = "LOCK TABLE can only be used in transaction blocks";
             return Err(SqlError::new(state::NO_ACTIVE_SQL_TRANSACTION, message));
         }
-        if lock.lock_mode != Some(LockTableMode::AccessShare) {
-            return Err(SqlError::unsupported("LOCK TABLE in another mode than ACCESS SHARE"));
-        }
-        for target in &lock.tables {
-            environment.catalog.relation(&object_name(&target.name)?, &environment.path)?;
+        for table in tables {
+            environment.catalog.relation(&object_name(table)?, &environment.path)?;
         }
         Ok(Answer::Done("LOCK TABLE".to_owned()))
     }
@@ -214,11 +201,14 @@ impl Session {
         )
     }
 
-    fn copy_in(&self, source: &CopySource, format: Format, environment: &Environment) -> Result<Answer> {
-        let CopySource::Table { table_name, columns } = source else {
-            return Err(SqlError::unsupported("COPY of a query from a client"));
-        };
-        let name = object_name(table_name)?;
+    fn copy_in(
+        &self,
+        table: &QualifiedName,
+        columns: &[Ident],
+        format: Format,
+        environment: &Environment,
+    ) -> Result<Answer> {
+        let name = object_name(table)?;
         let table = match environment.catalog.relation(&name, &environment.path)? {
             Relation::Table(table) if table.holds.is_none() => table,
             _ => return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("cannot copy to \"{name}\""))),
@@ -231,7 +221,7 @@ impl Session {
         }
         let mut places = Vec::new();
         for column in columns {
-            let name = crate::bind::ident(column);
+            let name = column.name.clone();
             let place = table.columns.iter().position(|column| column.is_visible() && column.name == name);
             places.push(place.ok_or_else(|| {
                 SqlError::new(
@@ -320,29 +310,12 @@ impl Session {
 
     async fn copy_out(
         &mut self,
-        source: &CopySource,
+        query: &ast::Query,
         format: &Format,
         environment: &Environment,
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
     ) -> Result<Answer> {
-        let mut query = {
-            let binder = Binder::new(environment, Vec::new());
-            let columns = match source {
-                CopySource::Table { columns, .. } if !columns.is_empty() => {
-                    columns.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-                }
-                _ => "*".to_owned(),
-            };
-            match source {
-                CopySource::Query(query) => binder.whole_query(query)?,
-                CopySource::Table { table_name, .. } => {
-                    match crate::parse::statements(&format!("SELECT {columns} FROM {table_name}"))?.pop() {
-                        Some(Statement::Query(query)) => binder.whole_query(&query)?,
-                        _ => return Err(SqlError::internal("a statement was lost")),
-                    }
-                }
-            }
-        };
+        let mut query = Binder::new(environment, Vec::new()).whole_query(query)?;
         self.optimizer(environment).query(&mut query.plan);
         let types: Vec<Type> = query.fields.iter().map(|field| field.ty).collect();
         let names: Vec<String> = query.fields.iter().map(|field| field.name.clone()).collect();

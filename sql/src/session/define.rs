@@ -1,15 +1,15 @@
 //! Statements that change what there is, and what is found out about tables.
 
 use super::{Answer, Session};
-use crate::bind::{Binder, ident, kept_query, object_name, settle};
+use crate::bind::{Binder, Field, kept_query, object_name, settle};
 use crate::catalog::{Catalog, Held, Object, ObjectId, Relation, Table, TableStatistics, load, lock_version};
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
-use crate::parse::{NO_DATA, Own, own};
+
+use crate::parse::ast::{self, CreateTableAs, Ddl, Dml, Statement};
 use crate::schema::{Schema, follow_relations, follow_renames, look_at};
 use crate::store::Store;
 use crate::types::{Modifier, Type};
-use sqlparser::ast::{self, AlterIndexOperation, Statement};
 use std::sync::Arc;
 
 impl Session {
@@ -34,12 +34,7 @@ impl Session {
     pub(super) async fn define(&mut self, what: Definition<'_>) -> Result<Answer> {
         let catalog = match (&what, &self.open) {
             // A temporary table or view belongs to this session alone, so other sessions need not wait.
-            (Definition::Statement(Statement::CreateTable(create)), Some(open)) if create.temporary => {
-                open.catalog.clone()
-            }
-            (Definition::Statement(Statement::CreateView(create)), Some(open)) if create.temporary => {
-                open.catalog.clone()
-            }
+            (Definition::Statement(ddl), Some(open)) if creates_temporary(ddl) => open.catalog.clone(),
             _ => self.lock_catalog().await?,
         };
         let environment = self.environment(catalog);
@@ -57,12 +52,28 @@ impl Session {
             own: before.2,
             concerns_others: false,
         };
-        let may_rename =
-            matches!(what, Definition::Statement(Statement::AlterType(_) | Statement::AlterSchema(_)));
-        let may_change_relation =
-            matches!(what, Definition::Statement(Statement::AlterTable(_) | Statement::CreateView(_)));
+        let may_rename = matches!(
+            what,
+            Definition::Statement(
+                Ddl::AlterEnum { .. }
+                    | Ddl::Rename { kind: ast::ObjectKind::Type | ast::ObjectKind::Schema, .. }
+            )
+        );
+        let may_change_relation = matches!(
+            what,
+            Definition::Statement(
+                Ddl::AlterTable(_)
+                    | Ddl::CreateView(_)
+                    | Ddl::Rename {
+                        kind: ast::ObjectKind::View
+                            | ast::ObjectKind::MaterializedView
+                            | ast::ObjectKind::Sequence,
+                        ..
+                    }
+            )
+        );
         let is_temporary_only = !environment.authority.rights().is_owner
-            && matches!(what, Definition::Statement(statement) if !matches!(statement, Statement::Truncate(_)));
+            && matches!(what, Definition::Statement(statement) if !matches!(statement, Ddl::Truncate(_)));
         let result = match what {
             Definition::Objects(objects) => put_all(objects, &mut schema).await,
             Definition::Statement(statement) => define(statement, &mut schema).await,
@@ -106,7 +117,7 @@ impl Session {
         let Fill { table, query, holds, is_new } = fill;
         let mut answer = Answer::Done(tag);
         if let Some(query) = query {
-            let filled = self.insert_query(&query, &table).await?;
+            let filled = self.insert_query(query, &table).await?;
             if is_new {
                 answer = filled;
             }
@@ -120,19 +131,20 @@ impl Session {
     /// Finds out about the rows of a table, or of all tables.
     pub(super) async fn analyze(
         &mut self,
-        name: Option<&ast::ObjectName>,
+        names: &[ast::QualifiedName],
         environment: &Environment,
     ) -> Result<()> {
         let catalog = &environment.catalog;
-        let tables: Vec<Arc<Table>> = match name {
-            None => catalog.tables().cloned().collect(),
-            Some(name) => match catalog.relation(&object_name(name)?, &environment.path)? {
-                Relation::Table(table) => vec![table],
-                _ => {
-                    let message = format!("\"{}\" is not a table", object_name(name)?);
-                    return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
-                }
-            },
+        let table = |name| match catalog.relation(&object_name(name)?, &environment.path)? {
+            Relation::Table(table) => Ok(table),
+            _ => Err(SqlError::new(
+                state::WRONG_OBJECT_TYPE,
+                format!("\"{}\" is not a table", object_name(name)?),
+            )),
+        };
+        let tables = match names {
+            [] => catalog.tables().cloned().collect(),
+            _ => names.iter().map(table).collect::<Result<_>>()?,
         };
         self.analyze_tables(tables, environment).await
     }
@@ -147,15 +159,8 @@ impl Session {
     }
 
     /// Fills a table that was made for a query.
-    async fn insert_query(&mut self, create: &ast::Query, table: &ast::ObjectName) -> Result<Answer> {
-        let Some(Statement::Insert(mut insert)) =
-            crate::parse::statements("INSERT INTO made SELECT 1")?.pop()
-        else {
-            return Err(SqlError::internal("a statement was lost"));
-        };
-        insert.table = ast::TableObject::TableName(table.clone());
-        insert.source = Some(Box::new(create.clone()));
-        let statement = Statement::Insert(insert);
+    async fn insert_query(&mut self, query: Box<ast::Query>, table: &ast::QualifiedName) -> Result<Answer> {
+        let statement = Statement::Dml(Box::new(Dml::insert(table.clone(), query)));
         let prepared = Box::pin(self.prepare_statement(Some(statement.clone()), Vec::new())).await?;
         match Box::pin(self.run(&prepared, &statement, &[], None)).await? {
             Answer::Done(tag) => Ok(Answer::Done(tag.replace("INSERT 0", "SELECT"))),
@@ -190,13 +195,13 @@ fn without_transaction() -> SqlError {
 
 /// A change of what there is.
 pub(super) enum Definition<'a> {
-    Statement(&'a Statement),
+    Statement(&'a Ddl),
     /// New versions of existing objects.
     Objects(Vec<Object>),
     /// What was found out about the rows of tables.
     Statistics(Vec<(ObjectId, TableStatistics)>),
     /// A table has the rows that it is to hold as a materialized view.
-    Held(&'a ast::ObjectName, Held),
+    Held(&'a ast::QualifiedName, Held),
 }
 
 /// What a statement that changes what there is answers, and what it leaves to do.
@@ -213,7 +218,7 @@ impl Defined {
 
 /// A table that gets the rows of a query.
 struct Fill {
-    table: ast::ObjectName,
+    table: ast::QualifiedName,
     /// None where it stays empty.
     query: Option<Box<ast::Query>>,
     /// It is a materialized view, which others may not write to.
@@ -229,168 +234,75 @@ async fn put_all(objects: Vec<Object>, schema: &mut Schema<'_>) -> Result<Define
     Ok(Defined::tag(""))
 }
 
-async fn define(statement: &Statement, schema: &mut Schema<'_>) -> Result<Defined> {
-    let tag = match statement {
-        Statement::CreateTable(create) => match &create.query {
-            None => {
-                schema.create_table(create).await?;
-                "CREATE TABLE"
-            }
-            Some(query) => {
-                let made = schema.table_for(create, &columns(query, schema)?).await?;
-                let query = Some(query.clone()).filter(|_| !has_no_data(&create.table_options));
-                let fill =
-                    made.map(|_| Fill { table: create.name.clone(), query, holds: None, is_new: true });
-                return Ok(Defined { tag: "CREATE TABLE AS".to_owned(), fill });
-            }
-        },
-        Statement::CreateIndex(create) => {
-            schema.create_index(create).await?;
-            "CREATE INDEX"
-        }
-        Statement::CreateView(create) if create.materialized => {
-            return create_materialized(create, schema).await;
-        }
-        Statement::CreateView(create) => {
-            schema.create_view(create).await?;
-            "CREATE VIEW"
-        }
-        Statement::CreateSequence {
-            temporary: false,
-            if_not_exists,
-            name,
-            data_type,
-            sequence_options,
-            owned_by,
-        } => {
-            let (ty, owner) = (data_type.as_ref(), owned_by.as_ref());
-            schema.create_sequence(name, *if_not_exists, ty, sequence_options, owner).await?;
-            "CREATE SEQUENCE"
-        }
-        Statement::CreateSchema { schema_name, if_not_exists, .. } => {
-            schema.create_schema(schema_name, *if_not_exists).await?;
-            "CREATE SCHEMA"
-        }
-        Statement::CreateDatabase { db_name, if_not_exists, .. } => {
-            schema.create_database(db_name, *if_not_exists).await?;
-            "CREATE DATABASE"
-        }
-        Statement::CreateType { name, representation } => {
-            schema.create_type(name, representation.as_ref()).await?;
-            "CREATE TYPE"
-        }
-        Statement::AlterType(alter) => {
-            schema.alter_type(alter).await?;
-            "ALTER TYPE"
-        }
-        Statement::AlterTable(alter) => {
-            schema.alter_table(alter).await?;
-            "ALTER TABLE"
-        }
-        Statement::AlterIndex { name, operation: AlterIndexOperation::RenameIndex { index_name } } => {
-            schema.rename_index(name, index_name).await?;
-            "ALTER INDEX"
-        }
-        Statement::AlterSchema(alter) => {
-            schema.alter_schema(alter).await?;
-            "ALTER SCHEMA"
-        }
-        Statement::Drop { object_type, if_exists, names, cascade, table: None, .. } => {
-            schema.drop_all(*object_type, names, *if_exists, *cascade).await?;
-            return Ok(Defined::tag(&format!("DROP {object_type}")));
-        }
-        Statement::Truncate(truncate) => {
-            schema.truncate(truncate).await?;
-            "TRUNCATE TABLE"
-        }
-        Statement::Comment { object_type, object_name, comment, .. } => {
-            schema.comment(*object_type, object_name, comment.as_ref()).await?;
-            "COMMENT"
-        }
-        Statement::Call(call) => match own(call)? {
-            Some(own) => return define_own(own, schema).await,
-            None => return Err(SqlError::unsupported("CALL")),
-        },
-        other => {
-            let words = crate::parse::first_words(&other.to_string(), 2).join(" ");
-            return Err(SqlError::unsupported(words));
-        }
-    };
-    Ok(Defined::tag(tag))
-}
-
-/// The columns that a query answers.
-fn columns(query: &ast::Query, schema: &Schema<'_>) -> Result<Vec<(String, Type, Modifier)>> {
-    let binder = Binder::new(schema.environment, Vec::new());
-    let query = settle(binder.query(query, None)?);
-    Ok(query.fields.iter().map(|field| (field.name.clone(), field.ty, field.modifier)).collect())
-}
-
-fn has_no_data(options: &ast::CreateTableOptions) -> bool {
-    let ast::CreateTableOptions::With(options) = options else { return false };
-    options
-        .iter()
-        .any(|option| matches!(option, ast::SqlOption::KeyValue { key, .. } if key.value == NO_DATA))
-}
-
-/// It is a table that gets the rows of its query.
-async fn create_materialized(create: &ast::CreateView, schema: &mut Schema<'_>) -> Result<Defined> {
-    let found = columns(&create.query, schema)?;
-    let Some(Statement::CreateTable(mut table)) =
-        crate::parse::statements("CREATE TABLE made AS SELECT 1")?.pop()
-    else {
-        return Err(SqlError::internal("a statement was lost"));
-    };
-    table.name = create.name.clone();
-    table.if_not_exists = create.if_not_exists;
-    table.table_options = create.options.clone();
-    let named = |(at, (name, ty, modifier)): (usize, (String, Type, Modifier))| {
-        (create.columns.get(at).map_or(name, |column| ident(&column.name)), ty, modifier)
-    };
-    let found: Vec<(String, Type, Modifier)> = found.into_iter().enumerate().map(named).collect();
-    let tag = "CREATE MATERIALIZED VIEW".to_owned();
-    if schema.table_for(&table, &found).await?.is_none() {
-        return Ok(Defined { tag, fill: None });
+fn creates_temporary(ddl: &Ddl) -> bool {
+    match ddl {
+        Ddl::CreateTable(table) | Ddl::CreateTableAs(CreateTableAs { table, .. }) => table.is_temporary,
+        Ddl::CreateView(view) => view.is_temporary,
+        _ => false,
     }
-    let is_there = !has_no_data(&create.options);
-    let names = create.columns.iter().map(|column| ident(&column.name)).collect();
-    let (query, needs) =
-        kept_query(&create.query, &object_name(&create.name)?.name, names, schema.environment)?;
-    let held = Held { query, needs, is_there };
-    let query = Some(create.query.clone()).filter(|_| is_there);
-    Ok(Defined {
-        tag,
-        fill: Some(Fill { table: create.name.clone(), query, holds: Some(held), is_new: true }),
-    })
 }
 
-async fn define_own(statement: Own, schema: &mut Schema<'_>) -> Result<Defined> {
-    let tag = match statement {
-        Own::Owner { kind, name, .. } => {
-            schema.give(&kind, &name)?;
-            return Ok(Defined::tag(&format!("ALTER {kind}")));
+async fn define(ddl: &Ddl, schema: &mut Schema<'_>) -> Result<Defined> {
+    let mut fill = None;
+    match ddl {
+        Ddl::CreateTable(create) => drop(schema.create_table(create).await?),
+        Ddl::CreateTableAs(create) => fill = create_table_as(create, schema).await?,
+        Ddl::CreateIndex(create) => schema.create_index(create).await?,
+        Ddl::CreateView(create) => schema.create_view(create).await?,
+        Ddl::CreateSequence { name, if_not_exists, options } => {
+            schema.create_sequence(name, *if_not_exists, options).await?
         }
-        Own::RenameDatabase { old, new } => {
-            schema.rename_database(&old, &new).await?;
-            "ALTER DATABASE"
+        Ddl::CreateSchema { name, if_not_exists, .. } => {
+            schema.create_schema(&name.name, *if_not_exists).await?
         }
-        Own::Sequence { if_exists, wanted, restart } => {
-            schema.alter_sequence(if_exists, &wanted, restart).await?;
-            "ALTER SEQUENCE"
+        Ddl::CreateDatabase { name, if_not_exists, options } => {
+            schema.create_database(&name.name, *if_not_exists, options).await?
         }
-        Own::Constraints { .. } => {
-            return Err(SqlError::internal("SET CONSTRAINTS changes nothing that there is"));
+        Ddl::CreateEnum { name, labels } => schema.create_enum(name, labels).await?,
+        Ddl::AlterTable(alter) => schema.alter_table(alter).await?,
+        Ddl::AlterSequence { name, if_exists, options } => {
+            schema.alter_sequence(name, *if_exists, options).await?
         }
-        Own::Refresh { name, with_data } => {
-            let held = schema.refresh(&name).await?;
-            let query = match crate::parse::statements(&held.query)?.pop() {
-                Some(Statement::Query(query)) if with_data => Some(query),
-                _ => None,
-            };
-            let holds = Some(Held { is_there: with_data, ..held });
-            let tag = "REFRESH MATERIALIZED VIEW".to_owned();
-            return Ok(Defined { tag, fill: Some(Fill { table: name, query, holds, is_new: false }) });
+        Ddl::AlterEnum { name, action } => schema.alter_enum(name, action).await?,
+        Ddl::Rename { kind, name, if_exists, to } => schema.rename(*kind, name, *if_exists, to).await?,
+        Ddl::SetOwner { kind, name, if_exists, .. } => schema.set_owner(*kind, name, *if_exists)?,
+        Ddl::Drop(drop) => schema.drop_all(drop).await?,
+        Ddl::Truncate(truncate) => schema.truncate(truncate).await?,
+        Ddl::Comment { object, text } => schema.comment(object, text.as_ref()).await?,
+        Ddl::Refresh { name, with_data } => {
+            let held = schema.refresh(name).await?;
+            let query =
+                with_data.then(|| crate::parse::stored_query(&held.query).map(Box::new)).transpose()?;
+            fill = Some(Fill {
+                table: name.clone(),
+                query,
+                holds: Some(Held { is_there: *with_data, ..held }),
+                is_new: false,
+            });
         }
+    }
+    Ok(Defined { tag: ddl.command(), fill })
+}
+
+/// Creates the empty table for a query, or for a materialized view.
+async fn create_table_as(create: &CreateTableAs, schema: &mut Schema<'_>) -> Result<Option<Fill>> {
+    let CreateTableAs { table, is_materialized_view, column_names, query, with_data } = create;
+    let names: Vec<String> = column_names.iter().map(|column| column.name.clone()).collect();
+    let fields = settle(Binder::new(schema.environment, Vec::new()).query(query, None)?).fields;
+    if names.len() > fields.len() {
+        return Err(SqlError::new(state::SYNTAX_ERROR, "too many column names were specified"));
+    }
+    let column = |(at, field): (usize, &Field)| {
+        (names.get(at).unwrap_or(&field.name).clone(), field.ty, field.modifier)
     };
-    Ok(Defined::tag(tag))
+    let columns: Vec<(String, Type, Modifier)> = fields.iter().enumerate().map(column).collect();
+    if schema.table_for(table, &columns).await?.is_none() {
+        return Ok(None);
+    }
+
+    let stored = is_materialized_view
+        .then(|| kept_query(query, table.name.name(), names, schema.environment))
+        .transpose()?;
+    let holds = stored.map(|(query, needs)| Held { query, needs, is_there: *with_data });
+    Ok(Some(Fill { table: table.name.clone(), query: with_data.then(|| query.clone()), holds, is_new: true }))
 }

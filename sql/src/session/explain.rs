@@ -6,8 +6,8 @@ use crate::change::run;
 use crate::error::{Result, SqlError, state};
 use crate::explain::Explain;
 use crate::expr::Environment;
+use crate::parse::ast::{NamedOption, Statement};
 use crate::value::Value;
-use sqlparser::ast::{Statement, UtilityOption};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,22 +21,22 @@ impl Session {
         environment: &Environment,
         may_wait: bool,
     ) -> Result<Answer> {
-        let Statement::Explain { statement: shown, analyze, options, .. } = statement else {
+        let Statement::Explain { statement: shown, options } = statement else {
             return Err(SqlError::internal("there is no statement to explain"));
         };
-        let is_run = is_run(*analyze, options.as_deref().unwrap_or_default())?;
+        let is_run = is_run(options)?;
         let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
         let catalog = &environment.catalog;
         let (planned, shown, values) = match &**shown {
-            Statement::Execute { name: Some(name), parameters, immediate: false, .. } => {
-                let (named, values) = self.named(name, parameters).await?;
+            Statement::Execute { name, args } => {
+                let (named, values) = self.named(&name.name, args).await?;
                 let planned = self.planned(&named, catalog, is_new)?;
                 (planned, named.statement.clone().unwrap_or_else(|| (**shown).clone()), values)
             }
             _ => (self.planned(prepared, catalog, is_new)?, (**shown).clone(), params.to_vec()),
         };
         let planned = self.plan_for(&planned, &values, environment)?;
-        let nothing_to_show = || SqlError::unsupported(format!("EXPLAIN {shown}"));
+        let nothing_to_show = || SqlError::unsupported(format!("EXPLAIN {}", shown.command()));
         let (mut measured, mut done) = (BTreeMap::new(), Vec::new());
         if is_run {
             if may_wait && let Some(table) = paused(&planned, catalog, environment.statement_time) {
@@ -85,12 +85,11 @@ const SWITCHES: [&str; 8] =
     ["analyze", "buffers", "costs", "settings", "summary", "timing", "verbose", "wal"];
 
 /// Whether the statement is run, too. All other options say how much is shown, and here that is always the same.
-fn is_run(analyze: bool, options: &[UtilityOption]) -> Result<bool> {
-    let mut is_run = analyze;
-    for UtilityOption { name, arg } in options {
-        let name = name.value.to_lowercase();
-        let value = arg.as_ref().map(|arg| arg.to_string().trim_matches('\'').to_lowercase());
-        let is_switch = SWITCHES.contains(&&*name);
+fn is_run(options: &[NamedOption]) -> Result<bool> {
+    let mut is_run = false;
+    for NamedOption { name, value } in options {
+        let (name, value) = (name.as_str(), value.as_deref().map(str::to_lowercase));
+        let is_switch = SWITCHES.contains(&name);
         let is_on = match value.as_deref() {
             None | Some("true" | "on" | "1") if is_switch => true,
             Some("false" | "off" | "0") if is_switch => false,

@@ -2,23 +2,22 @@
 
 use super::Session;
 use super::roles::missing;
-use crate::bind::{object_name, parts};
+use crate::bind::{dotted, object_name};
 use crate::catalog::{Catalog, Object, ObjectId};
 use crate::error::{Result, SqlError, state};
+use crate::parse::ast::{GrantKind, GrantObjects, QualifiedName};
 use crate::privileges::{Acl, Privileges, key_value, merge};
 use crate::store::{AclChange, Grantee, RoleChange, Roles};
-use sqlparser::ast::{self, Action, GrantObjects, ObjectName};
 
 /// The state for a privilege that the object's kind does not have.
 const INVALID_GRANT_OPERATION: &str = "0LP01";
 
 /// The privileges that a statement lists; none: `ALL`.
-fn listed(privileges: &ast::Privileges) -> Result<Option<Privileges>> {
-    let ast::Privileges::Actions(actions) = privileges else { return Ok(None) };
+fn listed(privileges: Option<&[String]>) -> Result<Option<Privileges>> {
+    let Some(actions) = privileges else { return Ok(None) };
     let mut all = Privileges::NONE;
     for action in actions {
-        // With a list of columns it is more than a keyword.
-        all |= Privileges::named(&action.to_string())
+        all |= Privileges::named(action)
             .ok_or_else(|| SqlError::unsupported(format!("the privilege {action}")))?;
     }
     Ok(Some(all))
@@ -33,30 +32,30 @@ fn invalid(privileges: Privileges, kind: &str) -> Result<()> {
     }
 }
 
-fn schema_named(name: &ObjectName, catalog: &Catalog) -> Result<ObjectId> {
-    let name = parts(name).join(".");
+fn schema_named(name: &QualifiedName, catalog: &Catalog) -> Result<ObjectId> {
+    let name = dotted(name);
     catalog
         .schema(&name)
         .ok_or_else(|| SqlError::new(state::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")))
 }
 
 /// Accepts a `GRANT` on schemas or databases if every user has these privileges already.
-fn check_universal(privileges: &ast::Privileges, objects: &GrantObjects, catalog: &Catalog) -> Result<()> {
-    let are_among = |known: &[Action]| match privileges {
-        ast::Privileges::Actions(actions) => actions.iter().all(|action| known.contains(action)),
-        ast::Privileges::All { .. } => false,
+fn check_universal(privileges: Option<&[String]>, objects: &GrantObjects, catalog: &Catalog) -> Result<()> {
+    let are_among = |known: &[&str]| {
+        privileges.is_some_and(|listed| listed.iter().all(|privilege| known.contains(&privilege.as_str())))
     };
-    match objects {
-        GrantObjects::Schemas(names) if are_among(&[Action::Usage]) => {
+    let names = &objects.names;
+    match objects.kind {
+        GrantKind::Schemas if are_among(&["USAGE"]) => {
             names.iter().try_for_each(|name| schema_named(name, catalog).map(drop))
         }
-        GrantObjects::Databases(names) if are_among(&[Action::Connect, Action::Temporary]) => {
+        GrantKind::Databases if are_among(&["CONNECT", "TEMPORARY", "TEMP"]) => {
             let databases = catalog.databases();
             let exists = |name: &String| {
                 [crate::DATABASE, "postgres"].contains(&name.as_str())
                     || databases.iter().any(|(_, known)| known == name)
             };
-            match names.iter().map(|name| parts(name).join(".")).find(|name| !exists(name)) {
+            match names.iter().map(dotted).find(|name| !exists(name)) {
                 Some(name) => {
                     let message = format!("database \"{name}\" does not exist");
                     Err(SqlError::new(state::INVALID_CATALOG_NAME, message))
@@ -64,7 +63,13 @@ fn check_universal(privileges: &ast::Privileges, objects: &GrantObjects, catalog
                 None => Ok(()),
             }
         }
-        _ => Err(SqlError::unsupported(format!("GRANT {privileges} ON {objects}"))),
+        kind => {
+            let listed = privileges.map_or_else(|| "ALL".to_owned(), |listed| listed.join(", "));
+            Err(SqlError::unsupported(format!(
+                "GRANT {listed} ON {}",
+                if kind == GrantKind::Schemas { "SCHEMA" } else { "DATABASE" }
+            )))
+        }
     }
 }
 
@@ -97,7 +102,7 @@ impl Session {
     /// Grants or revokes privileges. A grantee without a name is `PUBLIC`.
     pub(super) async fn change_privileges(
         &mut self,
-        privileges: &ast::Privileges,
+        privileges: Option<&[String]>,
         objects: &GrantObjects,
         names: &[Option<String>],
         is_grant: bool,
@@ -109,15 +114,15 @@ impl Session {
         let grantees: Vec<Vec<Grantee>> =
             names.iter().map(|name| grantees_named(name.as_deref(), roles)).collect::<Result<_>>()?;
 
-        if is_grant && matches!(objects, GrantObjects::Schemas(_) | GrantObjects::Databases(_)) {
+        if is_grant && matches!(objects.kind, GrantKind::Schemas | GrantKind::Databases) {
             return check_universal(privileges, objects, &catalog);
         }
         let mut named = self.named_privileges(privileges, objects, &catalog)?;
         if !roles.supports_acls {
-            if matches!(objects, GrantObjects::AllTablesInSchema { .. }) {
+            if objects.kind == GrantKind::AllTablesInSchemas {
                 named.retain(|id, _| catalog.table(*id).is_some());
             }
-            if matches!(privileges, ast::Privileges::All { .. }) {
+            if privileges.is_none() {
                 named.values_mut().for_each(|all| *all = *all & (Privileges::DML | Privileges::USAGE));
             }
             return self.change_key_value_grants(&named, names, is_grant, roles, &catalog).await;
@@ -142,21 +147,20 @@ impl Session {
     /// The objects that a statement names, each with the listed privileges that apply to it.
     fn named_privileges(
         &mut self,
-        privileges: &ast::Privileges,
+        privileges: Option<&[String]>,
         on: &GrantObjects,
         catalog: &Catalog,
     ) -> Result<Acl> {
-        let wants_sequences =
-            matches!(on, GrantObjects::Sequences(_) | GrantObjects::AllSequencesInSchema { .. });
+        let wants_sequences = matches!(on.kind, GrantKind::Sequences | GrantKind::AllSequencesInSchemas);
         let is_sequence = |object: &Object| matches!(object, Object::Sequence(_));
         if wants_sequences && let Some(listed) = listed(privileges)? {
             invalid(listed - Privileges::OF_SEQUENCE, "sequence")?;
         }
 
         let mut objects = Vec::new();
-        match on {
-            GrantObjects::Tables(names) | GrantObjects::Sequences(names) => {
-                for name in names {
+        match on.kind {
+            GrantKind::Tables | GrantKind::Sequences => {
+                for name in &on.names {
                     let name = object_name(name)?;
                     let id = catalog.relation(&name, &self.settings.known().path)?.id();
                     let object = catalog.object(id).filter(|object| !object.is_temporary());
@@ -170,8 +174,8 @@ impl Session {
                     objects.push(object);
                 }
             }
-            GrantObjects::AllTablesInSchema { schemas } | GrantObjects::AllSequencesInSchema { schemas } => {
-                for schema in schemas {
+            GrantKind::AllTablesInSchemas | GrantKind::AllSequencesInSchemas => {
+                for schema in &on.names {
                     let schema = schema_named(schema, catalog)?;
                     objects.extend(catalog.objects().filter(|object| {
                         object.schema() == schema
@@ -181,7 +185,9 @@ impl Session {
                     }));
                 }
             }
-            other => return Err(SqlError::unsupported(format!("changing privileges on {other}"))),
+            GrantKind::Schemas | GrantKind::Databases => {
+                return Err(SqlError::unsupported("changing privileges on a schema or a database"));
+            }
         }
 
         let Some(listed) = listed(privileges)? else {

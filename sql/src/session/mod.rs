@@ -7,6 +7,7 @@
 
 mod activity;
 mod authorize;
+mod begin;
 mod building;
 mod channels;
 mod constraints;
@@ -39,7 +40,7 @@ pub use settings::Settings;
 pub use shared::{OfNode, Shared};
 
 use crate::bind::Field;
-use crate::catalog::{Catalog, ObjectId, load};
+use crate::catalog::{Catalog, ObjectId};
 use crate::change::Deferred;
 use crate::error::{Result, SqlError, state};
 use crate::exec::Row;
@@ -47,9 +48,10 @@ use crate::expr::Environment;
 use crate::expr::functions::access::role_id;
 use crate::expr::functions::names::{name_of, number_of};
 use crate::locks::Locks;
+use crate::parse::ast::{Ddl, ObjectKind, Statement};
 use crate::schema::Keyspaces;
 use crate::sequences::Given;
-use crate::store::{Begin, Isolation, Once, ReadAt, Store};
+use crate::store::{Begin, Once, Store};
 use crate::types::{Modifier, Type};
 use crate::value::zone::OwnZone;
 use crate::value::{DateOrder, OutputStyle, Value, from_text};
@@ -57,8 +59,8 @@ use channels::Wanted;
 use futures_util::future::BoxFuture;
 use planning::Planned;
 use recorded::Recorded;
-use sqlparser::ast::Statement;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use temporary::Temporary;
@@ -393,20 +395,25 @@ impl Session {
         from_text(text, current.unwrap_or(ty))
     }
 
-    /// Makes statements ready that stand in one text.
+    /// Parses the statements of a text. Returns each with its bytes in the text.
     ///
     /// # Errors
     /// `42601`.
-    pub async fn parse(&mut self, text: &str) -> Result<Vec<Statement>> {
-        let mut tokens = crate::parse::Tokens::of(text)?;
-        if tokens.has_long_names() {
+    pub async fn parse(&mut self, text: &str) -> Result<Vec<(Statement, Range<usize>)>> {
+        let mut script = crate::parse::script(text, &|_| false)?;
+        if !script.long_names.is_empty() {
+            // Release 7e9e899 stored long names whole.
             let environment = self.environment(Box::pin(self.catalog(false)).await?);
             let stored = environment.catalog.long_names();
-            let exists = |name: &str| stored.contains(name) || role_id(name, &environment).is_ok();
-            let notices = tokens.truncate_names(exists);
-            self.notices.extend(notices.into_iter().map(|notice| ("NOTICE", notice)));
+            script = crate::parse::script(text, &|name| {
+                stored.contains(name) || role_id(name, &environment).is_ok()
+            })?;
+            let notice = |name: &String| {
+                format!("identifier \"{name}\" will be truncated to \"{}\"", crate::parse::truncated(name))
+            };
+            self.notices.extend(script.long_names.iter().map(|name| ("NOTICE", notice(name))));
         }
-        crate::parse::statements_of(tokens)
+        Ok(script.statements)
     }
 
     /// An error within a transaction leaves nothing but to roll it back.
@@ -466,8 +473,7 @@ impl Session {
         mut receiver: Option<&mut dyn Receiver>,
     ) -> Result<Answer> {
         let may_repeat = is_alone && self.open.is_none();
-        if may_repeat
-            && matches!(statement, Statement::Drop { object_type: sqlparser::ast::ObjectType::Index, .. })
+        if may_repeat && matches!(statement.as_ddl(), Some(Ddl::Drop(drop)) if drop.kind == ObjectKind::Index)
         {
             Box::pin(self.retire_indexes(prepared, statement)).await?;
         }
@@ -536,71 +542,6 @@ impl Session {
             Planned::Query(query) => query.plan.once(),
             _ => None,
         })
-    }
-
-    async fn begin(
-        &mut self,
-        isolation: Option<Isolation>,
-        read_only: Option<bool>,
-        is_implicit: bool,
-        once: Option<Once>,
-    ) -> Result<()> {
-        let known = self.settings.known();
-        let at = known.as_of.map(|as_of| ReadAt::Time(as_of.at(self.shared.database.now())));
-        let begin = Begin {
-            isolation: isolation.unwrap_or(known.isolation),
-            read_only: at.is_some() || read_only.unwrap_or(known.is_read_only),
-            at,
-            once,
-        };
-        self.open_transaction(begin, is_implicit).await
-    }
-
-    /// Replaces the open transaction, which has not run a query yet.
-    async fn restart(&mut self, begin: Begin) -> Result<()> {
-        let before = self.open.take();
-        if let Err(error) = self.open_transaction(begin, false).await {
-            self.open = before;
-            return Err(error);
-        }
-        if let (Some(open), Some(before)) = (&mut self.open, before) {
-            (open.settings, open.kept_settings) = (before.settings, before.kept_settings);
-            open.wanted = before.wanted;
-            Store::abort(before.store).await;
-        }
-        Ok(())
-    }
-
-    async fn open_transaction(&mut self, begin: Begin, is_implicit: bool) -> Result<()> {
-        let mut catalog = self.catalog(false).await?;
-        let mut store = self.shared.database.begin(begin).await?;
-        if begin.at.is_some() {
-            // An index that was made later has no entries of then.
-            catalog = Arc::new(Box::pin(load(&mut *store, &catalog)).await?.with_temporary_of(&catalog));
-        }
-        if begin.once.is_none() || !self.temporary.is_empty() {
-            store = self.temporary.store(store, self.shared.statement_bytes_max);
-        }
-        self.open = Some(Open {
-            store: self.recorded(store),
-            begin,
-            is_implicit,
-            has_run: false,
-            now: self.shared.database.now(),
-            first_catalog: None,
-            written_by: catalog.clone(),
-            catalog,
-            has_new_catalog: begin.at.is_some(),
-            keyspaces: Keyspaces::default(),
-            unfilled: Vec::new(),
-            own: Vec::new(),
-            savepoints: Vec::new(),
-            wanted: Wanted::default(),
-            deferred: Arc::default(),
-            settings: self.settings.clone(),
-            kept_settings: self.settings.clone(),
-        });
-        Ok(())
     }
 }
 

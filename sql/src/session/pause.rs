@@ -7,9 +7,9 @@ use crate::bind::object_name;
 use crate::catalog::{Catalog, ForeignKey, ObjectId, Relation, Table};
 use crate::error::{Result, SqlError};
 use crate::expr::Environment;
+use crate::parse::ast::{CopyKind, Ddl, Statement};
 use crate::plan::{Change, ChangeKind};
 use crate::value::Value;
-use sqlparser::ast::{CopySource, Statement};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
@@ -55,9 +55,9 @@ fn writes_to(change: &Change, table: &Table, catalog: &Catalog) -> bool {
 }
 
 /// The same for a `COPY`.
-pub(super) fn paused_copy(source: &CopySource, environment: &Environment) -> Option<ObjectId> {
-    let CopySource::Table { table_name, .. } = source else { return None };
-    let name = object_name(table_name).ok()?;
+pub(super) fn paused_copy(copy: &CopyKind, environment: &Environment) -> Option<ObjectId> {
+    let CopyKind::FromStdin { table, .. } = copy else { return None };
+    let name = object_name(table).ok()?;
     match environment.catalog.relation(&name, &environment.path).ok()? {
         Relation::Table(table) if table.is_paused(environment.statement_time) => Some(table.id),
         _ => None,
@@ -67,7 +67,7 @@ pub(super) fn paused_copy(source: &CopySource, environment: &Environment) -> Opt
 impl Session {
     /// Has writers of a table wait if a change of it has come to nothing again and again.
     pub(super) async fn pause_writers(&self, statement: &Statement, runs: usize) -> Result<()> {
-        if runs < RUNS_BEFORE || !matches!(statement, Statement::AlterTable(_)) {
+        if runs < RUNS_BEFORE || !matches!(statement.as_ddl(), Some(Ddl::AlterTable(_))) {
             return Ok(());
         }
         let pause = PAUSE_MICROS << (runs - RUNS_BEFORE).min(DOUBLED_MAX);
@@ -78,7 +78,7 @@ impl Session {
 
     /// Lets them go on after a change that has failed. One that is done has done that.
     pub(super) async fn end_pause(&mut self, statement: &Statement, runs: usize) {
-        if runs > RUNS_BEFORE && matches!(statement, Statement::AlterTable(_)) {
+        if runs > RUNS_BEFORE && matches!(statement.as_ddl(), Some(Ddl::AlterTable(_))) {
             // It still keeps others from changing what there is.
             self.roll_back().await;
             // Should this fail as well, writers go on when their time is up.
@@ -87,7 +87,7 @@ impl Session {
     }
 
     async fn set_pause(&self, statement: &Statement, until: Option<i64>) -> Result<()> {
-        let Statement::AlterTable(alter) = statement else { return Ok(()) };
+        let Some(Ddl::AlterTable(alter)) = statement.as_ddl() else { return Ok(()) };
         let environment = self.environment(self.catalog(true).await?);
         match environment.catalog.relation(&object_name(&alter.name)?, &environment.path) {
             Ok(Relation::Table(table)) if table.paused_until != until => {

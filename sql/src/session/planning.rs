@@ -8,10 +8,10 @@ use crate::bind::{Binder, Field, Query};
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
 use crate::optimize::{Optimizer, Options, bind_parameters};
+use crate::parse::ast::Statement;
 use crate::plan::{Change, Plan};
 use crate::types::Type;
 use crate::value::Value;
-use sqlparser::ast::Statement;
 use std::sync::Arc;
 
 /// The cost of a generic plan, beyond its first round trips, from which on it pays to optimize for each execution.
@@ -61,22 +61,18 @@ impl Plans {
 fn bind(statement: &Statement, binder: &Binder<'_>) -> Result<Planned> {
     let planned = match statement {
         Statement::Explain { statement, .. } => return bind(statement, binder),
-        Statement::Query(query) => match binder.change_with(query)? {
-            Some((change, fields)) => Planned::Change(Box::new(change), fields),
-            None => Planned::Query(Box::new(binder.whole_query(query)?)),
-        },
-        Statement::Declare { stmts } => {
-            let query = stmts.iter().find_map(|declared| declared.for_query.as_ref());
-            let query = query.ok_or_else(|| SqlError::unsupported(format!("{statement}")))?;
-            let query = binder.whole_query(query)?;
+
+        Statement::Query(query) => Planned::Query(Box::new(binder.whole_query(query)?)),
+        Statement::Declare(declared) => {
+            let query = binder.whole_query(&declared.query)?;
             if !query.plan.changes().is_empty() {
                 let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
                 return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
             }
             Planned::Query(Box::new(query))
         }
-        Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
-            binder.change(statement).map(|(change, fields)| Planned::Change(Box::new(change), fields))?
+        Statement::Dml(dml) => {
+            binder.change(dml).map(|(change, fields)| Planned::Change(Box::new(change), fields))?
         }
         _ => Planned::Other,
     };

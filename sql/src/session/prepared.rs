@@ -7,11 +7,11 @@ use crate::catalog::Catalog;
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
 use crate::optimize::RuleSet;
+use crate::parse::ast::{DmlKind, NamedOption, Statement, Transaction};
 use crate::privileges::Authority;
 use crate::statistics::{Cost, Text, without_constants};
 use crate::types::Type;
 use crate::value::OutputStyle;
-use sqlparser::ast::{CopyLegacyOption, CopyOption, Statement};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -63,7 +63,7 @@ impl Prepared {
         })
     }
 
-    /// Says what its text is, so that nobody has to write it anew.
+    /// Sets its text, for statistics and `pg_stat_activity`.
     #[must_use]
     pub fn of_text(self, text: &str) -> Self {
         Self { text: without_constants(text).into(), ..self }
@@ -71,18 +71,18 @@ impl Prepared {
 
     /// Its text without constants.
     pub fn text(&self) -> &Text {
-        let text = || self.statement.as_ref().map(ToString::to_string).unwrap_or_default();
+        let text = || self.statement.as_ref().map(Statement::command).unwrap_or_default();
         self.text.get_or_init(|| without_constants(&text()))
     }
 
     /// Whether it is a `COPY` whose data is not text in the client's encoding.
     pub fn is_raw_copy(&self) -> bool {
-        let Some(Statement::Copy { options, legacy_options, .. }) = &self.statement else { return false };
-        legacy_options.contains(&CopyLegacyOption::Binary)
-            || options.iter().any(|option| match option {
-                CopyOption::Format(format) => format.value.eq_ignore_ascii_case("binary"),
-                option => matches!(option, CopyOption::Encoding(_)),
-            })
+        let Some(Statement::Copy(copy)) = &self.statement else { return false };
+        copy.options.iter().any(|NamedOption { name, value }| {
+            name == "encoding"
+                || name == "format"
+                    && value.as_ref().is_some_and(|format| format.eq_ignore_ascii_case("binary"))
+        })
     }
 
     /// What kind of statement it is.
@@ -91,20 +91,33 @@ impl Prepared {
             None => "empty",
             Some(statement) => match statement {
                 Statement::Query(_) => "select",
-                Statement::Insert(_) => "insert",
-                Statement::Update(_) => "update",
-                Statement::Delete(_) => "delete",
-                Statement::Merge(_) => "merge",
-                Statement::Copy { .. } => "copy",
-                Statement::StartTransaction { .. } => "begin",
-                Statement::Commit { .. } => "commit",
-                Statement::Rollback { .. } => "rollback",
+                Statement::Dml(dml) => match dml.kind {
+                    DmlKind::Insert(_) => "insert",
+                    DmlKind::Update { .. } => "update",
+                    DmlKind::Delete { .. } => "delete",
+                    DmlKind::Merge(_) => "merge",
+                },
+                Statement::Copy(_) => "copy",
+                Statement::Transaction(Transaction::Begin(_)) => "begin",
+                Statement::Transaction(Transaction::Commit) => "commit",
+                Statement::Transaction(Transaction::Rollback | Transaction::RollbackTo(_)) => "rollback",
                 Statement::Fetch { .. } => "fetch",
-                Statement::Set(_) | Statement::ShowVariable { .. } => "set",
+                Statement::Set { .. }
+                | Statement::Show(_)
+                | Statement::Transaction(
+                    Transaction::SetModes(_) | Transaction::SetDefaultModes(_) | Transaction::SetSnapshot(_),
+                ) => "set",
                 _ => "other",
             },
         }
     }
+}
+
+fn may_end_failure(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Transaction(Transaction::Commit | Transaction::Rollback | Transaction::RollbackTo(_))
+    )
 }
 
 impl Session {
@@ -147,9 +160,8 @@ impl Session {
     /// `25P02`.
     pub fn check_not_failed(&self, prepared: &Prepared) -> Result<()> {
         match &prepared.statement {
-            None | Some(Statement::Rollback { .. } | Statement::Commit { .. }) => Ok(()),
-            Some(_) if self.is_failed => Err(failed()),
-            Some(_) => Ok(()),
+            Some(statement) if self.is_failed && !may_end_failure(statement) => Err(failed()),
+            _ => Ok(()),
         }
     }
 
@@ -173,7 +185,8 @@ impl Session {
                 let message = "cannot insert multiple commands into a prepared statement";
                 return Err(SqlError::new(state::SYNTAX_ERROR, message));
             }
-            let prepared = self.prepare_statement(statements.pop(), params).await?.of_text(text);
+            let statement = statements.pop().map(|(statement, _)| statement);
+            let prepared = self.prepare_statement(statement, params).await?.of_text(text);
             Ok(Prepared { keeps_fields: true, ..prepared })
         }
         .await;
@@ -192,23 +205,20 @@ impl Session {
         let Some(parsed) = &statement else {
             return Ok(Prepared::new(None, params, None));
         };
-        if self.is_failed && !matches!(parsed, Statement::Rollback { .. } | Statement::Commit { .. }) {
+        if self.is_failed && !may_end_failure(parsed) {
             return Err(failed());
+        }
+        if let Statement::Unsupported(error) = parsed {
+            return Err((**error).clone().into());
         }
         let has_plan = matches!(
             parsed,
-            Statement::Query(_)
-                | Statement::Insert(_)
-                | Statement::Update(_)
-                | Statement::Delete(_)
-                | Statement::Merge(_)
-                | Statement::Declare { .. }
-                | Statement::Explain { .. }
+            Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_) | Statement::Explain { .. }
         );
         if !has_plan {
             let fields = match parsed {
-                Statement::Fetch { name, .. } => {
-                    self.cursors.get(&crate::bind::ident(name)).map(|cursor| cursor.fields.clone())
+                Statement::Fetch { cursor, returns_rows: true, .. } => {
+                    self.cursors.get(&cursor.name).map(|cursor| cursor.fields.clone())
                 }
                 other => control::fields_of(other),
             };
@@ -235,7 +245,7 @@ impl Session {
         let (planned, params) = found?;
         let fields = match &*planned.generic {
             _ if matches!(parsed, Statement::Explain { .. }) => control::fields_of(parsed),
-            Planned::Query(_) if matches!(parsed, Statement::Declare { .. }) => None,
+            Planned::Query(_) if matches!(parsed, Statement::Declare(_)) => None,
             Planned::Query(query) => Some(query.fields.clone()),
             Planned::Change(change, fields) => change.returning.is_some().then(|| fields.clone()),
             Planned::Other => None,

@@ -4,20 +4,15 @@
 //! They are stored outside the catalog, so changes take effect at once and cannot be part of a transaction.
 
 use super::{Answer, Session};
-use crate::bind::{ident, parts};
 use crate::error::{Result, SqlError, state};
+use crate::parse::ast::{Access, Ident, RoleOptions, Statement};
 use crate::privileges::Rights;
 use crate::store::{RoleChange, Roles};
-use sqlparser::ast::{
-    self, Action, AlterRoleOperation, CreateRole, Expr, GrantObjects, GranteeName, GranteesType, Password,
-    Privileges, RoleOption, Statement,
-};
 use std::collections::BTreeSet;
 
 const RESERVED_NAME: &str = "42939";
 
 /// The options of `CREATE ROLE` and `ALTER ROLE`.
-#[derive(Default)]
 struct Options {
     login: Option<bool>,
     password: Option<String>,
@@ -26,65 +21,25 @@ struct Options {
     member_of: Vec<String>,
 }
 
-fn text_of(expr: &Expr) -> Result<String> {
-    match expr {
-        Expr::Value(value) => {
-            Ok(value.value.clone().into_string().unwrap_or_else(|| value.value.to_string()))
-        }
-        other => Err(SqlError::unsupported(format!("{other} as an option"))),
-    }
-}
-
 fn unsupported(is_there: bool, what: &str) -> Result<()> {
     if is_there { Err(SqlError::unsupported(format!("a role with {what}"))) } else { Ok(()) }
 }
 
 impl Options {
-    fn take(&mut self, option: &RoleOption) -> Result<()> {
-        match option {
-            RoleOption::Login(login) => self.login = Some(*login),
-            RoleOption::SuperUser(is_admin) => self.is_admin = Some(*is_admin),
-            RoleOption::Password(Password::Password(text)) => self.password = Some(text_of(text)?),
-            RoleOption::Password(Password::NullPassword) => unsupported(true, "PASSWORD NULL")?,
-            RoleOption::ConnectionLimit(limit) => {
-                let text = text_of(limit)?;
-                let limit = text.parse::<i64>().ok().filter(|limit| (-1..1 << 31).contains(limit));
-                let limit = limit.ok_or_else(|| {
-                    SqlError::new(state::INVALID_PARAMETER_VALUE, format!("invalid connection limit: {text}"))
-                })?;
-                self.connections = Some(u32::try_from(limit).ok());
-            }
-            RoleOption::Inherit(inherits) => unsupported(!inherits, "NOINHERIT")?,
-            RoleOption::BypassRLS(is_set) => unsupported(*is_set, "BYPASSRLS")?,
-            RoleOption::CreateDB(is_set) => unsupported(*is_set, "CREATEDB")?,
-            RoleOption::CreateRole(is_set) => unsupported(*is_set, "CREATEROLE")?,
-            RoleOption::Replication(is_set) => unsupported(*is_set, "REPLICATION")?,
-            RoleOption::ValidUntil(_) => unsupported(true, "VALID UNTIL")?,
+    fn of(written: &RoleOptions) -> Result<Self> {
+        if let Some(limit) = written.connection_limit.filter(|limit| !(-1..1 << 31).contains(limit)) {
+            return Err(SqlError::new(
+                state::INVALID_PARAMETER_VALUE,
+                format!("invalid connection limit: {limit}"),
+            ));
         }
-        Ok(())
-    }
-
-    fn of(create: &CreateRole) -> Result<Self> {
-        let mut options = Self::default();
-        let flags = [
-            create.login.map(RoleOption::Login),
-            create.inherit.map(RoleOption::Inherit),
-            create.bypassrls.map(RoleOption::BypassRLS),
-            create.superuser.map(RoleOption::SuperUser),
-            create.create_db.map(RoleOption::CreateDB),
-            create.create_role.map(RoleOption::CreateRole),
-            create.replication.map(RoleOption::Replication),
-            create.password.clone().map(RoleOption::Password),
-            create.connection_limit.clone().map(RoleOption::ConnectionLimit),
-            create.valid_until.clone().map(RoleOption::ValidUntil),
-        ];
-        flags.iter().flatten().try_for_each(|option| options.take(option))?;
-        unsupported(
-            !(create.role.is_empty() && create.user.is_empty() && create.admin.is_empty()),
-            "members: GRANT it to them",
-        )?;
-        options.member_of = create.in_role.iter().chain(&create.in_group).map(ident).collect();
-        Ok(options)
+        Ok(Self {
+            login: written.login,
+            password: written.password.clone(),
+            connections: written.connection_limit.map(|limit| u32::try_from(limit).ok()),
+            is_admin: written.superuser,
+            member_of: written.member_of.iter().map(|role| role.name.clone()).collect(),
+        })
     }
 
     /// A user's memberships after these options are applied.
@@ -107,27 +62,16 @@ pub(super) fn is_current_user(name: &str) -> bool {
     matches!(name, "current_user" | "current_role" | "session_user")
 }
 
-/// The command tag of a statement about roles or privileges.
-fn tag_of(statement: &Statement) -> Option<&'static str> {
-    Some(match statement {
-        Statement::CreateRole(_) => "CREATE ROLE",
-        Statement::AlterRole { .. } => "ALTER ROLE",
-        Statement::Drop { object_type: ast::ObjectType::Role, .. } => "DROP ROLE",
-        Statement::Grant(ast::Grant { objects: None, .. }) => "GRANT ROLE",
-        Statement::Grant(_) => "GRANT",
-        Statement::Revoke(ast::Revoke { objects: None, .. }) => "REVOKE ROLE",
-        Statement::Revoke(_) => "REVOKE",
-        _ => return None,
-    })
-}
-
 impl Session {
     /// Runs a statement about roles or privileges, and authorizes any other. None: it is another one, and may run.
     pub(super) async fn about_roles(&mut self, statement: &Statement) -> Option<Result<Answer>> {
         if self.is_failed {
             return None;
         }
-        let Some(tag) = tag_of(statement) else { return self.authorize(statement).await.transpose() };
+        let Statement::Access(statement) = statement else {
+            return self.authorize(statement).await.transpose();
+        };
+        let tag = statement.command();
         if self.open.is_some() {
             let message = format!("{tag} cannot run inside a transaction block");
             return Some(Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message)));
@@ -135,7 +79,7 @@ impl Session {
         Some(Box::pin(self.change_roles(statement, tag)).await.map(|()| Answer::Done(tag.to_owned())))
     }
 
-    async fn change_roles(&mut self, statement: &Statement, tag: &str) -> Result<()> {
+    async fn change_roles(&mut self, statement: &Access, tag: &str) -> Result<()> {
         // Also waits until this node knows the current users.
         self.catalog(true).await?;
         let authority = self.authority();
@@ -145,78 +89,67 @@ impl Session {
 
         let roles = authority.roles();
         match statement {
-            Statement::CreateRole(create) => self.create_roles(create, roles).await,
-            Statement::AlterRole { name, operation: AlterRoleOperation::WithOptions { options } } => {
-                self.alter_role(self.role_name(ident(name)), options, roles).await
+            Access::CreateRole { name, options } => {
+                self.create_role(name.name.clone(), Options::of(options)?, roles).await
             }
-            Statement::Drop { names, if_exists, .. } => self.drop_roles(names, *if_exists, roles).await,
-            Statement::Grant(grant) => {
-                if grant.with_grant_option
-                    || grant.granted_by.is_some()
-                    || grant.as_grantor.is_some()
-                    || grant.current_grants.is_some()
-                {
-                    return Err(SqlError::unsupported("GRANT OPTION and GRANTED BY"));
-                }
-                self.grant(&grant.privileges, grant.objects.as_ref(), &grant.grantees, true).await
+            Access::AlterRole { name, options } => {
+                self.alter_role(self.role_name(name), Options::of(options)?, roles).await
             }
-            Statement::Revoke(revoke) => {
-                if revoke.grant_option_for || revoke.granted_by.is_some() {
-                    return Err(SqlError::unsupported("GRANT OPTION and GRANTED BY"));
-                }
-                self.grant(&revoke.privileges, revoke.objects.as_ref(), &revoke.grantees, false).await
+            Access::DropRoles { names, if_exists } => self.drop_roles(names, *if_exists, roles).await,
+            Access::Membership { is_grant, roles, members } => {
+                self.change_membership(roles, self.grantees(members), *is_grant).await
             }
-            other => Err(SqlError::unsupported(format!("{other}"))),
+            Access::Privileges { is_grant, privileges, objects, grantees } => {
+                self.change_privileges(privileges.as_deref(), objects, &self.grantees(grantees), *is_grant)
+                    .await
+            }
         }
     }
 
-    fn role_name(&self, name: String) -> String {
-        if is_current_user(&name) { self.user.clone() } else { name }
+    fn role_name(&self, Ident { name, .. }: &Ident) -> String {
+        if is_current_user(name) { self.user.clone() } else { name.clone() }
+    }
+
+    /// None stands for `PUBLIC`.
+    fn grantees(&self, names: &[Ident]) -> Vec<Option<String>> {
+        names.iter().map(|name| Some(self.role_name(name)).filter(|name| name != "public")).collect()
     }
 
     /// Whether a statement changes only the user's own password.
-    fn is_own_password(&self, statement: &Statement) -> bool {
-        let Statement::AlterRole { name, operation: AlterRoleOperation::WithOptions { options } } = statement
-        else {
-            return false;
-        };
-        self.role_name(ident(name)) == self.user && matches!(options[..], [RoleOption::Password(_)])
+    fn is_own_password(&self, statement: &Access) -> bool {
+        let Access::AlterRole { name, options } = statement else { return false };
+        self.role_name(name) == self.user
+            && options.password.is_some()
+            && RoleOptions { password: None, ..options.clone() } == RoleOptions::default()
     }
 
-    async fn create_roles(&mut self, create: &CreateRole, roles: &Roles) -> Result<()> {
-        let options = Options::of(create)?;
-        for name in &create.names {
-            let name = parts(name).join(".");
-            if name == "public" || name.starts_with("pg_") || is_current_user(&name) {
-                return Err(SqlError::new(RESERVED_NAME, format!("role name \"{name}\" is reserved")));
-            }
-            if roles.has(&name) {
-                let message = format!("role \"{name}\" already exists");
-                return Err(SqlError::new(state::DUPLICATE_OBJECT, message));
-            }
-            let change = if options.login == Some(true) {
-                RoleChange::PutUser {
-                    name,
-                    password: options.password.clone(),
-                    roles: Some(options.roles(BTreeSet::new())),
-                    connections: options.connections,
-                }
-            } else {
-                let is_plain = options.password.is_none()
-                    && options.connections.is_none()
-                    && options.is_admin != Some(true)
-                    && options.member_of.is_empty();
-                unsupported(!is_plain, "these options and without LOGIN")?;
-                RoleChange::PutRole { name, grants: Vec::new(), was: Vec::new() }
-            };
-            self.shared.database.change_role(change).await?;
+    async fn create_role(&mut self, name: String, options: Options, roles: &Roles) -> Result<()> {
+        if name == "public" || name.starts_with("pg_") || is_current_user(&name) {
+            return Err(SqlError::new(RESERVED_NAME, format!("role name \"{name}\" is reserved")));
         }
-        Ok(())
+        if roles.has(&name) {
+            let message = format!("role \"{name}\" already exists");
+            return Err(SqlError::new(state::DUPLICATE_OBJECT, message));
+        }
+        let change = if options.login == Some(true) {
+            RoleChange::PutUser {
+                name,
+                password: options.password.clone(),
+                roles: Some(options.roles(BTreeSet::new())),
+                connections: options.connections,
+            }
+        } else {
+            let is_plain = options.password.is_none()
+                && options.connections.is_none()
+                && options.is_admin != Some(true)
+                && options.member_of.is_empty();
+            unsupported(!is_plain, "these options and without LOGIN")?;
+            RoleChange::PutRole { name, grants: Vec::new(), was: Vec::new() }
+        };
+        self.shared.database.change_role(change).await
     }
 
-    async fn alter_role(&mut self, name: String, given: &[RoleOption], roles: &Roles) -> Result<()> {
-        let mut options = Options::default();
-        given.iter().try_for_each(|option| options.take(option))?;
+    async fn alter_role(&mut self, name: String, options: Options, roles: &Roles) -> Result<()> {
         let user = roles.users.get(&name).ok_or_else(|| match roles.has(&name) {
             true => SqlError::unsupported("options of a role that cannot log in"),
             false => missing(&name),
@@ -236,8 +169,8 @@ impl Session {
         self.shared.database.change_role(change).await
     }
 
-    async fn drop_roles(&mut self, names: &[ast::ObjectName], if_exists: bool, roles: &Roles) -> Result<()> {
-        let names: BTreeSet<String> = names.iter().map(|name| parts(name).join(".")).collect();
+    async fn drop_roles(&mut self, names: &[Ident], if_exists: bool, roles: &Roles) -> Result<()> {
+        let names: BTreeSet<String> = names.iter().map(|role| role.name.clone()).collect();
         if let Some(name) = names.iter().find(|name| !roles.has(name) && !if_exists) {
             return Err(missing(name));
         }
@@ -253,47 +186,20 @@ impl Session {
         Ok(())
     }
 
-    async fn grant(
-        &mut self,
-        privileges: &Privileges,
-        objects: Option<&GrantObjects>,
-        grantees: &[ast::Grantee],
-        is_grant: bool,
-    ) -> Result<()> {
-        let name = |grantee: &ast::Grantee| match (&grantee.grantee_type, &grantee.name) {
-            (GranteesType::Public, _) => Ok(None),
-            (_, Some(GranteeName::ObjectName(name))) => {
-                Ok(Some(self.role_name(parts(name).join("."))).filter(|name| name != "public"))
-            }
-            _ => Err(SqlError::unsupported(format!("the grantee {grantee}"))),
-        };
-        let names: Vec<Option<String>> = grantees.iter().map(name).collect::<Result<_>>()?;
-        match objects {
-            Some(objects) => self.change_privileges(privileges, objects, &names, is_grant).await,
-            None => self.change_membership(privileges, names, is_grant).await,
-        }
-    }
-
     async fn change_membership(
         &mut self,
-        granted: &Privileges,
+        granted: &[Ident],
         members: Vec<Option<String>>,
         is_grant: bool,
     ) -> Result<()> {
         let authority = self.authority();
         let roles = authority.roles();
-        let no_object = || SqlError::new(state::SYNTAX_ERROR, "a privilege needs ON and an object");
-        let role = |action: &Action| match action {
-            Action::Role { role } => match parts(role).join(".") {
-                role if roles.roles.contains_key(&role) => Ok(role),
-                role if roles.has(&role) => Err(SqlError::unsupported("membership in a user")),
-                role => Err(missing(&role)),
-            },
-            _ => Err(no_object()),
+        let role = |Ident { name, .. }: &Ident| match name {
+            _ if roles.roles.contains_key(name) => Ok(name.clone()),
+            _ if roles.has(name) => Err(SqlError::unsupported("membership in a user")),
+            _ => Err(missing(name)),
         };
-        let Privileges::Actions(actions) = granted else { return Err(no_object()) };
-        let granted: BTreeSet<String> = actions.iter().map(role).collect::<Result<_>>()?;
-
+        let granted: BTreeSet<String> = granted.iter().map(role).collect::<Result<_>>()?;
         let mut changes = Vec::new();
         for name in members {
             let name = name.ok_or_else(|| missing("public"))?;

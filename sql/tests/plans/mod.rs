@@ -96,9 +96,14 @@ fn plans_and_the_optimizer_import_no_later_layer() {
     let roots = folders.map(|folder| Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join("mod.rs"));
     for file in folders.into_iter().flat_map(files_in).chain(roots).filter(|file| file.is_file()) {
         let source = std::fs::read_to_string(&file).expect("is readable");
-        for layer in
-            ["sqlparser", "crate::parse", "crate::bind", "crate::exec", "crate::change", "crate::session"]
-        {
+        for layer in [
+            "trandb_sql_parser",
+            "crate::parse",
+            "crate::bind",
+            "crate::exec",
+            "crate::change",
+            "crate::session",
+        ] {
             assert!(!source.contains(layer), "{file:?} uses {layer}");
         }
     }

@@ -60,7 +60,6 @@ SELECT d.id, g FROM dept d, generate_series(1, d.id) AS g ORDER BY 1, 2;
 SELECT * FROM (SELECT id, name FROM emp) AS s WHERE s.id = 2;
 SELECT s.a FROM (VALUES (1, 'x'), (2, 'y')) AS s (a, b) WHERE b = 'y';
 VALUES (1, 'a'), (2, 'b');
--- differs: the parser does not know the short form of SELECT * FROM dept.
 TABLE dept;
 SELECT e.* FROM emp e WHERE e.id = 1;
 SELECT nosuch.* FROM emp;

@@ -7,9 +7,9 @@ use super::shown;
 use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
 use crate::expr::Environment;
+use crate::parse::ast::NamedOption;
 use crate::types::Type;
 use crate::value::Value;
-use sqlparser::ast::{CopyLegacyCsvOption, CopyLegacyOption, CopyOption};
 use std::sync::Arc;
 use text::LineEnd;
 
@@ -42,19 +42,15 @@ impl Format {
     ///
     /// # Errors
     /// `0A000` by name for what is not supported.
-    pub(super) fn new(options: &[CopyOption], legacy: &[CopyLegacyOption]) -> Result<Self> {
-        let mut is_csv = legacy.iter().any(|option| matches!(option, CopyLegacyOption::Csv(_)));
-        let mut is_binary = legacy.contains(&CopyLegacyOption::Binary);
-        for option in options {
-            if let CopyOption::Format(name) = option {
-                match name.value.to_lowercase().as_str() {
-                    "text" => {}
-                    "csv" => is_csv = true,
-                    "binary" => is_binary = true,
-                    other => return Err(SqlError::unsupported(format!("COPY format \"{other}\""))),
-                }
-            }
-        }
+    pub(super) fn new(options: &[NamedOption]) -> Result<Self> {
+        let name =
+            options.iter().rfind(|option| option.name == "format").and_then(|option| option.value.as_deref());
+        let (is_csv, is_binary) = match name.unwrap_or("text").to_lowercase().as_str() {
+            "text" => (false, false),
+            "csv" => (true, false),
+            "binary" => (false, true),
+            other => return Err(SqlError::unsupported(format!("COPY format \"{other}\""))),
+        };
         let mut format = Self {
             is_csv,
             is_binary,
@@ -66,35 +62,37 @@ impl Format {
         };
         let mut named_escape = None;
         for option in options {
-            match option {
-                CopyOption::Format(_) | CopyOption::Freeze(_) => {}
-                CopyOption::Delimiter(delimiter) => format.delimiter = *delimiter,
-                CopyOption::Null(null) => format.null.clone_from(null),
-                CopyOption::Header(header) => format.has_header = *header,
-                CopyOption::Quote(quote) => format.quote = *quote,
-                CopyOption::Escape(escape) => named_escape = Some(*escape),
-                CopyOption::Encoding(name)
-                    if name.eq_ignore_ascii_case("utf8") || name.eq_ignore_ascii_case("utf-8") => {}
-                other => return Err(SqlError::unsupported(format!("the COPY option {other}"))),
-            }
-        }
-        for option in legacy {
-            match option {
-                CopyLegacyOption::Csv(options) => {
-                    for option in options {
-                        match option {
-                            CopyLegacyCsvOption::Header => format.has_header = true,
-                            CopyLegacyCsvOption::Quote(quote) => format.quote = *quote,
-                            CopyLegacyCsvOption::Escape(escape) => named_escape = Some(*escape),
-                            other => return Err(SqlError::unsupported(format!("the COPY option {other}"))),
-                        }
-                    }
+            let name = option.name.as_str();
+            let required = |what: &str| SqlError::new(state::SYNTAX_ERROR, format!("{name} requires {what}"));
+            let text = || option.value.as_deref().ok_or_else(|| required("a parameter"));
+            let character = || {
+                text()?.parse::<char>().map_err(|_| {
+                    SqlError::new(
+                        state::FEATURE_NOT_SUPPORTED,
+                        format!("COPY {name} must be a single one-byte character"),
+                    )
+                })
+            };
+            match name {
+                "format" | "freeze" => {}
+                "delimiter" => format.delimiter = character()?,
+                "null" => text()?.clone_into(&mut format.null),
+                "header" if option.value.as_deref() == Some("match") => {
+                    return Err(SqlError::unsupported("the COPY option HEADER MATCH"));
                 }
-                CopyLegacyOption::Binary => {}
-                CopyLegacyOption::Header => format.has_header = true,
-                CopyLegacyOption::Delimiter(delimiter) => format.delimiter = *delimiter,
-                CopyLegacyOption::Null(null) => format.null.clone_from(null),
-                other => return Err(SqlError::unsupported(format!("the COPY option {other}"))),
+                "header" => format.has_header = option.is_on().ok_or_else(|| required("a Boolean value"))?,
+                "quote" => format.quote = character()?,
+                "escape" => named_escape = Some(character()?),
+                "encoding" if matches!(&*text()?.to_lowercase(), "utf8" | "utf-8") => {}
+                "encoding" | "force_quote" | "force_null" | "force_not_null" | "default" | "on_error" => {
+                    return Err(SqlError::unsupported(format!("the COPY option {}", name.to_uppercase())));
+                }
+                _ => {
+                    return Err(SqlError::new(
+                        state::SYNTAX_ERROR,
+                        format!("option \"{name}\" not recognized"),
+                    ));
+                }
             }
         }
         format.escape = named_escape.unwrap_or(format.quote);

@@ -1,0 +1,90 @@
+//! `INSERT`, `UPDATE`, `DELETE` and `MERGE`.
+
+use super::{Expr, Ident, JoinTree, QualifiedName, Query, SelectItem, With};
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Dml {
+    pub with: Option<With>,
+    pub table: QualifiedName,
+    pub alias: Option<Ident>,
+    pub kind: DmlKind,
+    pub returning: Option<Vec<SelectItem>>,
+}
+
+impl Dml {
+    /// Returns `INSERT INTO table query`.
+    pub fn insert(table: QualifiedName, query: Box<Query>) -> Self {
+        let kind = DmlKind::Insert(Insert { source: Some(query), ..Insert::default() });
+        Self { with: None, table, alias: None, kind, returning: None }
+    }
+
+    pub fn command(&self) -> &'static str {
+        match self.kind {
+            DmlKind::Insert(_) => "INSERT",
+            DmlKind::Update { .. } => "UPDATE",
+            DmlKind::Delete { .. } => "DELETE",
+            DmlKind::Merge(_) => "MERGE",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum DmlKind {
+    Insert(Insert),
+    Update { assignments: Vec<Assignment>, from: Vec<JoinTree>, condition: Option<Expr> },
+    Delete { using: Vec<JoinTree>, condition: Option<Expr> },
+    Merge(Box<Merge>),
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Insert {
+    pub columns: Vec<Ident>,
+    /// `OVERRIDING SYSTEM VALUE`.
+    pub overrides_identity: bool,
+    /// None for `DEFAULT VALUES`.
+    pub source: Option<Box<Query>>,
+    pub on_conflict: Option<Box<OnConflict>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct OnConflict {
+    pub target: Option<ConflictTarget>,
+    /// None for `DO NOTHING`.
+    pub assignments: Option<Vec<Assignment>>,
+    pub condition: Option<Expr>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum ConflictTarget {
+    Constraint(Ident),
+    Index { keys: Vec<Expr>, predicate: Option<Expr> },
+}
+
+/// An item of `SET`. `(a, b) = (1, 2)` is two of them.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Assignment {
+    Column(Ident, Expr),
+    Subquery(Vec<Ident>, Box<Query>),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Merge {
+    pub source: JoinTree,
+    pub on: Expr,
+    pub clauses: Vec<MergeClause>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct MergeClause {
+    pub is_matched: bool,
+    pub condition: Option<Expr>,
+    pub action: MergeAction,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum MergeAction {
+    Nothing,
+    Delete,
+    Update(Vec<Assignment>),
+    Insert { columns: Vec<Ident>, values: Vec<Expr> },
+}

@@ -1,0 +1,261 @@
+//! Expressions.
+
+use super::{Ident, QualifiedName, Query, Span, TypeName};
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Expr {
+    Column(QualifiedName),
+    /// `t.*` outside of a select list.
+    WholeRow(QualifiedName),
+    Literal(Literal, Span),
+    /// `$1`.
+    Param(usize),
+    /// `DEFAULT`, as the value of a column.
+    Default,
+    /// `date '2000-01-01'`.
+    TypedLiteral(Box<TypedLiteral>),
+    Paren(Box<Self>),
+    Prefix {
+        operator: String,
+        operand: Box<Self>,
+    },
+    Binary {
+        operator: String,
+        left: Box<Self>,
+        right: Box<Self>,
+    },
+    And(Vec<Self>),
+    Or(Vec<Self>),
+    Not(Box<Self>),
+    Is {
+        operand: Box<Self>,
+        test: IsTest,
+        negated: bool,
+    },
+    IsDistinctFrom {
+        left: Box<Self>,
+        right: Box<Self>,
+        negated: bool,
+    },
+    Between {
+        operand: Box<Self>,
+        low: Box<Self>,
+        high: Box<Self>,
+        negated: bool,
+        symmetric: bool,
+    },
+    InList {
+        operand: Box<Self>,
+        list: Vec<Self>,
+        negated: bool,
+    },
+    InSubquery {
+        operand: Box<Self>,
+        query: Box<Query>,
+        negated: bool,
+    },
+    /// `= ANY (…)` or `= ALL (…)`, of an array or a subquery.
+    Quantified {
+        operator: String,
+        left: Box<Self>,
+        right: Box<Self>,
+        all: bool,
+    },
+    Like {
+        kind: LikeKind,
+        operand: Box<Self>,
+        pattern: Box<Self>,
+        escape: Option<Box<Self>>,
+        negated: bool,
+    },
+    AtTimeZone {
+        operand: Box<Self>,
+        zone: Box<Self>,
+    },
+    Collate {
+        operand: Box<Self>,
+        collation: Box<QualifiedName>,
+    },
+    /// `a::t` if `is_postfix`, and otherwise `CAST(a AS t)`.
+    Cast {
+        operand: Box<Self>,
+        ty: Box<TypeName>,
+        is_postfix: bool,
+    },
+    Call(Box<Call>),
+    Case {
+        operand: Option<Box<Self>>,
+        branches: Vec<(Self, Self)>,
+        otherwise: Option<Box<Self>>,
+    },
+    Array(Vec<Self>),
+    /// `ARRAY(SELECT …)`.
+    ArraySubquery(Box<Query>),
+    Row(Vec<Self>),
+    Subquery(Box<Query>),
+    Exists(Box<Query>),
+    /// Subscripts and fields of a value.
+    Indirection {
+        base: Box<Self>,
+        accessors: Vec<Accessor>,
+    },
+}
+
+impl Expr {
+    pub fn without_parens(&self) -> &Self {
+        let mut expr = self;
+        while let Self::Paren(inner) = expr {
+            expr = inner;
+        }
+        expr
+    }
+
+    /// Returns the name if it is a column without a qualifier.
+    pub fn as_name(&self) -> Option<&str> {
+        match self {
+            Self::Column(name) if name.qualifiers.is_empty() => Some(name.name()),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Literal {
+    Null,
+    Bool(bool),
+    /// In decimal digits, without a sign.
+    Number(String),
+    String(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TypedLiteral {
+    pub ty: TypeName,
+    pub text: String,
+    /// The span of the string.
+    pub span: Span,
+    /// The fields of `interval '1' day` or `interval '1:30' hour to minute`, in lower case.
+    pub unit: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IsTest {
+    Null,
+    True,
+    False,
+    Unknown,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LikeKind {
+    Like,
+    ILike,
+    SimilarTo,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Accessor {
+    Field(Ident),
+    Subscript(Expr),
+    Slice(Option<Expr>, Option<Expr>),
+}
+
+/// A call of a function, an aggregate or a window function.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Call {
+    pub name: QualifiedName,
+    pub syntax: CallSyntax,
+    pub args: Vec<Expr>,
+    /// The names of the last arguments, as in `f(1, b => 2)`.
+    pub arg_names: Vec<Ident>,
+    /// `count(*)`.
+    pub is_star: bool,
+    pub is_distinct: bool,
+    pub order_by: Vec<SortBy>,
+    pub within_group: Vec<SortBy>,
+    pub filter: Option<Expr>,
+    pub over: Option<Over>,
+}
+
+impl Call {
+    /// Whether it has only positional arguments, and no clause.
+    pub fn is_plain(&self) -> bool {
+        let has_order = !self.order_by.is_empty() || !self.within_group.is_empty();
+        let has_clause = self.is_star || self.is_distinct || self.filter.is_some() || self.over.is_some();
+        self.syntax != CallSyntax::Position && self.arg_names.is_empty() && !has_order && !has_clause
+    }
+
+    pub(crate) fn new(name: QualifiedName, syntax: CallSyntax, args: Vec<Expr>) -> Self {
+        Self {
+            name,
+            syntax,
+            args,
+            arg_names: Vec::new(),
+            is_star: false,
+            is_distinct: false,
+            order_by: Vec::new(),
+            within_group: Vec::new(),
+            filter: None,
+            over: None,
+        }
+    }
+}
+
+/// The way in which a call was written. The arguments are in the order of the text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallSyntax {
+    Plain,
+    /// Without parentheses, such as `CURRENT_DATE`.
+    Keyword,
+    /// `EXTRACT(a FROM b)`.
+    Extract,
+    /// `POSITION(a IN b)`.
+    Position,
+    /// `OVERLAY(a PLACING b FROM c FOR d)`.
+    Overlay,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct SortBy {
+    pub expr: Expr,
+    pub descending: bool,
+    pub nulls_first: Option<bool>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Over {
+    Named(Ident),
+    Spec(Box<WindowSpec>),
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct WindowSpec {
+    /// The named window that it extends.
+    pub base: Option<Ident>,
+    pub partition_by: Vec<Expr>,
+    pub order_by: Vec<SortBy>,
+    pub frame: Option<Frame>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Frame {
+    pub unit: FrameUnit,
+    pub start: FrameBound,
+    pub end: FrameBound,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FrameUnit {
+    Rows,
+    Range,
+    Groups,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum FrameBound {
+    UnboundedPreceding,
+    Preceding(Expr),
+    CurrentRow,
+    Following(Expr),
+    UnboundedFollowing,
+}

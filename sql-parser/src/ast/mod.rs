@@ -1,0 +1,17 @@
+//! The syntax tree. It describes only the SQL that TranDB implements.
+
+#![expect(missing_docs, reason = "most variants and fields are named after their SQL")]
+
+mod ddl;
+mod dml;
+mod expr;
+mod name;
+mod query;
+mod statement;
+
+pub use ddl::*;
+pub use dml::*;
+pub use expr::*;
+pub use name::*;
+pub use query::*;
+pub use statement::*;

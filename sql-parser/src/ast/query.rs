@@ -1,0 +1,195 @@
+//! Queries.
+
+use super::{Call, Dml, Expr, Ident, QualifiedName, SortBy, Span, WindowSpec};
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Query {
+    pub with: Option<With>,
+    pub body: QueryBody,
+    pub order_by: Vec<SortBy>,
+    /// Of `LIMIT` or `FETCH FIRST`.
+    pub limit: Option<Expr>,
+    pub offset: Option<Expr>,
+    pub locks: Vec<LockingClause>,
+}
+
+impl Query {
+    /// Returns `SELECT columns FROM table`, or `SELECT *` for no columns.
+    pub fn of_table(name: QualifiedName, columns: &[Ident]) -> Self {
+        let column = |name: &Ident| SelectItem::Expr { expr: Expr::Column(name.clone().into()), alias: None };
+        let mut items: Vec<SelectItem> = columns.iter().map(column).collect();
+        if items.is_empty() {
+            items.push(SelectItem::Star { table: None, span: Span::default() });
+        }
+        let from = vec![TableRef::Table { name, alias: None }.into()];
+        QueryBody::Select(Box::new(Select { items, from, ..Select::default() })).into()
+    }
+
+    /// Whether it has a clause besides its body.
+    pub fn has_clauses(&self) -> bool {
+        self.with.is_some()
+            || !self.order_by.is_empty()
+            || self.limit.is_some()
+            || self.offset.is_some()
+            || !self.locks.is_empty()
+    }
+}
+
+impl From<QueryBody> for Query {
+    fn from(body: QueryBody) -> Self {
+        Self { with: None, body, order_by: Vec::new(), limit: None, offset: None, locks: Vec::new() }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum QueryBody {
+    Select(Box<Select>),
+    Values(Vec<Vec<Expr>>),
+    SetOperation { operator: SetOperator, all: bool, left: Box<Self>, right: Box<Self> },
+    Paren(Box<Query>),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SetOperator {
+    Union,
+    Intersect,
+    Except,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct With {
+    pub is_recursive: bool,
+    pub ctes: Vec<Cte>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Cte {
+    pub alias: Alias,
+    /// `MATERIALIZED` or `NOT MATERIALIZED`.
+    pub is_materialized: Option<bool>,
+    /// Its body reads a relation with its own name.
+    pub names_itself: bool,
+    pub body: CteBody,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum CteBody {
+    Query(Box<Query>),
+    Dml(Box<Dml>),
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Select {
+    pub distinct: Distinct,
+    pub items: Vec<SelectItem>,
+    pub from: Vec<JoinTree>,
+    pub condition: Option<Expr>,
+    pub group_by: Vec<GroupBy>,
+    pub having: Option<Expr>,
+    pub windows: Vec<(Ident, WindowSpec)>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub enum Distinct {
+    #[default]
+    All,
+    Rows,
+    On(Vec<Expr>),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum SelectItem {
+    Expr {
+        expr: Expr,
+        alias: Option<Ident>,
+    },
+    /// `*` or `t.*`.
+    Star {
+        table: Option<QualifiedName>,
+        span: Span,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum GroupBy {
+    Expr(Expr),
+    /// `(a, b)` or `()`.
+    List(Vec<Expr>),
+    Rollup(Vec<Vec<Expr>>),
+    Cube(Vec<Vec<Expr>>),
+    Sets(Vec<Self>),
+}
+
+/// An item of `FROM`, and the items that are joined to it from left to right.
+#[derive(Debug, Clone, PartialEq)]
+pub struct JoinTree {
+    pub first: TableRef,
+    pub joins: Vec<Join>,
+}
+
+impl From<TableRef> for JoinTree {
+    fn from(first: TableRef) -> Self {
+        Self { first, joins: Vec::new() }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Join {
+    pub kind: JoinKind,
+    pub right: TableRef,
+    pub condition: JoinCondition,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JoinKind {
+    Inner,
+    Left,
+    Right,
+    Full,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum JoinCondition {
+    None,
+    Natural,
+    On(Expr),
+    Using(Vec<Ident>),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum TableRef {
+    Table { name: QualifiedName, alias: Option<Alias> },
+    Function { call: Box<Call>, with_ordinality: bool, alias: Option<Alias> },
+    Subquery { query: Box<Query>, is_lateral: bool, alias: Option<Alias> },
+    Nested { tree: Box<JoinTree>, alias: Option<Alias> },
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Alias {
+    pub name: Ident,
+    pub columns: Vec<Ident>,
+    pub span: Span,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct LockingClause {
+    pub strength: LockStrength,
+    /// The tables of `OF`, or none for all.
+    pub of: Vec<Ident>,
+    pub wait: LockWait,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LockStrength {
+    KeyShare,
+    Share,
+    NoKeyUpdate,
+    Update,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LockWait {
+    Wait,
+    SkipLocked,
+    NoWait,
+}

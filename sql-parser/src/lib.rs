@@ -1,0 +1,85 @@
+//! Parses PostgreSQL's SQL into a syntax tree ([`ast`]).
+//!
+//! ```text
+//! text ──limits──▶ squawk's grammar ──cst──▶ concrete tree ──lower──▶ ast ──print──▶ stored definition
+//!                        ▲    │ syntax error
+//!                        └─repair
+//! ```
+//!
+//! The grammar reads all of PostgreSQL. Lowering consumes or refuses every node of the concrete tree, so no clause is ignored, and applies
+//! PostgreSQL's operator precedence, which the grammar does not.
+//!
+//! Parsing recurses. The deepest accepted text needs a stack of [`STACK_BYTES`].
+
+pub mod ast;
+mod cst;
+mod error;
+mod limits;
+mod literal;
+mod lower;
+mod precedence;
+mod print;
+mod repair;
+pub mod token;
+
+pub use error::{ParseError, Result};
+pub use limits::{DEPTH_MAX, memory_needed};
+
+use ast::{Expr, Query, Statement};
+use lower::Lowering;
+use precedence::Dialect;
+use std::ops::Range;
+
+/// The stack that parsing the deepest accepted text needs, in an unoptimized build.
+pub const STACK_BYTES: usize = 128 << 20;
+
+/// The bytes of an identifier that count, as in PostgreSQL.
+const NAME_BYTES_MAX: usize = 63;
+
+/// Returns the part of an identifier that counts.
+pub fn truncated(name: &str) -> &str {
+    &name[..name.floor_char_boundary(NAME_BYTES_MAX)]
+}
+
+/// The statements of a text.
+#[derive(Debug)]
+pub struct Script {
+    /// Each statement, and its bytes in the text.
+    pub statements: Vec<(Statement, Range<usize>)>,
+    /// The identifiers that were truncated, at their full length.
+    pub long_names: Vec<String>,
+}
+
+/// Parses a client's statements. Long identifiers are truncated unless `keeps_name` accepts them.
+///
+/// A valid statement that TranDB does not implement becomes [`Statement::Unsupported`], so that the statements before it still run.
+///
+/// # Errors
+/// `42601` for a syntax error, `54001` for a text that is nested too deeply.
+pub fn script(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
+    let tree = repair::parse(text, 0, Dialect::Postgres)?;
+    let mut lowering = Lowering::new(Dialect::Postgres, keeps_name);
+    let statements = lowering.script(tree.root())?;
+    Ok(Script { statements, long_names: lowering.into_long_names() })
+}
+
+/// Parses a query that the catalog stores.
+///
+/// # Errors
+/// `42601` unless the text is one query.
+pub fn stored_query(text: &str) -> Result<Query> {
+    let tree = repair::parse(text, 0, Dialect::Stored)?;
+    Lowering::new(Dialect::Stored, &|_| true).whole_query(tree.root().single()?)
+}
+
+/// Parses an expression that the catalog stores.
+///
+/// # Errors
+/// `42601` unless the text is one expression.
+pub fn stored_expression(text: &str) -> Result<Expr> {
+    // The grammar starts only at statements.
+    const PREFIX: &str = "SELECT WHERE ";
+    let text = format!("{PREFIX}{text}");
+    let tree = repair::parse(&text, PREFIX.len(), Dialect::Stored)?;
+    Lowering::new(Dialect::Stored, &|_| true).condition_of_empty_select(tree.root().single()?)
+}

@@ -1,0 +1,146 @@
+//! `FROM`.
+//!
+//! The grammar nests cross joins and natural joins to the right, and PostgreSQL to the left. So its tree of joins is only read as a
+//! sequence.
+
+use super::Lowering;
+use super::query::is_query;
+use crate::ast::{Alias, Join, JoinCondition, JoinKind, JoinTree, TableRef};
+use crate::cst::Node;
+use crate::error::{ParseError, Result};
+use crate::limits::{DEPTH_MAX, too_deep};
+use squawk_parser::SyntaxKind::*;
+use std::iter::Peekable;
+
+/// Tables, `JOIN` nodes and conditions, in the order of the text.
+struct Sequence<'a> {
+    items: Peekable<std::vec::IntoIter<Node<'a>>>,
+    whole: Node<'a>,
+    /// Each join that takes a condition has one. Otherwise joins do not nest, and one without a condition is a cross join.
+    is_complete: bool,
+}
+
+fn is_condition(node: &Node<'_>) -> bool {
+    matches!(node.kind(), ON_CLAUSE | JOIN_USING_CLAUSE)
+}
+
+fn takes_condition(join: &Node<'_>) -> bool {
+    join.kind() == JOIN && !join.has(NATURAL_KW) && !join.has(JOIN_CROSS)
+}
+
+impl<'a> Sequence<'a> {
+    fn of(whole: Node<'a>) -> Self {
+        let (mut pending, mut items) = (vec![whole], Vec::new());
+        while let Some(node) = pending.pop() {
+            if node.kind() != JOIN_EXPR {
+                items.push(node);
+            }
+            if matches!(node.kind(), JOIN_EXPR | JOIN) {
+                let first = pending.len();
+                pending.extend(node.nodes().skip(usize::from(node.kind() == JOIN)));
+                pending[first..].reverse();
+            }
+        }
+        let is_complete = items.iter().filter(|item| takes_condition(item)).count()
+            == items.iter().filter(|item| is_condition(item)).count();
+        Self { items: items.into_iter().peekable(), whole, is_complete }
+    }
+
+    fn next(&mut self) -> Result<Node<'a>> {
+        self.whole.required(self.items.next())
+    }
+}
+
+impl Lowering<'_> {
+    /// Lowers the items of `FROM` or `USING`.
+    pub(super) fn from(&mut self, clause: Node<'_>) -> Result<Vec<JoinTree>> {
+        clause.nodes().map(|item| self.join_tree(item)).collect()
+    }
+
+    pub(super) fn join_tree(&mut self, node: Node<'_>) -> Result<JoinTree> {
+        if node.kind() != JOIN_EXPR {
+            return self.table_ref(node).map(JoinTree::from);
+        }
+        let mut sequence = Sequence::of(node);
+        let tree = self.joins(&mut sequence, 0)?;
+        sequence.items.next().map_or(Ok(tree), |rest| Err(rest.syntax_error()))
+    }
+
+    fn joins(&mut self, sequence: &mut Sequence<'_>, depth: usize) -> Result<JoinTree> {
+        if depth > DEPTH_MAX {
+            return Err(too_deep());
+        }
+        let mut tree = JoinTree::from(self.table_ref(sequence.next()?)?);
+        while let Some(join) = sequence.items.next_if(|item| item.kind() == JOIN) {
+            let kind = match join.required(join.nodes().next())?.kind() {
+                JOIN_LEFT => JoinKind::Left,
+                JOIN_RIGHT => JoinKind::Right,
+                JOIN_FULL => JoinKind::Full,
+                _ => JoinKind::Inner,
+            };
+            let right = if takes_condition(&join) && sequence.is_complete {
+                let right = self.measured(|this| this.joins(sequence, depth + 1))?;
+                nested(self.child(right), None)
+            } else {
+                self.table_ref(sequence.next()?)?
+            };
+            let condition = match sequence.items.next_if(|item| is_condition(item) && takes_condition(&join))
+            {
+                None if join.has(NATURAL_KW) => JoinCondition::Natural,
+                None => JoinCondition::None,
+                Some(on) if on.kind() == ON_CLAUSE => JoinCondition::On(self.inner_expr(on)?),
+                Some(using) if using.has(REQUIRED_AS_ALIAS) => {
+                    return Err(ParseError::unsupported("an alias for the columns of USING", using.offset()));
+                }
+                Some(using) => JoinCondition::Using(self.idents(using.single()?)?),
+            };
+            tree.joins.push(Join { kind, right, condition });
+        }
+        Ok(tree)
+    }
+
+    fn table_ref(&mut self, node: Node<'_>) -> Result<TableRef> {
+        if !matches!(node.kind(), RELATION_FROM_ITEM | FUNCTION_FROM_ITEM | PAREN_FROM_ITEM) {
+            return Err(node.unsupported());
+        }
+        let mut parts = node.nodes();
+        let (source, mut alias, mut with_ordinality) = (node.required(parts.next())?, None, false);
+        for part in parts {
+            match part.kind() {
+                FROM_ALIAS => alias = Some(self.alias(part)?),
+                WITH_ORDINALITY => with_ordinality = true,
+                _ => return Err(part.unsupported()),
+            }
+        }
+        Ok(match source.kind() {
+            RELATION_NAME_REF => TableRef::Table { name: self.name(source)?, alias },
+            CALL_EXPR => TableRef::Function { call: self.call(source)?, with_ordinality, alias },
+            _ if is_query(source) => {
+                let is_plain = source.nodes().count() == 1;
+                let query = self.query(if is_plain { source.single()? } else { source })?;
+                TableRef::Subquery { query, is_lateral: node.has(LATERAL_KW), alias }
+            }
+            _ => {
+                let tree = self.measured(|this| this.join_tree(source.single()?))?;
+                nested(self.child(tree), alias)
+            }
+        })
+    }
+
+    fn alias(&mut self, node: Node<'_>) -> Result<Alias> {
+        if let Some(list) = node.child(COLUMN_DEF_LIST) {
+            return Err(ParseError::unsupported("a column definition list", list.offset()));
+        }
+        let name = self.ident(node.required(node.child(TABLE_ALIAS))?)?;
+        let columns = node.child(COLUMN_LIST).map(|list| self.idents(list)).transpose()?;
+        Ok(Alias { name, columns: columns.unwrap_or_default(), span: node.span() })
+    }
+}
+
+fn nested(tree: JoinTree, alias: Option<Alias>) -> TableRef {
+    if tree.joins.is_empty() && alias.is_none() {
+        tree.first
+    } else {
+        TableRef::Nested { tree: Box::new(tree), alias }
+    }
+}

@@ -1,0 +1,208 @@
+//! Names, types, constants and options.
+
+use super::Lowering;
+use crate::ast::{Ident, NamedOption, QualifiedName, Span, TypeName};
+use crate::cst::Node;
+use crate::error::{ParseError, Result};
+use crate::{literal, truncated};
+use squawk_parser::SyntaxKind::*;
+
+pub(super) fn is_string(token: Node<'_>) -> bool {
+    matches!(token.kind(), STRING | ESC_STRING | UNICODE_ESC_STRING | DOLLAR_QUOTED_STRING | NATIONAL_STRING)
+}
+
+fn invalid(message: &'static str, node: Node<'_>) -> ParseError {
+    match message {
+        literal::INVALID_BYTES => ParseError::new("22021", message, node.offset()),
+        _ => ParseError::syntax(message, node.offset()),
+    }
+}
+
+/// Returns the character of a `UESCAPE` clause.
+fn escape(node: Node<'_>) -> Result<Option<char>> {
+    let Some(token) = node.tokens().skip(1).skip_while(|token| token.kind() != UESCAPE_KW).nth(1) else {
+        return Ok(None);
+    };
+    let text = literal::string(&[token.text()], None).map_err(|message| invalid(message, token))?;
+    let is_valid =
+        |escape: &char| !(escape.is_ascii_hexdigit() || escape.is_whitespace() || "+'\"".contains(*escape));
+    let escape = text.parse().ok().filter(is_valid);
+    escape.map(Some).ok_or_else(|| invalid("invalid Unicode escape character", token))
+}
+
+/// Returns the value of a string constant.
+pub(super) fn string(node: Node<'_>) -> Result<String> {
+    let parts: Vec<Node<'_>> = node.tokens().take_while(|token| token.kind() != UESCAPE_KW).collect();
+    if !parts
+        .first()
+        .is_some_and(|&first| is_string(first) || matches!(first.kind(), BIT_STRING | BYTE_STRING))
+    {
+        return Err(node.syntax_error());
+    }
+    for pair in parts.windows(2) {
+        let gap = pair[0].span().range().end - node.offset()..pair[1].offset() - node.offset();
+        if !node.text()[gap].contains(['\n', '\r']) {
+            return Err(pair[1].syntax_error());
+        }
+    }
+    let parts: Vec<&str> = parts.iter().map(|part| part.text()).collect();
+    literal::string(&parts, escape(node)?).map_err(|message| invalid(message, node))
+}
+
+pub(super) fn number(token: Node<'_>) -> Result<String> {
+    literal::number(token.text()).map_err(|message| invalid(message, token))
+}
+
+/// Returns the digits of a number that may have a sign.
+fn signed_number(node: Node<'_>) -> Result<String> {
+    let tokens: Vec<Node<'_>> = node.tokens().take(3).collect();
+    let (sign, digits) = match tokens[..] {
+        [digits] => ("", digits),
+        [sign, digits] if sign.kind() == PLUS => ("", digits),
+        [sign, digits] if sign.kind() == MINUS => ("-", digits),
+        _ => return Err(node.syntax_error()),
+    };
+    match digits.kind() {
+        INT_NUMBER | NUMERIC_NUMBER => Ok(format!("{sign}{}", number(digits)?)),
+        _ => Err(digits.syntax_error()),
+    }
+}
+
+pub(super) fn integer(node: Node<'_>) -> Result<i64> {
+    let digits = signed_number(node)?;
+    digits.parse().map_err(|_| match digits.contains(['.', 'e', 'E']) {
+        true => ParseError::syntax(format!("{digits} is not an integer"), node.offset()),
+        false => ParseError::new(
+            "22003",
+            format!("value \"{digits}\" is out of range for type bigint"),
+            node.offset(),
+        ),
+    })
+}
+
+/// Returns the keywords of a node in lower case, separated by blanks.
+pub(super) fn words(node: Node<'_>) -> String {
+    node.tokens().map(|token| token.text().to_lowercase()).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns a name that the text does not contain.
+pub(super) fn implied(name: &str, span: Span) -> QualifiedName {
+    Ident { name: name.to_owned(), is_quoted: false, span }.into()
+}
+
+impl Lowering<'_> {
+    /// Lowers a node that consists of one name.
+    pub(super) fn ident(&mut self, node: Node<'_>) -> Result<Ident> {
+        let token = node.required(node.tokens().next())?;
+        let is_quoted = token.text().ends_with('"');
+        let escape = if is_quoted { escape(node)? } else { None };
+        if token.kind() != IDENT && !token.kind().is_keyword() {
+            return Err(token.syntax_error());
+        }
+        if let Some(extra) = node.tokens().nth(1).filter(|_| escape.is_none()) {
+            return Err(extra.syntax_error());
+        }
+        let mut name = literal::name(token.text(), escape).map_err(|message| invalid(message, token))?;
+        if truncated(&name).len() < name.len() && !(self.keeps_name)(&name) {
+            self.long_names.push(name.clone());
+            name.truncate(truncated(&name).len());
+        }
+        // A reserved word that was accepted as a name is printed in quotes.
+        Ok(Ident { name, is_quoted: is_quoted || token.is_masked(), span: node.span() })
+    }
+
+    /// Lowers each child of a list of names.
+    pub(super) fn idents(&mut self, list: Node<'_>) -> Result<Vec<Ident>> {
+        let ident = |node: Node<'_>| match node.kind() {
+            WITHOUT_OVERLAPS | PERIOD_COLUMN => Err(node.unsupported()),
+            _ => self.ident(node),
+        };
+        list.nodes().map(ident).collect()
+    }
+
+    /// Lowers a node that consists of one name with or without qualifiers. `ONLY` and `*` are allowed: no table inherits from another.
+    pub(super) fn name(&mut self, node: Node<'_>) -> Result<QualifiedName> {
+        let mut segments =
+            node.descendants().filter(|part| matches!(part.kind(), PATH_SEGMENT | PATH_SEGMENT_REF));
+        let mut name = QualifiedName::from(self.ident(segments.next().unwrap_or(node))?);
+        for segment in segments {
+            name.push(self.ident(segment)?);
+        }
+        Ok(name)
+    }
+
+    pub(super) fn names(&mut self, list: Node<'_>) -> Result<Vec<QualifiedName>> {
+        list.nodes().map(|node| self.name(node)).collect()
+    }
+
+    /// `CURRENT_USER` and its synonyms become names.
+    pub(super) fn role(&mut self, node: Node<'_>) -> Result<Ident> {
+        self.ident(node.nodes().next().unwrap_or(node))
+    }
+
+    pub(super) fn type_name(&mut self, node: Node<'_>) -> Result<TypeName> {
+        if node.kind() == ARRAY_TYPE {
+            let mut parts = node.nodes().filter(|part| part.kind() != ARRAY_BOUND);
+            return Ok(TypeName { is_array: true, ..self.type_name(node.required(parts.next())?)? });
+        }
+        let keywords = match node.kind() {
+            VARCHAR_TYPE => "character varying",
+            CHARACTER_TYPE => "character",
+            BIT_TYPE => "bit",
+            BIT_VARYING_TYPE => "bit varying",
+            DOUBLE_TYPE => "double precision",
+            TIME_TYPE if node.has(WITH_TIMEZONE) => "time with time zone",
+            TIME_TYPE => "time without time zone",
+            TIMESTAMP_TYPE if node.has(WITH_TIMEZONE) => "timestamp with time zone",
+            TIMESTAMP_TYPE => "timestamp without time zone",
+            INTERVAL_TYPE => "interval",
+            PATH_TYPE => "",
+            _ => return Err(node.syntax_error()),
+        };
+        let mut ty =
+            TypeName { name: implied(keywords, node.span()), modifiers: Vec::new(), is_array: false };
+        for part in node.children() {
+            match part.kind() {
+                SETOF_KW => return Err(part.unsupported()),
+                PATH_REF => ty.name = self.name(part)?,
+                ARG_LIST => {
+                    let modifier = |arg| integer(arg).map_err(|_| unsupported_type(node));
+                    ty.modifiers = part.children().map(modifier).collect::<Result<_>>()?;
+                }
+                LITERAL => ty.modifiers.push(integer(part)?),
+                WITH_TIMEZONE | WITHOUT_TIMEZONE => {}
+                _ if part.is_token() => {}
+                _ => return Err(unsupported_type(node)),
+            }
+        }
+        Ok(ty)
+    }
+
+    /// Returns the text of a string, a number or a name.
+    pub(super) fn option_value(&mut self, node: Node<'_>) -> Result<String> {
+        let first = node.required(node.tokens().next())?;
+        match first.kind() {
+            _ if is_string(first) => string(node),
+            PLUS | MINUS | INT_NUMBER | NUMERIC_NUMBER => signed_number(node),
+            _ if first.kind() == STAR || node.text().starts_with('(') => Ok(node.text().to_owned()),
+            _ => Ok(self.name(node)?.last.name),
+        }
+    }
+
+    /// Lowers a list of options that each have a name, and perhaps a value.
+    pub(super) fn options(&mut self, list: Node<'_>) -> Result<Vec<NamedOption>> {
+        let option = |option: Node<'_>| {
+            let mut parts = option.nodes();
+            let mut name = words(option.required(parts.next())?).replace('"', "");
+            if option.has(ATTRIBUTE_NAMESPACE) {
+                name = format!("{name}.{}", words(option.required(parts.next())?));
+            }
+            Ok(NamedOption { name, value: parts.next().map(|value| self.option_value(value)).transpose()? })
+        };
+        list.nodes().map(option).collect()
+    }
+}
+
+fn unsupported_type(node: Node<'_>) -> ParseError {
+    ParseError::unsupported(format_args!("type {}", crate::error::shortened(node.text())), node.offset())
+}

@@ -1,0 +1,337 @@
+//! Operators.
+//!
+//! The grammar's precedence is not PostgreSQL's. So its tree of operators is only read as a sequence, from which precedence climbing
+//! builds the syntax tree.
+
+use super::name::words;
+use super::{Lowering, Measured, above};
+use crate::ast::{Expr, IsTest, LikeKind};
+use crate::cst::Node;
+use crate::error::{ParseError, Result};
+use crate::limits::{DEPTH_MAX, too_deep};
+use crate::precedence::{self, Dialect, Level};
+use squawk_parser::SyntaxKind::*;
+
+#[derive(Clone, Copy)]
+enum Item<'a> {
+    /// It may still contain operators.
+    Operand(Node<'a>),
+    Prefix(Node<'a>),
+    /// An infix or postfix operator.
+    Operator(Node<'a>),
+    /// `:: type`.
+    Cast(Node<'a>),
+    Collate(Node<'a>),
+    /// `BETWEEN low AND`.
+    Between {
+        node: Node<'a>,
+        low: Node<'a>,
+    },
+}
+
+/// The rest of the sequence, with the next item last.
+struct Sequence<'a> {
+    items: Vec<Item<'a>>,
+    whole: Node<'a>,
+}
+
+pub(super) fn is_operator(node: Node<'_>) -> bool {
+    matches!(node.kind(), BIN_EXPR | PREFIX_EXPR | POSTFIX_EXPR | BETWEEN_EXPR | COLLATE)
+        || node.kind() == CAST_EXPR && node.has(COLON_COLON)
+}
+
+impl<'a> Sequence<'a> {
+    /// Returns the next prefix operator, or the next operand that contains no operator.
+    fn start_of_operand(&mut self) -> Result<Item<'a>> {
+        loop {
+            let node = match self.whole.required(self.items.pop())? {
+                Item::Operand(node) if is_operator(node) => node,
+                other => return Ok(other),
+            };
+            let mut parts = node.children();
+            let mut next = || node.required(parts.next());
+            let first = self.items.len();
+            match node.kind() {
+                BIN_EXPR => self.items.extend([
+                    Item::Operand(next()?),
+                    Item::Operator(next()?),
+                    Item::Operand(next()?),
+                ]),
+                PREFIX_EXPR => self.items.extend([Item::Prefix(next()?), Item::Operand(next()?)]),
+                POSTFIX_EXPR => self.items.extend([Item::Operand(next()?), Item::Operator(next()?)]),
+                BETWEEN_EXPR => {
+                    let mut operands =
+                        node.nodes().filter(|part| !matches!(part.kind(), SYMMETRIC | ASYMMETRIC));
+                    let mut next = || node.required(operands.next());
+                    self.items.extend([
+                        Item::Operand(next()?),
+                        Item::Between { node, low: next()? },
+                        Item::Operand(next()?),
+                    ]);
+                }
+                _ => {
+                    // A repair may have masked `COLLATE` as `::`.
+                    let (operand, is_cast) = (next()?, next()?.text().starts_with(':'));
+                    self.items.extend([
+                        Item::Operand(operand),
+                        if is_cast { Item::Cast(next()?) } else { Item::Collate(next()?) },
+                    ]);
+                }
+            }
+            self.items[first..].reverse();
+        }
+    }
+
+    fn operand(&mut self) -> Result<Node<'a>> {
+        match self.start_of_operand()? {
+            Item::Operand(node) => Ok(node),
+            other => Err(other.node().syntax_error()),
+        }
+    }
+
+    /// Takes the next operand if it is `ANY (…)` or `ALL (…)`.
+    fn quantifier(&mut self) -> Result<Option<Node<'a>>> {
+        let item = self.start_of_operand()?;
+        if let Item::Operand(call) = item
+            && let Some(quantifier) =
+                call.nodes().next().filter(|part| matches!(part.kind(), ANY_FN | SOME_FN | ALL_FN))
+            && call.kind() == CALL_EXPR
+        {
+            return Ok(Some(quantifier));
+        }
+        self.items.push(item);
+        Ok(None)
+    }
+}
+
+impl<'a> Item<'a> {
+    fn node(self) -> Node<'a> {
+        let (Self::Operand(node)
+        | Self::Prefix(node)
+        | Self::Operator(node)
+        | Self::Cast(node)
+        | Self::Collate(node)
+        | Self::Between { node, .. }) = self;
+        node
+    }
+
+    /// The precedence of an item after an operand, or none if it ends the expression.
+    fn level(self, dialect: Dialect) -> Option<Level> {
+        Some(match self {
+            Self::Operand(_) | Self::Prefix(_) => return None,
+            Self::Cast(_) => precedence::CAST,
+            Self::Collate(_) => precedence::COLLATE,
+            Self::Between { .. } => precedence::LIKE,
+            Self::Operator(node) => match node.kind() {
+                ESCAPE_KW => return None,
+                OR_KW => precedence::OR,
+                AND_KW => precedence::AND,
+                IS_KW | IS_NOT | ISNULL_KW | NOTNULL_KW | IS_DISTINCT_FROM | IS_NOT_DISTINCT_FROM => {
+                    precedence::IS
+                }
+                IN_KW | NOT_IN | LIKE_KW | NOT_LIKE | ILIKE_KW | NOT_ILIKE | SIMILAR_TO | NOT_SIMILAR_TO => {
+                    precedence::LIKE
+                }
+                AT_TIME_ZONE => precedence::AT_TIME_ZONE,
+                OPERATOR_CALL => precedence::qualified(dialect),
+                _ => precedence::infix(spelling(node.text()), dialect),
+            },
+        })
+    }
+}
+
+fn spelling(operator: &str) -> &str {
+    match operator {
+        "!=" => "<>",
+        "==" => "=",
+        other => other,
+    }
+}
+
+/// Returns the characters of an operator. All operators are in `pg_catalog`.
+pub(super) fn operator_name(node: Node<'_>) -> Result<String> {
+    let mut operator = node;
+    if matches!(node.kind(), OPERATOR_CALL | OP) {
+        let parts = node.child(OP).unwrap_or(node);
+        let schema = parts.child(PATH_REF).map(|path| words(path).replace('"', ""));
+        if schema.is_some_and(|schema| schema != "pg_catalog .") {
+            let message = format!("operator does not exist: {}", parts.text());
+            return Err(ParseError::new("42883", message, parts.offset()));
+        }
+        operator = node.required(parts.children().last())?;
+    }
+    if operator.text().starts_with(char::is_alphabetic) {
+        return Err(operator.unsupported());
+    }
+    Ok(spelling(operator.text()).to_owned())
+}
+
+impl Lowering<'_> {
+    pub(super) fn operators(&mut self, node: Node<'_>) -> Result<Measured<Expr>> {
+        let mut sequence = Sequence { items: Vec::with_capacity(8), whole: node };
+        sequence.items.push(Item::Operand(node));
+        let expr = self.climb(&mut sequence, 0, 0)?;
+        sequence.items.pop().map_or(Ok(expr), |rest| Err(rest.node().syntax_error()))
+    }
+
+    /// Lowers an operand, and all following operators that bind more tightly than `floor`.
+    fn climb(&mut self, sequence: &mut Sequence<'_>, floor: Level, depth: usize) -> Result<Measured<Expr>> {
+        if depth > DEPTH_MAX {
+            return Err(too_deep());
+        }
+        let mut left = match sequence.start_of_operand()? {
+            Item::Prefix(node) => self.prefix(node, sequence, depth)?,
+            Item::Operand(node) => self.measured(|this| this.primary(node))?,
+            other => return Err(other.node().syntax_error()),
+        };
+        while let Some(&item) = sequence.items.last()
+            && let Some(level) = item.level(self.dialect).filter(|&level| level > floor)
+        {
+            sequence.items.pop();
+            left = match item {
+                Item::Operator(node) if matches!(node.kind(), AND_KW | OR_KW) => {
+                    let (right, height) = self.climb(sequence, level, depth + 1)?;
+                    junction(node.kind() == AND_KW, left, (right, above(height)?))?
+                }
+                _ => self.measured(|this| {
+                    let operand = Box::new(this.child(left));
+                    this.operation(operand, item, level, sequence, depth)
+                })?,
+            };
+        }
+        Ok(left)
+    }
+
+    fn prefix(
+        &mut self,
+        node: Node<'_>,
+        sequence: &mut Sequence<'_>,
+        depth: usize,
+    ) -> Result<Measured<Expr>> {
+        if node.kind() == NOT_KW {
+            let (operand, height) = self.climb(sequence, precedence::NOT, depth + 1)?;
+            return Ok((Expr::Not(Box::new(operand)), above(height)?));
+        }
+        let operator = operator_name(node)?;
+        if !matches!(&*operator, "+" | "-")
+            && precedence::infix(&operator, Dialect::Postgres) != precedence::OTHER
+        {
+            return Err(node.syntax_error());
+        }
+        let level = if node.kind() == OPERATOR_CALL {
+            precedence::OTHER
+        } else {
+            precedence::prefix(&operator, self.dialect)
+        };
+        let (operand, height) = self.climb(sequence, level, depth + 1)?;
+        Ok((Expr::Prefix { operator, operand: Box::new(operand) }, above(height)?))
+    }
+
+    fn right(&mut self, sequence: &mut Sequence<'_>, level: Level, depth: usize) -> Result<Box<Expr>> {
+        let right = self.climb(sequence, level, depth + 1)?;
+        Ok(Box::new(self.child(right)))
+    }
+
+    /// Applies an infix or postfix operator to its left operand.
+    fn operation(
+        &mut self,
+        operand: Box<Expr>,
+        item: Item<'_>,
+        level: Level,
+        sequence: &mut Sequence<'_>,
+        depth: usize,
+    ) -> Result<Expr> {
+        let node = match item {
+            Item::Cast(ty) => {
+                return Ok(Expr::Cast { operand, ty: Box::new(self.type_name(ty)?), is_postfix: true });
+            }
+            Item::Collate(name) => {
+                return Ok(Expr::Collate { operand, collation: Box::new(self.name(name)?) });
+            }
+            Item::Between { node, low } => {
+                let (low, high) = (Box::new(self.expr(low)?), self.right(sequence, level, depth)?);
+                return Ok(Expr::Between {
+                    operand,
+                    low,
+                    high,
+                    negated: node.has(NOT_KW),
+                    symmetric: node.has(SYMMETRIC),
+                });
+            }
+            other => other.node(),
+        };
+        let negated = node.kind() == NOTNULL_KW || node.has(NOT_KW);
+        let like = match node.kind() {
+            ISNULL_KW | NOTNULL_KW => return Ok(Expr::Is { operand, test: IsTest::Null, negated }),
+            IS_KW | IS_NOT => return Ok(Expr::Is { operand, test: is_test(sequence.operand()?)?, negated }),
+            IS_DISTINCT_FROM | IS_NOT_DISTINCT_FROM => {
+                let negated = negated || node.child(IS_KW).and_then(Node::masked_after).is_some();
+                return Ok(Expr::IsDistinctFrom {
+                    left: operand,
+                    right: self.right(sequence, level, depth)?,
+                    negated,
+                });
+            }
+            AT_TIME_ZONE => {
+                return Ok(Expr::AtTimeZone { operand, zone: self.right(sequence, level, depth)? });
+            }
+            IN_KW | NOT_IN => return self.membership(operand, sequence.operand()?, negated),
+            LIKE_KW | NOT_LIKE => Some((LikeKind::Like, "~~")),
+            ILIKE_KW | NOT_ILIKE => Some((LikeKind::ILike, "~~*")),
+            SIMILAR_TO | NOT_SIMILAR_TO => Some((LikeKind::SimilarTo, "")),
+            _ => None,
+        };
+        let operator = match like {
+            Some((_, operator)) => format!("{}{operator}", if negated { "!" } else { "" }),
+            None => operator_name(node)?,
+        };
+        if let Some(quantifier) = sequence.quantifier()? {
+            if matches!(like, Some((LikeKind::SimilarTo, _))) {
+                return Err(quantifier.syntax_error());
+            }
+            let right = Box::new(self.expr_or_subquery(quantifier.single()?)?);
+            return Ok(Expr::Quantified { operator, left: operand, right, all: quantifier.kind() == ALL_FN });
+        }
+        let right = self.right(sequence, level, depth)?;
+        let Some((kind, _)) = like else { return Ok(Expr::Binary { operator, left: operand, right }) };
+        let has_escape = sequence.items.pop_if(|next| next.node().kind() == ESCAPE_KW).is_some();
+        let escape = has_escape.then(|| self.right(sequence, level, depth)).transpose()?;
+        Ok(Expr::Like { kind, operand, pattern: right, escape, negated })
+    }
+
+    fn membership(&mut self, operand: Box<Expr>, list: Node<'_>, negated: bool) -> Result<Expr> {
+        if !matches!(list.kind(), PAREN_EXPR | TUPLE_EXPR) || list.has(ROW_KW) {
+            return Err(list.syntax_error());
+        }
+        if super::query::is_query(list) {
+            return Ok(Expr::InSubquery { operand, query: self.query(list.single()?)?, negated });
+        }
+        Ok(Expr::InList { operand, list: self.exprs(list)?, negated })
+    }
+}
+
+fn is_test(node: Node<'_>) -> Result<IsTest> {
+    Ok(match node.text().to_lowercase().as_str() {
+        "null" => IsTest::Null,
+        "true" => IsTest::True,
+        "false" => IsTest::False,
+        "unknown" => IsTest::Unknown,
+        "document" => return Err(ParseError::unsupported("IS DOCUMENT", node.offset())),
+        _ => return Err(node.syntax_error()),
+    })
+}
+
+/// Appends an operand to a chain of `AND` or `OR`. The height of `right` is that of its parent.
+fn junction(
+    is_and: bool,
+    (left, height): Measured<Expr>,
+    (right, least): Measured<Expr>,
+) -> Result<Measured<Expr>> {
+    let (mut operands, height) = match left {
+        Expr::And(operands) if is_and => (operands, height),
+        Expr::Or(operands) if !is_and => (operands, height),
+        other => (vec![other], above(height)?),
+    };
+    operands.push(right);
+    Ok((if is_and { Expr::And(operands) } else { Expr::Or(operands) }, height.max(least)))
+}

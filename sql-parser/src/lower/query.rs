@@ -1,0 +1,319 @@
+//! Queries.
+
+use super::{Lowering, above};
+use crate::ast::{
+    Alias, Cte, CteBody, Distinct, Expr, GroupBy, Ident, Literal, LockStrength, LockWait, LockingClause,
+    Query, QueryBody, Select, SelectItem, SetOperator, Span, With,
+};
+use crate::cst::Node;
+use crate::error::{ParseError, Result};
+use crate::precedence::Dialect;
+use squawk_parser::SyntaxKind::*;
+
+/// Whether a node is a query, in any number of parentheses.
+pub(super) fn is_query(node: Node<'_>) -> bool {
+    let inner = node.descendants().find(|part| part.kind() != PAREN_EXPR);
+    inner.is_some_and(|inner| {
+        matches!(inner.kind(), SELECT | SELECT_INTO | PAREN_SELECT | COMPOUND_SELECT | VALUES | TABLE)
+    })
+}
+
+/// Returns the first operand of a chain of set operations.
+fn leftmost(node: Node<'_>) -> Option<Node<'_>> {
+    node.descendants().find(|part| part.kind() != COMPOUND_SELECT)
+}
+
+pub(super) fn into_clause(query: Node<'_>) -> Option<Node<'_>> {
+    leftmost(query)?.child(INTO_CLAUSE)
+}
+
+/// Whether a clause belongs to a whole query and not to its body.
+fn is_outer_clause(node: Node<'_>) -> bool {
+    matches!(
+        node.kind(),
+        WITH_CLAUSE | ORDER_BY_CLAUSE | LIMIT_CLAUSE | FETCH_CLAUSE | OFFSET_CLAUSE | LOCKING_CLAUSE
+    )
+}
+
+impl Lowering<'_> {
+    pub(crate) fn whole_query(&mut self, node: Node<'_>) -> Result<Query> {
+        self.query(node).map(|query| *query)
+    }
+
+    pub(super) fn query(&mut self, node: Node<'_>) -> Result<Box<Query>> {
+        match into_clause(node) {
+            Some(into) => Err(ParseError::syntax("SELECT ... INTO is not allowed here", into.offset())),
+            None => self.query_without_into(node),
+        }
+    }
+
+    pub(super) fn query_without_into(&mut self, node: Node<'_>) -> Result<Box<Query>> {
+        let query = self.measured(|this| {
+            // The grammar puts the `WITH` of a set operation into its first operand.
+            let with = leftmost(node).and_then(|first| first.child(WITH_CLAUSE));
+            let with = with.map(|with| this.with(with)).transpose()?;
+            let mut query = Box::new(Query { with, ..this.body(node)?.into() });
+            this.tail(node, &mut query)?;
+            Ok(query)
+        })?;
+        Ok(self.child(query))
+    }
+
+    fn body(&mut self, node: Node<'_>) -> Result<QueryBody> {
+        let mut parts = node.nodes().filter(|part| !is_outer_clause(*part));
+        Ok(match node.kind() {
+            SELECT | SELECT_INTO => QueryBody::Select(self.select(node)?),
+            VALUES => {
+                let rows = node.required(parts.next())?.nodes();
+                QueryBody::Values(rows.map(|row| self.exprs(row)).collect::<Result<_>>()?)
+            }
+            TABLE => Query::of_table(self.name(node.required(parts.next())?)?, &[]).body,
+            PAREN_SELECT | PAREN_EXPR => QueryBody::Paren(self.query(node.required(parts.next())?)?),
+            COMPOUND_SELECT => self.set_operations(node)?,
+            _ => return Err(node.syntax_error()),
+        })
+    }
+
+    fn set_operations(&mut self, node: Node<'_>) -> Result<QueryBody> {
+        let (mut first, mut steps) = (node, Vec::new());
+        while first.kind() == COMPOUND_SELECT {
+            let mut parts = first.nodes();
+            let mut next = || node.required(parts.next());
+            first = next()?;
+            steps.push((next()?, next()?));
+        }
+        let operands = steps.iter().map(|&(_, right)| right).chain([first]);
+        let inner = std::iter::successors(node.nodes().next(), |left| left.nodes().next()).take(steps.len());
+        for operand in operands.chain(inner) {
+            let is_first = operand.offset() == first.offset();
+            let is_misplaced = |part: &Node<'_>| match part.kind() {
+                WITH_CLAUSE | INTO_CLAUSE => !is_first,
+                _ => is_outer_clause(*part),
+            };
+            if let Some(clause) = operand.nodes().find(is_misplaced) {
+                return Err(clause.syntax_error());
+            }
+        }
+
+        let (mut left, mut height) = self.measured(|this| this.body(first))?;
+        for (operation, right) in steps.into_iter().rev() {
+            let operator = match operation.kind() {
+                UNION => SetOperator::Union,
+                INTERSECT => SetOperator::Intersect,
+                _ => SetOperator::Except,
+            };
+            let (right, right_height) = self.measured(|this| this.body(right))?;
+            height = above(height.max(right_height))?;
+            left = QueryBody::SetOperation {
+                operator,
+                all: operation.has(ALL),
+                left: Box::new(left),
+                right: Box::new(right),
+            };
+        }
+        Ok(self.child((left, height)))
+    }
+
+    fn tail(&mut self, node: Node<'_>, query: &mut Query) -> Result<()> {
+        let (mut has_limit, mut is_ordered) = (false, false);
+        for clause in node.nodes() {
+            match clause.kind() {
+                ORDER_BY_CLAUSE if is_ordered => return Err(clause.syntax_error()),
+                ORDER_BY_CLAUSE => query.order_by = self.order_by(clause)?,
+                LIMIT_CLAUSE | FETCH_CLAUSE if has_limit => {
+                    return Err(ParseError::syntax("multiple LIMIT clauses not allowed", clause.offset()));
+                }
+                LIMIT_CLAUSE if clause.has(ALL) => {}
+                LIMIT_CLAUSE => query.limit = Some(self.inner_expr(clause)?),
+                FETCH_CLAUSE => {
+                    if let Some(ties) = clause.child(WITH_TIES) {
+                        return Err(super::unsupported_in("FETCH FIRST", ties));
+                    }
+                    let count = clause.nodes().find(|part| part.kind() != FETCH_ONLY);
+                    let one = Expr::Literal(Literal::Number("1".to_owned()), Span::default());
+                    query.limit = Some(count.map_or(Ok(one), |count| self.expr(count))?);
+                }
+                OFFSET_CLAUSE => super::set_once(&mut query.offset, self.inner_expr(clause)?, clause)?,
+                LOCKING_CLAUSE => self.locking_clause(clause, &mut query.locks)?,
+                _ => continue,
+            }
+            is_ordered = true;
+            has_limit |= matches!(clause.kind(), LIMIT_CLAUSE | FETCH_CLAUSE);
+        }
+        Ok(())
+    }
+
+    fn locking_clause(&mut self, node: Node<'_>, locks: &mut Vec<LockingClause>) -> Result<()> {
+        let mut lock = LockingClause { strength: LockStrength::Update, of: Vec::new(), wait: LockWait::Wait };
+        for part in node.nodes() {
+            match part.kind() {
+                FOR_UPDATE => {}
+                FOR_NO_KEY_UPDATE => lock.strength = LockStrength::NoKeyUpdate,
+                FOR_SHARE => lock.strength = LockStrength::Share,
+                FOR_KEY_SHARE => lock.strength = LockStrength::KeyShare,
+                LOCKING_OF => lock.of = self.idents(part)?,
+                NOWAIT => lock.wait = LockWait::NoWait,
+                SKIP_LOCKED => lock.wait = LockWait::SkipLocked,
+                _ => return Err(part.unsupported()),
+            }
+        }
+        // Stored views may have a clause twice, which stands for the weaker form of its strength.
+        let names = |lock: &LockingClause| lock.of.iter().map(|table| table.name.clone()).collect::<Vec<_>>();
+        let is_same =
+            |other: &&mut LockingClause| other.strength == lock.strength && names(other) == names(&lock);
+        match locks.iter_mut().filter(|_| self.dialect == Dialect::Stored).find(is_same) {
+            Some(first) => {
+                first.wait = first.wait.max(lock.wait);
+                first.strength = match lock.strength {
+                    LockStrength::Update | LockStrength::NoKeyUpdate => LockStrength::NoKeyUpdate,
+                    LockStrength::Share | LockStrength::KeyShare => LockStrength::KeyShare,
+                };
+            }
+            None => locks.push(lock),
+        }
+        Ok(())
+    }
+
+    pub(super) fn with(&mut self, node: Node<'_>) -> Result<With> {
+        let is_recursive = node.has(RECURSIVE_KW);
+        Ok(With {
+            is_recursive,
+            ctes: node.nodes().map(|cte| self.cte(cte, is_recursive)).collect::<Result<_>>()?,
+        })
+    }
+
+    fn cte(&mut self, node: Node<'_>, is_recursive: bool) -> Result<Cte> {
+        let mut parts = node.nodes();
+        let name = self.ident(node.required(parts.next())?)?;
+        let mut alias = Alias { span: name.span, name, columns: Vec::new() };
+        let (mut is_materialized, mut body, mut names_itself) = (None, None, false);
+        for part in parts {
+            match part.kind() {
+                COLUMN_LIST => alias.columns = self.idents(part)?,
+                MATERIALIZED | NOT_MATERIALIZED => is_materialized = Some(part.kind() == MATERIALIZED),
+                INSERT | UPDATE | DELETE | MERGE => {
+                    let dml = self.measured(|this| this.dml(part))?;
+                    body = Some(CteBody::Dml(Box::new(self.child(dml))));
+                }
+                _ if is_query(part) => {
+                    body = Some(CteBody::Query(self.query(part)?));
+                    let relations =
+                        part.descendants().filter(|inner| is_recursive && inner.kind() == RELATION_NAME_REF);
+                    let mut names =
+                        relations.filter_map(|relation| crate::literal::name(relation.text(), None).ok());
+                    names_itself =
+                        names.any(|name| crate::truncated(&name) == crate::truncated(&alias.name.name));
+                }
+                _ => return Err(super::unsupported_in("WITH", part)),
+            }
+        }
+        Ok(Cte { alias, is_materialized, names_itself, body: node.required(body)? })
+    }
+
+    fn select(&mut self, node: Node<'_>) -> Result<Box<Select>> {
+        let mut select = Box::<Select>::default();
+        let head = node
+            .child(SELECT_CLAUSE)
+            .filter(|head| head.has(SELECT_KW))
+            .ok_or_else(|| node.syntax_error())?;
+        for part in head.nodes().chain(node.nodes()) {
+            match part.kind() {
+                SELECT_CLAUSE | INTO_CLAUSE | ALL => {}
+                _ if is_outer_clause(part) => {}
+                DISTINCT_CLAUSE => {
+                    select.distinct = match part.child(DISTINCT_ON) {
+                        Some(on) if on.nodes().next().is_none() => return Err(on.syntax_error_after()),
+                        Some(on) => Distinct::On(self.exprs(on)?),
+                        None => Distinct::Rows,
+                    };
+                    part.required(head.child(TARGET_LIST))?;
+                }
+                TARGET_LIST => select.items = self.select_list(part)?,
+                FROM_CLAUSE => select.from = self.from(part)?,
+                WHERE_CLAUSE => select.condition = Some(self.inner_expr(part)?),
+                GROUP_BY_CLAUSE => {
+                    for list in part.nodes().filter(|list| list.kind() != ALL) {
+                        if list.kind() != GROUP_BY_LIST {
+                            return Err(super::unsupported_in("GROUP BY", list));
+                        }
+                        select.group_by =
+                            list.nodes().map(|item| self.group_by(item)).collect::<Result<_>>()?;
+                    }
+                    if select.group_by.is_empty() {
+                        return Err(part.unsupported());
+                    }
+                }
+                HAVING_CLAUSE => select.having = Some(self.inner_expr(part)?),
+                WINDOW_CLAUSE => {
+                    for window in part.nodes() {
+                        let name = self.ident(window.required(window.child(WINDOW))?)?;
+                        select.windows.push((name, self.window(window.child(WINDOW_SPEC))?));
+                    }
+                }
+                _ => return Err(part.syntax_error()),
+            }
+        }
+        Ok(select)
+    }
+
+    pub(super) fn select_list(&mut self, list: Node<'_>) -> Result<Vec<SelectItem>> {
+        list.nodes().map(|target| self.select_item(target)).collect()
+    }
+
+    fn select_item(&mut self, target: Node<'_>) -> Result<SelectItem> {
+        let mut parts = target.children();
+        let value = target.required(parts.next())?;
+        let alias = parts.next().map(|alias| self.ident(alias.single()?)).transpose()?;
+        if value.kind() == STAR {
+            return if alias.is_some() {
+                Err(value.syntax_error_after())
+            } else {
+                Ok(SelectItem::Star { table: None, span: value.span() })
+            };
+        }
+        Ok(match (self.expr(value)?, alias) {
+            (Expr::WholeRow(table), None) => SelectItem::Star { table: Some(table), span: value.span() },
+            (expr, None) if self.dialect == Dialect::Stored => {
+                SelectItem::Expr { expr, alias: stored_column_name(value) }
+            }
+            (expr, alias) => SelectItem::Expr { expr, alias },
+        })
+    }
+
+    fn group_by(&mut self, node: Node<'_>) -> Result<GroupBy> {
+        let item = self.measured(|this| {
+            let mut lists = || node.nodes().map(|item| this.grouping_list(item)).collect::<Result<_>>();
+            Ok(match node.kind() {
+                GROUPING_ROLLUP => GroupBy::Rollup(lists()?),
+                GROUPING_CUBE => GroupBy::Cube(lists()?),
+                GROUPING_SETS => {
+                    GroupBy::Sets(node.nodes().map(|item| this.group_by(item)).collect::<Result<_>>()?)
+                }
+                _ => match node.single()? {
+                    list if list.kind() == TUPLE_EXPR && !list.has(ROW_KW) => {
+                        GroupBy::List(this.exprs(list)?)
+                    }
+                    expr => GroupBy::Expr(this.expr(expr)?),
+                },
+            })
+        })?;
+        Ok(self.child(item))
+    }
+
+    fn grouping_list(&mut self, node: Node<'_>) -> Result<Vec<Expr>> {
+        if node.kind() == TUPLE_EXPR && !node.has(ROW_KW) {
+            self.exprs(node)
+        } else {
+            Ok(vec![self.expr(node)?])
+        }
+    }
+}
+
+/// A stored view may refer to the columns of its subqueries by names that are not PostgreSQL's. The printer never writes these calls in
+/// capitals.
+fn stored_column_name(value: Node<'_>) -> Option<Ident> {
+    let names = [("SUBSTR(", "substring"), ("TRIM(", "btrim"), ("OVERLAY(", "?column?")];
+    let (_, name) =
+        names.into_iter().find(|(start, _)| value.kind() == CALL_EXPR && value.text().starts_with(start))?;
+    Some(Ident::quoted(name))
+}

@@ -1,0 +1,226 @@
+//! Parses texts that the grammar refuses and TranDB accepts: a gap of the grammar, and extensions of PostgreSQL's syntax that programs and
+//! stored definitions rely on.
+//!
+//! A repair masks a few tokens with others of the same length, and parses again. Lowering still reads the original text.
+
+use crate::cst::{Failure, Tree, syntax_error};
+use crate::error::{ParseError, Result, shortened};
+use crate::limits;
+use crate::precedence::Dialect;
+use crate::token::{Kind, Token, significant, tokens};
+use std::ops::Range;
+
+/// The bytes that repairs of one text may parse again.
+const REPARSED_BYTES_MAX: usize = 16 << 20;
+
+/// Phrases whose second half is blanked.
+const OPTIONAL_WORDS: [(&[&str], &[&str]); 6] = [
+    (&["create", "database"], &["if", "not", "exists"]),
+    (&["create", "view"], &["if", "not", "exists"]),
+    (&["temp", "view"], &["if", "not", "exists"]),
+    (&["time", "zone"], &["to"]),
+    (&["time", "zone"], &["="]),
+    (&["analyze"], &["table"]),
+];
+
+/// Units after an interval constant that PostgreSQL does not have.
+const INTERVAL_UNITS: &[&str] = &[
+    "years",
+    "months",
+    "week",
+    "weeks",
+    "days",
+    "hours",
+    "minutes",
+    "seconds",
+    "millisecond",
+    "milliseconds",
+    "microsecond",
+    "microseconds",
+    "decade",
+    "century",
+    "millennium",
+];
+
+/// Keywords after which a reserved word may be a name. It is never an alias without `AS`: `DELETE FROM t WHERE` must stay an error.
+const BEFORE_NAMES: &[&str] = &[
+    "add",
+    "alter",
+    "and",
+    "as",
+    "between",
+    "by",
+    "case",
+    "column",
+    "constraint",
+    "distinct",
+    "drop",
+    "else",
+    "exists",
+    "from",
+    "having",
+    "index",
+    "into",
+    "join",
+    "like",
+    "not",
+    "on",
+    "or",
+    "references",
+    "rename",
+    "returning",
+    "select",
+    "set",
+    "table",
+    "then",
+    "to",
+    "truncate",
+    "update",
+    "view",
+    "when",
+    "where",
+];
+
+/// Reserved words that begin a clause. Taking them for names would turn common typing errors into other errors.
+const CLAUSE_WORDS: &[&str] =
+    &["from", "where", "select", "having", "on", "union", "and", "or", "not", "as", "null"];
+
+/// A text with masks.
+#[derive(Clone)]
+struct Masked {
+    seen: String,
+    ranges: Vec<Range<usize>>,
+}
+
+impl Masked {
+    /// Replaces a range with `start`, and fills the rest of it.
+    fn mask(&mut self, range: Range<usize>, start: &str, fill: &str) {
+        self.seen.replace_range(range.clone(), &format!("{start}{}", fill.repeat(range.len() - start.len())));
+        self.ranges.push(range);
+    }
+}
+
+/// Parses a text whose first `origin` bytes are not the client's.
+pub(crate) fn parse(text: &str, origin: usize, dialect: Dialect) -> Result<Tree<'_>> {
+    limits::check(text)?;
+    // The grammar has assertions, which some invalid texts fail.
+    let parse = |seen: &str, ranges: &[Range<usize>]| {
+        std::panic::catch_unwind(|| Tree::parse(text, origin, seen, ranges))
+            .unwrap_or(Err(Failure { offset: origin, lexical: None }))
+    };
+    let original = match parse(text, &[]) {
+        // In a select list, an unknown unit parses as an alias.
+        Ok(tree) if dialect == Dialect::Postgres || !text.contains("INTERVAL '") => return Ok(tree),
+        Ok(_) => None,
+        Err(failure) => Some(failure),
+    };
+
+    let words: Vec<Token<'_>> = significant(text).collect();
+    let mut masked = Masked { seen: text.to_owned(), ranges: Vec::new() };
+    mask_phrases(&words, &mut masked);
+    let mut failure = match parse(&masked.seen, &masked.ranges) {
+        Ok(tree) => return Ok(tree),
+        Err(failure) => failure,
+    };
+    let reported = error(
+        text,
+        origin,
+        original.as_ref().filter(|first| first.offset > failure.offset).unwrap_or(&failure),
+    );
+
+    let mut parses = REPARSED_BYTES_MAX / text.len().max(1);
+    'repair: loop {
+        for word in names_near(&words, failure.offset, dialect) {
+            parses = parses.checked_sub(1).ok_or_else(|| reported.clone())?;
+            let mut next = masked.clone();
+            next.mask(word.range(), "", "_");
+            match parse(&next.seen, &next.ranges) {
+                Ok(tree) => return Ok(tree),
+                Err(later) if later.offset > failure.offset.max(word.range().end) => {
+                    (masked, failure) = (next, later);
+                    continue 'repair;
+                }
+                Err(_) => {}
+            }
+        }
+        return Err(reported);
+    }
+}
+
+fn mask_phrases(words: &[Token<'_>], masked: &mut Masked) {
+    let stands = |at: usize, phrase: &[&str]| {
+        words
+            .get(at..at + phrase.len())
+            .is_some_and(|found| found.iter().zip(phrase).all(|(token, word)| token.is_any(&[word])))
+    };
+    let is = |at: usize, any: &[&str]| words.get(at).is_some_and(|token| token.is_any(any));
+    for (at, word) in words.iter().enumerate() {
+        for (before, optional) in OPTIONAL_WORDS {
+            let first = at + before.len();
+            let is_comparison = before[0] == "time" && !(at > 0 && is(at - 1, &["set", "local", "session"]));
+            if stands(at, before) && stands(first, optional) && !is_comparison {
+                masked.mask(words[first].start..words[first + optional.len() - 1].range().end, "", " ");
+            }
+        }
+        if is(at, &["interval"]) && is(at + 2, INTERVAL_UNITS) && words[at + 1].kind == Kind::String {
+            masked.mask(words[at + 2].range(), "", " ");
+        }
+        // The grammar reads `IS DISTINCT FROM` after `BETWEEN`, but not its negation.
+        if stands(at, &["is", "not", "distinct"]) {
+            masked.mask(words[at + 1].range(), "", " ");
+        }
+        // The grammar reads these operators after a cast, but not after `COLLATE`.
+        if is(at, &["collate"]) {
+            let after = if is(at + 2, &["."]) { at + 4 } else { at + 2 };
+            if is(after, &["between", "isnull", "notnull"]) || stands(after, &["not", "between"]) {
+                masked.mask(word.range(), "::", " ");
+            }
+        }
+    }
+}
+
+/// Returns the words around an error that may be reserved words used as names, the nearest first.
+fn names_near<'a>(words: &[Token<'a>], offset: usize, dialect: Dialect) -> Vec<Token<'a>> {
+    let at = words.partition_point(|word| word.range().end <= offset);
+    let is_definition = |at: usize| {
+        let first = words[..at].iter().rposition(|word| word.text == ";").map_or(0, |end| end + 1);
+        words[first].is_any(&["create", "alter"])
+    };
+    let may_be_name = |&at: &usize| {
+        let (Some(before), Some(word)) =
+            (at.checked_sub(1).and_then(|before| words.get(before)), words.get(at))
+        else {
+            return false;
+        };
+        let follows_operator =
+            before.kind == Kind::Symbol && !before.is_any(&[")", "]", ";"]) && !before.text.starts_with('$');
+        let is_operand =
+            words.get(at + 1).is_some_and(|next| next.kind == Kind::Symbol && !next.is_any(&["(", ";"]));
+        word.kind == Kind::Word
+            && (follows_operator || before.is_any(BEFORE_NAMES))
+            && (dialect == Dialect::Stored
+                || !word.is_any(CLAUSE_WORDS)
+                || is_operand
+                || before.is_any(&["(", ","]) && is_definition(at))
+    };
+    let nearest = [Some(at), at.checked_sub(1), at.checked_sub(2), Some(at + 1)];
+    nearest.into_iter().flatten().filter(may_be_name).map(|at| words[at]).collect()
+}
+
+fn error(text: &str, origin: usize, failure: &Failure) -> ParseError {
+    let token = tokens(text).find(|token| token.range().end > failure.offset);
+    let Some((message, token)) = failure.lexical.as_deref().zip(token) else {
+        return syntax_error(text, origin, failure.offset);
+    };
+    let message = match token.kind {
+        Kind::Space => "unterminated /* comment",
+        Kind::String if message.starts_with("Unterminated") => "unterminated dollar-quoted string",
+        Kind::String if message.starts_with("Missing") => "unterminated quoted string",
+        Kind::QuotedName if message.starts_with("Missing") => "unterminated quoted identifier",
+        Kind::QuotedName => "zero-length delimited identifier",
+        Kind::Number => "trailing junk after numeric literal",
+        _ => message,
+    };
+    let message = format!("{message} at or near \"{}\"", shortened(token.text));
+    ParseError::syntax(message, token.start.saturating_sub(origin))
+}

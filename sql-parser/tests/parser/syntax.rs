@@ -1,0 +1,93 @@
+//! Syntax errors, refusals, and extensions of PostgreSQL's syntax.
+
+use crate::{expression, shape, statement};
+use trandb_sql_parser::ast::{Expr, Literal};
+
+/// The messages and positions are those of PostgreSQL 15.
+#[test]
+fn syntax_errors_name_the_offending_token() {
+    for (text, near, offset) in [
+        ("selec 1", "syntax error at or near \"selec\"", 0),
+        ("SELECT a, FROM t", "syntax error at or near \"FROM\"", 10),
+        ("SELECT 1 2", "syntax error at or near \"2\"", 9),
+        ("DELETE FROM t WHERE", "syntax error at end of input", 19),
+        ("SELECT * FROM t ORDER;", "syntax error at or near \";\"", 21),
+        ("SELECT * FROM WHERE a", "syntax error at or near \"WHERE\"", 14),
+        ("BEGIN COMMIT", "syntax error at or near \"COMMIT\"", 6),
+        ("SELECT a IS b", "syntax error at or near \"b\"", 12),
+        ("SELECT 'a' 'b'", "syntax error at or near \"'b'\"", 11),
+        ("SELECT 'a", "unterminated quoted string at or near \"'a\"", 7),
+        ("SELECT 1a", "trailing junk after numeric literal at or near \"1a\"", 7),
+        ("SELECT \"\"", "zero-length delimited identifier at or near \"\"\"\"", 7),
+    ] {
+        let error = statement(text).expect_err(text);
+        assert_eq!((error.state, &*error.message, error.offset), ("42601", near, Some(offset)), "{text}");
+    }
+}
+
+#[test]
+fn valid_statements_that_are_not_implemented_are_refused_by_name() {
+    for (text, feature) in [
+        ("CREATE FUNCTION f() RETURNS int RETURN 1", "CREATE FUNCTION"),
+        ("DO $$ BEGIN END $$", "DO"),
+        ("SELECT * FROM t TABLESAMPLE system (1)", "TABLESAMPLE"),
+        ("SELECT sum(a) OVER (ROWS 1 PRECEDING EXCLUDE TIES)", "EXCLUDE TIES"),
+        ("SELECT f(VARIADIC a)", "VARIADIC"),
+        ("SELECT 1 FETCH FIRST 1 ROW WITH TIES", "FETCH FIRST … WITH TIES"),
+        ("SELECT a IS JSON", "IS JSON"),
+        ("ALTER TABLE t ADD CHECK (a) NOT VALID", "NOT VALID"),
+        ("ALTER TABLE t ALTER a SET STATISTICS 1", "ALTER TABLE … SET STATISTICS"),
+        ("CREATE VIEW v AS SELECT 1 WITH CHECK OPTION", "CREATE VIEW … WITH CHECK OPTION"),
+        ("COPY t FROM STDIN WHERE a", "COPY … WHERE"),
+        ("COMMIT AND CHAIN", "COMMIT AND CHAIN"),
+    ] {
+        let error = statement(text).expect_err(text);
+        assert_eq!((error.state, error.message), ("0A000", format!("{feature} is not supported")));
+    }
+}
+
+#[test]
+fn extensions_mean_their_standard_form() {
+    for (extension, standard) in [
+        (
+            "CREATE TABLE order (from int, desc text, end date)",
+            r#"CREATE TABLE "order" ("from" int, "desc" text, "end" date)"#,
+        ),
+        ("UPDATE order SET desc = 1 WHERE from = 2", r#"UPDATE "order" SET "desc" = 1 WHERE "from" = 2"#),
+        (
+            "SELECT group FROM t GROUP BY group ORDER BY group",
+            r#"SELECT "group" FROM t GROUP BY "group" ORDER BY "group""#,
+        ),
+        ("INSERT t VALUES (1 == 1)", "INSERT INTO t VALUES (1 = 1)"),
+        ("SET TIME ZONE TO 'UTC'", "SET TIME ZONE 'UTC'"),
+        ("SET TIMEZONE 'UTC'", "SET TIME ZONE 'UTC'"),
+        ("SET NAMES 'UTF8'", "SET client_encoding = 'UTF8'"),
+        ("ANALYZE TABLE t", "ANALYZE t"),
+    ] {
+        assert_eq!(shape(&statement(extension)), shape(&statement(standard)), "{extension}");
+    }
+    for text in ["CREATE DATABASE IF NOT EXISTS d", "CREATE VIEW IF NOT EXISTS v AS SELECT 1"] {
+        assert!(shape(&statement(text)).contains("if_not_exists: true"), "{text}");
+    }
+}
+
+#[test]
+fn constants_are_decoded() {
+    for (text, value) in [
+        ("'it''s'\n' long'", "it's long"),
+        (r"E'\'\x41\101\u00e9\303\251\q\n'''", "'AAééq\n'"),
+        (r"U&'!D83D!DE00!!\' UESCAPE '!'", "😀!\\"),
+        ("$a$ $b$'$a$", " $b$'"),
+    ] {
+        assert!(
+            matches!(expression(text), Expr::Literal(Literal::String(found), _) if found == value),
+            "{text}"
+        );
+    }
+    for (text, state) in
+        [(r"E'\0'", "22021"), (r"E'\xff'", "22021"), (r"U&'\0000'", "42601"), (r"E'\ud83d'", "42601")]
+    {
+        assert_eq!(statement(&format!("SELECT {text}")).expect_err(text).state, state);
+    }
+    assert_eq!(expression("0x1F + 1_000").to_string(), "31 + 1000");
+}

@@ -1,0 +1,76 @@
+//! Begins transactions.
+
+use super::channels::Wanted;
+use super::{Open, Session};
+use crate::catalog::load;
+use crate::error::Result;
+use crate::schema::Keyspaces;
+use crate::store::{Begin, Isolation, Once, ReadAt, Store};
+use std::sync::Arc;
+
+impl Session {
+    pub(super) async fn begin(
+        &mut self,
+        isolation: Option<Isolation>,
+        read_only: Option<bool>,
+        is_implicit: bool,
+        once: Option<Once>,
+    ) -> Result<()> {
+        let known = self.settings.known();
+        let at = known.as_of.map(|as_of| ReadAt::Time(as_of.at(self.shared.database.now())));
+        let begin = Begin {
+            isolation: isolation.unwrap_or(known.isolation),
+            read_only: at.is_some() || read_only.unwrap_or(known.is_read_only),
+            at,
+            once,
+        };
+        self.open_transaction(begin, is_implicit).await
+    }
+
+    /// Replaces the open transaction, which has not run a query yet.
+    pub(super) async fn restart(&mut self, begin: Begin) -> Result<()> {
+        let before = self.open.take();
+        if let Err(error) = self.open_transaction(begin, false).await {
+            self.open = before;
+            return Err(error);
+        }
+        if let (Some(open), Some(before)) = (&mut self.open, before) {
+            (open.settings, open.kept_settings) = (before.settings, before.kept_settings);
+            open.wanted = before.wanted;
+            Store::abort(before.store).await;
+        }
+        Ok(())
+    }
+
+    async fn open_transaction(&mut self, begin: Begin, is_implicit: bool) -> Result<()> {
+        let mut catalog = self.catalog(false).await?;
+        let mut store = self.shared.database.begin(begin).await?;
+        if begin.at.is_some() {
+            // An index that was made later has no entries of then.
+            catalog = Arc::new(Box::pin(load(&mut *store, &catalog)).await?.with_temporary_of(&catalog));
+        }
+        if begin.once.is_none() || !self.temporary.is_empty() {
+            store = self.temporary.store(store, self.shared.statement_bytes_max);
+        }
+        self.open = Some(Open {
+            store: self.recorded(store),
+            begin,
+            is_implicit,
+            has_run: false,
+            now: self.shared.database.now(),
+            first_catalog: None,
+            written_by: catalog.clone(),
+            catalog,
+            has_new_catalog: begin.at.is_some(),
+            keyspaces: Keyspaces::default(),
+            unfilled: Vec::new(),
+            own: Vec::new(),
+            savepoints: Vec::new(),
+            wanted: Wanted::default(),
+            deferred: Arc::default(),
+            settings: self.settings.clone(),
+            kept_settings: self.settings.clone(),
+        });
+        Ok(())
+    }
+}
