@@ -46,6 +46,10 @@ proof *PATTERN:
 race *ARGS:
     bench/race {{ARGS}}
 
+# SQL workloads on a running TranDB and a running PostgreSQL (--help lists the options)
+sql-race *ARGS:
+    bench/sql/race.py {{ARGS}}
+
 # What a person downloads, in target/dist: an archive, a Debian package, checksums; installed and run once
 dist:
     packaging/dist

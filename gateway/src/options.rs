@@ -1,7 +1,11 @@
 //! What a gateway is allowed to take.
 
+use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
+use trandb_runtime::clock::Clock;
+use trandb_runtime::random::Random;
+use trandb_runtime::scratch::Scratch;
 use trandb_runtime::strangers::Places;
 
 /// Limits of one door. Each field says what happens at it.
@@ -63,6 +67,21 @@ impl GatewayOptions {
     pub(crate) fn small_permits(&self) -> usize {
         self.small_bytes_max.max(4 << 20)
     }
+}
+
+/// The settings and resources of the PostgreSQL listener.
+#[derive(Clone)]
+pub struct PostgresOptions {
+    /// Its limits.
+    pub gateway: GatewayOptions,
+    /// Bytes of rows that one statement may gather.
+    pub statement_bytes_max: usize,
+    /// Where they keep what is more, if there is a disk.
+    pub scratch: Option<Arc<Scratch>>,
+    /// What time it is.
+    pub clock: Arc<dyn Clock>,
+    /// Where random numbers come from.
+    pub random: Random,
 }
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 
 use crate::catalog::{Index, Table};
 use crate::exec::{Measured, place_of};
-use crate::expr::{Comparison, Expr, Kind, Test};
 use crate::optimize::Estimator;
 use crate::plan::{
-    Access, Change, ChangeKind, Direction, Join, JoinKind, KeyValues, Plan, Scan, SetOperation,
+    Access, Change, ChangeKind, Direction, Expr, Join, JoinKind, KeyValues, Kind, Plan, Scan, SetOperation,
+    Test,
 };
 use crate::types::Type;
-use crate::value::to_text;
+use crate::value::{Comparison, to_text};
 use std::collections::BTreeMap;
 
 /// The rows that a scan's filter must remove before an index is suggested.
@@ -304,7 +304,9 @@ impl<'a> Explain<'a> {
                 .map(|filter| format!("Filter: {}", Names { columns: &columns, ..names }.show(filter))),
         );
         let removed = self.measured.get(&place_of(scan)).map_or(0, |scan| scan.left_out);
-        if removed > 0 {
+        if self.measured.get(&place_of(scan)).is_some_and(|scan| scan.is_colocated) {
+            details.push(format!("Co-located Join: {removed} rows removed"));
+        } else if removed > 0 {
             details.push(format!("Rows Removed by Filter: {removed}"));
             details.extend(hint(
                 scan,

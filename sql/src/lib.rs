@@ -1,42 +1,46 @@
-//! SQL as PostgreSQL speaks it, over any transactional store of keys and values ([`store`]).
+//! SQL as PostgreSQL speaks it, over any transactional store of keys and values ([`kv`]).
 //!
 //! ```text
-//! text ──parse──▶ statement ──bind──▶ plan ──optimize──▶ plan ──exec──▶ rows
-//!                              │                           └──change──▶ rows written, constraints checked
-//!                              └──catalog: which tables there are
+//! text ──parse──▶ syntax tree ──bind──▶ plan ──optimize──▶ plan ──exec──▶ rows
 //! ```
 //!
-//! | module | what |
-//! |---|---|
-//! | `session/` | one connection: transactions, prepared statements, settings |
-//! | `parse.rs`, `bind/` | from text to logical plans |
-//! | `optimize/`, `explain.rs` | the rewrite rules and physical planning; `EXPLAIN` |
-//! | `plan/`, `exec/`, `expr/` | plans, running them, and the expressions in them |
-//! | `pushdown/` | plan fragments that run at the partition leaders |
-//! | `effort.rs` | counts the work of a statement, so that a heavy one can be stopped |
-//! | `change/`, `schema/` | statements that change rows, and those that change tables |
-//! | `catalog/`, `system/` | what there is, and how clients ask about it |
-//! | `store/`, `stored.rs` | keys, rows, and the database below |
-//! | `types.rs`, `value/` | types and values |
+//! A module imports only those above it in this table, and those before it in its row. `tests/plans` enforces that.
 //!
-//! Nothing here has a clock, a task or a network: [`store::Database`] brings them.
+//! | modules | contents |
+//! |---|---|
+//! | `error`, `effort`, `parse` | errors; the work budget of a statement; the parser's entry points |
+//! | `types`, `value`, `hashing` | types and values |
+//! | `store`, `catalog`, `stored`, `index` | encodings; the definitions of objects; the rows of a table; index methods |
+//! | `statistics`, `privileges`, `deferred` | statement statistics; roles and privileges; deferred foreign key checks |
+//! | `functions` | functions, operators and casts |
+//! | `plan`, `eval`, `vector` | plans and expressions as data; their evaluation for one row; for a batch of rows |
+//! | `optimize`, `pushdown` | rewrite rules and physical planning; plan fragments that run at the partition leaders |
+//! | `kv`, `locks`, `sequences` | the database beneath; advisory locks; sequences |
+//! | `bind`, `system` | from syntax trees to logical plans; `pg_catalog` and `information_schema` |
+//! | `exec`, `explain` | the executor, with DML; `EXPLAIN` |
+//! | `ddl`, `session` | schema changes; one connection |
+//!
+//! Nothing here has a clock, a task or a network: [`kv::Database`] brings them.
 
 pub mod bind;
 pub mod catalog;
-pub mod change;
+pub mod ddl;
+pub mod deferred;
 pub mod effort;
-pub mod enums;
 pub mod error;
+pub mod eval;
 pub mod exec;
 mod explain;
-pub mod expr;
+pub mod functions;
+mod hashing;
+mod index;
+pub mod kv;
 pub mod locks;
 mod optimize;
 pub mod parse;
 pub mod plan;
 pub mod privileges;
 pub mod pushdown;
-pub mod schema;
 pub mod sequences;
 pub mod session;
 pub mod statistics;
@@ -45,6 +49,7 @@ mod stored;
 pub mod system;
 pub mod types;
 pub mod value;
+mod vector;
 
 pub use error::{Result, SqlError, state};
 

@@ -9,47 +9,14 @@
 //! **Caveat:** a holder does not notice that another session took its expired lock and has released it again.
 
 use crate::error::{Result, SqlError, state};
-use crate::exec::Exec;
-use crate::plan::LockWait;
-use crate::store::{Amendment, Begin, CATALOG, Database, Lock, LockMode, Patience, Store};
+use crate::kv::{Database, Store};
+use crate::store::{Amendment, CATALOG, Lock, LockMode};
+
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// What is done with a lock.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LockFunction {
-    /// Take it for the session.
-    Take(LockWait),
-    /// Take it for the transaction.
-    TakeForTransaction(LockWait),
-    /// Give it back.
-    GiveBack,
-    /// Give all of them back.
-    GiveAllBack,
-}
-
-impl LockFunction {
-    /// The function of that name.
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        Some(match name {
-            "pg_advisory_lock" => Self::Take(LockWait::Wait),
-            "pg_try_advisory_lock" => Self::Take(LockWait::Fail),
-            "pg_advisory_xact_lock" => Self::TakeForTransaction(LockWait::Wait),
-            "pg_try_advisory_xact_lock" => Self::TakeForTransaction(LockWait::Fail),
-            "pg_advisory_unlock" => Self::GiveBack,
-            "pg_advisory_unlock_all" => Self::GiveAllBack,
-            _ => return None,
-        })
-    }
-
-    /// Whether it answers if it was done.
-    pub(crate) fn answers(self) -> bool {
-        matches!(self, Self::Take(LockWait::Fail) | Self::TakeForTransaction(LockWait::Fail) | Self::GiveBack)
-    }
-}
 
 /// What a lock is known by: one number, or two.
 pub type Numbers = Vec<i64>;
@@ -76,7 +43,7 @@ impl Held {
 #[derive(Default, Clone)]
 pub struct Locks(Arc<Mutex<BTreeMap<Numbers, Held>>>);
 
-const EXCLUSIVE: Lock = Lock::Any(LockMode::Exclusive);
+pub(crate) const EXCLUSIVE: Lock = Lock::Any(LockMode::Exclusive);
 
 /// The prefix of the locks' keys.
 const PREFIX: &str = "advisory/";
@@ -136,56 +103,25 @@ impl TransactionLocks {
     }
 }
 
-fn key_of(numbers: &Numbers) -> Bytes {
+pub(crate) fn key_of(numbers: &Numbers) -> Bytes {
     let key: Vec<String> = numbers.iter().map(ToString::to_string).collect();
     format!("{PREFIX}{}", key.join("/")).into()
 }
 
-/// Takes a lock for the statement's transaction. Whether it has it.
-///
-/// # Errors
-/// As of [`Exec::lock`].
-pub(crate) async fn take(exec: &mut Exec<'_>, numbers: &Numbers, wait: LockWait) -> Result<bool> {
-    Ok(exec.try_lock(&CATALOG.into(), &key_of(numbers), EXCLUSIVE, wait).await?.is_some())
-}
-
-/// The same for another transaction.
-async fn take_in(
-    store: &mut dyn Store,
-    exec: &mut Exec<'_>,
-    numbers: &Numbers,
-    wait: LockWait,
-) -> Result<bool> {
-    let mut patience = Patience::new(exec.environment.settings.get("lock_timeout"));
-    loop {
-        let step = if wait == LockWait::Wait { patience.step()? } else { Duration::ZERO };
-        let is_held = store.try_lock(&CATALOG.into(), &[key_of(numbers)], EXCLUSIVE, step).await?.is_some();
-        exec.check()?;
-        if is_held || wait != LockWait::Wait {
-            return Ok(is_held);
-        }
-        exec.stay().await;
-    }
-}
-
-/// Takes a lock for the session, as often as it is asked for. Whether the session has it.
-pub(crate) async fn take_for_session(exec: &mut Exec<'_>, numbers: Numbers, wait: LockWait) -> Result<bool> {
-    if let Some(Held { store: Some(_), times, .. }) = exec.locks.0.lock().await.get_mut(&numbers) {
-        *times += 1;
-        return Ok(true);
-    }
-    let verified = exec.database.catalog_epoch();
-    let mut store = exec.database.begin(Begin::default()).await?;
-    let taken = take_in(&mut *store, exec, &numbers, wait).await;
-    if !matches!(taken, Ok(true)) {
-        store.abort().await;
-        return taken;
-    }
-    exec.locks.0.lock().await.insert(numbers, Held { store: Some(store), times: 1, verified });
-    Ok(true)
-}
-
 impl Locks {
+    /// Counts another acquisition of a lock. False unless the session holds it.
+    pub(crate) async fn reenter(&self, numbers: &Numbers) -> bool {
+        let mut all = self.0.lock().await;
+        let Some(Held { store: Some(_), times, .. }) = all.get_mut(numbers) else { return false };
+        *times += 1;
+        true
+    }
+
+    /// Adds a lock that `store` acquired in the catalog epoch `verified`.
+    pub(crate) async fn add(&self, numbers: Numbers, store: Box<dyn Store>, verified: u64) {
+        self.0.lock().await.insert(numbers, Held { store: Some(store), times: 1, verified });
+    }
+
     /// Gives one back, after as many times as it was taken. Whether the session had it.
     pub(crate) async fn give_back(&self, numbers: &Numbers) -> bool {
         let mut all = self.0.lock().await;

@@ -9,9 +9,9 @@
 
 use crate::catalog::{Object, ObjectId, Sequence};
 use crate::error::{Result, SqlError, state};
-use crate::expr::Environment;
+use crate::functions::Environment;
+use crate::kv::Database;
 use crate::privileges::Privileges;
-use crate::store::Database;
 use crate::value::Value;
 use bytes::Bytes;
 use std::collections::BTreeMap;

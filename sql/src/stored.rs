@@ -5,6 +5,7 @@ use crate::effort::spend;
 use crate::error::Result;
 use crate::store::{
     Cell, KeyBuilder, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row, is_exact,
+    locate_columns,
 };
 use crate::types::Type;
 use crate::value::{Row, Value, from_text};
@@ -148,6 +149,37 @@ impl RowReader {
         }
         Ok(())
     }
+
+    /// Returns where an output column is stored. None if it was dropped, or has a default for rows that predate it.
+    pub(crate) fn source(&self, index: usize) -> Option<Source> {
+        if let Some((_, ty)) = self.columns.iter().flatten().find(|(place, _)| *place == index) {
+            return self.empty[index].is_null().then_some(Source::Value(*ty));
+        }
+        let (parts, places) = self.key.as_ref()?;
+        let part = places.iter().position(|place| *place == Some(index))?;
+        Some(Source::Key(part, parts[part].ty))
+    }
+
+    /// Finds the encoded output columns in a row's value.
+    pub(crate) fn locate<'a>(&self, value: &'a [u8], cells: &mut [Option<&'a [u8]>]) -> Result<()> {
+        locate_columns(value, cells, &self.columns)
+    }
+
+    /// Decodes one part of a row's key.
+    pub(crate) fn key_part(&self, key: &[u8], part: usize) -> Result<Value> {
+        let mut last = Value::Null;
+        if let Some((parts, _)) = &self.key {
+            each_key_column(key, &parts[..=part], |_, value| last = value)?;
+        }
+        Ok(last)
+    }
+}
+
+/// Where a column of a row is stored, and its type.
+pub(crate) enum Source {
+    Value(Type),
+    /// In this part of the key.
+    Key(usize, Type),
 }
 
 /// Decodes the columns of an index-only scan from an entry's key and the row key that it holds.

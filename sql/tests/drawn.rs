@@ -6,7 +6,7 @@
 //! ```sh
 //! sql/tests/ask-postgres --drawn          # the answers that are kept
 //! sql/tests/ask-postgres --drawn 7 20000  # twenty thousand statements of another seed
-//! DRAWN_SUITE=plans sql/tests/ask-postgres --drawn  # the same for the optimizer's grammar
+//! DRAWN_SUITE=plans sql/tests/ask-postgres --drawn  # the same for the optimizer's grammar; `vectors` is the third
 //! ```
 
 mod asked;
@@ -41,6 +41,14 @@ const PLANS: Suite = Suite {
     tables: include_str!("drawn/indexed.sql"),
     seed: 1,
     count: 1200,
+};
+
+const VECTORS: Suite = Suite {
+    name: "vectors",
+    grammar: include_str!("drawn/vectors.txt"),
+    tables: include_str!("drawn/vectors.sql"),
+    seed: 1,
+    count: 300,
 };
 
 /// How deep ways are drawn that have further choices in them.
@@ -89,7 +97,7 @@ impl Draw {
         let (mut draw, mut script) = (Self::new(suite.grammar, suite.seed), suite.tables.to_owned());
         for number in 0..suite.count {
             // Statistics lead to other plans.
-            if suite.name == PLANS.name && number == suite.count / 2 {
+            if suite.name != EXPRESSIONS.name && number == suite.count / 2 {
                 script += "ANALYZE;\n";
             }
             draw.write("query", 0, &mut script);
@@ -145,13 +153,18 @@ fn unoptimized_plans_return_the_same() {
     check(PLANS, "all");
 }
 
+#[test]
+fn vectorized_scans_return_what_postgresql_does() {
+    check(VECTORS, "");
+}
+
 /// `ask-postgres --drawn` runs this twice: before PostgreSQL is asked, and after.
 #[test]
 #[ignore = "is a part of ask-postgres"]
 fn other_statements() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let suite =
-        if std::env::var("DRAWN_SUITE").is_ok_and(|name| name == PLANS.name) { PLANS } else { EXPRESSIONS };
+    let is_chosen = |suite: &Suite| std::env::var("DRAWN_SUITE").is_ok_and(|name| name == suite.name);
+    let suite = [PLANS, VECTORS].into_iter().find(is_chosen).unwrap_or(EXPRESSIONS);
     let script = Draw::script(Suite {
         seed: number("DRAWN_SEED").unwrap_or(suite.seed),
         count: number("DRAWN_COUNT").map_or(suite.count, |count| count as usize),

@@ -4,18 +4,23 @@ use crate::harness::{Cluster, clean};
 use postgres::{Client, NoTls};
 use std::process::Command;
 
-/// Runs a program beside this file's folder with the node's address, as `.ci/run` says how.
 fn runs(file: Option<&str>, variable: &str) {
+    runs_on(1, file, variable);
+}
+
+/// Runs a program from `../drivers` with the nodes' addresses. The environment variable holds the command.
+fn runs_on(nodes: usize, file: Option<&str>, variable: &str) {
     let command =
         std::env::var(variable).unwrap_or_else(|_| panic!("{variable} says how to run it: see .ci/run"));
-    let cluster = Cluster::start(1, &["--partitions", "4"]);
+    let cluster = Cluster::start(nodes, &["--partitions", "4"]);
     let mut words = command.split_whitespace();
     let mut program = clean(Command::new(words.next().expect("a program")));
     program.args(words);
     if let Some(file) = file {
         program.arg(format!("{}/tests/drivers/{file}", env!("CARGO_MANIFEST_DIR")));
     }
-    let output = program.arg(&cluster.nodes[0].ports.postgres).output().expect("starts");
+    let output =
+        program.args(cluster.nodes.iter().map(|node| &node.ports.postgres)).output().expect("starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
@@ -53,6 +58,12 @@ fn drizzle() {
 #[ignore = "needs Java and its driver: .ci/run drivers"]
 fn java() {
     runs(Some("Program.java"), "DRIVERS_JAVA");
+}
+
+#[test]
+#[ignore = "needs Java, its driver, and a Python with pyspark and psycopg in DRIVERS_SPARK"]
+fn spark() {
+    runs_on(3, Some("spark.py"), "DRIVERS_SPARK");
 }
 
 /// Lines of a dump but for comments, and for what differs from one release of `pg_dump` to the next.

@@ -97,3 +97,40 @@ fn transactions_push_down_what_their_snapshot_allows() {
         run(&mut reader, "ROLLBACK");
     }
 }
+
+#[test]
+fn leaders_join_colocated_tables() {
+    use crate::row_locks::{ask, run};
+
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    cluster.wait_spread();
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    // Every third child has no parent, and each partition has several pages of both tables.
+    run(
+        &mut client,
+        "CREATE TABLE parent (id int PRIMARY KEY, n int);
+         CREATE TABLE ranged (id int PRIMARY KEY, n int) WITH (placement = 'range');
+         CREATE TABLE child (id bigint, line int, PRIMARY KEY (id, line));
+         INSERT INTO parent SELECT id, 1 FROM generate_series(1, 15000) id WHERE id % 3 > 0;
+         INSERT INTO ranged SELECT * FROM parent;
+         INSERT INTO child SELECT id, line FROM generate_series(2, 15000, 2) id, generate_series(1, 2) line",
+    );
+    run(&mut client, "ANALYZE");
+    let check = |client: &mut Client, table: &str, expected: &str, is_colocated: bool| {
+        let query =
+            format!("SELECT count(*) || ' ' || sum(n * line) FROM child LEFT JOIN {table} USING (id)");
+        assert_eq!(ask(client, &query), expected, "{query}");
+        let plan = client.query(&format!("EXPLAIN ANALYZE {query}"), &[]).expect("is explained");
+        let plan: String = plan.iter().map(|row| row.get::<_, &str>(0)).collect();
+        assert_eq!(plan.contains("Co-located Join"), is_colocated, "{plan}");
+    };
+    check(&mut client, "parent", "15000 15000", true);
+    check(&mut client, "ranged", "15000 15000", false);
+
+    run(&mut client, "BEGIN");
+    check(&mut client, "parent", "15000 15000", true);
+    run(&mut client, "INSERT INTO parent VALUES (6, 100)");
+    check(&mut client, "parent", "15000 15300", false);
+    run(&mut client, "COMMIT");
+    check(&mut client, "parent", "15000 15300", true);
+}

@@ -103,7 +103,7 @@ impl<'a> SignIn<'a> {
             let message = format!("password authentication failed for user \"{}\"", self.user);
             SqlError::new(state::INVALID_PASSWORD, message)
         } else {
-            super::store::translated(error)
+            crate::sql_kv::store::translated(error)
         })
     }
 }

@@ -5,7 +5,7 @@ use super::connection::{End, Wire, finish};
 use super::encoding::{decode, decode_binary};
 use super::output::format_of;
 use super::sending::Early;
-use super::watch::Limits;
+use crate::sql_kv::watch::Limits;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::data::NoData;
 use pgwire::messages::extendedquery::{
@@ -16,11 +16,10 @@ use pgwire::messages::response::EmptyQueryResponse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql::bind::Field;
-use trandb_sql::exec::Row;
-use trandb_sql::expr::Environment;
+use trandb_sql::functions::Environment;
 use trandb_sql::session::{Answer, Prepared, Session};
 use trandb_sql::types::Type;
-use trandb_sql::value::Value;
+use trandb_sql::value::{Row, Value};
 use trandb_sql::{Result, SqlError, state};
 
 /// Portals of one connection at the most.

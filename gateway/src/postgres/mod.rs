@@ -1,10 +1,9 @@
 //! The PostgreSQL protocol, version 3, for the tools and drivers that everybody has. What a statement means is decided in the crate `trandb-sql`;
-//! here are its bytes ([`connection`]), and the database as that crate asks for it ([`store`], [`transaction`]).
+//! here are its bytes ([`connection`]). [`crate::sql_kv`] connects that crate to the database.
 //!
 //! **Caveats.** A statement whose client has gone is cancelled a second later at the earliest. One that waits for the database notices only when it
 //! has its answer. SCRAM has no channel binding, and tokens are sent as clear text ([`authentication`]).
 
-mod alone;
 mod authentication;
 mod batch;
 mod cancel;
@@ -14,52 +13,28 @@ mod extended;
 mod meters;
 mod notifications;
 mod output;
-mod pushdown;
-mod roles;
-mod running;
-mod scratch;
-mod sending;
-mod sessions;
-mod startup;
-mod store;
-mod transaction;
-mod watch;
 
-pub use pushdown::run_fragment;
-pub use sessions::{SessionRequest, Sessions};
+mod running;
+
+mod sending;
+
+mod startup;
 
 use super::backend::Backend;
 use super::connection::{Closed, Connection, farewell};
 use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
-use super::options::GatewayOptions;
+use super::options::PostgresOptions;
 use super::session::SessionMessage;
+use crate::sql_kv::sessions::Sessions;
+use crate::sql_kv::store::{Source, User};
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
 use std::sync::{Arc, OnceLock};
-use store::{Source, User};
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
-use trandb_runtime::clock::Clock;
-use trandb_runtime::random::Random;
-use trandb_runtime::scratch::Scratch;
 use trandb_sql::session::{OfNode, Shared};
 use trandb_sql::{SqlError, state};
-
-/// What the door is made of.
-#[derive(Clone)]
-pub struct PostgresOptions {
-    /// Its limits.
-    pub gateway: GatewayOptions,
-    /// Bytes of rows that one statement may gather.
-    pub statement_bytes_max: usize,
-    /// Where they keep what is more, if there is a disk.
-    pub scratch: Option<Arc<Scratch>>,
-    /// What time it is.
-    pub clock: Arc<dyn Clock>,
-    /// Where random numbers come from.
-    pub random: Random,
-}
 
 /// What all connections of the door share.
 struct Postgres {

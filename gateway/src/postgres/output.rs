@@ -6,11 +6,10 @@ use pgwire::messages::Message;
 use pgwire::messages::data::ParameterDescription;
 use pgwire::messages::response::{CommandComplete, ReadyForQuery, TransactionStatus};
 use trandb_sql::bind::Field;
-use trandb_sql::exec::Row;
-use trandb_sql::expr::Environment;
+use trandb_sql::functions::Environment;
 use trandb_sql::session::{OTHER_COLUMNS, Settings, Status, shown};
 use trandb_sql::types::Type;
-use trandb_sql::value::Value;
+use trandb_sql::value::{Row, Value};
 use trandb_sql::{Result, SqlError};
 
 /// Bytes of an error's message and detail: clients take no longer ones.

@@ -3,7 +3,7 @@
 use super::connection::{End, Wire, copy_in, tell_news};
 use super::notifications::follow;
 use super::sending::{Early, Sending};
-use super::watch::{Limits, timed_out};
+use crate::sql_kv::watch::{Limits, timed_out};
 use crate::trace::request_span;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

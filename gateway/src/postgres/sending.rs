@@ -6,9 +6,9 @@ use pgwire::messages::copy::{CopyDone, CopyOutResponse};
 use pgwire::messages::response::EmptyQueryResponse;
 use tokio::sync::Mutex;
 use trandb_sql::bind::Field;
-use trandb_sql::exec::Row;
-use trandb_sql::expr::Environment;
+use trandb_sql::functions::Environment;
 use trandb_sql::session::{Answer, Receiver};
+use trandb_sql::value::Row;
 use trandb_sql::{Result, SqlError, state};
 
 /// How the first rows of a large answer are sent, while the others are looked for.

@@ -3,10 +3,10 @@
 use super::Postgres;
 use super::authentication::SignIn;
 use super::connection::{End, Wire, violation};
-use super::store::User;
 use crate::backend::Place;
 use crate::listen::CertifiedUser;
 use crate::session::SessionMessage;
+use crate::sql_kv::store::User;
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, SecretKey, Startup,
 };

@@ -30,9 +30,9 @@ fn expression(text: &str) -> Expr {
     expr
 }
 
-/// Describes a tree without its parentheses and positions.
+/// Describes a tree without its parentheses, positions and optional quotes.
 fn shape(tree: &impl std::fmt::Debug) -> String {
-    let text = format!("{tree:?}");
+    let text = format!("{tree:?}").replace("is_quoted: true", "is_quoted: false");
     let (mut shape, mut rest, mut are_dropped) = (String::new(), &*text, Vec::new());
     while let Some(next) = rest.chars().next() {
         if let Some(inner) = rest.strip_prefix("Paren(") {

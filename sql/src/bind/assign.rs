@@ -3,9 +3,8 @@
 use super::{Binder, Scope};
 use crate::catalog::{Identity, Table};
 use crate::error::{Result, SqlError, state};
-use crate::expr::{AheadKind, Expr, Kind};
 use crate::parse::ast::{self, Assignment, Ident};
-use crate::plan::{Assignments, Plan};
+use crate::plan::{AheadKind, Assignments, Expr, Kind, Plan};
 use crate::types::Type;
 
 impl Binder<'_> {

@@ -3,7 +3,7 @@
 use super::Binder;
 use crate::effort::{reserve, spend};
 use crate::error::{Result, SqlError, state};
-use crate::expr::Expr;
+use crate::plan::Expr;
 
 /// Operators nested in each other, where a chain of `AND` or `OR` counts as one.
 const OPERATORS_MAX: usize = 1000;

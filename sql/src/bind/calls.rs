@@ -1,13 +1,11 @@
 //! Calls: of functions, aggregates and sequences.
 
 use super::{Binder, Scope};
+use crate::catalog::SequenceFunction;
 use crate::error::{Result, SqlError, state};
-use crate::expr::functions::{self, rows_named};
-use crate::expr::{
-    Aggregate, AggregateKind, AheadKind, CastKind, Expr, Kind, RowsCall, SequenceFunction, SortKey, can_cast,
-};
-use crate::locks::LockFunction;
+use crate::functions::{self, CastKind, can_cast, rows_named};
 use crate::parse::ast::{self, CallSyntax, Ident, SortBy};
+use crate::plan::{Aggregate, AggregateKind, AheadKind, Expr, Kind, LockFunction, RowsCall, SortKey};
 use crate::store::Signal;
 use crate::types::{Modifier, Type};
 use crate::value::Value;

@@ -4,9 +4,8 @@ use super::from::table_fields;
 use super::{Binder, Field, Scope, computed};
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
-use crate::expr::Expr;
 use crate::parse::ast::{self, ConflictTarget};
-use crate::plan::Conflict;
+use crate::plan::{Conflict, Expr};
 
 impl Binder<'_> {
     pub(super) fn conflict(

@@ -2,11 +2,11 @@
 
 use super::{Binder, Scope, check_collation, offset, unknown};
 use crate::error::{Result, SqlError, state};
-use crate::expr::functions::record_field;
-use crate::expr::{Ahead, AheadKind, CastKind, Comparison, Expr, Kind, Test};
+use crate::functions::{CastKind, record_field};
 use crate::parse::ast::{self, Accessor, IsTest, LikeKind, Literal, QualifiedName, TypedLiteral};
+use crate::plan::{Ahead, AheadKind, Expr, Kind, Test};
 use crate::types::{Modifier, Type};
-use crate::value::{Decimal, OutputStyle, Value};
+use crate::value::{Comparison, Decimal, OutputStyle, Value};
 use std::sync::Arc;
 
 impl Binder<'_> {

@@ -5,11 +5,10 @@ use super::scope::{Origin, TABLE_NUMBER};
 use super::{Binder, Field, Query, Scope, object_name, settle};
 use crate::catalog::{Relation, Table, View};
 use crate::error::{Result, SqlError, state};
-use crate::expr::{Comparison, Expr, Kind};
 use crate::parse::ast::{self, Alias, JoinCondition, JoinTree, QueryBody, TableRef};
-use crate::plan::{Join, JoinKind, Plan, Scan};
+use crate::plan::{Expr, Join, JoinKind, Kind, Plan, Scan};
 use crate::types::{Modifier, Type};
-use crate::value::Value;
+use crate::value::{Comparison, Value};
 use std::rc::Rc;
 use std::sync::Arc;
 

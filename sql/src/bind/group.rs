@@ -2,10 +2,9 @@
 
 use super::{Binder, Field, Scope};
 use crate::error::{Result, SqlError, state};
-use crate::expr::functions::system::constraint_of;
-use crate::expr::{Aggregate, AggregateKind, Expr, Kind};
+use crate::functions::system::constraint_of;
 use crate::parse::ast::{self, GroupBy};
-use crate::plan::{Grouping, Plan};
+use crate::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind, Plan};
 
 /// What groups are made by.
 pub(super) struct Groups {

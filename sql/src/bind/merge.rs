@@ -3,9 +3,8 @@
 use super::{Binder, Field, Scope};
 use crate::catalog::Table;
 use crate::error::Result;
-use crate::expr::Expr;
 use crate::parse::ast;
-use crate::plan::{ChangeKind, Join, JoinKind, MergeAction, MergeClause, Plan};
+use crate::plan::{ChangeKind, Expr, Join, JoinKind, MergeAction, MergeClause, Plan};
 use std::sync::Arc;
 
 impl Binder<'_> {

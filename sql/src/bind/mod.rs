@@ -8,7 +8,7 @@
 //! | `records.rs` | row types, and JSON of them |
 //! | `scope.rs` | what names stand for |
 //! | `privileges.rs` | the privileges that a statement needs |
-//! | `kept.rs` | texts that the catalog keeps |
+//! | `stored.rs` | texts that the catalog keeps |
 //! | `references.rs` | the columns that a view uses |
 
 mod assign;
@@ -20,7 +20,6 @@ mod conflict;
 mod expr;
 mod from;
 mod group;
-mod kept;
 mod lock;
 mod merge;
 mod operators;
@@ -31,24 +30,25 @@ mod references;
 mod scope;
 mod select;
 mod sets;
+mod stored;
 mod type_name;
 mod window;
 mod window_plan;
 
 pub use change::{computed, default_value, of_row, rules};
-pub(crate) use kept::{Stored, edited, is_valid, with_absolute_times, with_new_names};
-pub use kept::{kept_default, kept_query, named_in, shown_expression, shown_query};
 pub use query::settle;
 pub(crate) use references::{ColumnId, FromItem, References};
 pub use scope::{Field, NamedQuery, Scope};
+pub(crate) use stored::{Stored, edited, is_valid, with_absolute_times, with_new_names};
+pub use stored::{kept_default, kept_query, named_in, shown_expression, shown_query};
 pub(crate) use type_name::{check_collation, is_bytewise};
 pub use window::Windows;
 
 use crate::catalog::Name;
 use crate::error::{Result, SqlError, state};
-use crate::expr::{CastKind, Environment, Expr, Kind, can_cast, cast};
+use crate::functions::{CastKind, Environment, can_cast, cast};
 use crate::parse::ast::{QualifiedName, Span, TypeName};
-use crate::plan::Plan;
+use crate::plan::{Expr, Kind, Plan};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 use std::cell::{Cell, RefCell};
@@ -73,7 +73,7 @@ pub struct Binder<'a> {
     named: RefCell<Rc<Vec<NamedQuery>>>,
     row_types: RefCell<records::RowTypes>,
     /// Where the text names objects, if somebody wants to know.
-    record: RefCell<Option<kept::Record>>,
+    record: RefCell<Option<stored::Record>>,
     /// The query of a permanent view is being bound.
     is_in_view: Cell<bool>,
     /// The text is a stored definition, whose types must resolve under any search path.

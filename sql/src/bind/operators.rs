@@ -2,9 +2,10 @@
 
 use super::Binder;
 use crate::error::{Result, SqlError, state};
-use crate::expr::functions::resolve;
-use crate::expr::{CastKind, Comparison, Expr, Kind, Test, can_cast};
+use crate::functions::{CastKind, can_cast, resolve};
+use crate::plan::{Expr, Kind, Test};
 use crate::types::{Modifier, Type};
+use crate::value::Comparison;
 
 impl From<Comparison> for Test {
     fn from(comparison: Comparison) -> Self {

@@ -1,10 +1,9 @@
 //! The privileges that a query needs. A cached plan is valid only for the [`Authority`](crate::privileges::Authority) that it was bound for.
 
 use super::Binder;
-use crate::catalog::{ObjectId, Relation, TEMPORARY, View};
+use crate::catalog::{ObjectId, Relation, SequenceFunction, TEMPORARY, View};
 use crate::error::Result;
-use crate::expr::{AheadKind, Expr, Kind, SequenceFunction};
-use crate::plan::{Change, ChangeKind, MergeAction};
+use crate::plan::{AheadKind, Change, ChangeKind, Expr, Kind, MergeAction};
 use crate::privileges::Privileges;
 use std::sync::Arc;
 

@@ -1,13 +1,12 @@
 //! Queries: `WITH`, sets of them, and what is sorted and counted at their end. `select.rs` has what stands in between.
 
 use super::{Binder, Field, NamedQuery, Query, Scope, scope};
-
 use crate::error::{Result, SqlError, state};
-use crate::expr::{CastKind, Expr};
-use crate::plan::Plan;
+use crate::functions::CastKind;
+use crate::parse::ast::{self, CteBody, Literal, QueryBody, SetOperator, SortBy};
+use crate::plan::{Expr, Plan};
 use crate::types::{Modifier, Type};
 
-use crate::parse::ast::{self, CteBody, Literal, QueryBody, SetOperator, SortBy};
 use scope::Scope as Names;
 use std::rc::Rc;
 

@@ -4,7 +4,8 @@
 
 use super::{Binder, Field, Scope};
 use crate::error::Result;
-use crate::expr::{Expr, Fields, Kind, Shape};
+use crate::functions::{Fields, Shape};
+use crate::plan::{Expr, Kind};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 use std::collections::BTreeMap;

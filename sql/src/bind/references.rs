@@ -3,12 +3,13 @@
 //! A view is stored as text. Two texts mean the same if their [`References`] list the same columns, which is how a schema change verifies
 //! that it preserves the meaning of a view.
 
-use super::kept::{Edit, reading};
+use super::stored::{Edit, reading};
 use super::{Binder, Field, Scope};
 use crate::catalog::ObjectId;
 use crate::error::Result;
-use crate::expr::{Environment, Expr, Kind};
+use crate::functions::Environment;
 use crate::parse::ast::{Alias, QualifiedName, Span};
+use crate::plan::{Expr, Kind};
 
 /// A relation's OID and the number of one of its columns.
 pub(crate) type ColumnId = (ObjectId, u32);

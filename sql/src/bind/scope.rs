@@ -2,7 +2,7 @@
 
 use super::window::Windows;
 use crate::error::{Result, SqlError, state};
-use crate::expr::{Expr, Kind};
+use crate::plan::{Expr, Kind};
 use crate::types::{Modifier, Type};
 use std::rc::Rc;
 

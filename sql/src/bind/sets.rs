@@ -2,9 +2,8 @@
 
 use super::{Binder, Field, Query};
 use crate::error::{Result, SqlError, state};
-use crate::expr::{Aggregate, AggregateKind, Expr, Kind};
 use crate::parse::ast::SetOperator;
-use crate::plan::{Grouping, Plan, SetOperation};
+use crate::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind, Plan, SetOperation};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 

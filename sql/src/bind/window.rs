@@ -2,10 +2,9 @@
 
 use super::{Binder, Scope};
 use crate::error::{Result, SqlError, state};
-use crate::expr::{
-    AggregateKind, CastKind, Expr, Frame, FrameBound, FrameUnit, Kind, WindowCall, WindowFunction,
-};
+use crate::functions::CastKind;
 use crate::parse::ast::{self, Ident, Over, WindowSpec};
+use crate::plan::{AggregateKind, Expr, Frame, FrameBound, FrameUnit, Kind, WindowCall, WindowFunction};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 

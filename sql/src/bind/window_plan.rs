@@ -1,8 +1,7 @@
 //! Window functions are taken out of expressions and get plans of their own: one for each window, over rows that are sorted for it.
 
 use crate::error::{Result, SqlError, state};
-use crate::expr::{Expr, FrameBound, Kind, SortKey, WindowCall, WindowFunction};
-use crate::plan::{Plan, pass_through};
+use crate::plan::{Expr, FrameBound, Kind, Plan, SortKey, WindowCall, WindowFunction, pass_through};
 
 /// Functions that look through the same window.
 struct Window {

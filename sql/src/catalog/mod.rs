@@ -1,29 +1,28 @@
 //! What there is: schemas, tables, views and sequences. Each is a record of its own in the keyspace [`CATALOG`](crate::store::CATALOG), written
 //! by the same transactions that write rows. So `CREATE TABLE` can be rolled back, together with what was put into the table.
 //!
-//! A node keeps a copy of all records, and reads one number to learn whether it is still right ([`VERSION`]).
+//! A node keeps a copy of all records, and reads one number to learn whether it is still right ([`crate::kv::catalog::VERSION`]).
 
 mod objects;
 mod records;
 mod statistics;
+mod system;
 mod types;
 
+pub use crate::types::ObjectId;
 pub use objects::{
     AtCommit, Check, Column, Deferral, ForeignKey, Held, Identity, Index, IndexColumn, OnChange, Schema,
-    Sequence, Table, View,
+    Sequence, SequenceFunction, Table, View,
 };
-pub use records::{Object, VERSION, bump_version, load, lock_version, read_version, write_object};
+pub use records::Object;
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
+pub use system::SystemTable;
 
 use crate::error::{Result, SqlError, state};
 use crate::parse::truncated;
-use crate::system::{self, SystemTable};
 use crate::types::Type;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// The number of an object, by which records and clients know it.
-pub type ObjectId = u32;
 
 /// Numbers from here on are given to new objects; those below are PostgreSQL's own.
 pub const FIRST_ID: ObjectId = 16_384;
@@ -51,6 +50,7 @@ pub struct Catalog {
     /// User-defined types and their array types, by OID.
     types: BTreeMap<u32, Type>,
     definitions: types::Definitions,
+    system: &'static [&'static SystemTable],
 }
 
 /// Something that can stand in `FROM`.
@@ -97,6 +97,20 @@ impl std::fmt::Display for Name {
 }
 
 impl Catalog {
+    /// Creates a catalog that has only these system tables.
+    pub(crate) fn new(system: &'static [&'static SystemTable]) -> Self {
+        Self { system, ..Self::default() }
+    }
+
+    /// Returns another version without objects, which shares the definitions of types.
+    pub(crate) fn emptied(&self, version: i64) -> Self {
+        Self { version, definitions: self.definitions.clone(), ..Self::new(self.system) }
+    }
+
+    pub(crate) fn system_tables(&self) -> impl Iterator<Item = &'static SystemTable> {
+        self.system.iter().copied()
+    }
+
     /// What a plan that was made for it goes by.
     pub fn stamp(&self) -> (i64, u64) {
         (self.version, self.temporary)
@@ -296,7 +310,9 @@ impl Catalog {
             return Err(SqlError::new(state::UNDEFINED_TABLE, message));
         }
         Ok(schemas.into_iter().find_map(|schema| {
-            if let Some(table) = system::table(schema, &name.name) {
+            if let Some(table) =
+                self.system_tables().find(|table| table.schema == schema && table.name == name.name)
+            {
                 return Some(Relation::System(table));
             }
             match self.named(schema, &name.name)? {

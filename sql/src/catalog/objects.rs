@@ -469,3 +469,18 @@ impl Table {
         is_exact(column.ty()) && self.rows.columns.iter().any(|part| part.column == column.id)
     }
 }
+
+/// The functions of sequences.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SequenceFunction {
+    /// `nextval`
+    Next,
+    /// `nextval` as a column's default, which may need no privilege on the sequence.
+    Default,
+    /// `currval`
+    Current,
+    /// `lastval`
+    Last,
+    /// `setval`
+    Set,
+}

@@ -1,9 +1,8 @@
 //! What `ANALYZE` has found out about the rows of a table. Plans go by it, and people see it in `pg_stats`.
 
 use super::{Column, Table};
-use crate::expr::Comparison;
 use crate::types::Type;
-use crate::value::{Row, Value, compare, from_text, to_text};
+use crate::value::{Comparison, Row, Value, compare, from_text, to_text};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::mem::discriminant;

@@ -3,8 +3,7 @@
 //! **Caveat:** [`Type`] is `Copy`, so a definition that it refers to is never freed. A node allocates each distinct definition once.
 
 use super::{Catalog, Column, Name, Object, ObjectId, PG_CATALOG, Table};
-use crate::enums::Enum;
-use crate::types::Type;
+use crate::types::{Enum, Type};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -2,14 +2,15 @@
 //!
 //! From row to row, frames only move forward. So each edge is looked for from where it was, and a sum goes on while its frame only grows.
 
-use super::gather::{Each, order};
+use super::gather::Each;
 use super::groups::keeps_all;
 use super::window::{Members, Order};
-use super::{Exec, Outer, Row};
+use super::{Exec, Outer};
 use crate::error::{Result, SqlError};
-use crate::expr::{Accumulator, Expr, FrameBound, FrameUnit, WindowCall, WindowFunction};
+use crate::eval::{Accumulator, order};
+use crate::plan::{Expr, FrameBound, FrameUnit, WindowCall, WindowFunction};
 use crate::types::Type;
-use crate::value::Value;
+use crate::value::{Row, Value};
 use std::cmp::Ordering;
 
 /// Rows of a partition that are equal in order.

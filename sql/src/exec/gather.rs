@@ -1,44 +1,15 @@
 //! What sorting, grouping and window functions share: expressions that are computed for many rows, and the order of rows.
 
-use super::{Exec, Outer, Row};
+use super::{Exec, Outer};
 use crate::error::Result;
-use crate::expr::{Expr, SortKey};
-use crate::value::{Value, compare};
+use crate::plan::{Expr, SortKey};
+use crate::value::{Row, Value, compare};
 use std::cmp::Ordering;
 
 /// Compares rows by all their values.
 pub(super) fn compare_all(left: &[Value], right: &[Value]) -> Ordering {
     let orders = left.iter().zip(right).map(|(left, right)| compare(left, right));
     orders.into_iter().find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
-}
-
-/// Compares rows by the values that they are sorted by.
-pub(crate) fn order(keys: &[SortKey], left: &[Value], right: &[Value]) -> Ordering {
-    for ((key, left), right) in keys.iter().zip(left).zip(right) {
-        let order = match (left.is_null(), right.is_null()) {
-            (true, true) => Ordering::Equal,
-            (true, false) => {
-                if key.nulls_first {
-                    Ordering::Less
-                } else {
-                    Ordering::Greater
-                }
-            }
-            (false, true) => {
-                if key.nulls_first {
-                    Ordering::Greater
-                } else {
-                    Ordering::Less
-                }
-            }
-            (false, false) if key.descending => compare(right, left),
-            (false, false) => compare(left, right),
-        };
-        if order.is_ne() {
-            return order;
-        }
-    }
-    Ordering::Equal
 }
 
 /// Expressions that are computed for many rows.

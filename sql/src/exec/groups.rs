@@ -1,16 +1,16 @@
 //! Groups and their aggregates.
 
-use super::gather::{Each, compare_all, order};
-use super::hashing::{ByHash, hash};
-use super::kept::Kept;
+use super::gather::{Each, compare_all};
 use super::sent::Sent;
-use super::{BATCH, Exec, Outer, Row, Running};
+use super::spill::Kept;
+use super::{BATCH, Exec, Outer, Running};
 use crate::effort::{STEP, spend};
 use crate::error::Result;
-use crate::expr::{Accumulator, Aggregate, AggregateKind, Expr, Kind};
-use crate::plan::Grouping;
+use crate::eval::{Accumulator, order};
+use crate::hashing::{ByHash, hash};
+use crate::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind};
 use crate::pushdown::Fragment;
-use crate::value::{Value, equal};
+use crate::value::{Row, Value, equal};
 use std::borrow::Cow;
 
 /// A group while rows come in.

@@ -7,18 +7,18 @@
 //! as do, and the left ones are read again for the others.
 
 use super::fetch::{Matches, look_up_all};
-use super::hashing::{HashIndex, hash};
-use super::kept::Kept;
 use super::keys::keys_of;
 use super::scan::ScanState;
-use super::{Exec, Outer, Row, Running, computed_weight, place_of, weight, within};
+use super::sent::Sent;
+use super::spill::Kept;
+use super::{Exec, Outer, Running, computed_weight, place_of, within};
 use crate::effort::{STEP, spend};
 use crate::error::Result;
-use crate::expr::{Expr, Kind};
-use crate::plan::{Join, JoinKind, Plan};
-use crate::pushdown::RuntimeFilter;
+use crate::hashing::{HashIndex, hash};
+use crate::plan::{Expr, Join, JoinKind, Kind, Plan};
+use crate::pushdown::{Fragment, RuntimeFilter};
 use crate::store::is_exact;
-use crate::value::{Value, equal};
+use crate::value::{Row, Value, equal, weight};
 
 /// Pairs of one batch, and pairs that are tried before the statement may be stopped.
 const BATCH: usize = 4096;
@@ -84,6 +84,10 @@ pub(super) struct JoinState<'p> {
     /// None for rows that are looked up.
     right: Option<Right>,
     is_over: bool,
+    /// A join above filters the inputs, which a co-located join would not use.
+    has_runtime_filter: bool,
+    /// The results, if the partition leaders run the join.
+    sent: Option<Sent<'p>>,
 }
 
 /// The left row whose turn it is.
@@ -138,11 +142,21 @@ impl<'p> JoinState<'p> {
             outer,
             right: None,
             is_over: false,
+            has_runtime_filter: false,
+            sent: None,
         }
     }
 
     /// Builds the hash table, unless lookups are expected or seen to be cheaper.
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        if !self.has_runtime_filter
+            && let Some((scan, fragment)) = Fragment::of_join(self.join, exec)?
+        {
+            self.sent = Sent::new(scan, fragment, &self.outer, exec).await?;
+            if self.sent.is_some() {
+                return Ok(());
+            }
+        }
         match self.join.lookup.as_ref().filter(|lookup| !lookup.is_of_left) {
             Some(lookup) if lookup.is_preferred => return Ok(()),
             Some(lookup)
@@ -278,6 +292,7 @@ impl<'p> JoinState<'p> {
         let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_right()) else {
             return;
         };
+        self.has_runtime_filter = true;
         match (column.checked_sub(self.join.left_width), &mut self.unread) {
             (None, _) => left.add_runtime_filter(column, make),
             (Some(column), Some(right)) if self.join.kind == JoinKind::Inner => {
@@ -404,6 +419,9 @@ impl<'p> JoinState<'p> {
         }
         if !std::mem::replace(&mut self.has_begun, true) {
             Box::pin(self.begin(exec)).await?;
+        }
+        if let Some(sent) = &mut self.sent {
+            return Box::pin(sent.next(exec)).await;
         }
         let (mut pairs, room) = (Vec::new(), exec.batch_room());
         while pairs.len() < BATCH && room.is_left() {

@@ -1,14 +1,13 @@
 //! Subqueries that look for rows by values of the row around them, where no index has these: after a few runs the rows are kept by the values
 //! that they are looked for by.
 
-use super::hashing::{HashIndex, hash};
 use super::scan::ScanState;
-use super::{Exec, Outer, Row};
+use super::{Exec, Outer};
 use crate::error::{Result, state};
-use crate::expr::{Comparison, Expr, Kind};
-use crate::plan::{Access, KeyValues, Scan};
+use crate::hashing::{HashIndex, hash};
+use crate::plan::{Access, Expr, KeyValues, Kind, Scan};
 use crate::stored::StoredRow;
-use crate::value::{Value, equal};
+use crate::value::{Comparison, Row, Value, equal};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;

@@ -2,47 +2,49 @@
 //!
 //! Each plan becomes a [`Running`] that answers its rows in batches when it is asked. Scans, filters, projections, joins and limits hand rows on
 //! as they come; sorts, groups and the like gather all of them first, within the statement's memory. What has no room there goes to disk
-//! (`kept.rs`).
+//! (`spill.rs`).
 //!
 //! Expressions are computed without waiting for anything. What they need of the database, such as subqueries, is computed before them, for
 //! each row if need be ([`Exec::prepare`]).
 
-mod ahead;
+mod advisory;
+mod colocated;
+pub mod dml;
 mod fetch;
 mod frame;
 mod gather;
 mod groups;
-mod hashing;
 mod join;
-mod kept;
 mod keys;
 mod locking;
 mod lookup;
 mod project;
+mod pushdown;
 mod recursive;
 mod running;
 mod scan;
 mod sent;
 mod sets;
 mod sort;
+mod spill;
+mod subplan;
 mod window;
 
-pub use crate::value::Row;
 pub(crate) use fetch::{find_unique, key_of, rows_with};
-pub(crate) use gather::order;
-pub(crate) use hashing::{ByHash, hash};
+
 pub use running::Running;
 
-use crate::change::Written;
 use crate::effort::{Allowance, TURN, spend};
 use crate::error::{Result, SqlError, state};
-use crate::expr::{Context, Environment, Expr, Kind, Slot, eval};
+use crate::eval::{Context, Slot, eval};
+use crate::exec::dml::Written;
+use crate::functions::Environment;
+use crate::kv::{Database, Scratch, Store};
 use crate::locks::Locks;
-use crate::plan::Plan;
+use crate::plan::{Expr, Kind, Plan};
 use crate::sequences::{Given, Sequences};
-use crate::store::{Database, Scratch, Store};
-use crate::value::Value;
-use kept::{Gathering, Shared};
+use crate::value::{Row, Value, weight};
+use spill::{Gathering, Shared};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -90,7 +92,7 @@ pub struct Exec<'a> {
     /// Work until they have the next one.
     turn: Allowance,
     slots: BTreeMap<usize, Slot>,
-    sets: BTreeMap<usize, Arc<ahead::Found>>,
+    sets: BTreeMap<usize, Arc<subplan::Found>>,
     named: BTreeMap<usize, Shared>,
     /// By where their plan is.
     lookups: BTreeMap<usize, lookup::Known>,
@@ -115,6 +117,8 @@ pub struct Measured {
     pub time: i64,
     /// A join has changed its method.
     pub has_switched: bool,
+    /// Of a scan: it was joined with its parent table at the partition leaders.
+    pub is_colocated: bool,
 }
 
 /// By which a part of a plan is known while it stays where it is.
@@ -336,11 +340,6 @@ impl<'a> Exec<'a> {
         all.truncate(count);
         Ok(all)
     }
-}
-
-/// About how many bytes rows take.
-pub(crate) fn weight(rows: &[Row]) -> usize {
-    rows.len() * (size_of::<Row>() + 16) + rows.iter().flatten().map(Value::weight).sum::<usize>()
 }
 
 /// About how many bytes values take that were computed for a row. A column that is only named shares its memory with the row.

@@ -1,12 +1,12 @@
 //! Rows that are computed: from other rows, and by functions that answer several. Both are made one batch at a time.
 
 use super::gather::Each;
-use super::{BATCH, Exec, Outer, Row, Running};
+use super::{BATCH, Exec, Outer, Running};
 use crate::effort::spend;
 use crate::error::Result;
-use crate::expr::functions::rows::Rows;
-use crate::expr::{Expr, Kind, RowsCall};
-use crate::value::Value;
+use crate::functions::rows::Rows;
+use crate::plan::{Expr, Kind, RowsCall};
+use crate::value::{Row, Value};
 
 /// Computes expressions for each row of its input.
 pub(super) struct Project<'p> {

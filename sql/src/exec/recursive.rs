@@ -1,11 +1,11 @@
 //! Queries that refer to themselves. Each round makes rows of those of the last one, which may be on disk.
 
-use super::hashing::{ByHash, hash};
-use super::kept::Gathering;
-use super::{Exec, Outer, Row, Running, weight};
+use super::spill::Gathering;
+use super::{Exec, Outer, Running};
 use crate::error::{Result, SqlError, state};
+use crate::hashing::{ByHash, hash};
 use crate::plan::Plan;
-use crate::value::equal;
+use crate::value::{Row, equal, weight};
 
 /// Rounds of a recursive query at the most.
 const ROUNDS_MAX: usize = 1_000_000;

@@ -1,22 +1,21 @@
 //! Plans that have begun to run.
 
+use super::dml::{Locking, run_part, run_query};
 use super::gather::Each;
 use super::groups::Groups;
 use super::join::JoinState;
-use super::kept::{Held, Kept, Shared};
 use super::project::{Project, SideBySide};
 use super::recursive::Recursive;
 use super::scan::ScanState;
 use super::sets::{Distinct, Set};
 use super::sort::{Merge, Sorted, sort};
+use super::spill::{Held, Kept, Shared};
 use super::window::Windows;
-use super::{BATCH, Exec, Outer, Row, place_of};
-use crate::change::{Locking, run_part, run_query};
+use super::{BATCH, Exec, Outer, place_of};
 use crate::error::{Result, SqlError, state};
-use crate::expr::{Expr, Kind};
-use crate::plan::Plan;
+use crate::plan::{Expr, Kind, Plan};
 use crate::pushdown::RuntimeFilter;
-use crate::value::Value;
+use crate::value::{Row, Value};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 

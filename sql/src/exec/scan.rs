@@ -4,13 +4,13 @@ use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
 use super::gather::Each;
 use super::keys::{Keys, keys_of};
 use super::sent::Sent;
-use super::{Exec, Outer, Row, place_of};
+use super::{Exec, Outer, place_of};
 use crate::error::Result;
-use crate::expr::Expr;
-use crate::plan::{Access, Direction, KeyValues, Scan};
+use crate::plan::{Access, Direction, Expr, KeyValues, Scan};
 use crate::pushdown::{Fragment, RuntimeFilter};
 use crate::store::{Range, Reading};
 use crate::stored::{StoredRow, row_of_entry};
+use crate::value::Row;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,11 +1,12 @@
 //! Receives the results of a fragment that was pushed down.
 
 use super::keys::{Keys, keys_of};
-use super::{Exec, Outer, Row, place_of};
+use super::{Exec, Outer, place_of};
 use crate::error::Result;
 use crate::plan::Scan;
 use crate::pushdown::{Answers, Found, Fragment};
 use crate::store::{Range, Reading};
+use crate::value::Row;
 use futures_util::future::{Either, select};
 use std::sync::Arc;
 
@@ -44,7 +45,9 @@ impl<'p> Sent<'p> {
     ) -> Result<Option<Self>> {
         let keyspace = scan.table.rows.keyspace.clone();
         let range = Range { keyspace, start, end, limit: 0, how: Reading::Snapshot };
+        let is_join = fragment.joined_keyspace().is_some();
         let answers = exec.store.send(range, fragment).await?;
+        exec.note(place_of(scan), |scan| scan.is_colocated |= is_join && answers.is_some());
         Ok(answers.map(|answers| Self { scan, answers }))
     }
 

@@ -2,11 +2,10 @@
 
 use super::gather::Each;
 use super::groups::Groups;
-use super::{BATCH, Exec, Outer, Row, Running};
+use super::{BATCH, Exec, Outer, Running};
 use crate::error::Result;
-use crate::expr::Expr;
-use crate::plan::{Grouping, Plan, SetOperation};
-use crate::value::{Value, equal};
+use crate::plan::{Expr, Grouping, Plan, SetOperation};
+use crate::value::{Row, Value, equal};
 
 /// Rows that are chosen by how often two plans have them.
 pub(super) struct Set<'p> {

@@ -1,14 +1,15 @@
 //! Sorting. What does not fit into memory is sorted in runs, which are kept on disk and merged.
 
-use super::gather::{Each, order};
-use super::kept::{Held, Kept};
+use super::gather::Each;
 use super::sent::Sent;
-use super::{BATCH, Exec, Outer, Row, Running, computed_weight, weight};
+use super::spill::{Held, Kept};
+use super::{BATCH, Exec, Outer, Running, computed_weight};
 use crate::effort::{STEP, spend};
 use crate::error::Result;
-use crate::expr::SortKey;
-use crate::plan::Plan;
+use crate::eval::order;
+use crate::plan::{Plan, SortKey};
 use crate::pushdown::Fragment;
+use crate::value::{Row, weight};
 
 /// A row behind the values that it is sorted by.
 type Keyed = (Row, Row);

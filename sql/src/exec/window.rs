@@ -2,13 +2,13 @@
 //! memory is kept on disk while its functions are computed.
 
 use super::frame::{At, Column, Peers};
-use super::gather::{Each, order};
-use super::kept::{Gathering, Held, Pages};
-use super::{BATCH, Exec, Outer, Row, Running, weight};
+use super::gather::Each;
+use super::spill::{Gathering, Held, Pages};
+use super::{BATCH, Exec, Outer, Running};
 use crate::error::Result;
-use crate::expr::{FrameBound, FrameUnit, SortKey, WindowCall};
-use crate::plan::Plan;
-use crate::value::{Value, equal};
+use crate::eval::order;
+use crate::plan::{FrameBound, FrameUnit, Plan, SortKey, WindowCall};
+use crate::value::{Row, Value, equal, weight};
 
 /// The rows of a partition in their order.
 pub(super) enum Members {

@@ -6,8 +6,7 @@ use super::restriction::{Keys, Restriction, key_column, restrictions};
 use super::selectivity::array_length;
 use crate::catalog::{Index, IndexColumn};
 use crate::effort::{STEP, spend};
-use crate::expr::{Expr, Kind, SortKey};
-use crate::plan::{Access, Bound, Direction, Estimate, KeyValues, Scan};
+use crate::plan::{Access, Bound, Direction, Estimate, Expr, KeyValues, Kind, Scan, SortKey};
 
 /// A whole table costs at least as much as this many rows. Statistics lag behind a growing table, and at `serializable` a scan of all
 /// rows conflicts with every writer.

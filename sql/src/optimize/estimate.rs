@@ -4,11 +4,10 @@ use super::Options;
 use super::predicate::strip_casts;
 use super::restriction::key_column;
 use super::selectivity::{ColumnInfo, Selectivity};
-use crate::catalog::{ObjectId, Table};
+use crate::catalog::{ObjectId, SystemTable, Table};
 use crate::effort::{STEP, spend};
-use crate::expr::{Environment, Expr, Kind};
-use crate::plan::{Estimate, Grouping, Join, JoinKind, Plan, Scan};
-use crate::system::SystemTable;
+use crate::functions::Environment;
+use crate::plan::{Estimate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan};
 use crate::value::Value;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -136,7 +135,7 @@ impl<'a> Estimator<'a> {
     }
 
     fn catalog_rows(&self, table: &SystemTable) -> f64 {
-        let count = || (table.rows)(self.environment).len().max(1) as f64;
+        let count = || self.environment.system_rows(table).len().max(1) as f64;
         *self.catalog_rows.borrow_mut().entry(table.id).or_insert_with(count)
     }
 

@@ -8,8 +8,8 @@ use super::estimate::{Estimator, cost, join_without_lookups, joined_rows};
 use super::predicate::{comparison, equality, size, substitute};
 use super::selectivity::Selectivity;
 use crate::effort::{STEP, spend};
-use crate::expr::{Comparison, Expr};
-use crate::plan::{Estimate, Grouping, Join, JoinKind, Lookup, Plan, pass_through};
+use crate::plan::{Estimate, Expr, Grouping, Join, JoinKind, Lookup, Plan, pass_through};
+use crate::value::Comparison;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 

@@ -14,8 +14,8 @@ mod selectivity;
 pub(crate) use estimate::Estimator;
 
 use crate::effort::reserve;
-use crate::expr::{AheadKind, Environment, Expr, Kind};
-use crate::plan::{Change, ChangeKind, Plan, Scan};
+use crate::functions::Environment;
+use crate::plan::{AheadKind, Change, ChangeKind, Expr, Kind, Plan, Scan};
 use crate::value::Value;
 
 /// The planner's inputs other than the catalog.

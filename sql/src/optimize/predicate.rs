@@ -1,9 +1,8 @@
 //! Analysis and rewriting of expressions, shared by the rules.
 
-use crate::expr::{Comparison, Expr, Kind, Test};
-use crate::plan::Plan;
+use crate::plan::{Expr, Kind, Plan, Test};
 use crate::types::{Modifier, Type};
-use crate::value::compare;
+use crate::value::{Comparison, compare};
 
 /// The lowest and highest column of the current row that an expression uses, including in its subqueries.
 pub(super) fn extent(expr: &Expr) -> Option<(usize, usize)> {

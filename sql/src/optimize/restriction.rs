@@ -3,10 +3,9 @@
 use super::predicate::{
     after_prefix, against_value, has_subqueries, is_row_independent, like_prefix, strip_casts,
 };
-use crate::expr::{AheadKind, Comparison, Expr, Kind, Test};
-use crate::plan::{Bound, KeyValues, Scan};
+use crate::plan::{AheadKind, Bound, Expr, KeyValues, Kind, Scan, Test};
 use crate::types::{Modifier, Type};
-use crate::value::Value;
+use crate::value::{Comparison, Value};
 use std::sync::Arc;
 
 /// The deepest nesting of subqueries in a key. A key is a copy, so each level doubles the plan.

@@ -2,9 +2,11 @@
 
 use super::predicate::{after_prefix, against_value, like_prefix};
 use crate::catalog::ColumnStatistics;
-use crate::expr::{Comparison, Context, Environment, Expr, Kind, Test, eval};
+use crate::eval::{Context, eval};
+use crate::functions::Environment;
+use crate::plan::{Expr, Kind, Test};
 use crate::types::Type;
-use crate::value::Value;
+use crate::value::{Comparison, Value};
 use std::collections::BTreeMap;
 
 /// Selectivities where statistics or values are missing.

@@ -1,8 +1,7 @@
 //! Plans of `INSERT`, `UPDATE`, `DELETE` and `MERGE`.
 
-use super::Plan;
+use super::{Expr, Plan};
 use crate::catalog::Table;
-use crate::expr::Expr;
 use std::sync::Arc;
 
 /// A statement that changes rows.

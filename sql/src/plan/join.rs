@@ -1,7 +1,6 @@
 //! Joins.
 
-use super::{Access, Estimate, Plan};
-use crate::expr::Expr;
+use super::{Access, Estimate, Expr, Plan};
 
 /// Joins two inputs. Without `keys`, every pair of rows is tested.
 #[derive(Debug, Clone, PartialEq)]

@@ -3,21 +3,28 @@
 //!
 //! An expression refers to a column by its position in the node's input. Names are known to the binder alone.
 
+mod advisory;
+mod aggregate;
 mod change;
+mod expr;
+mod expr_walk;
 mod join;
 mod scan;
 mod walk;
+mod window;
 
+pub use advisory::LockFunction;
+pub use aggregate::{Aggregate, AggregateKind};
 pub use change::{Assignments, Change, ChangeKind, Conflict, MergeAction, MergeClause, Rules};
+pub use expr::{Ahead, AheadKind, Expr, Kind, RowsCall, SortKey, Test};
 pub use join::Join;
 pub(crate) use join::{JoinKind, Lookup};
 pub use scan::Scan;
 pub(crate) use scan::{Access, Bound, Direction, KeyValues};
+pub use window::{Frame, FrameBound, FrameUnit, WindowCall, WindowFunction};
 
-use crate::catalog::{Sequence, Table};
-use crate::expr::{Aggregate, Expr, Kind, RowsCall, SortKey, WindowCall};
+use crate::catalog::{Sequence, SystemTable, Table};
 use crate::store::LockMode;
-use crate::system::SystemTable;
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 use std::sync::Arc;

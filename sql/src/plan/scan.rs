@@ -1,8 +1,7 @@
 //! Table scans and their access paths.
 
-use super::Estimate;
+use super::{Estimate, Expr};
 use crate::catalog::{Index, Table};
-use crate::expr::Expr;
 use crate::stored::RowReader;
 use std::sync::Arc;
 

@@ -1,9 +1,8 @@
 //! Looking at plans, and changing them, with all expressions in them.
 
-use super::{Change, ChangeKind, Plan};
+use super::{Change, ChangeKind, Expr, Kind, Plan, SortKey, WindowCall};
 use crate::catalog::ObjectId;
 use crate::error::{Result, SqlError};
-use crate::expr::{Expr, Kind, SortKey, WindowCall};
 use crate::store::Once;
 
 /// A part of a plan, and how many rows around it it can refer to beside those of the whole plan.

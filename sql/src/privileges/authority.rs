@@ -1,10 +1,8 @@
 //! A user's effective privileges at one moment.
 
-use super::{Acl, Privileges, key_value, merge};
-use crate::catalog::{Catalog, Object, ObjectId, Sequence};
+use super::{Acl, Grantee, Privileges, Roles, key_value, merge};
+use crate::catalog::{Catalog, Object, ObjectId, Sequence, SequenceFunction};
 use crate::error::{Result, SqlError, state};
-use crate::expr::SequenceFunction;
-use crate::store::{Grantee, Roles};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, LazyLock};

@@ -4,10 +4,10 @@
 //! stores `GRANT` as a key-value grant on `sql-TABLE` or on a sequence's key in the catalog. Such grants stay valid after an upgrade,
 //! until the next `GRANT` or `REVOKE` for their role converts them.
 
-use super::{Acl, Privileges};
+use super::{Acl, Grant, Privileges};
 use crate::catalog::{Catalog, Object, ObjectId};
 use crate::error::{Result, SqlError};
-use crate::store::{CATALOG, Grant};
+use crate::store::CATALOG;
 use std::collections::BTreeSet;
 
 /// The key-value rights on data.

@@ -6,7 +6,7 @@
 //! | checked in | what |
 //! |---|---|
 //! | `bind/privileges.rs` | relations that a query reads, locks or modifies |
-//! | `exec/ahead.rs` | sequence functions, whose argument is known only at run time |
+//! | `exec/subplan.rs` | sequence functions, whose argument is known only at run time |
 //! | `session/authorize.rs` | all other statements, before they change anything |
 //!
 //! Foreign keys, and the tables under a permanent view, are accessed without a check, as if by their owner.
@@ -15,8 +15,11 @@
 
 mod authority;
 pub(crate) mod key_value;
+mod roles;
 
 pub use authority::Authority;
+pub use roles::{AclChange, Grant, Grantee, RoleChange, Roles, User};
+
 pub(crate) use authority::Rights;
 
 use crate::catalog::{Object, ObjectId};

@@ -31,9 +31,9 @@ impl RuntimeFilter {
         Some(runtime_filter)
     }
 
-    /// False only if the value is none of the keys.
-    pub(super) fn passes(&self, value: &Value) -> bool {
-        let Some((word, bit)) = value.as_int().map(|number| self.place(number)) else { return true };
+    /// False only if the number is none of the keys.
+    pub(super) fn passes(&self, number: i64) -> bool {
+        let (word, bit) = self.place(number);
         self.0.get(word).is_none_or(|word| word & bit != 0)
     }
 
@@ -51,8 +51,8 @@ mod tests {
         let keys: Vec<Value> =
             (-50..50).map(|n| n * 977).chain([i64::MIN, i64::MAX]).map(Value::Int).collect();
         let runtime_filter = RuntimeFilter::of(keys.iter()).expect("they are numbers");
-        assert!(keys.iter().all(|key| runtime_filter.passes(key)));
-        assert!((0..10_000).filter(|&number| runtime_filter.passes(&Value::Int(number))).count() < 500);
+        assert!(keys.iter().filter_map(Value::as_int).all(|key| runtime_filter.passes(key)));
+        assert!((0..10_000).filter(|&number| runtime_filter.passes(number)).count() < 500);
         assert_eq!(RuntimeFilter::of([Value::text("a")].iter()), None);
     }
 }

@@ -2,8 +2,9 @@
 
 use crate::effort::reserve;
 use crate::error::Result;
-use crate::exec::{Row, order, weight};
-use crate::expr::SortKey;
+use crate::eval::order;
+use crate::plan::SortKey;
+use crate::value::{Row, Value, weight};
 
 /// The bytes of rows beyond which they are returned early.
 const BYTES_MAX: usize = 4 << 20;
@@ -21,6 +22,11 @@ pub(super) struct Top {
 }
 
 impl Top {
+    /// The first key of the threshold.
+    pub(super) fn threshold(&self) -> Option<&Value> {
+        self.threshold.as_ref()?.first()
+    }
+
     /// Takes a row with its keys, unless it sorts too late. Returns rows if there is no room to keep them.
     pub(super) fn add(
         &mut self,

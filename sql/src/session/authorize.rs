@@ -4,12 +4,12 @@ use super::{Answer, Session};
 use crate::bind::object_name;
 use crate::catalog::{Catalog, Name, Object, ObjectId, Relation, TEMPORARY};
 use crate::error::{Result, SqlError, state};
-use crate::expr::Environment;
-
+use crate::functions::Environment;
 use crate::parse::ast::{
     self, AlterTableAction, CopyKind, Ddl, DropObjects, ObjectKind, QualifiedName, Statement,
 };
 use crate::privileges::{Authority, Privileges, Rights};
+
 use std::sync::Arc;
 
 /// Whether any user may start a statement: it concerns only the session, or consists of queries.

@@ -2,10 +2,11 @@
 
 use super::channels::Wanted;
 use super::{Open, Session};
-use crate::catalog::load;
+use crate::ddl::Keyspaces;
 use crate::error::Result;
-use crate::schema::Keyspaces;
-use crate::store::{Begin, Isolation, Once, ReadAt, Store};
+use crate::kv::Store;
+use crate::kv::catalog::load;
+use crate::store::{Begin, Isolation, Once, ReadAt};
 use std::sync::Arc;
 
 impl Session {

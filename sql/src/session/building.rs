@@ -10,12 +10,14 @@
 //! **Caveat:** a node takes over only after a statement of one of its clients.
 
 use super::{Answer, Prepared, Session};
-use crate::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table, write_object};
+use crate::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table};
+use crate::ddl::{ROWS_AT_ONCE, duplicate, fill_next};
 use crate::error::{Result, SqlError, state};
-use crate::expr::functions::text::quote_name;
+use crate::functions::text::quote_name;
+use crate::kv::Store;
+use crate::kv::catalog::write_object;
 use crate::parse::ast::Statement;
-use crate::schema::{ROWS_AT_ONCE, duplicate, fill_next};
-use crate::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode, Store};
+use crate::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -3,11 +3,12 @@
 use super::recorded::Key;
 use super::{Answer, Session, Status};
 use crate::catalog::{Deferral, ObjectId};
-use crate::change::check_deferred;
 use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
+use crate::exec::dml::check_deferred;
+use crate::kv::Store;
 use crate::parse::ast::QualifiedName;
-use crate::store::{Begin, Once, Reading, Store, Taken};
+use crate::store::{Begin, Once, Reading, Taken};
 
 impl Session {
     /// Has foreign keys looked at when the transaction ends, or from now on after each statement. No names: all that may wait.

@@ -3,13 +3,15 @@
 use super::{Answer, Open, Prepared, Savepoint, Session, Status, text_field};
 use crate::bind::{Binder, Field, Scope};
 use crate::error::{Result, SqlError, state};
-use crate::expr::functions::system::shown_setting;
-use crate::expr::{CastKind, Context, eval};
-
+use crate::eval::{Context, eval};
+use crate::functions::CastKind;
+use crate::functions::system::shown_setting;
+use crate::kv::Store;
 use crate::parse::ast::{self, Discard, IsolationLevel, SetValue, Statement, Transaction, TransactionModes};
-use crate::store::{Amendment, Begin, Isolation, Store};
+use crate::store::{Amendment, Begin, Isolation};
 use crate::types::Modifier;
 use crate::value::{Interval, Value};
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

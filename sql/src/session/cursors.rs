@@ -3,9 +3,9 @@
 use super::{Answer, Session, Status};
 use crate::bind::Field;
 use crate::error::{Result, SqlError, state};
-use crate::exec::Row;
-use crate::expr::Environment;
+use crate::functions::Environment;
 use crate::parse::ast::{Declare, FetchDirection, Ident};
+use crate::value::Row;
 use std::sync::Arc;
 
 /// Cursors of one session at the most.

@@ -2,14 +2,15 @@
 
 use super::{Answer, Session};
 use crate::bind::{Binder, Field, kept_query, object_name, settle};
-use crate::catalog::{Catalog, Held, Object, ObjectId, Relation, Table, TableStatistics, load, lock_version};
+use crate::catalog::{Catalog, Held, Object, ObjectId, Relation, Table, TableStatistics};
+use crate::ddl::{Schema, follow_relations, follow_renames, look_at};
 use crate::error::{Result, SqlError, state};
-use crate::expr::Environment;
-
+use crate::functions::Environment;
+use crate::kv::Store;
+use crate::kv::catalog::{load, lock_version};
 use crate::parse::ast::{self, CreateTableAs, Ddl, Dml, Statement};
-use crate::schema::{Schema, follow_relations, follow_renames, look_at};
-use crate::store::Store;
 use crate::types::{Modifier, Type};
+
 use std::sync::Arc;
 
 impl Session {

@@ -2,7 +2,8 @@
 
 use super::{Open, Session};
 use crate::error::{Result, state};
-use crate::store::{Amendment, Store, is_temporary};
+use crate::kv::Store;
+use crate::store::{Amendment, is_temporary};
 use futures_util::future::join;
 
 impl Session {

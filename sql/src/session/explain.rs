@@ -2,10 +2,10 @@
 
 use super::pause::paused;
 use super::{Answer, Planned, Prepared, Session, text_field};
-use crate::change::run;
 use crate::error::{Result, SqlError, state};
+use crate::exec::dml::run;
 use crate::explain::Explain;
-use crate::expr::Environment;
+use crate::functions::Environment;
 use crate::parse::ast::{NamedOption, Statement};
 use crate::value::Value;
 use std::collections::BTreeMap;

@@ -6,8 +6,7 @@ use crate::bind::{dotted, object_name};
 use crate::catalog::{Catalog, Object, ObjectId};
 use crate::error::{Result, SqlError, state};
 use crate::parse::ast::{GrantKind, GrantObjects, QualifiedName};
-use crate::privileges::{Acl, Privileges, key_value, merge};
-use crate::store::{AclChange, Grantee, RoleChange, Roles};
+use crate::privileges::{Acl, AclChange, Grantee, Privileges, RoleChange, Roles, key_value, merge};
 
 /// The state for a privilege that the object's kind does not have.
 const INVALID_GRANT_OPERATION: &str = "0LP01";

@@ -9,7 +9,8 @@
 use super::Session;
 use crate::catalog::{Catalog, ForeignKey, Object, TEMPORARY, Table};
 use crate::error::{Result, SqlError, state};
-use crate::store::{Amendment, Store};
+use crate::kv::Store;
+use crate::store::Amendment;
 
 /// The error for a transaction that has used a table that was replaced meanwhile.
 pub(super) fn replaced(table: &str) -> SqlError {

@@ -41,20 +41,20 @@ pub use shared::{OfNode, Shared};
 
 use crate::bind::Field;
 use crate::catalog::{Catalog, ObjectId};
-use crate::change::Deferred;
+use crate::ddl::Keyspaces;
+use crate::deferred::Deferred;
 use crate::error::{Result, SqlError, state};
-use crate::exec::Row;
-use crate::expr::Environment;
-use crate::expr::functions::access::role_id;
-use crate::expr::functions::names::{name_of, number_of};
+use crate::functions::Environment;
+use crate::functions::access::role_id;
+use crate::functions::names::{name_of, number_of};
+use crate::kv::Store;
 use crate::locks::Locks;
 use crate::parse::ast::{Ddl, ObjectKind, Statement};
-use crate::schema::Keyspaces;
 use crate::sequences::Given;
-use crate::store::{Begin, Once, Store};
+use crate::store::{Begin, Once};
 use crate::types::{Modifier, Type};
 use crate::value::zone::OwnZone;
-use crate::value::{DateOrder, OutputStyle, Value, from_text};
+use crate::value::{DateOrder, OutputStyle, Row, Value, from_text};
 use channels::Wanted;
 use futures_util::future::BoxFuture;
 use planning::Planned;
@@ -194,7 +194,7 @@ struct Savepoint {
     keyspaces: Keyspaces,
     unfilled: usize,
     wanted: (usize, usize),
-    deferred: crate::change::DeferredMark,
+    deferred: crate::deferred::DeferredMark,
     read_only: bool,
     settings: Settings,
     kept_settings: Settings,
@@ -353,6 +353,7 @@ impl Session {
             deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
             builds: self.shared.of_node.builds.clone(),
             statements: self.shared.of_node.statements.clone(),
+            introspection: Some(&crate::system::Describer),
         }
     }
 

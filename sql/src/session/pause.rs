@@ -6,7 +6,7 @@ use super::{Answer, Planned, Prepared, Receiver, Session};
 use crate::bind::object_name;
 use crate::catalog::{Catalog, ForeignKey, ObjectId, Relation, Table};
 use crate::error::{Result, SqlError};
-use crate::expr::Environment;
+use crate::functions::Environment;
 use crate::parse::ast::{CopyKind, Ddl, Statement};
 use crate::plan::{Change, ChangeKind};
 use crate::value::Value;

@@ -6,7 +6,7 @@
 use super::Session;
 use crate::bind::{Binder, Field, Query};
 use crate::error::{Result, SqlError, state};
-use crate::expr::Environment;
+use crate::functions::Environment;
 use crate::optimize::{Optimizer, Options, bind_parameters};
 use crate::parse::ast::Statement;
 use crate::plan::{Change, Plan};

@@ -5,7 +5,7 @@ use super::{Answer, PREPARED_MAX, Session, control, failed};
 use crate::bind::Field;
 use crate::catalog::Catalog;
 use crate::error::{Result, SqlError, state};
-use crate::expr::Environment;
+use crate::functions::Environment;
 use crate::optimize::RuleSet;
 use crate::parse::ast::{DmlKind, NamedOption, Statement, Transaction};
 use crate::privileges::Authority;

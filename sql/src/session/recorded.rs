@@ -8,11 +8,10 @@
 use super::migration::replaced;
 use crate::catalog::Table;
 use crate::error::{Result, SqlError};
+use crate::kv::Store;
 use crate::locks::{Locks, TransactionLocks};
 use crate::pushdown::{Answers, Fragment};
-use crate::store::{
-    Amendment, Lease, Lock, Page, Patience, Put, Range, Reading, Snapshot, Store, Taken, Values,
-};
+use crate::store::{Amendment, Lease, Lock, Page, Patience, Put, Range, Reading, Snapshot, Taken, Values};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
@@ -363,6 +362,9 @@ impl Store for Recorded {
     ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
         Box::pin(async move {
             self.check_access(&range.keyspace)?;
+            if let Some(keyspace) = fragment.joined_keyspace() {
+                self.check_access(&Arc::from(keyspace))?;
+            }
             self.settle().await?;
             self.inner.send(range, fragment).await
         })

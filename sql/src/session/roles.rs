@@ -6,8 +6,7 @@
 use super::{Answer, Session};
 use crate::error::{Result, SqlError, state};
 use crate::parse::ast::{Access, Ident, RoleOptions, Statement};
-use crate::privileges::Rights;
-use crate::store::{RoleChange, Roles};
+use crate::privileges::{Rights, RoleChange, Roles};
 use std::collections::BTreeSet;
 
 const RESERVED_NAME: &str = "42939";

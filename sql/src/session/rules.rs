@@ -2,9 +2,10 @@
 
 use super::Session;
 use crate::catalog::{Catalog, Table};
+use crate::ddl::Schema;
 use crate::error::Result;
-use crate::schema::Schema;
-use crate::store::{Begin, Reading, Store};
+use crate::kv::Store;
+use crate::store::{Begin, Reading};
 use std::sync::Arc;
 
 impl Session {

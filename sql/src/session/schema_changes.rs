@@ -11,9 +11,10 @@
 use super::Session;
 use super::migration::{is_replaced, replaced, replaced_since};
 use crate::catalog::{Catalog, Index, Object, TEMPORARY, Table};
-use crate::change::catch_up;
 use crate::error::{Result, SqlError};
-use crate::store::{Amendment, Lease, Store};
+use crate::exec::dml::catch_up;
+use crate::kv::Store;
+use crate::store::{Amendment, Lease};
 use futures_util::future::{BoxFuture, Either, select};
 use std::collections::BTreeSet;
 use std::sync::Arc;

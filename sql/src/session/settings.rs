@@ -2,7 +2,7 @@
 
 use super::Session;
 use crate::error::{Result, SqlError, state};
-use crate::expr::functions::names::parse_name;
+use crate::functions::names::parse_name;
 use crate::optimize::{RuleSet, rule_names};
 use crate::store::Isolation;
 use crate::types::Type;

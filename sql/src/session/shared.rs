@@ -1,10 +1,12 @@
 //! What sessions of a node share.
 
-use crate::catalog::{Catalog, ObjectId, TEMPORARY, Table, is_due, load, read_version};
+use crate::catalog::{Catalog, ObjectId, TEMPORARY, Table, is_due};
 use crate::error::Result;
+use crate::kv::Database;
+use crate::kv::catalog::{load, read_version};
 use crate::sequences::Sequences;
 use crate::statistics::{Builds, Statements};
-use crate::store::{Begin, Database, Once};
+use crate::store::{Begin, Once};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +27,7 @@ pub(super) struct Verified {
 #[derive(Default)]
 pub struct OfNode {
     /// The node's copy of the catalog.
-    catalog: Mutex<(Arc<Catalog>, Option<Verified>)>,
+    catalog: Mutex<CatalogCopy>,
     /// The same as other databases than the first have it.
     pub(super) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
     sequences: Arc<Sequences>,
@@ -94,7 +96,7 @@ impl Shared {
         }
     }
 
-    pub(super) fn copy(&self) -> MutexGuard<'_, (Arc<Catalog>, Option<Verified>)> {
+    pub(super) fn copy(&self) -> MutexGuard<'_, CatalogCopy> {
         self.of_node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -109,7 +111,7 @@ impl Shared {
     /// The same, with a timestamp of the cluster at which it was current.
     pub(super) async fn verified_catalog(&self, now: bool) -> Result<(Arc<Catalog>, u64)> {
         let epoch = self.database.catalog_epoch();
-        let (known, verified) = self.copy().clone();
+        let CatalogCopy(known, verified) = self.copy().clone();
         if let Some(verified) = verified.filter(|verified| !now && verified.epoch == epoch) {
             return Ok((known, verified.at));
         }
@@ -130,7 +132,7 @@ impl Shared {
         let mut copy = self.copy();
         // Somebody else may have brought a newer one meanwhile.
         if found.version >= copy.0.version {
-            *copy = (found.clone(), Some(Verified { epoch, at }));
+            *copy = CatalogCopy(found.clone(), Some(Verified { epoch, at }));
         }
         Ok((found, at))
     }
@@ -140,7 +142,17 @@ impl Shared {
         let catalog = if catalog.database.is_some() { Arc::new(catalog.of_database(None)) } else { catalog };
         let mut copy = self.copy();
         if catalog.version > copy.0.version {
-            *copy = (catalog, None);
+            *copy = CatalogCopy(catalog, None);
         }
+    }
+}
+
+/// The node's copy of the catalog, and when it was last known to be current.
+#[derive(Debug, Clone)]
+pub(super) struct CatalogCopy(pub(super) Arc<Catalog>, Option<Verified>);
+
+impl Default for CatalogCopy {
+    fn default() -> Self {
+        Self(Arc::new(crate::system::empty_catalog()), None)
     }
 }

@@ -1,9 +1,11 @@
 //! The steps of a schema change that are transactions of their own, before or after the client's.
 
 use super::Session;
-use crate::catalog::{Object, ObjectId, Table, VERSION, bump_version, write_object};
+use crate::catalog::{Object, ObjectId, Table};
 use crate::error::{Result, SqlError, state};
-use crate::store::{Begin, CATALOG, Isolation, Lock, LockMode, Store};
+use crate::kv::Store;
+use crate::kv::catalog::{VERSION, bump_version, write_object};
+use crate::store::{Begin, CATALOG, Isolation, Lock, LockMode};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,10 +4,9 @@
 use super::recorded::Key;
 use crate::catalog::{AtCommit, Catalog, Object, ObjectId};
 use crate::error::{Result, SqlError, state};
+use crate::kv::Store;
 use crate::pushdown::{Answers, Fragment};
-use crate::store::{
-    Amendment, Lease, Lock, Page, Put, Range, Reading, Snapshot, Store, Values, is_temporary,
-};
+use crate::store::{Amendment, Lease, Lock, Page, Put, Range, Reading, Snapshot, Values, is_temporary};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -306,7 +305,7 @@ impl Store for WithRows {
 
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
         match ranges.iter().any(|range| is_temporary(&range.keyspace)) {
-            true => Box::pin(crate::store::scan_each(self, ranges)),
+            true => Box::pin(crate::kv::scan_each(self, ranges)),
             false => self.inner.scan_all(ranges),
         }
     }

@@ -1,11 +1,11 @@
-//! What is asked of the database below: a transactional store of keys and values, in keyspaces.
+//! The encodings of keys and rows, and the data types of requests to the [key-value database](crate::kv).
 
 mod activity;
 mod key;
 mod lease;
 mod lock;
 mod notification;
-mod roles;
+
 mod row;
 mod snapshot;
 
@@ -17,17 +17,15 @@ pub(crate) use lock::Patience;
 pub use lock::{Lock, LockMode};
 pub use notification::Notification;
 pub(crate) use notification::check_notification;
-pub use roles::{AclChange, Grant, Grantee, RoleChange, Roles, User};
 pub use row::{Cell, decode_columns, decode_row, encode_row};
+pub(crate) use row::{decode_decimal, decode_int, locate_columns};
 pub use snapshot::{ReadAt, Snapshot};
 
-use crate::error::{Result, SqlError, state};
-use crate::privileges::Authority;
-use crate::pushdown::{Answers, Fragment};
+use crate::error::SqlError;
+
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+
 use std::sync::Arc;
-use std::time::Duration;
 
 /// How a key or a range is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,156 +102,6 @@ pub enum Amendment {
         /// The keyspace of the rows is dropped after the commit: see [`Store::close`].
         closes: bool,
     },
-}
-
-/// An open transaction.
-pub trait Store: Send + Sync {
-    /// A new statement begins: it sees what was committed until now, if the isolation level wants that.
-    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>>;
-    /// Whether all its statements see one moment: a row that has changed since cannot be changed again.
-    fn sees_one_moment(&self) -> bool;
-    /// Takes the locks of keys and answers their newest values. None if another transaction still holds a lock after the wait.
-    fn try_lock<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        keys: &'a [Bytes],
-        lock: Lock,
-        wait: Duration,
-    ) -> BoxFuture<'a, Result<Option<Values>>>;
-    /// The same, and waits for as long as that takes.
-    fn lock<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        keys: &'a [Bytes],
-        lock: Lock,
-    ) -> BoxFuture<'a, Result<Values>> {
-        Box::pin(async move {
-            loop {
-                if let Some(values) = self.try_lock(keyspace, keys, lock, Patience::STEP).await? {
-                    return Ok(values);
-                }
-            }
-        })
-    }
-    /// Changes what the transaction will commit.
-    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>>;
-    /// The keys of a range that the transaction has written or removed, without values.
-    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
-    /// A key's value.
-    fn get<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        key: Bytes,
-        how: Reading,
-    ) -> BoxFuture<'a, Result<Option<Bytes>>>;
-    /// Keys and values of a range.
-    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
-    /// The same in descending order, at the statement's snapshot. [`Page::next`] is the `end` of the next page.
-    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
-    /// The first page of each range, at the statement's snapshot. The ranges may be read concurrently.
-    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
-        Box::pin(scan_each(self, ranges))
-    }
-    /// Runs a fragment at the leaders of a range. None if the caller must scan the range itself.
-    fn send(&mut self, _: Range, _: Arc<Fragment>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
-        Box::pin(std::future::ready(Ok(None)))
-    }
-    /// The values of several keys.
-    fn get_all<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        keys: Vec<Bytes>,
-        how: Reading,
-    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>>;
-    /// Writes keys in order, up to the first one that must be new and is not. Answers how many. After an error none is written.
-    fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>>;
-    /// Writes a key, or removes it.
-    fn write<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        key: Bytes,
-        value: Option<Bytes>,
-    ) -> BoxFuture<'a, Result<()>> {
-        let put = Put { keyspace: keyspace.clone(), key, value, is_new: false };
-        Box::pin(async move { self.write_all(vec![put]).await.map(drop) })
-    }
-    /// Writes a key at the latest when [`Self::settle`] is called; until then it may wait for others. With `taken` it must be new.
-    ///
-    /// # Errors
-    /// Those of this write or of others that waited.
-    fn put<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        key: Bytes,
-        value: Option<Bytes>,
-        taken: Option<Taken>,
-    ) -> BoxFuture<'a, Result<()>> {
-        let put = Put { keyspace: keyspace.clone(), key, value, is_new: taken.is_some() };
-        Box::pin(async move {
-            match (self.write_all(vec![put]).await?, taken) {
-                (0, Some(taken)) => Err(taken()),
-                _ => Ok(()),
-            }
-        })
-    }
-    /// Writes all that waits.
-    ///
-    /// # Errors
-    /// Those of what waited.
-    fn settle(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-    /// The same, if something among it may be refused because it is not new.
-    ///
-    /// # Errors
-    /// Those of what waited.
-    fn settle_new(&mut self) -> BoxFuture<'_, Result<()>> {
-        self.settle()
-    }
-    /// The same at the end of a statement. If the commit comes next, it may be left to that.
-    ///
-    /// # Errors
-    /// Those of what waited.
-    fn settle_last(&mut self) -> BoxFuture<'_, Result<()>> {
-        self.settle_new()
-    }
-    /// Closes a keyspace when this commits, if all of it was read as [`Reading::Checked`]. A write that waited for the commit is then refused.
-    /// Otherwise it would go where nobody reads.
-    fn close<'a>(&'a mut self, _: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-    /// Tells that it will go on, while nothing else is asked of it.
-    fn stay(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(std::future::ready(()))
-    }
-    /// Writes a key for good, if the transaction has done nothing else and needs nothing more. Answers whether it was done: a key that must be
-    /// new may not be. None: it must be written in the usual way.
-    fn write_alone(&mut self, _: Put) -> BoxFuture<'_, Result<Option<bool>>> {
-        Box::pin(std::future::ready(Ok(None)))
-    }
-    /// The cluster's timestamp at which a single query has read. Zero before its first read, and where there are no timestamps.
-    fn read_at(&self) -> u64 {
-        0
-    }
-    /// The transaction's snapshot. If each statement has its own, one that is at least as recent.
-    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
-        Box::pin(std::future::ready(Err(SqlError::unsupported("exporting this snapshot"))))
-    }
-    /// Limits the time in which the commit may be decided.
-    fn set_lease(&mut self, _: Lease) {}
-    /// Makes all writes durable and visible, together.
-    fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>>;
-    /// Ends it without effect.
-    fn abort(self: Box<Self>) -> BoxFuture<'static, ()>;
-}
-
-/// [`Store::scan_all`], one range after the other.
-pub(crate) async fn scan_each<S: Store + ?Sized>(store: &mut S, ranges: Vec<Range>) -> Result<Vec<Page>> {
-    let mut pages = Vec::with_capacity(ranges.len());
-    for range in ranges {
-        pages.push(store.scan(range).await?);
-    }
-    Ok(pages)
 }
 
 /// What others may do meanwhile, as PostgreSQL calls it.
@@ -346,117 +194,4 @@ pub(crate) fn temporary_keyspace(id: u32) -> Arc<str> {
 /// Whether a keyspace is one of those.
 pub(crate) fn is_temporary(keyspace: &str) -> bool {
     keyspace.starts_with(TEMPORARY)
-}
-
-/// Room outside of memory, which is gone with this.
-pub trait Scratch: Send + Sync {
-    /// Keeps bytes. The answer is the number that they can be read by.
-    fn keep(&mut self, bytes: Vec<u8>) -> BoxFuture<'_, Result<usize>>;
-    /// Bytes that were kept.
-    fn read(&mut self, number: usize) -> BoxFuture<'_, Result<Vec<u8>>>;
-}
-
-/// Runs a request that may take effect twice. Reported to the client, its unknown outcome would read as that of the transaction.
-///
-/// # Errors
-/// The request's, with `57P03` in place of `40003`.
-pub async fn repeat_if_unknown<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
-    const REPEATS_MAX: usize = 4;
-    let mut repeats = 0;
-    loop {
-        match request().await {
-            Err(error) if error.is_open() && repeats < REPEATS_MAX => repeats += 1,
-            Err(error) if error.is_open() => {
-                return Err(SqlError::new(state::CANNOT_CONNECT_NOW, error.fields().message.clone()));
-            }
-            result => return result,
-        }
-    }
-}
-
-/// The cluster below.
-pub trait Database: Send + Sync {
-    /// Begins a transaction.
-    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>>;
-    /// Makes a keyspace for a table or an index, unless there is one of that name.
-    fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>>;
-    /// The placement of an existing keyspace.
-    ///
-    /// # Errors
-    /// There is no such keyspace.
-    fn placement(&self, _keyspace: &str) -> Result<Placement> {
-        Ok(Placement::default())
-    }
-    /// Changes when the node's copies of the catalog and of sequence values expire: twice a second, and with [`Self::wait_for_nodes`].
-    fn catalog_epoch(&self) -> u64 {
-        self.now().unsigned_abs() / 500_000
-    }
-    /// Makes the reachable nodes check the catalog's version on every use, until [`Self::wait_for_nodes`] or for a short time.
-    fn announce_change(&self) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::ready(()))
-    }
-    /// Whether reads may have to cross the network.
-    fn is_distributed(&self) -> bool {
-        false
-    }
-    /// Whether all nodes understand the catalog fields of this release.
-    fn is_upgraded(&self) -> bool {
-        true
-    }
-    /// Reads a number that [`Self::add`] maintains.
-    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
-        self.add(key, 0)
-    }
-    /// [`Self::add`] for a counter that may have gaps: an increment whose outcome is unknown is repeated.
-    fn allocate(&self, key: Bytes, by: i64) -> BoxFuture<'_, Result<i64>> {
-        Box::pin(repeat_if_unknown(move || self.add(key.clone(), by)))
-    }
-    /// Expires the catalog copies of all nodes.
-    fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
-    /// A commit begins. It runs until the answer is dropped.
-    fn begin_commit(&self) -> Box<dyn Send> {
-        Box::new(())
-    }
-    /// Expires the catalog copies of all nodes, and waits until no transaction can commit by an expired copy.
-    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::ready(()))
-    }
-    /// Drops a keyspace, if there is one of that name.
-    fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>>;
-    /// Adds to a number in the catalog's keyspace, at once and outside of any transaction, and answers the sum. It begins with zero.
-    fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>>;
-    /// Replaces such a number.
-    fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>>;
-    /// The current privileges of the user whose statements these are. No other method checks them.
-    fn authority(&self) -> Arc<Authority> {
-        Authority::internal()
-    }
-    /// Writes a statement to the audit log, with the error if it was refused.
-    fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
-    /// The sessions of all nodes that answer.
-    fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
-        Box::pin(std::future::ready(Vec::new()))
-    }
-    /// The session with this process ID, after sending it the signal if there is one.
-    fn session(&self, _pid: i32, _signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
-        Box::pin(std::future::ready(Ok(None)))
-    }
-    /// Changes users, roles or privileges, at once and outside of any transaction.
-    fn change_role(&self, _change: RoleChange) -> BoxFuture<'static, Result<()>> {
-        Box::pin(std::future::ready(Err(SqlError::unsupported("users and roles"))))
-    }
-    /// Room for what a statement gathers beyond its memory, if there is any.
-    fn scratch(&self) -> Option<Box<dyn Scratch>> {
-        None
-    }
-    /// Tells all sessions of all nodes. Who cannot be reached does not hear of it.
-    fn notify(&self, _notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
-        Box::pin(std::future::ready(Err(SqlError::unsupported("NOTIFY"))))
-    }
-    /// Waits for so many microseconds.
-    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()>;
-    /// Microseconds since 2000-01-01, by this node's clock.
-    fn now(&self) -> i64;
-    /// A random number.
-    fn random(&self) -> u64;
 }

@@ -76,13 +76,24 @@ fn put_int(number: i64, out: &mut Vec<u8>) {
     out.extend(&bytes[..length]);
 }
 
+/// Decodes a cell that holds an integer of one to eight bytes.
+#[inline]
+pub(crate) fn decode_int(cell: &[u8]) -> Option<i64> {
+    let last = *cell.last().filter(|_| cell.len() <= 8)?;
+    let sign = i64::from(last.cast_signed() >> 7);
+    Some(cell.iter().rfold(sign, |number, byte| number << 8 | i64::from(*byte)))
+}
+
+/// Decodes the digits and the scale of a `numeric` cell, if the digits fit in 64 bits.
+#[inline]
+pub(crate) fn decode_decimal(mut cell: &[u8]) -> Option<(i64, u32)> {
+    let scale = take_number(&mut cell).ok()?.try_into().ok()?;
+    Some((decode_int(cell)?, scale))
+}
+
 /// Reads a value of a row; `bytes` is where it stands there.
 fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
-    let int = |bytes: &[u8]| {
-        let last = *bytes.last().filter(|_| bytes.len() <= 8).ok_or_else(corrupt)?;
-        let sign = i64::from(last.cast_signed() >> 7);
-        Ok::<_, SqlError>(bytes.iter().rfold(sign, |number, byte| number << 8 | i64::from(*byte)))
-    };
+    let int = |bytes: &[u8]| decode_int(bytes).ok_or_else(corrupt);
     Ok(match ty {
         Type::Date => Value::Date(int(bytes)? as i32),
         Type::Time => Value::Time(int(bytes)?),
@@ -180,6 +191,26 @@ pub fn decode_columns(row: &Bytes, values: &mut [Value], columns: &[Option<(usiz
         if let Some(Some((place, ty))) = columns.get((marked >> 1) as usize) {
             values[*place] = if marked & 1 == 1 { Value::Null } else { take_value(row, bytes, *ty)? };
             wanted -= 1;
+        }
+    }
+    Ok(())
+}
+
+/// Finds the cells of the same columns without decoding them. Absent and NULL columns keep their entry in `cells`.
+///
+/// # Errors
+/// `XX001` for a damaged row.
+pub(crate) fn locate_columns<'a>(
+    mut row: &'a [u8],
+    cells: &mut [Option<&'a [u8]>],
+    columns: &[Option<(usize, Type)>],
+) -> Result<()> {
+    let mut remaining = columns.iter().flatten().count();
+    while remaining > 0 && !row.is_empty() {
+        let (marked, bytes) = take_cell(&mut row)?;
+        if let Some(Some((place, _))) = columns.get((marked >> 1) as usize) {
+            cells[*place] = (marked & 1 == 0).then_some(bytes);
+            remaining -= 1;
         }
     }
     Ok(())

@@ -1,13 +1,13 @@
 //! PostgreSQL's tables about things that do not exist here. They are empty, and there because tools look at them.
 
-use super::SystemTable;
+use super::Definition;
 use super::pg::{TEXTS, none, table};
 use crate::types::Type::{self, Bool, Int2, Int2Vector, Int4, Name, Oid, OidVector, OneChar, Regproc, Text};
 
 const NUMBERS: Type = Type::Array(&Oid);
 const LETTERS: Type = Type::Array(&OneChar);
 
-pub(super) const TABLES: &[SystemTable] = &[
+pub(super) const TABLES: &[Definition] = &[
     table(
         2600,
         "pg_aggregate",

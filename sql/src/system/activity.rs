@@ -2,19 +2,20 @@
 
 use super::pg::table;
 use super::rows::{DATABASE_ID, int};
-use super::{SystemTable, id, optional, text};
+use super::{Definition, id, optional, text};
 use crate::error::Result;
-use crate::expr::Environment;
-use crate::expr::functions::access::all_roles;
+use crate::functions::Environment;
+use crate::functions::access::all_roles;
+use crate::kv::Database;
 use crate::privileges::Rights;
-use crate::store::{Activity, Database, SessionState, Signal};
+use crate::store::{Activity, SessionState, Signal};
 use crate::types::Type::{Int4, Name, Oid, Text, Timestamptz};
 use crate::value::Value;
 use std::collections::BTreeMap;
 
 const ID: u32 = 12_007;
 
-pub(super) const TABLES: &[SystemTable] = &[table(
+pub(super) const TABLES: &[Definition] = &[table(
     ID,
     "pg_stat_activity",
     &[
@@ -40,12 +41,12 @@ pub(super) const TABLES: &[SystemTable] = &[table(
 
 /// The rows of any system table.
 pub(crate) async fn rows_of(
-    table: &SystemTable,
+    table: &crate::catalog::SystemTable,
     environment: &Environment,
     database: &dyn Database,
 ) -> Result<Vec<Vec<Value>>> {
     let sessions = if table.id == ID { database.sessions().await } else { Vec::new() };
-    Ok(if sessions.is_empty() { (table.rows)(environment) } else { rows(sessions, environment) })
+    Ok(if sessions.is_empty() { environment.system_rows(table) } else { rows(sessions, environment) })
 }
 
 /// For a database that keeps no list of sessions.

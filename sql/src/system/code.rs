@@ -1,7 +1,7 @@
 //! PostgreSQL's tables about code in the database: functions, operators, triggers, policies. Nobody can make any here, and what is built in is
 //! not listed. So they are empty, and there because tools look at them.
 
-use super::SystemTable;
+use super::Definition;
 use super::pg::{TEXTS, none, table};
 use crate::types::Type::{
     self, Bool, Float4, Int2, Int2Vector, Name, Oid, OidVector, OneChar, Regproc, Text,
@@ -10,7 +10,7 @@ use crate::types::Type::{
 const NUMBERS: Type = Type::Array(&Oid);
 const LETTERS: Type = Type::Array(&OneChar);
 
-pub(super) const TABLES: &[SystemTable] = &[
+pub(super) const TABLES: &[Definition] = &[
     table(
         2602,
         "pg_amop",

@@ -16,39 +16,23 @@ mod views;
 pub(crate) use activity::{rows_of, signal};
 pub(crate) use views::operator_class;
 
-use crate::catalog::ObjectId;
-use crate::expr::Environment;
-use crate::types::Type;
-use crate::value::Value;
+use crate::bind::{shown_expression, shown_query};
+use crate::catalog::{Catalog, ObjectId, SystemTable, Table};
+use crate::functions::{Environment, Introspection};
+use crate::value::{Row, Value};
+use std::sync::LazyLock;
 
-/// A table whose rows are computed.
-pub struct SystemTable {
-    /// PostgreSQL's number for it, where it has a fixed one.
-    pub id: ObjectId,
-    /// The schema that it is in.
-    pub schema: ObjectId,
-    /// Its name.
-    pub name: &'static str,
-    /// Its columns.
-    pub columns: &'static [(&'static str, Type)],
-    /// Its rows.
-    pub rows: fn(&Environment) -> Vec<Vec<Value>>,
+/// A system table, and the function that computes its rows.
+struct Definition {
+    table: SystemTable,
+    rows: fn(&Environment) -> Vec<Row>,
 }
 
-impl std::fmt::Debug for SystemTable {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.name)
-    }
+fn all() -> impl Iterator<Item = &'static SystemTable> {
+    definitions().map(|definition| &definition.table)
 }
 
-impl PartialEq for SystemTable {
-    fn eq(&self, other: &Self) -> bool {
-        std::ptr::eq(self, other)
-    }
-}
-
-/// All of them.
-pub fn all() -> impl Iterator<Item = &'static SystemTable> {
+fn definitions() -> impl Iterator<Item = &'static Definition> {
     pg::TABLES
         .iter()
         .chain(standard::TABLES)
@@ -61,9 +45,31 @@ pub fn all() -> impl Iterator<Item = &'static SystemTable> {
         .chain(views::TABLES)
 }
 
-/// The one of that name.
-pub fn table(schema: ObjectId, name: &str) -> Option<&'static SystemTable> {
-    all().find(|table| table.schema == schema && table.name == name)
+/// Returns a catalog that has only the system tables.
+pub(crate) fn empty_catalog() -> Catalog {
+    static TABLES: LazyLock<Vec<&SystemTable>> = LazyLock::new(|| all().collect());
+    Catalog::new(&TABLES)
+}
+
+/// Describes the catalog to the layers beneath the binder.
+#[derive(Debug)]
+pub(crate) struct Describer;
+
+impl Introspection for Describer {
+    fn shown_query(&self, text: &str, environment: &Environment) -> String {
+        shown_query(text, environment)
+    }
+
+    fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String {
+        shown_expression(text, table, environment)
+    }
+
+    fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row> {
+        definitions()
+            .find(|definition| definition.table == *table)
+            .map(|definition| (definition.rows)(environment))
+            .unwrap_or_default()
+    }
 }
 
 fn text(text: impl Into<String>) -> Value {

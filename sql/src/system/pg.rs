@@ -6,13 +6,13 @@ use super::rows::{
     BTREE, DATABASE_ID, HEAP, attributes, collation, constraints, defaults, descriptions, each_index, flag,
     indexes, int, labels, sequences, settings, types, zones,
 };
-use super::{SystemTable, id, text};
+use super::{Definition, id, text};
 use crate::DATABASE;
 use crate::bind::shown_query;
 use crate::catalog::{Index, Object, PG_CATALOG, Table};
-use crate::expr::Environment;
-use crate::expr::functions::access::{owner_name, rights, role_name};
-use crate::expr::functions::system::{OWNER, PUBLIC_OWNER};
+use crate::functions::Environment;
+use crate::functions::access::{owner_name, rights, role_name};
+use crate::functions::system::{OWNER, PUBLIC_OWNER};
 use crate::types::Type::{
     self, Bool, Float4, Int2, Int2Vector, Int4, Int8, Name, Oid, OidVector, OneChar, Regproc, Text,
     Timestamptz,
@@ -46,14 +46,14 @@ pub(super) const fn table(
     name: &'static str,
     columns: &'static [(&'static str, Type)],
     rows: fn(&Environment) -> Vec<Vec<Value>>,
-) -> SystemTable {
-    SystemTable { id: number, schema: PG_CATALOG, name, columns, rows }
+) -> Definition {
+    Definition { table: crate::catalog::SystemTable { id: number, schema: PG_CATALOG, name, columns }, rows }
 }
 
 const NUMBERS: Type = Type::Array(&Int2);
 pub(super) const TEXTS: Type = Type::Array(&Text);
 
-pub(super) const TABLES: &[SystemTable] = &[
+pub(super) const TABLES: &[Definition] = &[
     table(
         1259,
         "pg_class",
@@ -484,7 +484,7 @@ pub(super) const TABLES: &[SystemTable] = &[
             ("indexdef", Text),
         ],
         |environment| {
-            let definition = crate::expr::functions::resolve("pg_get_indexdef", &[Oid]).ok();
+            let definition = crate::functions::resolve("pg_get_indexdef", &[Oid]).ok();
             let row = |(table, index, _): (&Arc<Table>, &Index, bool)| {
                 vec![
                     text(environment.catalog.schema_name(table.schema)),

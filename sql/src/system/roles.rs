@@ -1,13 +1,12 @@
 //! The system tables and columns that show roles and privileges.
 
 use super::rows::{flag, int};
-use super::{SystemTable, id, text};
+use super::{Definition, id, text};
 use crate::catalog::{INFORMATION_SCHEMA, Object, ObjectId};
-use crate::expr::Environment;
-use crate::expr::functions::access::{all_roles, owner_name, rights};
-use crate::expr::functions::system::OWNER;
-use crate::privileges::{Acl, Privileges, Rights, key_value, merge};
-use crate::store::Grantee;
+use crate::functions::Environment;
+use crate::functions::access::{all_roles, owner_name, rights};
+use crate::functions::system::OWNER;
+use crate::privileges::{Acl, Grantee, Privileges, Rights, key_value, merge};
 use crate::types::Type::{self, Name, Text};
 use crate::value::Value;
 use std::collections::BTreeMap;
@@ -142,7 +141,7 @@ fn table_privileges(environment: &Environment) -> Vec<Vec<Value>> {
     rows
 }
 
-const fn privileges_table(id: ObjectId, name: &'static str) -> SystemTable {
+const fn privileges_table(id: ObjectId, name: &'static str) -> Definition {
     const COLUMNS: &[(&str, Type)] = &[
         ("grantor", Name),
         ("grantee", Name),
@@ -153,8 +152,11 @@ const fn privileges_table(id: ObjectId, name: &'static str) -> SystemTable {
         ("is_grantable", Text),
         ("with_hierarchy", Text),
     ];
-    SystemTable { id, schema: INFORMATION_SCHEMA, name, columns: COLUMNS, rows: table_privileges }
+    Definition {
+        table: crate::catalog::SystemTable { id, schema: INFORMATION_SCHEMA, name, columns: COLUMNS },
+        rows: table_privileges,
+    }
 }
 
-pub(super) const TABLES: &[SystemTable] =
+pub(super) const TABLES: &[Definition] =
     &[privileges_table(13_050, "table_privileges"), privileges_table(13_051, "role_table_grants")];

@@ -2,10 +2,10 @@
 
 use super::{id, text};
 use crate::catalog::{Column, Deferral, FIRST_ID, Index, Object, PG_CATALOG, TEMPORARY, Table};
-use crate::enums::Enum;
-use crate::expr::Environment;
-use crate::expr::functions::names::ARRAY_IN;
-use crate::expr::functions::system::{OWNER, constraint_of, default_of, typed_default_of};
+use crate::functions::Environment;
+use crate::functions::names::ARRAY_IN;
+use crate::functions::system::{OWNER, constraint_of, default_of, typed_default_of};
+use crate::types::Enum;
 use crate::types::Type::{self, Bool, Oid, Text, Timestamptz};
 use crate::value::zone::all as all_zones;
 use crate::value::{Array, Interval, Value};

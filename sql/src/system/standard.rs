@@ -1,10 +1,10 @@
 //! `information_schema`, as far as it is asked for.
 
-use super::{SystemTable, id, optional, text};
+use super::{Definition, id, optional, text};
 use crate::bind::{of_row, shown_expression, shown_query};
 use crate::catalog::{Column, Deferral, INFORMATION_SCHEMA, Identity, Object, OnChange, TEMPORARY, Table};
-use crate::expr::Environment;
-use crate::expr::functions::system::typed_default_of;
+use crate::functions::Environment;
+use crate::functions::system::typed_default_of;
 use crate::types::Type::{self, Int4, Name, Text};
 use crate::value::Value;
 use std::sync::Arc;
@@ -287,11 +287,14 @@ const fn table(
     name: &'static str,
     columns: &'static [(&'static str, Type)],
     rows: fn(&Environment) -> Vec<Vec<Value>>,
-) -> SystemTable {
-    SystemTable { id: number, schema: INFORMATION_SCHEMA, name, columns, rows }
+) -> Definition {
+    Definition {
+        table: crate::catalog::SystemTable { id: number, schema: INFORMATION_SCHEMA, name, columns },
+        rows,
+    }
 }
 
-pub(super) const TABLES: &[SystemTable] = &[
+pub(super) const TABLES: &[Definition] = &[
     table(
         13_001,
         "tables",
@@ -346,7 +349,7 @@ pub(super) const TABLES: &[SystemTable] = &[
                 vec![
                     text(environment.catalog.database_name()),
                     text(name),
-                    text(crate::expr::functions::access::owner_name(environment)),
+                    text(crate::functions::access::owner_name(environment)),
                 ]
             };
             environment.catalog.schemas().into_iter().map(row).collect()

@@ -1,10 +1,10 @@
 //! `pg_stat_statements` and `pg_stat_progress_create_index`: see [`crate::statistics`].
 
 use super::pg::table;
-use super::{SystemTable, id, text};
+use super::{Definition, id, text};
 use crate::catalog::ObjectId;
-use crate::expr::Environment;
-use crate::expr::functions::system::OWNER;
+use crate::functions::Environment;
+use crate::functions::system::OWNER;
 use crate::statistics::Counted;
 use crate::types::Type::{Float8, Int8, Oid, Text};
 use crate::value::Value;
@@ -45,7 +45,7 @@ fn builds(environment: &Environment) -> Vec<Vec<Value>> {
     environment.builds.all().iter().map(row).collect()
 }
 
-pub(super) const TABLES: &[SystemTable] = &[
+pub(super) const TABLES: &[Definition] = &[
     table(
         12_989,
         "pg_stat_statements",

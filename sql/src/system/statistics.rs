@@ -1,9 +1,9 @@
 //! `pg_stats`: what `ANALYZE` has found out. It holds values, so it shows only tables that the user may read.
 
 use super::pg::{TEXTS, table};
-use super::{SystemTable, text};
+use super::{Definition, text};
 use crate::catalog::{Catalog, ColumnStatistics, Table};
-use crate::expr::Environment;
+use crate::functions::Environment;
 use crate::privileges::Privileges;
 use crate::types::Type;
 use crate::types::Type::{Bool, Float4, Int4, Name, Text};
@@ -50,7 +50,7 @@ fn rows(environment: &Environment) -> Vec<Vec<Value>> {
         .collect()
 }
 
-pub(super) const TABLES: &[SystemTable] = &[table(
+pub(super) const TABLES: &[Definition] = &[table(
     12_020,
     "pg_stats",
     &[

@@ -2,11 +2,11 @@
 
 use super::pg::table;
 use super::rows::{BTREE, flag, int};
-use super::{SystemTable, id, text};
+use super::{Definition, id, text};
 use crate::catalog::{Object, PG_CATALOG};
-use crate::expr::Environment;
-use crate::expr::functions::access::owner_name;
-use crate::expr::functions::system::OWNER;
+use crate::functions::Environment;
+use crate::functions::access::owner_name;
+use crate::functions::system::OWNER;
 use crate::types::Type::{self, Bool, Int8, Name, Oid, Regtype, Timestamptz};
 use crate::value::Value;
 use std::collections::BTreeSet;
@@ -113,7 +113,7 @@ fn indexes(environment: &Environment) -> Vec<Vec<Value>> {
     rows
 }
 
-pub(super) const TABLES: &[SystemTable] = &[
+pub(super) const TABLES: &[Definition] = &[
     table(
         12_030,
         "pg_sequences",

@@ -1,7 +1,6 @@
 //! Arrays: their elements in a row, and the dimensions that they stand in.
 
-use super::size;
-use super::{Value, from_text, to_text};
+use super::{Value, from_text, size, to_text};
 use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;

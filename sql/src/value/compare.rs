@@ -2,6 +2,7 @@
 
 use super::Value;
 use crate::types::Type;
+use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::hash::Hasher;
 
@@ -127,6 +128,60 @@ pub fn hash_into(value: &Value, hasher: &mut impl Hasher) {
         Value::Json(json) => hasher.write(json.kind().as_bytes()),
         Value::Array(array) => array.elements.iter().for_each(|element| hash_into(element, hasher)),
         Value::Record(fields) => fields.iter().for_each(|field| hash_into(field, hasher)),
+    }
+}
+
+/// The kinds of comparison.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Comparison {
+    /// `=`
+    Equal,
+    /// `<>`
+    NotEqual,
+    /// `<`
+    Less,
+    /// `<=`
+    LessOrEqual,
+    /// `>`
+    Greater,
+    /// `>=`
+    GreaterOrEqual,
+}
+
+impl Comparison {
+    /// Whether it holds where the left value stands so to the right one.
+    pub fn holds(self, order: Ordering) -> bool {
+        match self {
+            Self::Equal => order.is_eq(),
+            Self::NotEqual => order.is_ne(),
+            Self::Less => order.is_lt(),
+            Self::LessOrEqual => order.is_le(),
+            Self::Greater => order.is_gt(),
+            Self::GreaterOrEqual => order.is_ge(),
+        }
+    }
+
+    /// The same with its sides exchanged.
+    pub fn turned(self) -> Self {
+        match self {
+            Self::Less => Self::Greater,
+            Self::LessOrEqual => Self::GreaterOrEqual,
+            Self::Greater => Self::Less,
+            Self::GreaterOrEqual => Self::LessOrEqual,
+            other => other,
+        }
+    }
+
+    /// As it is written.
+    pub fn sign(self) -> &'static str {
+        match self {
+            Self::Equal => "=",
+            Self::NotEqual => "<>",
+            Self::Less => "<",
+            Self::LessOrEqual => "<=",
+            Self::Greater => ">",
+            Self::GreaterOrEqual => ">=",
+        }
     }
 }
 

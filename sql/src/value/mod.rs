@@ -13,12 +13,13 @@ mod packed;
 pub(crate) mod size;
 mod style;
 mod text;
+mod wire;
 pub mod zone;
 
 pub use array::Array;
 pub use binary::{from_binary, to_binary};
+pub use compare::{Comparison, compare, equal, hash_into};
 pub(crate) use compare::{as_in_column, without_blanks};
-pub use compare::{compare, equal, hash_into};
 pub use date_order::DateOrder;
 pub use datetime::{DateParts, date_of, days_from_civil, timestamp_text};
 pub(crate) use datetime::{abbreviated_zone, write_offset};
@@ -154,4 +155,9 @@ impl From<String> for Value {
     fn from(value: String) -> Self {
         Self::text(value)
     }
+}
+
+/// About how many bytes rows take.
+pub(crate) fn weight(rows: &[Row]) -> usize {
+    rows.len() * (size_of::<Row>() + 16) + rows.iter().flatten().map(Value::weight).sum::<usize>()
 }

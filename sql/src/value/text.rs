@@ -1,8 +1,6 @@
 //! Values as text: what clients send and get, unless they ask for binary.
 
-use super::datetime;
-use super::zone;
-use super::{Array, Decimal, Interval, Json, Value, bytes};
+use super::{Array, Decimal, Interval, Json, Value, bytes, datetime, zone};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use std::sync::Arc;

@@ -6,17 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
+use trandb_sql::kv::{Database, Scratch, Store};
 use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
-use trandb_sql::store::{
-    Amendment, Begin, Database, Lock, Notification, Page, Placement, Put, Range, Reading, Scratch, Store,
-    Values,
-};
+use trandb_sql::store::{Amendment, Begin, Lock, Notification, Page, Placement, Put, Range, Reading, Values};
 use trandb_sql::{Result, SqlError, state};
 
 type Key = (Arc<str>, Bytes);
 
 /// Nodes that have a part of each table, as far as fragments are told.
 const NODES: usize = 3;
+
+const PARENTS_PER_PAGE: usize = 150;
 
 /// The results of fragments, as other nodes would return them.
 struct Brought(Vec<(Bytes, Count)>);
@@ -62,6 +62,13 @@ struct Txn {
 }
 
 impl Txn {
+    fn page(&self, range: &Range, limit: usize) -> Page {
+        let mut entries = self.entries(range, limit + 1, false);
+        let next = entries.get(limit).map(|(key, _)| key.clone());
+        entries.truncate(limit);
+        Page { entries, next }
+    }
+
     fn read(&self, key: &Key) -> Option<Bytes> {
         self.written.get(key).cloned().unwrap_or_else(|| self.snapshot.get(key).cloned())
     }
@@ -145,11 +152,7 @@ impl Store for Txn {
 
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
         // Small pages, so that what goes on after one is tested as well.
-        let limit = range.limit.min(7);
-        let mut entries = self.entries(&range, limit + 1, false);
-        let next = entries.get(limit).map(|(key, _)| key.clone());
-        entries.truncate(limit);
-        ready(Ok(Page { entries, next }))
+        ready(Ok(self.page(&range, range.limit.min(7))))
     }
 
     fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
@@ -174,9 +177,12 @@ impl Store for Txn {
             let fragment = Fragment::from_bytes(&fragment.to_bytes()?)?;
             let mut run = Run::new(Arc::new(fragment));
             let share = entries.len().div_ceil(NODES);
-            let (mut own, mut rows) = (entries.iter().skip(node * share).take(share).cloned(), Vec::new());
-            while own.len() > 0 {
-                rows.extend(run.take(&mut own)?);
+            let (mut own, mut rows) =
+                (entries.chunks(share.max(1)).nth(node).unwrap_or_default(), Vec::new());
+            while !own.is_empty() {
+                let parents =
+                    run.parents_of(own, PARENTS_PER_PAGE).map(|range| self.page(&range, range.limit));
+                rows.extend(run.take(&mut own, &parents.unwrap_or_default())?);
             }
             rows.extend(run.groups());
             Ok((rows_to_bytes(&rows), run.count()))

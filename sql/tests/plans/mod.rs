@@ -91,20 +91,45 @@ fn every_rule_has_golden_plans() {
 }
 
 #[test]
-fn plans_and_the_optimizer_import_no_later_layer() {
-    let folders = ["src/plan", "src/optimize", "src/optimize/rules"];
-    let roots = folders.map(|folder| Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join("mod.rs"));
-    for file in folders.into_iter().flat_map(files_in).chain(roots).filter(|file| file.is_file()) {
-        let source = std::fs::read_to_string(&file).expect("is readable");
-        for layer in [
-            "trandb_sql_parser",
-            "crate::parse",
-            "crate::bind",
-            "crate::exec",
-            "crate::change",
-            "crate::session",
-        ] {
-            assert!(!source.contains(layer), "{file:?} uses {layer}");
+fn modules_import_only_earlier_layers() {
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let overview = include_str!("../../src/lib.rs");
+    let rows =
+        overview.lines().filter(|line| line.starts_with("//! | `")).filter_map(|line| line.split('|').nth(1));
+    let layers: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
+
+    let mut pending = vec![sources.clone()];
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            pending.extend(
+                path.read_dir().expect("is readable").map(|entry| entry.expect("is readable").path()),
+            );
+            continue;
+        }
+        let module = path
+            .strip_prefix(&sources)
+            .expect("is below")
+            .iter()
+            .next()
+            .expect("has a name")
+            .to_string_lossy();
+        if module == "lib.rs" {
+            continue;
+        }
+        let own = layers
+            .iter()
+            .position(|layer| *layer == module.trim_end_matches(".rs"))
+            .unwrap_or_else(|| panic!("{module} is not in the table of lib.rs"));
+        let source = std::fs::read_to_string(&path).expect("is readable");
+        for line in source.lines().filter(|line| !line.trim_start().starts_with("//")) {
+            for path_in_crate in line.split("crate::").skip(1) {
+                let imported =
+                    path_in_crate.split(|next: char| !next.is_alphanumeric() && next != '_').next();
+                assert!(
+                    !layers[own + 1..].iter().any(|later| Some(*later) == imported) && imported != Some(""),
+                    "{path:?}: {line}"
+                );
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
         Plan::Filter { input, condition } if condition.needs_database() => {
             let Plan::Scan(scan) = &mut **input else { return };
             let mut whole = scan.clone();
-            whole.filter = crate::expr::Expr::all(scan.filter.iter().chain([&*condition]).cloned().collect());
+            whole.filter = crate::plan::Expr::all(scan.filter.iter().chain([&*condition]).cloned().collect());
             let paths = Paths::new(&whole, context.estimator);
             let best = paths.best();
             (scan.estimate, scan.access) = (Some(paths.filtered(&best)), best.access);

@@ -1,12 +1,11 @@
 //! Replaces sorts by index order where that is cheaper, also through joins, and prepares plans below a `LIMIT` to stop early.
 
-use crate::expr::SortKey;
 use crate::optimize::Context;
 use crate::optimize::access::Paths;
 use crate::optimize::estimate::{cost, rows_read_by_limit};
 use crate::optimize::join_graph::{Goal, Graph, is_reorderable};
 use crate::optimize::predicate::{try_substitute, uses_only};
-use crate::plan::{Plan, Scan, returns_sets};
+use crate::plan::{Plan, Scan, SortKey, returns_sets};
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
     visit(plan, context.row_goal, context);
@@ -113,7 +112,7 @@ pub(super) fn in_order(
     if keys.is_empty() {
         return None;
     }
-    let leading = |rewrite: &dyn Fn(&SortKey) -> Option<crate::expr::Expr>| -> Vec<SortKey> {
+    let leading = |rewrite: &dyn Fn(&SortKey) -> Option<crate::plan::Expr>| -> Vec<SortKey> {
         keys.iter().map_while(|key| Some(SortKey { expr: rewrite(key)?, ..*key })).collect()
     };
     match plan {

@@ -2,9 +2,8 @@
 //!
 //! A CTE stays if it is `MATERIALIZED`, volatile or recursive, or if it would run more than once.
 
-use crate::expr::Expr;
 use crate::optimize::Context;
-use crate::plan::Plan;
+use crate::plan::{Expr, Plan};
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
     plan.visit_up(&mut |node| {

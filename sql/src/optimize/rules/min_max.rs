@@ -1,10 +1,9 @@
 //! Computes `min` and `max` from the first row of an index in each direction, instead of from all rows.
 
 use super::index_order::in_order;
-use crate::expr::{Aggregate, AggregateKind, Expr, Kind, SortKey};
 use crate::optimize::Context;
 use crate::optimize::predicate::{not, try_substitute};
-use crate::plan::Plan;
+use crate::plan::{Aggregate, AggregateKind, Expr, Kind, Plan, SortKey};
 use crate::types::Type;
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {

@@ -1,9 +1,8 @@
 //! Turns an outer join into an inner one if a predicate above it rejects the rows that it extends with NULL. Right joins become left joins.
 
-use crate::expr::Expr;
 use crate::optimize::Context;
 use crate::optimize::predicate::{is_null_if, rejects_nulls};
-use crate::plan::{Join, JoinKind, Plan, pass_through, returns_sets};
+use crate::plan::{Expr, Join, JoinKind, Plan, pass_through, returns_sets};
 use std::collections::BTreeSet;
 
 pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {

@@ -1,8 +1,7 @@
 //! Removes the columns that no consumer uses, so that scans do not decode them and rows stay narrow.
 
-use crate::expr::{Expr, Kind};
 use crate::optimize::Context;
-use crate::plan::{Join, Plan, Scan, pass_through, returns_sets};
+use crate::plan::{Expr, Join, Kind, Plan, Scan, pass_through, returns_sets};
 use crate::stored::RowReader;
 use std::collections::BTreeSet;
 use std::sync::Arc;

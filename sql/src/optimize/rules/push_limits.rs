@@ -1,9 +1,8 @@
 //! Tells sorts how many rows a `LIMIT` reads, and copies such sorts into the branches of `UNION ALL` and the left side of left joins.
 
-use crate::expr::{Expr, SortKey};
 use crate::optimize::Context;
 use crate::optimize::predicate::{try_substitute, uses_only};
-use crate::plan::{JoinKind, Plan, returns_sets};
+use crate::plan::{Expr, JoinKind, Plan, SortKey, returns_sets};
 
 pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {
     push(plan, None);

@@ -2,12 +2,13 @@
 
 use super::simplify::simplify;
 use crate::effort::reserve;
-use crate::expr::{Comparison, Environment, Expr};
+use crate::functions::Environment;
 use crate::optimize::Context;
 use crate::optimize::predicate::{
     against_value, comparison, equality, extent, is_pushable, size, strip_casts, try_substitute, uses_only,
 };
-use crate::plan::{Join, JoinKind, Plan};
+use crate::plan::{Expr, Join, JoinKind, Plan};
+use crate::value::Comparison;
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
     push(plan, Vec::new(), context.estimator.environment);

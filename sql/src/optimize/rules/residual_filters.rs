@@ -1,11 +1,10 @@
 //! Removes from the filter of a scan the lists and index predicates that its access path guarantees, and moves subqueries above it, so
 //! that the rest can be pushed down to the partitions.
 
-use crate::expr::Expr;
 use crate::optimize::Context;
 use crate::optimize::access::index_predicate;
 use crate::optimize::restriction::{Keys, restrictions};
-use crate::plan::{KeyValues, Plan, Scan};
+use crate::plan::{Expr, KeyValues, Plan, Scan};
 use crate::store::is_exact;
 
 pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {

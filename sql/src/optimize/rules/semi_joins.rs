@@ -3,12 +3,12 @@
 //! `NOT IN` is no anti join, because of NULL. It stays a subquery, whose rows the executor hashes.
 
 use super::simplify::simplify;
-use crate::expr::{AheadKind, Comparison, Expr, Kind, Test};
 use crate::optimize::estimate::rows_read_by_limit;
 use crate::optimize::predicate::{comparison, equality, nests, strip_casts, substitute};
 use crate::optimize::{Context, optimize};
-use crate::plan::{Join, JoinKind, Plan, pass_through};
+use crate::plan::{AheadKind, Expr, Join, JoinKind, Kind, Plan, Test, pass_through};
 use crate::types::Type;
+use crate::value::Comparison;
 
 /// The most joins that one filter becomes. Code that walks plans recurses.
 const JOINS_MAX: usize = 16;

@@ -1,11 +1,12 @@
 //! Folds constants and brings predicates into the forms that later rules recognize. Every rewrite keeps NULL results NULL.
 
-use crate::expr::{self, Comparison, Environment, Expr, Kind, eval};
+use crate::eval::{self, eval};
+use crate::functions::Environment;
 use crate::optimize::Context;
 use crate::optimize::predicate::{against_value, not};
-use crate::plan::Plan;
+use crate::plan::{Expr, Kind, Plan};
 use crate::types::Type;
-use crate::value::Value;
+use crate::value::{Comparison, Value};
 use std::collections::BTreeMap;
 
 /// Functions that are cheap, and whose result depends on their arguments alone if these have [simple types](is_simple).
@@ -52,7 +53,7 @@ fn is_foldable(expr: &Expr) -> bool {
 pub(super) fn simplify(expr: &mut Expr, environment: &Environment) {
     expr.for_each_child_mut(&mut |child| simplify(child, environment));
     if is_foldable(expr) {
-        let context = expr::Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment };
+        let context = eval::Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment };
         // An error is left to the executor, which may never evaluate the expression.
         if let Ok(value) = eval(expr, &[], context) {
             expr.kind = Kind::Const(value);

@@ -99,7 +99,7 @@ impl CopyIn {
                 Ok(length) if length > bytes.len() => return Ok(None),
                 Ok(length) => from_binary(bytes.split_to(length), column.ty())?,
             };
-            values.push(crate::expr::fit(value, column.ty(), column.modifier(), false)?);
+            values.push(crate::functions::fit(value, column.ty(), column.modifier(), false)?);
         }
         Ok(Some(Some(values)))
     }

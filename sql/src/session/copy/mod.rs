@@ -6,7 +6,7 @@ mod text;
 use super::shown;
 use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
-use crate::expr::Environment;
+use crate::functions::Environment;
 use crate::parse::ast::NamedOption;
 use crate::types::Type;
 use crate::value::Value;

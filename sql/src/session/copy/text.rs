@@ -86,7 +86,7 @@ impl CopyIn {
         let value = |(field, place): (Option<String>, &usize)| {
             let column = &self.table.columns[*place];
             let value = field.map_or(Ok(Value::Null), |field| from_text(&field, column.ty()))?;
-            crate::expr::fit(value, column.ty(), column.modifier(), false)
+            crate::functions::fit(value, column.ty(), column.modifier(), false)
         };
         fields.into_iter().zip(&self.places).map(value).collect::<Result<_>>().map(Some)
     }

@@ -85,7 +85,8 @@ impl Decimal {
         Long::new(BigInt::from_signed_bytes_le(digits), scale).into()
     }
 
-    fn wide(digits: i128, scale: u32) -> Self {
+    /// The same as [`Self::new`] for more digits.
+    pub(crate) fn wide(digits: i128, scale: u32) -> Self {
         match i64::try_from(digits) {
             Ok(digits) => Self::new(digits, scale),
             Err(_) => Long::new(digits.into(), scale).into(),

@@ -1,0 +1,10 @@
+//! Implements the traits of [`trandb_sql::kv`] on the node's [`Backend`](crate::Backend). Nothing here knows the wire protocol.
+
+mod alone;
+pub(crate) mod pushdown;
+mod roles;
+mod scratch;
+pub(crate) mod sessions;
+pub(crate) mod store;
+mod transaction;
+pub(crate) mod watch;

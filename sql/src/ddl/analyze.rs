@@ -1,0 +1,54 @@
+//! `ANALYZE`: looks at the rows of tables, so that plans can go by what is there.
+
+use super::Schema;
+use crate::catalog::{Object, ObjectId, Sample, Table, TableStatistics};
+use crate::error::Result;
+use crate::functions::Environment;
+use crate::kv::Store;
+use crate::store::{Range, Reading};
+use crate::stored::read_row;
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// Rows that are read together.
+const ROWS_AT_ONCE: usize = 4096;
+
+/// Finds out about the rows of a table.
+///
+/// # Errors
+/// Those of the database.
+pub async fn look_at(
+    store: &mut dyn Store,
+    table: &Table,
+    environment: &Environment,
+) -> Result<TableStatistics> {
+    let mut sample = Sample::default();
+    let mut next = Some(Bytes::new());
+    while let Some(start) = next {
+        let (keyspace, how) = (table.rows.keyspace.clone(), Reading::Snapshot);
+        let page = store.scan(Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how }).await?;
+        for (key, value) in page.entries {
+            if let Some(at) = sample.next(environment.random()) {
+                sample.keep(at, read_row(table, key, value)?.values);
+            }
+        }
+        next = page.next;
+    }
+    Ok(TableStatistics::new(table, &sample.rows, sample.seen, environment.statement_time))
+}
+
+impl Schema<'_> {
+    /// Remembers what was found out about tables, if they are still there.
+    ///
+    /// # Errors
+    /// Those of the database.
+    pub async fn remember(&mut self, found: Vec<(ObjectId, TableStatistics)>) -> Result<()> {
+        for (id, statistics) in found {
+            if let Some(table) = self.catalog.table(id) {
+                let table = Table { statistics: Some(Arc::new(statistics)), ..(**table).clone() };
+                self.put(Object::Table(Arc::new(table))).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,200 @@
+//! Taking the locks of rows that were found, and looking at them again.
+
+use super::references::columns;
+use crate::catalog::{Index, Table};
+use crate::error::{Result, SqlError, state};
+use crate::exec::{Exec, Outer, Running, find_unique, rows_with};
+use crate::plan::{Expr, LockWait};
+use crate::store::{Lock, LockMode, Reading};
+use crate::stored::{StoredRow, entry_key, is_alone, read_row, row_key};
+use crate::value::{Row, Value, equal};
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// Takes a row's lock and answers it as it is then; none if it is gone, or was changed such that the condition does not hold any more.
+/// `found` is the row with those that it was found with behind it.
+///
+/// # Errors
+/// `40001` where all statements of the transaction see one moment, and the row has changed since.
+pub(super) async fn lock(
+    table: &Arc<Table>,
+    found: &mut Row,
+    mode: LockMode,
+    condition: Option<&Expr>,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Option<StoredRow>> {
+    let key = row_key(table, found);
+    let value = exec.lock(&table.rows.keyspace, &key, Lock::Present(mode)).await?;
+    look_again(table, found, 0, (key, value), condition, outer, exec).await
+}
+
+/// The same once the lock is there: with the row's key, and what it has now.
+pub(super) async fn look_again(
+    table: &Arc<Table>,
+    found: &mut Row,
+    place: usize,
+    (key, value): (Bytes, Option<Bytes>),
+    condition: Option<&Expr>,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Option<StoredRow>> {
+    let width = table.columns.len();
+    let seen = &found[place..place + width];
+    let now = value.map(|value| read_row(table, key, value)).transpose()?;
+    if now.as_ref().is_some_and(|now| now.values == seen) {
+        return Ok(now);
+    }
+    // `NaN` differs from itself above, but not here.
+    if exec.store.sees_one_moment() && !now.as_ref().is_some_and(|now| equal(&now.values, seen)) {
+        return Err(changed_meanwhile());
+    }
+    let Some(now) = now else { return Ok(None) };
+    found[place..place + width].clone_from_slice(&now.values);
+    let still_holds = match condition {
+        Some(condition) => exec.compute(condition, found, outer).await?.is_true(),
+        None => true,
+    };
+    Ok(still_holds.then_some(now))
+}
+
+/// For `ON CONFLICT`: the row that has the same values in a unique index as a new one. It is locked if `updates`. If there is none, the index
+/// entry is locked, so that a second such statement waits and then finds the new row.
+pub(super) async fn find_conflicting(
+    table: &Arc<Table>,
+    index: &Index,
+    new: &[Value],
+    updates: bool,
+    exec: &mut Exec<'_>,
+) -> Result<Option<StoredRow>> {
+    if !is_alone(table, index, new) {
+        return Ok(None);
+    }
+    if index.is_building {
+        let mode = if updates { LockMode::Update } else { LockMode::KeyShare };
+        if let Some(row) = find_unindexed(table, index, new, mode, exec).await? {
+            return Ok(Some(row));
+        }
+    }
+    let entry_of = |row: &[Value]| entry_key(table, index, row, &Bytes::new()).0;
+    let (entry, is_primary) = (entry_of(new), index.id == table.rows.id);
+    let sees_one_moment = exec.store.sees_one_moment();
+    if updates && is_primary && !sees_one_moment {
+        let value = exec.lock(&index.keyspace, &entry, Lock::Any(LockMode::Update)).await?;
+        return value.map(|value| read_row(table, entry, value)).transpose();
+    }
+    let still_conflicts =
+        |row: &StoredRow| is_alone(table, index, &row.values) && entry_of(&row.values) == entry;
+    let how = if sees_one_moment { Reading::Checked } else { Reading::Current };
+    let mut has_entry = false;
+    loop {
+        if let Some(mut seen) = find_unique(exec, table, index, new, how).await?.filter(still_conflicts) {
+            if !updates {
+                return Ok(Some(seen));
+            }
+            let locked = lock(table, &mut seen.values, LockMode::Update, None, &Arc::from([]), exec).await?;
+            if let Some(row) = locked.filter(still_conflicts) {
+                return Ok(Some(row));
+            }
+        } else if has_entry {
+            // The entry has no row: the index was dropped, and other nodes maintain it no more.
+            return Err(changed_meanwhile());
+        }
+        has_entry = exec.lock(&index.keyspace, &entry, Lock::Absent).await?.is_some();
+        if !has_entry {
+            return Ok(None);
+        }
+        if sees_one_moment {
+            return Err(changed_meanwhile());
+        }
+    }
+}
+
+/// Finds and locks the row that has the same values as `wanted` in a unique index that is not filled yet. It reads the table instead.
+pub(super) async fn find_unindexed(
+    table: &Arc<Table>,
+    index: &Index,
+    wanted: &[Value],
+    mode: LockMode,
+    exec: &mut Exec<'_>,
+) -> Result<Option<StoredRow>> {
+    let ids: Vec<u32> = index.columns.iter().map(|part| part.column).collect();
+    let wanted = columns(table, &ids, wanted);
+    let matches = |row: &StoredRow| {
+        table.is_in(index, &row.values) && equal(&columns(table, &ids, &row.values), &wanted)
+    };
+    // A row that changed while its lock was awaited may be back under another key.
+    while let Some(mut row) = rows_with(exec, table, &ids, &wanted).await?.into_iter().find(matches) {
+        let locked = lock(table, &mut row.values, mode, None, &Arc::from([]), exec).await?;
+        if let Some(row) = locked.filter(matches) {
+            return Ok(Some(row));
+        }
+        exec.check()?;
+    }
+    Ok(None)
+}
+
+pub(super) fn changed_meanwhile() -> SqlError {
+    SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
+}
+
+/// `FOR UPDATE` at work. It locks one row each time it is asked, so that rows behind a `LIMIT` stay free.
+pub(crate) struct Locking<'p> {
+    pub(crate) input: Running<'p>,
+    /// The tables, each with the place of its first column and the mode of its locks.
+    pub(crate) tables: &'p [(Arc<Table>, usize, LockMode)],
+    /// A row that changed while its lock was awaited must still meet this condition.
+    pub(crate) condition: Option<&'p Expr>,
+    pub(crate) wait: LockWait,
+    /// Rows that were found and are not locked yet.
+    pub(crate) found: std::vec::IntoIter<Row>,
+}
+
+impl Locking<'_> {
+    /// The next row as it is once it is locked, or an empty batch; none at the end.
+    ///
+    /// # Errors
+    /// As of [`lock`], and `55P03` where another transaction holds a lock and the statement says `NOWAIT`.
+    pub(crate) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let Some(mut row) = self.found.next() else {
+            let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
+            self.found = rows.into_iter();
+            return Ok(Some(Vec::new()));
+        };
+        let is_kept = self.lock(&mut row, outer, exec).await?;
+        Ok(Some(if is_kept { vec![row] } else { Vec::new() }))
+    }
+
+    /// Locks all parts of a row. False if the row is skipped, has gone, or no longer fits.
+    async fn lock(&mut self, row: &mut Row, outer: &Outer, exec: &mut Exec<'_>) -> Result<bool> {
+        let seen = row.clone();
+        for (table, place, mode) in self.tables {
+            let part = &row[*place..*place + table.columns.len()];
+            // The side of an outer join that has no row has nothing to lock.
+            if part.iter().all(Value::is_null) {
+                continue;
+            }
+            let key = row_key(table, part);
+            let value =
+                match exec.try_lock(&table.rows.keyspace, &key, Lock::Present(*mode), self.wait).await? {
+                    Some(value) => value,
+                    None if self.wait == LockWait::Skip => return Ok(false),
+                    None => {
+                        let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
+                        return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, message));
+                    }
+                };
+            // This mode allows changes of the row's other columns.
+            if *mode == LockMode::KeyShare && value.is_some() && exec.store.sees_one_moment() {
+                continue;
+            }
+            if look_again(table, row, *place, (key, value), None, outer, exec).await?.is_none() {
+                return Ok(false);
+            }
+        }
+        match self.condition.filter(|_| *row != seen) {
+            Some(condition) => Ok(exec.compute(condition, row, outer).await?.is_true()),
+            None => Ok(true),
+        }
+    }
+}

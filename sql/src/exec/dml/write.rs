@@ -1,0 +1,213 @@
+//! Writing single rows, with their index entries.
+
+use crate::catalog::{Index, Table};
+use crate::error::{Result, SqlError, state};
+use crate::exec::{Exec, Outer};
+use crate::index::{Entry, entries, remove_common};
+use crate::plan::Rules;
+use crate::store::{Lock, LockMode, Taken};
+use crate::stored::{StoredRow, row_key, row_value};
+use crate::value::{Row, Value, to_text};
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// Fills in columns that are made of others, and checks the row.
+///
+/// # Errors
+/// `23502`, `23514`, and those of expressions.
+pub(super) async fn complete(
+    table: &Table,
+    rules: &Rules,
+    row: &mut Row,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    for (place, expr) in &rules.generated {
+        row[*place] = exec.compute(expr, row, outer).await?;
+    }
+    crate::value::size::announce(row.iter().map(Value::weight).sum())?;
+    for (column, value) in table.columns.iter().zip(&*row) {
+        if column.not_null && value.is_null() && !column.is_dropped {
+            let message = format!(
+                "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
+                column.name, table.name
+            );
+            return Err(SqlError::new(state::NOT_NULL_VIOLATION, message)
+                .detail(format!("Failing row contains ({}).", shown(table, row)))
+                .table(&table.name)
+                .in_schema(table.schema)
+                .column(&column.name));
+        }
+    }
+    for (name, condition) in &rules.checks {
+        if exec.compute(condition, row, outer).await? == Value::Bool(false) {
+            let message =
+                format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name);
+            return Err(SqlError::new(state::CHECK_VIOLATION, message)
+                .detail(format!("Failing row contains ({}).", shown(table, row)))
+                .table(&table.name)
+                .in_schema(table.schema)
+                .constraint(name));
+        }
+    }
+    Ok(())
+}
+
+fn shown(table: &Table, row: &[Value]) -> String {
+    let visible = table.columns.iter().zip(row).filter(|(column, _)| column.is_visible());
+    let text = |(column, value): (&crate::catalog::Column, &Value)| {
+        if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) }
+    };
+    visible.map(text).collect::<Vec<_>>().join(", ")
+}
+
+fn key_text(table: &Table, index: &Index, row: &[Value]) -> String {
+    let columns: Vec<(&str, String)> = index
+        .columns
+        .iter()
+        .filter_map(|part| {
+            let column = table.column(part.column)?;
+            let value = &row[table.place(part.column)?];
+            Some((
+                column.name.as_str(),
+                if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) },
+            ))
+        })
+        .collect();
+    let names = columns.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    let values = columns.into_iter().map(|(_, value)| value).collect::<Vec<_>>().join(", ");
+    format!("Key ({names})=({values})")
+}
+
+fn duplicate(table: &Table, index: &Index, row: &[Value]) -> SqlError {
+    let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
+    SqlError::new(state::UNIQUE_VIOLATION, message)
+        .detail(format!("{} already exists.", key_text(table, index, row)))
+        .table(&table.name)
+        .in_schema(table.schema)
+        .constraint(&index.name)
+}
+
+/// What is answered where a new row has the key of another one in an index; none: that of the rows themselves.
+fn taken(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> Taken {
+    let (table, row) = (table.clone(), row.clone());
+    Box::new(move || duplicate(&table, index.map_or(&table.rows, |place| &table.indexes[place]), &row))
+}
+
+/// Adds a row to the index at this position.
+pub(super) async fn index_row(
+    table: &Arc<Table>,
+    place: usize,
+    row: &Arc<[Value]>,
+    key: &Bytes,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    insert_entries(table, place, row, entries(table, &table.indexes[place], row, key), exec).await
+}
+
+/// Removes a row from an index.
+pub(super) async fn unindex_row(
+    table: &Table,
+    index: &Index,
+    row: &StoredRow,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    delete_entries(index, entries(table, index, &row.values, &row.key), exec).await
+}
+
+async fn insert_entries(
+    table: &Arc<Table>,
+    place: usize,
+    row: &Arc<[Value]>,
+    entries: Vec<Entry>,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let index = &table.indexes[place];
+    if index.only_deletes {
+        return Ok(());
+    }
+    for entry in entries {
+        let taken = entry.is_unique().then(|| taken(table, Some(place), row));
+        exec.store.put(&index.keyspace, entry.key, Some(entry.value), taken).await?;
+    }
+    Ok(())
+}
+
+async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>) -> Result<()> {
+    for entry in entries {
+        // Until a unique index is filled, the entry may be that of another row with the same values.
+        if index.is_building
+            && entry.is_unique()
+            && exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await? != Some(entry.value)
+        {
+            continue;
+        }
+        exec.store.put(&index.keyspace, entry.key, None, None).await?;
+    }
+    Ok(())
+}
+
+/// Writes a new row. That there is such a row already may be told later: when others are written, or at the end of the statement.
+///
+/// # Errors
+/// `23505` where there is such a row.
+pub(super) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+    let (key, row) = (row_key(table, row), Arc::from(row));
+    let value = row_value(table, &row, &[])?;
+    // A key that was made up for the row is new.
+    let taken = table.has_primary_key().then(|| taken(table, None, &row));
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
+    for place in 0..table.indexes.len() {
+        index_row(table, place, &row, &key, exec).await?;
+    }
+    Ok(())
+}
+
+/// Writes other values over a row that is locked.
+///
+/// # Errors
+/// `23505` where another row has its new key.
+pub(super) async fn update(
+    table: &Arc<Table>,
+    before: &StoredRow,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let (key, row) = (row_key(table, row), Arc::from(row));
+    let value = row_value(table, &row, &before.others)?;
+    let is_moved = key != before.key;
+    if is_moved {
+        exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+    }
+    let taken = is_moved.then(|| taken(table, None, &row));
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
+    for (place, index) in table.indexes.iter().enumerate() {
+        let mut old = entries(table, index, &before.values, &before.key);
+        let mut new = entries(table, index, &row, &key);
+        remove_common(&mut old, &mut new);
+        delete_entries(index, old, exec).await?;
+        insert_entries(table, place, &row, new, exec).await?;
+    }
+    Ok(())
+}
+
+/// Removes a row that is locked.
+///
+/// # Errors
+/// Those of the store.
+pub(super) async fn delete(table: &Table, before: &StoredRow, exec: &mut Exec<'_>) -> Result<()> {
+    exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+    for index in &table.indexes {
+        unindex_row(table, index, before, exec).await?;
+    }
+    Ok(())
+}
+
+/// Says which key a foreign key misses, or is still referred to.
+pub(super) fn reference_error(message: String, detail: String, table: &Table, constraint: &str) -> SqlError {
+    SqlError::new(state::FOREIGN_KEY_VIOLATION, message)
+        .detail(detail)
+        .table(&table.name)
+        .in_schema(table.schema)
+        .constraint(constraint)
+}

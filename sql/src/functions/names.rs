@@ -1,0 +1,176 @@
+//! Objects by name and by number: `'orders'::regclass` and its kin.
+
+use super::Environment;
+use super::text::quote_name;
+use crate::catalog::{Catalog, Name, Object, ObjectId, PG_CATALOG, TEMPORARY};
+use crate::error::{Result, SqlError, state};
+use crate::parse::truncated;
+use crate::types::{Modifier, Type};
+
+/// The function that reads arrays, with its number.
+pub(crate) const ARRAY_IN: (&str, i64) = ("array_in", 750);
+
+/// Its signature, as `regprocedure` shows it.
+const ARRAY_IN_SIGNATURE: &str = "array_in(cstring,oid,integer)";
+
+/// The result type of trigger functions, which tools compare `pg_proc.prorettype` with.
+const TRIGGER: (&str, i64) = ("trigger", 2279);
+
+/// Takes a name apart as a statement would: lower case unless it is quoted.
+///
+/// # Errors
+/// `42602` for what is no name.
+pub(crate) fn parse_name(text: &str) -> Result<Name> {
+    let mut parts = vec![String::new()];
+    let mut characters = text.trim().chars().peekable();
+    let mut is_quoted = false;
+    while let Some(character) = characters.next() {
+        let last = parts.last_mut().unwrap_or_else(|| unreachable!("there is always a part"));
+        match character {
+            '"' if is_quoted && characters.next_if_eq(&'"').is_some() => last.push('"'),
+            '"' => is_quoted = !is_quoted,
+            '.' if !is_quoted => parts.push(String::new()),
+            other if is_quoted => last.push(other),
+            other => last.extend(other.to_lowercase()),
+        }
+    }
+    let invalid = || SqlError::new("42602", format!("invalid name syntax: \"{text}\""));
+    let name = parts.pop().filter(|name| !name.is_empty() && !is_quoted).ok_or_else(invalid)?;
+    Ok(Name { schema: parts.pop(), name })
+}
+
+/// The number of the object that a text names, or says.
+pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>) -> Result<i64> {
+    if let Ok(number) = text.trim().parse::<u32>() {
+        return Ok(number.into());
+    }
+    if text == "-" {
+        return Ok(0);
+    }
+    let environment =
+        environment.ok_or_else(|| SqlError::internal("a name was looked up without a catalog"))?;
+    let catalog = &environment.catalog;
+    let missing =
+        |what: &str| SqlError::new(state::UNDEFINED_OBJECT, format!("{what} \"{text}\" does not exist"));
+    match ty {
+        Type::Regclass => {
+            let mut name = parse_name(text)?;
+            if truncated(&name.name) != name.name && !catalog.long_names().contains(&*name.name) {
+                name.name = truncated(&name.name).to_owned();
+            }
+            let index = || {
+                let schemas = catalog.schemas_of(&name, &environment.path);
+                schemas.into_iter().find_map(|schema| catalog.index_named(schema, &name.name))
+            };
+            match catalog.find_relation(&name, &environment.path)? {
+                Some(relation) => Ok(relation.id().into()),
+                None => index().map(|(_, index)| index.id.into()).ok_or_else(|| {
+                    SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{text}\" does not exist"))
+                }),
+            }
+        }
+        Type::Regtype if parse_name(text)?.name == TRIGGER.0 => Ok(TRIGGER.1),
+        Type::Regtype => {
+            let found = catalog.type_named(&parse_name(text)?, &environment.path);
+            found.map(|ty| ty.oid().into()).ok_or_else(|| missing("type"))
+        }
+        Type::Regnamespace => {
+            catalog.schema(&parse_name(text)?.name).map(i64::from).ok_or_else(|| missing("schema"))
+        }
+        Type::Regrole => super::access::role_id(&parse_name(text)?.name, environment).map(i64::from),
+        // By it drivers tell arrays from other types.
+        Type::Regprocedure if parse_name(&text.replace(' ', ""))?.name == ARRAY_IN_SIGNATURE => {
+            Ok(ARRAY_IN.1)
+        }
+        Type::Regproc if parse_name(text)?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
+        _ => Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))),
+    }
+}
+
+/// The name of the object of that number, with its schema where that is not looked through.
+pub(crate) fn name_of(number: i64, ty: Type, environment: Option<&Environment>) -> String {
+    let plain = || if number == 0 { "-".to_owned() } else { number.to_string() };
+    let (Some(environment), Ok(id)) = (environment, u32::try_from(number)) else { return plain() };
+    let (catalog, path) = (&environment.catalog, &environment.path[..]);
+    match ty {
+        Type::Regclass => relation_name(id, catalog, path).unwrap_or_else(plain),
+        Type::Regtype if number == TRIGGER.1 => TRIGGER.0.to_owned(),
+        Type::Regtype => {
+            catalog.type_of(id).map_or_else(plain, |ty| type_name(ty, Modifier::NONE, catalog, path))
+        }
+        Type::Regnamespace => match catalog.schema_name(id) {
+            name if name.is_empty() => plain(),
+            name => quote_name(&name),
+        },
+        Type::Regrole => super::access::role_name(number, environment),
+        Type::Regprocedure if number == ARRAY_IN.1 => ARRAY_IN_SIGNATURE.to_owned(),
+        _ if number == ARRAY_IN.1 => ARRAY_IN.0.to_owned(),
+        _ => plain(),
+    }
+}
+
+/// A name in a schema, for somebody who looks through the schemas of `path`.
+fn name_in(schema: ObjectId, name: &str, catalog: &Catalog, path: &[String]) -> String {
+    let is_implicit = matches!(schema, PG_CATALOG | TEMPORARY);
+    let schema = catalog.schema_name(schema);
+    let is_seen = is_implicit || path.contains(&schema);
+    if is_seen { quote_name(name) } else { format!("{}.{}", quote_name(&schema), quote_name(name)) }
+}
+
+/// The name of a table, a view, a sequence or an index.
+pub(crate) fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option<String> {
+    let of_index = || {
+        catalog.tables().find_map(|table| {
+            let index = table.all_indexes().find(|index| index.id == id)?;
+            Some((table.schema, index.name.clone()))
+        })
+    };
+    let of_system = || {
+        let table = catalog.system_tables().find(|table| table.id == id)?;
+        Some((table.schema, table.name.to_owned()))
+    };
+    let named = match catalog.object(id) {
+        Some(object) => object.qualified_name(),
+        None => of_index(),
+    };
+    let (schema, name) = named.or_else(of_system)?;
+    Some(name_in(schema, &name, catalog, path))
+}
+
+/// The name of a type, as a statement can write it.
+pub(crate) fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
+    match ty {
+        Type::Enum(own) => match catalog.type_named(&Name { schema: None, name: own.name.clone() }, path) {
+            Some(found) if found == ty => quote_name(&own.name),
+            _ => name_in(own.schema, &own.name, catalog, &[]),
+        },
+        Type::Array(element @ Type::Enum(_)) => type_name(*element, modifier, catalog, path) + "[]",
+        ty => modifier.describe(ty),
+    }
+}
+
+/// The object of that number, if it can stand in `FROM`.
+pub(super) fn object(number: i64, environment: &Environment) -> Option<&Object> {
+    environment.catalog.object(u32::try_from(number).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_taken_apart() {
+        for (text, schema, name) in [
+            ("Orders", None, "orders"),
+            ("\"A.b\".\"c\"\"d\"", Some("A.b"), "c\"d"),
+            ("public.t", Some("public"), "t"),
+        ] {
+            assert_eq!(
+                parse_name(text),
+                Ok(Name { schema: schema.map(str::to_owned), name: name.to_owned() })
+            );
+        }
+        assert!(parse_name("\"a").is_err());
+        assert!(parse_name("").is_err());
+    }
+}

@@ -1,0 +1,96 @@
+//! Reads and writes the records of the catalog.
+
+use super::Store;
+use crate::catalog::{Catalog, Object, ObjectId};
+use crate::error::{Result, SqlError, state};
+use crate::store::{CATALOG, Lock, LockMode, Range, Reading};
+use bytes::Bytes;
+use std::sync::Arc;
+
+/// The key of the catalog's version.
+pub const VERSION: &[u8] = b"version";
+
+/// What the keys of objects begin with.
+const OBJECTS: &[u8] = b"object/";
+
+fn key_of(id: ObjectId) -> Bytes {
+    [OBJECTS, &id.to_be_bytes()].concat().into()
+}
+
+fn corrupt(what: impl std::fmt::Display) -> SqlError {
+    SqlError::new(state::DATA_CORRUPTED, format!("the catalog cannot be read: {what}"))
+}
+
+/// Writes an object's record, or removes it.
+///
+/// # Errors
+/// Those of the store.
+pub async fn write_object(store: &mut dyn Store, id: ObjectId, object: Option<&Object>) -> Result<()> {
+    let record = match object {
+        None => None,
+        Some(object) => Some(Bytes::from(rmp_serde::to_vec_named(object).map_err(corrupt)?)),
+    };
+    store.write(&Arc::from(CATALOG), key_of(id), record).await
+}
+
+/// The version that the catalog has in this transaction.
+///
+/// # Errors
+/// Those of the store.
+pub async fn read_version(store: &mut dyn Store) -> Result<i64> {
+    version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), Reading::Snapshot).await?)
+}
+
+/// The newest version. No other transaction can change the catalog until this one ends.
+///
+/// # Errors
+/// Those of the store.
+pub async fn lock_version(store: &mut dyn Store) -> Result<i64> {
+    let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
+    version_of(store.lock(&Arc::from(CATALOG), &keys, lock).await?.pop().flatten())
+}
+
+fn version_of(value: Option<Bytes>) -> Result<i64> {
+    match value {
+        None => Ok(0),
+        Some(version) => std::str::from_utf8(&version)
+            .ok()
+            .and_then(|version| version.parse().ok())
+            .ok_or_else(|| corrupt("its version is not a number")),
+    }
+}
+
+/// Gives the catalog its next version. Of two transactions that do this at once, one waits for the other.
+///
+/// # Errors
+/// Those of the store.
+pub async fn bump_version(store: &mut dyn Store) -> Result<i64> {
+    let version = lock_version(store).await? + 1;
+    let value = Bytes::from(version.to_string());
+    store.write(&Arc::from(CATALOG), Bytes::from_static(VERSION), Some(value)).await?;
+    Ok(version)
+}
+
+/// Reads all records. Type definitions are shared with `earlier`, another version of the catalog.
+///
+/// # Errors
+/// Those of the store, and `XX001` for records that cannot be read.
+pub async fn load(store: &mut dyn Store, earlier: &Catalog) -> Result<Catalog> {
+    let mut catalog = earlier.emptied(read_version(store).await?);
+    let mut start = Some(Bytes::from_static(OBJECTS));
+    while let Some(next) = start {
+        let range = Range {
+            keyspace: Arc::from(CATALOG),
+            start: next,
+            end: Some(Bytes::from_static(b"object0")),
+            limit: 1000,
+            how: Reading::Snapshot,
+        };
+        let page = store.scan(range).await?;
+        for (_, record) in page.entries {
+            catalog.put(rmp_serde::from_slice(&record).map_err(corrupt)?);
+        }
+        start = page.next;
+    }
+    Ok(catalog)
+}
