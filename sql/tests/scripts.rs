@@ -364,7 +364,7 @@ fn a_transaction_notifies_and_listens_so_often_at_the_most() {
     run(&mut session, "LISTEN other").expect("has room");
 }
 
-/// The store runs every second fragment, and leaves the others to the session: see `memory`.
+/// The store leaves every fourth fragment to the session: see `memory`.
 #[test]
 fn fragments_find_what_the_session_would() {
     let memory = Memory::default();

@@ -163,13 +163,13 @@ impl Store for Txn {
         ready(Ok(Page { entries, next }))
     }
 
-    /// Every second fragment is run.
+    /// Every fourth fragment is refused. A refused aggregate is followed by its scan's fragment, so alternating would refuse all aggregates.
     fn send(
         &mut self,
         range: Range,
         fragment: Arc<Fragment>,
     ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
-        if self.memory.fragments.fetch_add(1, Ordering::Relaxed) % 2 == 1 {
+        if self.memory.fragments.fetch_add(1, Ordering::Relaxed) % 4 == 3 {
             return ready(Ok(None));
         }
         let entries = self.entries(&range, usize::MAX, false);
