@@ -61,7 +61,13 @@ pub fn computed(table: &Table, environment: &Environment) -> Result<Vec<(usize, 
     let columns = table.columns.iter().enumerate().filter(|(_, column)| column.is_computed());
     columns
         .filter_map(|(place, column)| Some((place, column.generated.as_ref()?)))
-        .map(|(place, text)| Ok((place, of_row(table, text, None, environment)?)))
+        .map(|(place, text)| {
+            // Some functions of `smallint` and `real` returned a wider type in release 7e9e899. Its indexes keep their key type.
+            let column = &table.columns[place];
+            let stored_type =
+                matches!(column.ty(), Type::Float8 | Type::Numeric).then(|| (column.ty(), column.modifier()));
+            Ok((place, of_row(table, text, stored_type, environment)?))
+        })
         .collect()
 }
 

@@ -154,9 +154,9 @@ impl Schema<'_> {
         table: &mut Table,
         is_rewritten: bool,
     ) -> Result<()> {
-        let old = crate::bind::computed(before, self.environment)?;
-        for ((place, expr), (_, old)) in crate::bind::computed(table, self.environment)?.into_iter().zip(old)
-        {
+        for (place, old) in crate::bind::computed(before, self.environment)? {
+            let Some(text) = &table.columns[place].generated else { continue };
+            let expr = of_row(table, text, None, self.environment)?;
             if old.is_immutable() && !expr.is_immutable() {
                 return Err(not_immutable());
             }

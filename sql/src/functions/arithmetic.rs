@@ -45,7 +45,7 @@ macro_rules! whole {
             let compute: fn(i64, i64) -> Option<i64> = $compute;
             let (least, greatest) = bounds($ty);
             let (left, right) = (int_at(args, 0), int_at(args, 1));
-            if right == 0 && matches!($sign, "/" | "%") {
+            if right == 0 && matches!($sign, "/" | "%" | "mod") {
                 return Err(by_zero());
             }
             let result = compute(left, right).filter(|result| (least..=greatest).contains(result));
@@ -109,6 +109,11 @@ fn log10(args: &[Value], _: &Environment) -> Result<Value> {
     numeric(decimal(args, 0).log(&10.into())?)
 }
 
+fn absolute(args: &[Value], ty: crate::types::Type) -> Result<Value> {
+    let result = int_at(args, 0).checked_abs().filter(|result| *result <= bounds(ty).1);
+    result.map(Value::Int).ok_or_else(|| out_of_range(ty))
+}
+
 fn common_divisor(left: i64, right: i64) -> i64 {
     if right == 0 { left } else { common_divisor(right, left.wrapping_rem(right)) }
 }
@@ -165,8 +170,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("^", &[Numeric, Numeric], Numeric, power),
     f("power", &[Numeric, Numeric], Numeric, power),
     f("pow", &[Numeric, Numeric], Numeric, power),
-    whole!("mod", Int4, |left, right| if right == 0 { None } else { Some(left.wrapping_rem(right)) }),
-    whole!("mod", Int8, |left, right| if right == 0 { None } else { Some(left.wrapping_rem(right)) }),
+    local(whole!("mod", Int2, |left, right| Some(left.wrapping_rem(right)))),
+    whole!("mod", Int4, |left, right| Some(left.wrapping_rem(right))),
+    whole!("mod", Int8, |left, right| Some(left.wrapping_rem(right))),
     f("-", &[Int4], Int4, |args, _| {
         int_at(args, 0)
             .checked_neg()
@@ -187,10 +193,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("-", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).negate()))),
     f("-", &[Float8], Float8, |args, _| Ok(Value::Float(-float_at(args, 0)))),
     f("-", &[Float4], Float4, |args, _| Ok(Value::Float(-float_at(args, 0)))),
-    f("abs", &[Int4], Int4, |args, _| Ok(Value::Int(int_at(args, 0).abs()))),
-    f("abs", &[Int8], Int8, |args, _| {
-        int_at(args, 0).checked_abs().map(Value::Int).ok_or_else(|| out_of_range(Int8))
-    }),
+    local(f("abs", &[Int2], Int2, |args, _| absolute(args, Int2))),
+    f("abs", &[Int4], Int4, |args, _| absolute(args, Int4)),
+    f("abs", &[Int8], Int8, |args, _| absolute(args, Int8)),
+    local(f("abs", &[Float4], Float4, |args, _| Ok(Value::Float(float_at(args, 0).abs())))),
     f("abs", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).abs()))),
     f("abs", &[Float8], Float8, |args, _| Ok(Value::Float(float_at(args, 0).abs()))),
     f("sign", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).signum().into()))),

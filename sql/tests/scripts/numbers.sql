@@ -26,3 +26,8 @@ SELECT 0.0 ^ -1;
 SELECT (-2.0) ^ 0.5;
 SELECT 10.0 ^ 1000000;
 SELECT 10.0 ^ 10000.5;
+SELECT abs((-11)::smallint) / 3, pg_typeof(abs(1::smallint)), abs((-0.1)::real), pg_typeof(abs(1::real));
+SELECT mod(11::smallint, 4::smallint) / 2, (11::smallint & 7::smallint) / 2, (11::smallint | 4::smallint) / 2, (~ 10::smallint) / 2, (+ 11::smallint) / 2;
+SELECT abs((-32768)::smallint);
+SELECT abs((-2147483648)::int);
+SELECT mod(1, 0);
