@@ -2,7 +2,7 @@
 //! in production. Calls are per batch, so a boxed future costs nothing that would show.
 
 use crate::CatalogLease;
-use crate::postgres::{SessionRequest, Sessions};
+use crate::sql_kv::sessions::{SessionRequest, Sessions};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::net::IpAddr;
