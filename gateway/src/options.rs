@@ -78,7 +78,7 @@ pub struct PostgresOptions {
     pub statement_bytes_max: usize,
     /// Where they keep what is more, if there is a disk.
     pub scratch: Option<Arc<Scratch>>,
-    /// What time it is.
+    /// The node's clock.
     pub clock: Arc<dyn Clock>,
     /// Where random numbers come from.
     pub random: Random,

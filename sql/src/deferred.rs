@@ -7,10 +7,10 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// What may wait in one transaction.
+/// The maximum number of deferred checks in a transaction.
 const WAITING_MAX: usize = 100_000;
 
-/// What a transaction has to look at before its commit, and which foreign keys wait for that.
+/// The checks that a transaction runs before its commit, and which foreign keys are deferred.
 #[derive(Debug, Default)]
 pub struct Deferred(Mutex<State>);
 
@@ -24,22 +24,22 @@ pub struct DeferredMark {
 
 #[derive(Debug, Default)]
 struct State {
-    /// What `SET CONSTRAINTS` says of all of them, and of some.
+    /// The `SET CONSTRAINTS` modes: for all constraints, and for named ones.
     all: Option<bool>,
     some: BTreeMap<ObjectId, bool>,
     waiting: Vec<Arc<Waiting>>,
 }
 
-/// A foreign key that did not hold.
+/// A foreign key violation that must be resolved by the commit.
 #[derive(Debug)]
 pub(crate) struct Waiting {
-    /// The table that refers.
+    /// The referencing table.
     pub(crate) table: ObjectId,
     /// The foreign key.
     pub(crate) key: ObjectId,
-    /// The values that it refers to.
+    /// The referenced values.
     pub(crate) wanted: Row,
-    /// The keyspace and key of the row that refers; none where the one that is referred to went.
+    /// The keyspace and key of the referencing row. None if the referenced row was deleted.
     pub(crate) row: Option<(Arc<str>, Bytes)>,
 }
 
@@ -53,7 +53,7 @@ impl Deferred {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a foreign key is looked at when the transaction ends.
+    /// Whether a foreign key is deferred.
     pub(crate) fn waits(&self, key: &ForeignKey) -> bool {
         let state = self.state();
         let wanted = state.some.get(&key.id).copied().or(state.all);
@@ -72,7 +72,7 @@ impl Deferred {
         }
     }
 
-    /// For a savepoint.
+    /// Returns the state for a savepoint.
     pub fn mark(&self) -> DeferredMark {
         let state = self.state();
         DeferredMark { all: state.all, some: state.some.clone(), waiting: state.waiting.len() }
@@ -85,7 +85,7 @@ impl Deferred {
         state.waiting.truncate(mark.waiting);
     }
 
-    /// Whether nothing waits.
+    /// Whether no check is pending.
     pub fn is_empty(&self) -> bool {
         self.state().waiting.is_empty()
     }

@@ -176,7 +176,7 @@ pub enum FetchDirection {
 #[derive(Debug, Clone, PartialEq)]
 pub struct CopyStatement {
     pub kind: CopyKind,
-    /// Those of the older syntax too, under their current names.
+    /// Options in the older syntax are included, under their current names.
     pub options: Vec<NamedOption>,
 }
 

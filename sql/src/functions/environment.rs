@@ -22,16 +22,16 @@ pub trait Introspection: std::fmt::Debug + Sync {
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row>;
 }
 
-/// What functions can know of the session.
+/// The session state that functions can read.
 #[derive(Debug)]
 pub struct Environment {
-    /// All objects.
+    /// The catalog.
     pub catalog: Arc<Catalog>,
-    /// Who asks.
+    /// The session's user.
     pub user: String,
     /// That user's privileges.
     pub authority: Arc<Authority>,
-    /// Schemas that are looked through.
+    /// The search path.
     pub path: Arc<[String]>,
     /// When the transaction began.
     pub now: i64,
@@ -43,17 +43,17 @@ pub struct Environment {
     pub connection: i32,
     /// Settings by name.
     pub settings: Arc<BTreeMap<String, String>>,
-    /// Where random numbers come from: grows with each one.
+    /// The state of the random number generator.
     pub random: AtomicU64,
-    /// Settings that functions want to change, with their new values; whether only for the transaction.
+    /// Pending `set_config` calls: the name, the new value, and whether it is local to the transaction.
     pub wishes: Mutex<Vec<(String, Option<String>, bool)>>,
-    /// What `pg_notify` tells, and on which channels.
+    /// Pending `pg_notify` calls: channel and payload.
     pub told: Mutex<Vec<(String, String)>>,
-    /// Rows without a key that the statement has made.
+    /// The number of row IDs that the statement has generated.
     pub rows_made: AtomicU64,
-    /// Foreign keys that are looked at when the transaction ends.
+    /// Deferred foreign key checks.
     pub deferred: Arc<Deferred>,
-    /// What statements have cost on this node.
+    /// This node's statement statistics.
     pub statements: Arc<Statements>,
     /// Indexes that this node is building.
     pub builds: Arc<Builds>,
@@ -62,7 +62,7 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// One of expressions that ask nothing of a session but when its transaction and its statement began.
+    /// An environment for plan fragments, which know only the start times of the transaction and the statement.
     pub(crate) fn of_times((now, statement_time): (i64, i64)) -> Self {
         Self {
             catalog: Arc::default(),
@@ -85,7 +85,7 @@ impl Environment {
         }
     }
 
-    /// A setting, as the statement has left it.
+    /// Returns a setting, including changes by this statement.
     pub fn setting(&self, name: &str) -> Option<String> {
         let name = name.to_lowercase();
         if let Some(mode) = self.modes.setting(&name) {
@@ -121,7 +121,7 @@ impl Environment {
         mixed ^ mixed >> 31
     }
 
-    /// What a row is known by that has no key: later ones come behind earlier ones.
+    /// Generates an increasing ID for a row of a table without a primary key.
     pub fn row_id(&self) -> [u8; 16] {
         let number = self.rows_made.fetch_add(1, Ordering::Relaxed) as u32;
         let parts = u128::from(self.statement_time as u64) << 64

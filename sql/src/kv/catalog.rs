@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The key of the catalog's version.
 pub const VERSION: &[u8] = b"version";
 
-/// What the keys of objects begin with.
+/// The key prefix of objects.
 const OBJECTS: &[u8] = b"object/";
 
 fn key_of(id: ObjectId) -> Bytes {
@@ -24,7 +24,7 @@ fn corrupt(what: impl std::fmt::Display) -> SqlError {
 /// Writes an object's record, or removes it.
 ///
 /// # Errors
-/// Those of the store.
+/// The write failed.
 pub async fn write_object(store: &mut dyn Store, id: ObjectId, object: Option<&Object>) -> Result<()> {
     let record = match object {
         None => None,
@@ -36,7 +36,7 @@ pub async fn write_object(store: &mut dyn Store, id: ObjectId, object: Option<&O
 /// The version that the catalog has in this transaction.
 ///
 /// # Errors
-/// Those of the store.
+/// The read failed.
 pub async fn read_version(store: &mut dyn Store) -> Result<i64> {
     version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), Reading::Snapshot).await?)
 }
@@ -44,7 +44,7 @@ pub async fn read_version(store: &mut dyn Store) -> Result<i64> {
 /// The newest version. No other transaction can change the catalog until this one ends.
 ///
 /// # Errors
-/// Those of the store.
+/// The lock could not be acquired.
 pub async fn lock_version(store: &mut dyn Store) -> Result<i64> {
     let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
     version_of(store.lock(&Arc::from(CATALOG), &keys, lock).await?.pop().flatten())
@@ -63,7 +63,7 @@ fn version_of(value: Option<Bytes>) -> Result<i64> {
 /// Gives the catalog its next version. Of two transactions that do this at once, one waits for the other.
 ///
 /// # Errors
-/// Those of the store.
+/// The lock could not be acquired, or the write failed.
 pub async fn bump_version(store: &mut dyn Store) -> Result<i64> {
     let version = lock_version(store).await? + 1;
     let value = Bytes::from(version.to_string());
@@ -74,7 +74,7 @@ pub async fn bump_version(store: &mut dyn Store) -> Result<i64> {
 /// Reads all records. Type definitions are shared with `earlier`, another version of the catalog.
 ///
 /// # Errors
-/// Those of the store, and `XX001` for records that cannot be read.
+/// `XX001` for a damaged record, or the read failed.
 pub async fn load(store: &mut dyn Store, earlier: &Catalog) -> Result<Catalog> {
     let mut catalog = earlier.emptied(read_version(store).await?);
     let mut start = Some(Bytes::from_static(OBJECTS));

@@ -16,11 +16,11 @@ use std::time::Duration;
 
 /// An open transaction.
 pub trait Store: Send + Sync {
-    /// A new statement begins: it sees what was committed until now, if the isolation level wants that.
+    /// Starts a statement. At `READ COMMITTED` it gets a new snapshot.
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>>;
-    /// Whether all its statements see one moment: a row that has changed since cannot be changed again.
+    /// Whether all statements share one snapshot, so that updating a row modified since then is a conflict.
     fn sees_one_moment(&self) -> bool;
-    /// Takes the locks of keys and answers their newest values. None if another transaction still holds a lock after the wait.
+    /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
     fn try_lock<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
@@ -28,7 +28,7 @@ pub trait Store: Send + Sync {
         lock: Lock,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Option<Values>>>;
-    /// The same, and waits for as long as that takes.
+    /// Locks keys, waiting without a timeout.
     fn lock<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
@@ -43,7 +43,7 @@ pub trait Store: Send + Sync {
             }
         })
     }
-    /// Changes what the transaction will commit.
+    /// Applies a savepoint operation or a commit-time condition.
     fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>>;
     /// The keys of a range that the transaction has written or removed, without values.
     fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
@@ -73,7 +73,7 @@ pub trait Store: Send + Sync {
         keys: Vec<Bytes>,
         how: Reading,
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>>;
-    /// Writes keys in order, up to the first one that must be new and is not. Answers how many. After an error none is written.
+    /// Writes keys in order, stopping at the first that must be new but exists. Returns the number written. After an error none is written.
     fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>>;
     /// Writes a key, or removes it.
     fn write<'a>(
@@ -85,10 +85,10 @@ pub trait Store: Send + Sync {
         let put = Put { keyspace: keyspace.clone(), key, value, is_new: false };
         Box::pin(async move { self.write_all(vec![put]).await.map(drop) })
     }
-    /// Writes a key at the latest when [`Self::settle`] is called; until then it may wait for others. With `taken` it must be new.
+    /// Buffers a write until [`Self::settle`] at the latest. With `taken`, the key must be new.
     ///
     /// # Errors
-    /// Those of this write or of others that waited.
+    /// This write or a buffered one failed.
     fn put<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
@@ -104,38 +104,38 @@ pub trait Store: Send + Sync {
             }
         })
     }
-    /// Writes all that waits.
+    /// Flushes the buffered writes.
     ///
     /// # Errors
-    /// Those of what waited.
+    /// A buffered write failed.
     fn settle(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(std::future::ready(Ok(())))
     }
-    /// The same, if something among it may be refused because it is not new.
+    /// Flushes them if one could be a duplicate key.
     ///
     /// # Errors
-    /// Those of what waited.
+    /// A buffered write failed.
     fn settle_new(&mut self) -> BoxFuture<'_, Result<()>> {
         self.settle()
     }
-    /// The same at the end of a statement. If the commit comes next, it may be left to that.
+    /// Flushes them at the end of a statement. A commit that follows directly may do that instead.
     ///
     /// # Errors
-    /// Those of what waited.
+    /// A buffered write failed.
     fn settle_last(&mut self) -> BoxFuture<'_, Result<()>> {
         self.settle_new()
     }
-    /// Closes a keyspace when this commits, if all of it was read as [`Reading::Checked`]. A write that waited for the commit is then refused.
-    /// Otherwise it would go where nobody reads.
+    /// Closes a keyspace at commit, if all of it was read as [`Reading::Checked`]. A write that waited for the commit is then rejected,
+    /// because it would be lost.
     fn close<'a>(&'a mut self, _: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(std::future::ready(Ok(())))
     }
-    /// Tells that it will go on, while nothing else is asked of it.
+    /// Keeps the transaction alive while it makes no other requests.
     fn stay(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
-    /// Writes a key for good, if the transaction has done nothing else and needs nothing more. Answers whether it was done: a key that must be
-    /// new may not be. None: it must be written in the usual way.
+    /// Commits a single write, if the transaction consists of nothing else. Returns false if a key that must be new exists,
+    /// and None if the write needs a regular transaction.
     fn write_alone(&mut self, _: Put) -> BoxFuture<'_, Result<Option<bool>>> {
         Box::pin(std::future::ready(Ok(None)))
     }
@@ -151,7 +151,7 @@ pub trait Store: Send + Sync {
     fn set_lease(&mut self, _: Lease) {}
     /// Makes all writes durable and visible, together.
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>>;
-    /// Ends it without effect.
+    /// Rolls the transaction back.
     fn abort(self: Box<Self>) -> BoxFuture<'static, ()>;
 }
 
@@ -164,11 +164,11 @@ pub(crate) async fn scan_each<S: Store + ?Sized>(store: &mut S, ranges: Vec<Rang
     Ok(pages)
 }
 
-/// Room outside of memory, which is gone with this.
+/// Temporary disk space for spilling, released on drop.
 pub trait Scratch: Send + Sync {
-    /// Keeps bytes. The answer is the number that they can be read by.
+    /// Stores a block and returns its number.
     fn keep(&mut self, bytes: Vec<u8>) -> BoxFuture<'_, Result<usize>>;
-    /// Bytes that were kept.
+    /// Reads a block.
     fn read(&mut self, number: usize) -> BoxFuture<'_, Result<Vec<u8>>>;
 }
 
@@ -190,11 +190,11 @@ pub async fn repeat_if_unknown<T, F: Future<Output = Result<T>>>(request: impl F
     }
 }
 
-/// The cluster below.
+/// The cluster.
 pub trait Database: Send + Sync {
     /// Begins a transaction.
     fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>>;
-    /// Makes a keyspace for a table or an index, unless there is one of that name.
+    /// Creates a keyspace for a table or an index, unless it exists.
     fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>>;
     /// The placement of an existing keyspace.
     ///
@@ -229,7 +229,7 @@ pub trait Database: Send + Sync {
     }
     /// Expires the catalog copies of all nodes.
     fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
-    /// A commit begins. It runs until the answer is dropped.
+    /// Registers a commit in progress until the returned guard is dropped.
     fn begin_commit(&self) -> Box<dyn Send> {
         Box::new(())
     }
@@ -239,9 +239,9 @@ pub trait Database: Send + Sync {
     }
     /// Drops a keyspace, if there is one of that name.
     fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>>;
-    /// Adds to a number in the catalog's keyspace, at once and outside of any transaction, and answers the sum. It begins with zero.
+    /// Adds to a counter in the catalog's keyspace, outside of any transaction, and returns the sum. Counters start at zero.
     fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>>;
-    /// Replaces such a number.
+    /// Sets such a counter.
     fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>>;
     /// The current privileges of the user whose statements these are. No other method checks them.
     fn authority(&self) -> Arc<Authority> {
@@ -249,7 +249,7 @@ pub trait Database: Send + Sync {
     }
     /// Writes a statement to the audit log, with the error if it was refused.
     fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
-    /// The sessions of all nodes that answer.
+    /// The sessions of all reachable nodes.
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(std::future::ready(Vec::new()))
     }
@@ -261,15 +261,15 @@ pub trait Database: Send + Sync {
     fn change_role(&self, _change: RoleChange) -> BoxFuture<'static, Result<()>> {
         Box::pin(std::future::ready(Err(SqlError::unsupported("users and roles"))))
     }
-    /// Room for what a statement gathers beyond its memory, if there is any.
+    /// Disk space for spilling, if the node has any.
     fn scratch(&self) -> Option<Box<dyn Scratch>> {
         None
     }
-    /// Tells all sessions of all nodes. Who cannot be reached does not hear of it.
+    /// Delivers notifications to the sessions of all reachable nodes.
     fn notify(&self, _notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
         Box::pin(std::future::ready(Err(SqlError::unsupported("NOTIFY"))))
     }
-    /// Waits for so many microseconds.
+    /// Sleeps for this many microseconds.
     fn sleep(&self, micros: u64) -> BoxFuture<'static, ()>;
     /// Microseconds since 2000-01-01, by this node's clock.
     fn now(&self) -> i64;

@@ -2,16 +2,16 @@
 
 use super::LockWait;
 
-/// What is done with a lock.
+/// An operation on an advisory lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockFunction {
-    /// Take it for the session.
+    /// Acquires it for the session.
     Take(LockWait),
-    /// Take it for the transaction.
+    /// Acquires it for the transaction.
     TakeForTransaction(LockWait),
-    /// Give it back.
+    /// Releases it.
     GiveBack,
-    /// Give all of them back.
+    /// Releases all of the session's locks.
     GiveAllBack,
 }
 
@@ -29,7 +29,7 @@ impl LockFunction {
         })
     }
 
-    /// Whether it answers if it was done.
+    /// Whether it returns a boolean for success.
     pub(crate) fn answers(self) -> bool {
         matches!(self, Self::Take(LockWait::Fail) | Self::TakeForTransaction(LockWait::Fail) | Self::GiveBack)
     }

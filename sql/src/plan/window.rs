@@ -3,18 +3,18 @@
 use super::{AggregateKind, Expr, SortKey};
 use crate::types::Type;
 
-/// A function over the rows around the present one.
+/// A call of a window function.
 #[derive(Debug, Clone, PartialEq)]
 pub struct WindowCall {
-    /// Which.
+    /// The function.
     pub function: WindowFunction,
     /// Its arguments.
     pub args: Vec<Expr>,
-    /// Which rows belong together.
+    /// `PARTITION BY`
     pub partition: Vec<Expr>,
-    /// Their order.
+    /// `ORDER BY`
     pub order: Vec<SortKey>,
-    /// Which of them count.
+    /// The frame clause.
     pub frame: Frame,
 }
 
@@ -43,19 +43,19 @@ pub enum WindowFunction {
     Nth,
     /// An aggregate over the frame.
     Aggregate {
-        /// Which.
+        /// The aggregate.
         kind: AggregateKind,
         /// The type of its result.
         ty: Type,
-        /// Only rows count for which this holds.
+        /// `FILTER`
         filter: Option<Box<Expr>>,
     },
 }
 
-/// Which rows around the present one count.
+/// A window frame.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Frame {
-    /// What bounds are counted in.
+    /// The unit of the bounds.
     pub unit: FrameUnit,
     /// The first row.
     pub start: FrameBound,
@@ -63,27 +63,27 @@ pub struct Frame {
     pub end: FrameBound,
 }
 
-/// What the bounds of a frame are counted in.
+/// The frame modes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameUnit {
-    /// Rows.
+    /// `ROWS`
     Rows,
-    /// Rows that are equal in order count as one.
+    /// `GROUPS`
     Groups,
-    /// What the rows are ordered by.
+    /// `RANGE`
     Range,
 }
 
 /// One end of a frame.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FrameBound {
-    /// The first row there is, or the last one.
+    /// `UNBOUNDED PRECEDING` or `UNBOUNDED FOLLOWING`
     Unbounded,
-    /// The present row.
+    /// `CURRENT ROW`
     Current,
-    /// So many before it.
+    /// `offset PRECEDING`
     Preceding(Box<Expr>),
-    /// So many after it.
+    /// `offset FOLLOWING`
     Following(Box<Expr>),
     /// The last row that is not beyond this in the order, for `RANGE`.
     Edge(Box<Expr>),
@@ -106,7 +106,7 @@ impl WindowCall {
         all
     }
 
-    /// The same, to be changed.
+    /// The same, mutably.
     pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         let mut all: Vec<&mut Expr> = self.args.iter_mut().chain(&mut self.partition).collect();
         all.extend(self.order.iter_mut().map(|key| &mut key.expr));

@@ -73,7 +73,7 @@ impl Run {
     /// Consumes keys and values from the front, as many as one turn and the page of parents allow. Returns the result rows that are ready.
     ///
     /// # Errors
-    /// Those of the fragment's expressions.
+    /// An expression failed, or a stored row is damaged.
     pub fn take(&mut self, entries: &mut &[(Bytes, Bytes)], parents: &Page) -> Result<Vec<Row>> {
         let fragment = self.fragment.clone();
         let mut cursor = Cursor { rest: &parents.entries, decoded: None };

@@ -1,7 +1,7 @@
-//! Foreign keys that are looked at when the transaction ends.
+//! Deferred foreign key checks.
 //!
-//! A statement looks at them as well. Only what does not hold yet waits: what holds stays so, since nobody else may change it before the commit, and
-//! what the transaction itself changes is looked at again.
+//! Each statement checks its rows at once, and defers only the violations. A satisfied key stays satisfied: its referenced row is locked, and the
+//! transaction's own later changes are checked again.
 
 use super::parents::parent_exists;
 use super::references::still_refers;
