@@ -141,6 +141,17 @@ impl<'a> Tree<'a> {
             builder.step(step)
         });
 
+        if !masked.is_empty() {
+            let is_or = |element: &Element| {
+                text[element.start as usize..element.end as usize].eq_ignore_ascii_case("or")
+            };
+            for element in
+                builder.elements.iter_mut().filter(|element| element.kind == IN_KW && is_or(element))
+            {
+                element.kind = OR_KW;
+            }
+        }
+
         let lexical = lexed.errors().next().map(|(range, message)| Failure {
             offset: range.start as usize,
             lexical: Some(message.to_owned()),

@@ -14,6 +14,7 @@
 pub mod ast;
 mod cst;
 mod error;
+mod legacy;
 mod limits;
 mod literal;
 mod lower;
@@ -68,7 +69,8 @@ pub fn script(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
 /// # Errors
 /// `42601` unless the text is one query.
 pub fn stored_query(text: &str) -> Result<Query> {
-    let tree = repair::parse(text, 0, Dialect::Stored)?;
+    let text = legacy::translate(text);
+    let tree = repair::parse(&text, 0, Dialect::Stored)?;
     Lowering::new(Dialect::Stored, &|_| true).whole_query(tree.root().single()?)
 }
 
@@ -79,7 +81,7 @@ pub fn stored_query(text: &str) -> Result<Query> {
 pub fn stored_expression(text: &str) -> Result<Expr> {
     // The grammar starts only at statements.
     const PREFIX: &str = "SELECT WHERE ";
-    let text = format!("{PREFIX}{text}");
+    let text = format!("{PREFIX}{}", legacy::translate(text));
     let tree = repair::parse(&text, PREFIX.len(), Dialect::Stored)?;
     Lowering::new(Dialect::Stored, &|_| true).condition_of_empty_select(tree.root().single()?)
 }

@@ -154,6 +154,7 @@ fn mask_phrases(words: &[Token<'_>], masked: &mut Masked) {
             .is_some_and(|found| found.iter().zip(phrase).all(|(token, word)| token.is_any(&[word])))
     };
     let is = |at: usize, any: &[&str]| words.get(at).is_some_and(|token| token.is_any(any));
+    let first_between = words.iter().position(|word| word.is_any(&["between"]));
     for (at, word) in words.iter().enumerate() {
         for (before, optional) in OPTIONAL_WORDS {
             let first = at + before.len();
@@ -168,6 +169,13 @@ fn mask_phrases(words: &[Token<'_>], masked: &mut Masked) {
         // The grammar reads `IS DISTINCT FROM` after `BETWEEN`, but not its negation.
         if stands(at, &["is", "not", "distinct"]) {
             masked.mask(words[at + 1].range(), "", " ");
+        }
+        // The grammar continues the upper bound of `BETWEEN` past `OR`, and rejects `NOT` there. `IN` ends the bound.
+        if is(at, &["or"])
+            && first_between.is_some_and(|between| between < at)
+            && !is(at + 1, &["replace", "insert", "update", "delete", "truncate"])
+        {
+            masked.mask(word.range(), "in", " ");
         }
         // The grammar reads these operators after a cast, but not after `COLLATE`.
         if is(at, &["collate"]) {

@@ -59,6 +59,12 @@ impl Lowering<'_> {
                     conflict.target = Some(ConflictTarget::Constraint(self.name(first?)?.last))
                 }
                 CONFLICT_ON_INDEX => {
+                    if let Some(class) = first.clone()?.nodes().find_map(|key| key.child(OP_CLASS_REF)) {
+                        return Err(ParseError::unsupported(
+                            "an operator class in ON CONFLICT",
+                            class.offset(),
+                        ));
+                    }
                     let keys = first?
                         .nodes()
                         .map(|key| self.sort_by(key).map(|key| key.expr))

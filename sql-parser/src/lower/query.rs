@@ -272,7 +272,8 @@ impl Lowering<'_> {
             };
         }
         Ok(match (self.expr(value)?, alias) {
-            (Expr::WholeRow(table), None) => SelectItem::Star { table: Some(table), span: value.span() },
+            // PostgreSQL ignores an alias here.
+            (Expr::WholeRow(table), _) => SelectItem::Star { table: Some(table), span: value.span() },
             (expr, None) if self.dialect == Dialect::Stored => {
                 SelectItem::Expr { expr, alias: stored_column_name(value) }
             }

@@ -190,6 +190,11 @@ impl Lowering<'_> {
             is_deferrable: is_initially_deferred,
             is_initially_deferred,
         };
+        for action in [ON_DELETE_ACTION, ON_UPDATE_ACTION] {
+            if let Some(second) = parts.iter().filter(|part| part.kind() == action).nth(1) {
+                return Err(second.syntax_error());
+            }
+        }
         for &part in parts {
             match part.kind() {
                 COLUMN_NAME_REF => key.columns.push(self.ident(part)?),

@@ -71,3 +71,25 @@ fn between_follows_a_cast_anywhere() {
         assert_eq!(shape(&expression(text)), shape(&expression(grouped)), "{text}");
     }
 }
+
+#[test]
+fn or_ends_between_before_any_operator() {
+    let (seconds, firsts) = recorded();
+    let operands = firsts.iter().flat_map(|(first, _)| [format!("{first}z"), format!("{first}NOT z")]);
+    for operand in operands.chain(seconds.iter().map(|second| format!("NOT y{second}"))) {
+        if operand.starts_with("x OR")
+            || operand.ends_with("OR z")
+            || crate::statement(&format!("SELECT {operand} AS e")).is_err()
+        {
+            continue;
+        }
+        for between in ["a BETWEEN b AND c", "d OR a::int NOT BETWEEN b AND c + 1 or e"] {
+            let grouped = format!("{between} OR ({operand})");
+            assert_eq!(
+                shape(&expression(&format!("{between} OR {operand}"))),
+                shape(&expression(&grouped)),
+                "{grouped}"
+            );
+        }
+    }
+}

@@ -57,3 +57,35 @@ fn cross_joins_and_natural_joins_associate_to_the_left() {
         assert_eq!(query(&format!("SELECT FROM {text}")).to_string(), format!("SELECT FROM {meaning}"));
     }
 }
+
+#[test]
+fn stored_syntax_of_other_dialects_is_translated() {
+    for (stored, meaning) in [
+        ("SELECT SUBSTR(s FROM 2 FOR 1) AS x", "SELECT substring(s FROM 2 FOR 1) AS x"),
+        ("SELECT a + 10L AS x, '10L {d' AS y", "SELECT a + 10 AS x, '10L {d' AS y"),
+        (
+            "SELECT s::VARCHAR(MAX) AS x, s::VARCHAR(1 CHARACTERS) AS y",
+            "SELECT s::varchar AS x, s::varchar(1) AS y",
+        ),
+        ("SELECT r::ARRAY<INT> AS x, r::ARRAY<ARRAY<TEXT>> AS y", "SELECT r::int[] AS x, r::text[][] AS y"),
+        (
+            "SELECT TRY_CAST(a AS TEXT) AS x, SAFE_CAST(a AS TEXT) AS y",
+            "SELECT CAST(a AS text) AS x, CAST(a AS text) AS y",
+        ),
+        (
+            "SELECT {d '2020-01-01'} AS x, {fn lower({fn upper(s)})} AS y",
+            "SELECT DATE '2020-01-01' AS x, lower(upper(s)) AS y",
+        ),
+        ("SELECT 1 AS 'Foo' MINUS SELECT 2 AS x", r#"SELECT 1 AS "Foo" EXCEPT SELECT 2 AS x"#),
+        ("SELECT lag(a) IGNORE NULLS OVER () AS x", "SELECT lag(a) OVER () AS x"),
+        ("SELECT x FROM generate_series(1, 2) g (x INT)", "SELECT x FROM generate_series(1, 2) g (x)"),
+        (
+            "SELECT x FROM (VALUES ROW(1, 2), ROW(3, 4)) AS g (x NUMERIC(5,2), y)",
+            "SELECT x FROM (VALUES (1, 2), (3, 4)) AS g (x, y)",
+        ),
+        ("SELECT t.* AS q FROM t", "SELECT t.* FROM t"),
+    ] {
+        let printed = |text| stored_query(text).unwrap_or_else(|error| panic!("{text}: {error}")).to_string();
+        assert_eq!(printed(stored), printed(meaning));
+    }
+}
