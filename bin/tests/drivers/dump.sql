@@ -271,7 +271,7 @@ CREATE UNIQUE INDEX one_new ON shop.orders USING btree (customer, state) WHERE (
 -- Name: a_count _RETURN; Type: RULE; Schema: public; Owner: -
 
 CREATE OR REPLACE VIEW public.a_count AS
-SELECT c.id, c.name, count(o.id) AS orders FROM public.customers c LEFT JOIN shop.orders o ON o.customer = c.id GROUP BY c.id;
+SELECT c.id, c.name, count(o.id) AS orders FROM public.customers AS c LEFT JOIN shop.orders AS o ON o.customer = c.id GROUP BY c.id;
 
 -- Name: lines lines_parent_parent_number_fkey; Type: FK CONSTRAINT; Schema: public; Owner: -
 
