@@ -81,7 +81,7 @@ pub struct Page {
     pub next: Option<Bytes>,
 }
 
-/// See [`Store::amend`].
+/// See [`Store::amend`](crate::kv::Store::amend).
 #[derive(Debug, Clone)]
 pub enum Amendment {
     /// Set or release savepoints until there are so many.
@@ -99,7 +99,7 @@ pub enum Amendment {
         rows: Arc<str>,
         /// Those of its indexes.
         indexes: Vec<Arc<str>>,
-        /// The keyspace of the rows is dropped after the commit: see [`Store::close`].
+        /// The keyspace of the rows is dropped after the commit: see [`Store::close`](crate::kv::Store::close).
         closes: bool,
     },
 }
