@@ -9,7 +9,7 @@
 //! | `scope.rs` | what names stand for |
 //! | `privileges.rs` | the privileges that a statement needs |
 //! | `stored.rs` | texts that the catalog keeps |
-//! | `references.rs` | the columns that a view uses |
+//! | `references.rs`, `dependencies.rs` | the objects and columns that these texts use |
 
 mod assign;
 mod bounds;
@@ -17,6 +17,7 @@ mod calls;
 mod change;
 mod column_name;
 mod conflict;
+mod dependencies;
 mod expr;
 mod from;
 mod group;
@@ -36,11 +37,12 @@ mod window;
 mod window_plan;
 
 pub use change::{computed, default_value, of_row, rules};
+pub(crate) use dependencies::{columns_in, dependencies, derive_dependencies};
 pub use query::settle;
 pub(crate) use references::{ColumnId, FromItem, References};
 pub use scope::{Field, NamedQuery, Scope};
 pub(crate) use stored::{Stored, edited, is_valid, with_absolute_times, with_new_names};
-pub use stored::{kept_default, kept_query, named_in, shown_expression, shown_query};
+pub use stored::{kept_default, kept_query, shown_expression, shown_query};
 pub(crate) use type_name::{check_collation, is_bytewise};
 pub use window::Windows;
 

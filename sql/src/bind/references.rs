@@ -51,10 +51,6 @@ impl References {
     pub(crate) fn of(query: &str, environment: &Environment) -> Result<Self> {
         Ok(reading(query, environment)?.record.take().unwrap_or_default().references)
     }
-
-    pub(crate) fn uses(&self, column: ColumnId) -> bool {
-        self.columns.iter().any(|&(_, source)| source == Some(column))
-    }
 }
 
 impl Binder<'_> {

@@ -98,11 +98,6 @@ pub fn kept_query(
     Ok((kept, named))
 }
 
-/// The objects that an expression names. If the expression cannot be read any more, there are none.
-pub fn named_in(text: &str, table: Option<&Table>, environment: &Environment) -> Vec<ObjectId> {
-    reading_expression(text, table, environment).map_or_else(|_| Vec::new(), |binder| binder.named())
-}
-
 /// The text of a default for the catalog.
 ///
 /// # Errors
@@ -140,7 +135,7 @@ pub(crate) enum Stored<'a> {
 }
 
 impl Stored<'_> {
-    fn bind<'a>(self, text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
+    pub(super) fn bind<'a>(self, text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
         match self {
             Self::Query => reading(text, environment),
             Self::OfRow(table) => reading_expression(text, Some(table), environment),
@@ -314,7 +309,7 @@ impl Binder<'_> {
     }
 
     /// The objects that were mentioned.
-    fn named(&self) -> Vec<ObjectId> {
+    pub(super) fn named(&self) -> Vec<ObjectId> {
         let record = self.record.borrow();
         let named: BTreeSet<ObjectId> = record
             .iter()

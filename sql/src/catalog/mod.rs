@@ -3,6 +3,8 @@
 //!
 //! A node keeps a copy of all records, and reads one number to learn whether it is still right ([`crate::kv::catalog::VERSION`]).
 
+mod dependencies;
+mod footprint;
 mod objects;
 mod records;
 mod statistics;
@@ -10,6 +12,8 @@ mod system;
 mod types;
 
 pub use crate::types::ObjectId;
+pub use dependencies::{Dependency, Dependent};
+pub(crate) use footprint::{Footprint, Resource};
 pub use objects::{
     AtCommit, Check, Column, Deferral, ForeignKey, Held, Identity, Index, IndexColumn, OnChange, Schema,
     Sequence, SequenceFunction, Table, View,
@@ -170,7 +174,7 @@ impl Catalog {
     /// Removes an object.
     pub fn remove(&mut self, id: ObjectId) {
         let Some(object) = self.objects.remove(&id) else { return };
-        if let Some(name) = object.qualified_name() {
+        if let Some(name) = object.qualified_name().filter(|name| self.names.get(name) == Some(&id)) {
             self.names.remove(&name);
         }
         if let Object::Type(definition) = object {

@@ -1,6 +1,6 @@
 //! The objects of the catalog, as their records hold them. Fields can be added where they have a default.
 
-use super::{ObjectId, TableStatistics};
+use super::{Dependency, ObjectId, TableStatistics};
 use crate::store::{Part, is_exact};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
@@ -53,6 +53,9 @@ pub struct Table {
     /// Until then writers wait: all its rows are being written anew.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused_until: Option<i64>,
+    /// The dependencies of its stored definitions. None below cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dependencies: Option<Vec<Dependency>>,
     /// What becomes of a temporary table when a transaction has committed.
     #[serde(skip)]
     pub at_commit: AtCommit,
@@ -304,6 +307,9 @@ pub struct View {
     /// Tables and views that it reads, and other objects that its query names.
     #[serde(default)]
     pub needs: Vec<ObjectId>,
+    /// The dependencies of its stored definitions. None below cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dependencies: Option<Vec<Dependency>>,
 }
 
 /// Numbers that are each given once.
@@ -421,13 +427,6 @@ impl Table {
     /// The letter for it in the column `relkind` of `pg_class`.
     pub fn letter(&self) -> &'static str {
         if self.holds.is_some() { "m" } else { "r" }
-    }
-
-    /// The columns that an expression names.
-    pub fn columns_in(&self, expression: &str) -> impl Iterator<Item = &Column> {
-        let names: Vec<String> =
-            crate::parse::token::tokens(expression).filter_map(|token| token.name()).collect();
-        self.columns.iter().filter(move |column| !column.is_dropped && names.contains(&column.name))
     }
 
     /// Whether a row is in an index.

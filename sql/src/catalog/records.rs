@@ -83,6 +83,11 @@ impl Object {
         }
     }
 
+    /// Returns its kind and name, for messages.
+    pub(crate) fn description(&self) -> String {
+        format!("{} {}", self.kind(), self.qualified_name().map(|(_, name)| name).unwrap_or_default())
+    }
+
     /// What kind of object it is.
     pub fn kind(&self) -> &'static str {
         match self {

@@ -69,7 +69,8 @@ impl Schema<'_> {
         }
         self.convert_defaults(&before, &mut table)?;
         crate::bind::rules(&table, self.environment)?;
-        self.put(Object::Table(Arc::new(table))).await
+        self.put(Object::Table(Arc::new(table)));
+        Ok(())
     }
 
     async fn is_empty(&mut self, table: &Table) -> Result<bool> {

@@ -42,11 +42,11 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// Those of the database.
-    pub async fn remember(&mut self, found: Vec<(ObjectId, TableStatistics)>) -> Result<()> {
+    pub fn remember(&mut self, found: Vec<(ObjectId, TableStatistics)>) -> Result<()> {
         for (id, statistics) in found {
             if let Some(table) = self.catalog.table(id) {
                 let table = Table { statistics: Some(Arc::new(statistics)), ..(**table).clone() };
-                self.put(Object::Table(Arc::new(table))).await?;
+                self.put(Object::Table(Arc::new(table)));
             }
         }
         Ok(())

@@ -75,7 +75,7 @@ impl Schema<'_> {
             for side in [&mut from, &mut *table] {
                 side.foreign_keys.retain(|other| other.id != key.id);
             }
-            self.put(Object::Table(Arc::new(from))).await?;
+            self.put(Object::Table(Arc::new(from)));
         }
         // The expressions of indexes are hidden columns, which go without being asked for.
         for other in before.columns.iter().filter(|other| !other.is_dropped) {
@@ -93,9 +93,18 @@ impl Schema<'_> {
         table.remove_indexes(goes);
         table.foreign_keys.retain(|key| !key.columns.contains(&id));
         table.checks.retain(|check| !self.reads(&before, &check.expression, place));
+        let owned =
+            self.sequences_of(table.id).into_iter().filter(|sequence| sequence.owner == Some((table.id, id)));
+        let owned: Vec<Object> = owned.map(Object::Sequence).collect();
         let column = &mut table.columns[place];
         (column.is_dropped, column.not_null, column.default, column.generated) = (true, false, None, None);
         column.name = format!("........pg.dropped.{id}........");
+        if !owned.is_empty() {
+            // The cascade may reach the defaults of the table's other columns.
+            self.put(Object::Table(Arc::new(table.clone())));
+            Box::pin(self.drop_together(owned, cascade)).await?;
+            table.clone_from(self.catalog.table(table.id).map_or(&before, |stored| stored));
+        }
         Ok(())
     }
 }

@@ -45,7 +45,8 @@ impl Schema<'_> {
         };
         table.comments.retain(|(other, _)| *other != about);
         table.comments.extend(comment.map(|comment| (about, comment.clone())));
-        self.put(Object::Table(Arc::new(table))).await
+        self.put(Object::Table(Arc::new(table)));
+        Ok(())
     }
 
     fn commented(&self, name: &QualifiedName) -> Result<Table> {

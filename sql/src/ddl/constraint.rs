@@ -119,8 +119,9 @@ impl Schema<'_> {
             }
             Kind::Check(expression, column) => {
                 // One that looks at a single column is called after it.
+                let columns = crate::bind::columns_in(&expression, table, self.environment);
                 let named: Vec<&str> =
-                    table.columns_in(&expression).map(|column| column.name.as_str()).collect();
+                    columns.iter().filter_map(|id| Some(&*table.column(*id)?.name)).collect();
                 let about = column.as_deref().or(if let [only] = named[..] { Some(only) } else { None });
                 let parts: Vec<&str> = std::iter::once(&*table.name).chain(about).collect();
                 let name =

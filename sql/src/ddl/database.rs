@@ -51,8 +51,8 @@ impl Schema<'_> {
             return Err(SqlError::new(state::DUPLICATE_DATABASE, message));
         }
         let id = self.next_id().await?;
-        self.put(Object::Schema(Arc::new(Named { id, name: "public".to_owned(), database: Some(name) })))
-            .await
+        self.put(Object::Schema(Arc::new(Named { id, name: "public".to_owned(), database: Some(name) })));
+        Ok(())
     }
 
     fn has_database(&self, name: &str) -> bool {
@@ -82,7 +82,7 @@ impl Schema<'_> {
         }
         let renamed = self.catalog.of_database(Some(old));
         for (id, name) in renamed.schemas().into_iter().filter(|(id, _)| renamed.object(*id).is_some()) {
-            self.put(Object::Schema(Arc::new(Named { id, name, database: Some(new.clone()) }))).await?;
+            self.put(Object::Schema(Arc::new(Named { id, name, database: Some(new.clone()) })));
         }
         Ok(())
     }
@@ -109,21 +109,8 @@ impl Schema<'_> {
             return Err(SqlError::new(state::INVALID_CATALOG_NAME, message));
         }
         let own = self.catalog.database.replace(name);
-        let mut dropped = Ok(());
-        // Tables go first: they may use types of other schemas.
-        for table in self.catalog.tables().map(|table| table.id).collect::<Vec<_>>() {
-            if let Some(table) = self.catalog.object(table).filter(|table| !table.is_temporary()).cloned()
-                && dropped.is_ok()
-            {
-                dropped = self.drop_object(table, true).await;
-            }
-        }
-        // That of other databases is theirs, too, so each is dropped by its number.
-        for (id, schema) in self.catalog.schemas() {
-            if dropped.is_ok() && self.catalog.object(id).is_some() {
-                dropped = self.drop_schema_of(id, &schema, true).await;
-            }
-        }
+        let objects = self.catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();
+        let dropped = self.drop_together(objects, true).await;
         self.catalog.database = own;
         dropped
     }

@@ -5,7 +5,7 @@
 
 use super::Schema;
 use crate::bind::{ColumnId, FromItem, References, edited};
-use crate::catalog::{Catalog, Object, ObjectId};
+use crate::catalog::{Catalog, Dependent, Object, ObjectId};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::functions::names::relation_name;
@@ -24,10 +24,6 @@ fn columns_of(object: &Object) -> Vec<(u32, &str)> {
         }
         _ => Vec::new(),
     }
-}
-
-fn describe(view: &Object) -> String {
-    format!("{} {}", view.kind(), view.qualified_name().map(|(_, name)| name).unwrap_or_default())
 }
 
 fn with_query(view: &Object, query: String) -> Object {
@@ -164,7 +160,7 @@ pub(crate) fn follow_relations(
             Err(_) => None,
         };
         let new_query = new_query.ok_or_else(|| {
-            SqlError::unsupported(format!("this change of a relation that {} reads", describe(view)))
+            SqlError::unsupported(format!("this change of a relation that {} reads", view.description()))
         })?;
 
         if new_query != query {
@@ -185,12 +181,10 @@ fn loses_names(id: ObjectId, before: &Catalog, after: &Catalog) -> bool {
 }
 
 impl Schema<'_> {
-    /// Returns the views that use a column. A view that does not bind counts as using every column.
-    fn views_using(&self, column @ (table, _): ColumnId) -> Vec<Object> {
-        let uses =
-            |query: &str| References::of(query, self.environment).map_or(true, |found| found.uses(column));
-        let readers = self.catalog.objects().filter(|object| object.reads(table));
-        readers.filter(|view| view.query().is_some_and(uses)).cloned().collect()
+    fn views_using(&self, (table, column): ColumnId) -> Vec<Object> {
+        let dependents = self.catalog.dependents(table, Some(column)).into_iter();
+        let views = dependents.filter(|(_, dependent)| *dependent == Dependent::Query);
+        views.filter_map(|(id, _)| self.catalog.object(id).cloned()).collect()
     }
 
     /// Drops the views that use a column if `cascade` allows it. Otherwise returns the description of one.
@@ -201,10 +195,10 @@ impl Schema<'_> {
     ) -> Result<Option<String>> {
         for view in self.views_using(column) {
             if !cascade {
-                return Ok(Some(describe(&view)));
+                return Ok(Some(view.description()));
             }
             if self.catalog.object(view.id()).is_some() {
-                self.notices.push(format!("drop cascades to {}", describe(&view)));
+                self.notices.push(format!("drop cascades to {}", view.description()));
                 Box::pin(self.drop_object(view, true)).await?;
             }
         }
@@ -215,6 +209,6 @@ impl Schema<'_> {
         let Some(view) = self.views_using(column).pop() else { return Ok(()) };
         let message = "cannot alter type of a column used by a view or rule";
         Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message)
-            .detail(format!("{} depends on column \"{name}\"", describe(&view))))
+            .detail(format!("{} depends on column \"{name}\"", view.description())))
     }
 }

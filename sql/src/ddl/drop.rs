@@ -14,6 +14,7 @@ impl Schema<'_> {
     /// `42P01` where there is none, `2BP01` where others need it.
     pub async fn drop_all(&mut self, drop: &DropObjects) -> Result<()> {
         let &DropObjects { kind, ref names, if_exists, cascade } = drop;
+        let mut objects = Vec::new();
         for name in names {
             match kind {
                 ObjectKind::Table
@@ -39,86 +40,41 @@ impl Schema<'_> {
                         return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message)
                             .hint(format!("Use DROP {} to remove it.", object.kind().to_uppercase())));
                     }
-                    self.drop_object(object, cascade).await?;
+                    self.refuse_identity_sequence(&object)?;
+                    objects.push(object);
                 }
                 ObjectKind::Index => self.drop_index(name, if_exists, cascade).await?,
-                ObjectKind::Type => self.drop_type(name, if_exists, cascade).await?,
+                ObjectKind::Type => objects.extend(self.type_to_drop(name, if_exists)?),
                 ObjectKind::Schema => self.drop_schema(name, if_exists, cascade).await?,
                 ObjectKind::Database => self.drop_database(name, if_exists).await?,
             }
         }
-        Ok(())
+        self.drop_together(objects, cascade).await
     }
 
-    async fn drop_type(&mut self, name: &ast::QualifiedName, if_exists: bool, cascade: bool) -> Result<()> {
+    fn type_to_drop(&mut self, name: &ast::QualifiedName, if_exists: bool) -> Result<Option<Object>> {
         let name = object_name(name)?;
         match self.enum_named(&name) {
-            Some(found) => self.drop_object(Object::Type(found), cascade).await,
             None if if_exists => {
                 self.notices.push(format!("type \"{name}\" does not exist, skipping"));
-                Ok(())
+                Ok(None)
             }
-            None => Err(super::types::missing(&name)),
+            found => Ok(Some(Object::Type(found.ok_or_else(|| super::types::missing(&name))?))),
         }
     }
 
-    pub(super) async fn drop_object(&mut self, object: Object, cascade: bool) -> Result<()> {
-        let id = object.id();
-        let name = object.qualified_name().map(|(_, name)| name).unwrap_or_default();
-        let needs = |what: String| {
-            SqlError::new(
-                state::DEPENDENT_OBJECTS_STILL_EXIST,
-                format!("cannot drop {} {name} because other objects depend on it", object.kind()),
-            )
-            .detail(what)
-            .hint("Use DROP ... CASCADE to drop the dependent objects too.")
-        };
-        if let Object::Sequence(sequence) = &object {
-            let is_used = |table: &&Arc<Table>| {
-                table.columns.iter().any(|column| {
-                    column
-                        .default
-                        .as_ref()
-                        .is_some_and(|default| default.contains(&format!("nextval({}::", sequence.id)))
-                })
-            };
-            if let Some(table) = self.catalog.tables().find(is_used).filter(|_| !cascade) {
-                return Err(needs(format!(
-                    "default value for a column of table {} depends on sequence {name}",
-                    table.name
-                )));
-            }
+    fn refuse_identity_sequence(&self, object: &Object) -> Result<()> {
+        if let Object::Sequence(sequence) = object
+            && let Some((table, column)) = sequence.owner
+            && let Some(table) = self.catalog.table(table)
+            && let Some(column) = table.column(column).filter(|column| column.identity.is_some())
+        {
+            let owner = format!("column {} of table {}", column.name, table.name);
+            let message = format!("cannot drop sequence {} because {owner} requires it", sequence.name);
+            return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                .hint(format!("You can drop {owner} instead.")));
         }
-        for (from, key) in self.catalog.references_to(id).into_iter().filter(|(from, _)| from.id != id) {
-            if !cascade {
-                return Err(needs(format!(
-                    "constraint {} on table {} depends on table {name}",
-                    key.name, from.name
-                )));
-            }
-            self.drop_foreign_key(&from, key.id).await?;
-        }
-        let views: Vec<Object> = self.catalog.objects().filter(|object| object.reads(id)).cloned().collect();
-        for view in views {
-            let called = view.qualified_name().map(|(_, name)| name).unwrap_or_default();
-            if !cascade {
-                return Err(needs(format!("{} {called} depends on {} {name}", view.kind(), object.kind())));
-            }
-            self.notices.push(format!("drop cascades to {} {called}", view.kind()));
-            Box::pin(self.drop_object(view, true)).await?;
-        }
-        if let Object::Type(ty) = &object {
-            self.drop_uses_of(ty, cascade).await?;
-        }
-        if let Object::Table(table) = &object {
-            let keyspaces =
-                std::iter::once(&table.rows).chain(&table.indexes).map(|index| index.keyspace.to_string());
-            self.keyspaces.dropped.extend(keyspaces);
-            for sequence in self.sequences_of(id) {
-                self.remove(sequence.id).await?;
-            }
-        }
-        self.remove(id).await
+        Ok(())
     }
 
     /// Drops a foreign key because what it refers to goes.
@@ -127,7 +83,8 @@ impl Schema<'_> {
         let name = from.foreign_keys.iter().find(|other| other.id == key).map_or("", |key| &key.name);
         self.notices.push(format!("drop cascades to constraint {name} on table {}", from.name));
         from.foreign_keys.retain(|other| other.id != key);
-        self.put(Object::Table(Arc::new(from))).await
+        self.put(Object::Table(Arc::new(from)));
+        Ok(())
     }
 
     /// An index, and its table.
@@ -161,7 +118,8 @@ impl Schema<'_> {
         table.remove_indexes(|other| other.id == index.id);
         self.release_index(&mut table, &index, cascade).await?;
         self.keyspaces.dropped.push(index.keyspace.to_string());
-        self.put(Object::Table(Arc::new(table))).await
+        self.put(Object::Table(Arc::new(table)));
+        Ok(())
     }
 
     async fn drop_schema(&mut self, name: &ast::QualifiedName, if_exists: bool, cascade: bool) -> Result<()> {
@@ -185,29 +143,17 @@ impl Schema<'_> {
 
     /// Drops a schema by its number.
     pub(super) async fn drop_schema_of(&mut self, schema: ObjectId, name: &str, cascade: bool) -> Result<()> {
-        loop {
-            // Types go last, when the tables of the schema no longer use them.
-            let next = self
-                .catalog
-                .objects()
-                .filter(|object| object.qualified_name().is_some_and(|(place, _)| place == schema))
-                .min_by_key(|object| matches!(object, Object::Type(_)))
-                .cloned();
-            let Some(object) = next else { break };
-            if !cascade {
-                let message = format!("cannot drop schema {name} because other objects depend on it");
-                let detail = format!(
-                    "{} {} depends on schema {name}",
-                    object.kind(),
-                    object.qualified_name().map(|(_, name)| name).unwrap_or_default()
-                );
-                return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
-                    .detail(detail)
-                    .hint("Use DROP ... CASCADE to drop the dependent objects too."));
-            }
-            self.drop_object(object, true).await?;
+        let is_inside = |object: &&Object| object.qualified_name().is_some_and(|(place, _)| place == schema);
+        let objects: Vec<Object> = self.catalog.objects().filter(is_inside).cloned().collect();
+        if let Some(object) = objects.first().filter(|_| !cascade) {
+            let message = format!("cannot drop schema {name} because other objects depend on it");
+            return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                .detail(format!("{} depends on schema {name}", object.description()))
+                .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }
-        self.remove(schema).await
+        self.drop_together(objects, true).await?;
+        self.remove(schema);
+        Ok(())
     }
 
     /// Has a table begin without rows again.
@@ -216,7 +162,8 @@ impl Schema<'_> {
         for index in std::iter::once(&mut empty.rows).chain(&mut empty.indexes) {
             index.keyspace = self.replace_keyspace(table, &index.keyspace).await?;
         }
-        self.put(Object::Table(Arc::new(empty))).await
+        self.put(Object::Table(Arc::new(empty)));
+        Ok(())
     }
 
     /// Empties tables: their rows stay behind in keyspaces that are dropped.

@@ -153,7 +153,8 @@ impl Schema<'_> {
         };
         self.add_index(&mut table, index, Placement::Column).await?;
         self.fill_own(&table, table.indexes.len() - 1).await?;
-        self.put(Object::Table(Arc::new(table))).await
+        self.put(Object::Table(Arc::new(table)));
+        Ok(())
     }
 }
 

@@ -1,10 +1,11 @@
 //! Statements that change what there is: tables, indexes, views, sequences and schemas.
 //!
-//! They write the catalog's records in the transaction that they are part of, so they can be rolled back like any other write. Keyspaces are not
+//! They change the transaction's copy of the catalog, whose records the session writes at commit. Keyspaces are not
 //! part of transactions: new ones are made before the commit, and dropped again if it does not come; old ones are dropped after it.
 
 mod alter;
 mod analyze;
+mod cascade;
 mod column;
 mod column_types;
 mod comment;
@@ -31,13 +32,14 @@ use crate::bind::Binder;
 use crate::catalog::{Catalog, FIRST_ID, Name, Object, ObjectId, TEMPORARY, Table};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
-use crate::kv::catalog::{bump_version, write_object};
+
 use crate::kv::{Database, Store};
 use crate::parse::ast::TypeName;
 use crate::sequences::Sequences;
 use crate::store::{Placement, temporary_keyspace};
 use crate::types::{Modifier, Type};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The key of the number that the next object gets.
@@ -79,8 +81,8 @@ pub struct Schema<'a> {
     pub unfilled: Vec<(ObjectId, ObjectId)>,
     /// Tables that this transaction has made: nobody else has rows in them.
     pub own: Vec<ObjectId>,
-    /// Something has changed that is not only this session's.
-    pub concerns_others: bool,
+    /// The objects that were created, changed or dropped.
+    pub changed: BTreeSet<ObjectId>,
 }
 
 /// What the names of all keyspaces of a table begin with, up to a dot: rights on this name are rights on all of them.
@@ -117,25 +119,28 @@ impl Schema<'_> {
         Binder::new(self.environment, Vec::new()).data_type(written)
     }
 
-    /// Writes an object.
-    pub(crate) async fn put(&mut self, object: Object) -> Result<()> {
+    /// Adds or replaces an object. Its new dependencies are recorded at the end of the statement.
+    pub(crate) fn put(&mut self, object: Object) {
         let object = renames::with_fixed_literals(object, &self.catalog, self.environment);
-        let object = renames::with_qualified_types(object, &self.catalog, self.environment);
-        if !object.is_temporary() {
-            write_object(self.store, object.id(), Some(&object)).await?;
-            self.concerns_others = true;
+        let mut object = renames::with_qualified_types(object, &self.catalog, self.environment);
+        if let Object::Table(table) = &mut object {
+            Arc::make_mut(table).prune_dependencies();
         }
+        self.changed.insert(object.id());
         self.catalog.put(object);
-        Ok(())
     }
 
-    async fn remove(&mut self, id: ObjectId) -> Result<()> {
-        if !self.catalog.object(id).is_some_and(Object::is_temporary) {
-            write_object(self.store, id, None).await?;
-            self.concerns_others = true;
-        }
+    fn remove(&mut self, id: ObjectId) {
+        self.changed.insert(id);
         self.catalog.remove(id);
-        Ok(())
+    }
+
+    /// Derives the dependencies that records of cluster version 1 lack. Such a record is stored with them when it next changes.
+    pub(crate) fn migrate_dependencies(&mut self) {
+        for object in self.environment.catalog.objects().filter(|object| object.dependencies().is_none()) {
+            let dependencies = crate::bind::derive_dependencies(object, self.environment);
+            self.catalog.put(object.clone().with_dependencies(Some(dependencies)));
+        }
     }
 
     /// Makes a keyspace for the rows of a table, or for one of its indexes.
@@ -157,17 +162,6 @@ impl Schema<'_> {
 
         let id = self.next_id().await?;
         self.keyspace(table, id, placement).await
-    }
-
-    /// Gives the catalog its next version: once, at the end of a statement.
-    ///
-    /// # Errors
-    /// Those of the store.
-    pub async fn finish(&mut self) -> Result<()> {
-        if self.concerns_others {
-            self.catalog.version = bump_version(self.store).await?;
-        }
-        Ok(())
     }
 
     /// A name that is not taken yet, made of these parts.

@@ -81,7 +81,7 @@ impl Schema<'_> {
                     {
                         return Err(self.already_there(&name));
                     }
-                    self.put(object).await?;
+                    self.put(object);
                 }
                 _ => return Ok(false),
             }
@@ -124,7 +124,8 @@ impl Schema<'_> {
         }
         let mut table = (*table).clone();
         self.rename_constraint(&mut table, &index.name, new)?;
-        self.put(Object::Table(Arc::new(table))).await
+        self.put(Object::Table(Arc::new(table)));
+        Ok(())
     }
 
     async fn rename_schema(&mut self, name: &str, new: &str) -> Result<()> {
@@ -137,6 +138,7 @@ impl Schema<'_> {
         let Some(Object::Schema(schema)) = self.catalog.object(id) else {
             return Err(SqlError::unsupported(format!("renaming the schema {name}")));
         };
-        self.put(Object::Schema(Arc::new(Named { name: new.to_owned(), ..(**schema).clone() }))).await
+        self.put(Object::Schema(Arc::new(Named { name: new.to_owned(), ..(**schema).clone() })));
+        Ok(())
     }
 }

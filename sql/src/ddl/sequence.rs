@@ -36,7 +36,10 @@ impl Schema<'_> {
         self.set_owning_column(&mut sequence, options)?;
         match restart(options) {
             Some(number) => self.restart_sequence(sequence, number).await,
-            None => self.put(Object::Sequence(Arc::new(sequence))).await,
+            None => {
+                self.put(Object::Sequence(Arc::new(sequence)));
+                Ok(())
+            }
         }
     }
 
@@ -115,7 +118,8 @@ impl Schema<'_> {
         } else {
             self.sequences.set(&sequence, number, false, self.database).await?;
         }
-        self.put(Object::Sequence(Arc::new(sequence))).await
+        self.put(Object::Sequence(Arc::new(sequence)));
+        Ok(())
     }
 
     /// Stores a sequence that continues from where `before` stands.
@@ -142,7 +146,8 @@ impl Schema<'_> {
             // Earlier releases count from the start, so the counter itself moves, outside of the transaction.
             self.database.add(key_of(sequence.id), origin.wrapping_sub(sequence.origin())).await?;
         }
-        self.put(Object::Sequence(Arc::new(sequence))).await
+        self.put(Object::Sequence(Arc::new(sequence)));
+        Ok(())
     }
 
     /// Gives the sequence of an identity column the column's new type.
@@ -223,7 +228,8 @@ impl Schema<'_> {
         };
         let sequence = with_options(sequence, options, column.ty(), true)?;
         column.default = Some(format!("nextval({}::regclass)", sequence.id));
-        self.put(Object::Sequence(Arc::new(sequence))).await
+        self.put(Object::Sequence(Arc::new(sequence)));
+        Ok(())
     }
 }
 

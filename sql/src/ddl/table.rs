@@ -98,6 +98,7 @@ impl Schema<'_> {
             comments: Vec::new(),
             holds: None,
             paused_until: None,
+            dependencies: None,
             at_commit: match create.on_commit {
                 None | Some(OnCommit::PreserveRows) => AtCommit::Keep,
                 Some(OnCommit::DeleteRows) => AtCommit::Empty,
@@ -135,7 +136,7 @@ impl Schema<'_> {
             table.columns.push(Column { id: number + 1, ..plain_column(name.clone(), *ty, *modifier) });
         }
         table.columns.extend(row_id);
-        self.put(Object::Table(Arc::new(table.clone()))).await?;
+        self.put(Object::Table(Arc::new(table.clone())));
         Ok(Some(Arc::new(table)))
     }
 
@@ -170,7 +171,7 @@ impl Schema<'_> {
         }
         crate::bind::rules(&table, self.environment)?;
         let table = Arc::new(table);
-        self.put(Object::Table(table.clone())).await?;
+        self.put(Object::Table(table.clone()));
         Ok(table)
     }
 

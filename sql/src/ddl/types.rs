@@ -1,8 +1,8 @@
 //! `CREATE TYPE … AS ENUM`, and changing such types.
 
 use super::Schema;
-use crate::bind::{named_in, object_name};
-use crate::catalog::{Column, Name, Object, Table};
+use crate::bind::object_name;
+use crate::catalog::{Name, Object};
 use crate::error::{Result, SqlError, state};
 use crate::parse::ast::{self, AlterEnum};
 use crate::types::Enum;
@@ -41,7 +41,8 @@ impl Schema<'_> {
             return Err(SqlError::new(state::UNIQUE_VIOLATION, message));
         }
         let (id, array_id) = (self.next_id().await?, self.next_id().await?);
-        self.put(Object::Type(Arc::new(Enum::new(id, array_id, schema, name, labels.to_vec())))).await
+        self.put(Object::Type(Arc::new(Enum::new(id, array_id, schema, name, labels.to_vec()))));
+        Ok(())
     }
 
     pub(super) async fn rename_type(&mut self, name: &ast::QualifiedName, to: &str) -> Result<()> {
@@ -51,7 +52,8 @@ impl Schema<'_> {
             return Err(SqlError::new(state::DUPLICATE_OBJECT, format!("type \"{to}\" already exists")));
         }
         to.clone_into(&mut renamed.name);
-        self.put(Object::Type(Arc::new(renamed))).await
+        self.put(Object::Type(Arc::new(renamed)));
+        Ok(())
     }
 
     /// Changes a type's labels.
@@ -86,47 +88,7 @@ impl Schema<'_> {
             return Err(SqlError::new(state::DUPLICATE_OBJECT, taken(label)));
         }
         changed.labels.insert(place, label.clone());
-        self.put(Object::Type(Arc::new(changed))).await
-    }
-
-    /// Drops the defaults, checks and columns that depend on a type, if `cascade` allows it. The caller deals with views.
-    pub(super) async fn drop_uses_of(&mut self, ty: &Enum, cascade: bool) -> Result<()> {
-        let environment = self.environment;
-        let names_it = |text: &Option<String>, table: Option<&Table>| {
-            text.as_ref().is_some_and(|text| named_in(text, table, environment).contains(&ty.id))
-        };
-
-        for id in self.catalog.tables().map(|table| table.id).collect::<Vec<_>>() {
-            let Some(before) = self.catalog.table(id).cloned() else { continue };
-            let depends = |column: &&Column| {
-                !column.is_dropped
-                    && ([ty.id, ty.array_id].contains(&column.type_id)
-                        || names_it(&column.generated, Some(&before)))
-            };
-            let columns: Vec<u32> = before.columns.iter().filter(depends).map(|column| column.id).collect();
-
-            let mut table = (*before).clone();
-            table.checks.retain(|check| !names_it(&Some(check.expression.clone()), Some(&before)));
-            for column in table.columns.iter_mut().filter(|column| names_it(&column.default, None)) {
-                column.default = None;
-            }
-            if columns.is_empty() && table == *before {
-                continue;
-            }
-            if !cascade {
-                let message = format!("cannot drop type {} because other objects depend on it", ty.name);
-                return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
-                    .detail(format!("table {} depends on type {}", table.name, ty.name))
-                    .hint("Use DROP ... CASCADE to drop the dependent objects too."));
-            }
-
-            self.notices
-                .push(format!("drop cascades to the uses of type {} in table {}", ty.name, table.name));
-            for column in columns {
-                self.drop_column(&mut table, column, true).await?;
-            }
-            self.put(Object::Table(Arc::new(table))).await?;
-        }
+        self.put(Object::Type(Arc::new(changed)));
         Ok(())
     }
 }

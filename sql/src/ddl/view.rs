@@ -88,7 +88,16 @@ impl Schema<'_> {
             Some(before) => before.id,
             None => self.next_id().await?,
         };
-        self.put(Object::View(Arc::new(View { id, schema, name, query, columns, needs }))).await
+        self.put(Object::View(Arc::new(View {
+            id,
+            schema,
+            name,
+            query,
+            columns,
+            needs,
+            dependencies: None,
+        })));
+        Ok(())
     }
 
     /// Empties a materialized view, and answers what it is to hold.
@@ -114,10 +123,10 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// Those of the store.
-    pub async fn hold(&mut self, name: &ast::QualifiedName, held: Held) -> Result<()> {
+    pub fn hold(&mut self, name: &ast::QualifiedName, held: Held) -> Result<()> {
         if let Relation::Table(table) = self.catalog.relation(&object_name(name)?, &self.environment.path)? {
             let table = Table { holds: Some(Box::new(held)), ..(*table).clone() };
-            self.put(Object::Table(Arc::new(table))).await?;
+            self.put(Object::Table(Arc::new(table)));
         }
         Ok(())
     }
@@ -142,6 +151,7 @@ impl Schema<'_> {
             );
         }
         let id = self.next_id().await?;
-        self.put(Object::Schema(Arc::new(Named { id, name, database: self.catalog.database.clone() }))).await
+        self.put(Object::Schema(Arc::new(Named { id, name, database: self.catalog.database.clone() })));
+        Ok(())
     }
 }

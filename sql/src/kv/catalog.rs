@@ -1,7 +1,7 @@
 //! Reads and writes the records of the catalog.
 
 use super::Store;
-use crate::catalog::{Catalog, Object, ObjectId};
+use crate::catalog::{Catalog, Object, ObjectId, Resource};
 use crate::error::{Result, SqlError, state};
 use crate::store::{CATALOG, Lock, LockMode, Range, Reading};
 use bytes::Bytes;
@@ -15,6 +15,17 @@ const OBJECTS: &[u8] = b"object/";
 
 fn key_of(id: ObjectId) -> Bytes {
     [OBJECTS, &id.to_be_bytes()].concat().into()
+}
+
+/// The key on which a resource is locked. Those of names never have a value.
+pub(crate) fn lock_key(resource: &Resource) -> Bytes {
+    match resource {
+        Resource::Object(id) => key_of(*id),
+        Resource::Name(schema, name) => format!("name/{schema}/{name}").into(),
+        Resource::SchemaName(database, name) => {
+            format!("schema/{}/{name}", database.as_deref().unwrap_or_default()).into()
+        }
+    }
 }
 
 fn corrupt(what: impl std::fmt::Display) -> SqlError {
@@ -41,7 +52,7 @@ pub async fn read_version(store: &mut dyn Store) -> Result<i64> {
     version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), Reading::Snapshot).await?)
 }
 
-/// The newest version. No other transaction can change the catalog until this one ends.
+/// The newest version. No other transaction can commit a schema change until this one ends.
 ///
 /// # Errors
 /// The lock could not be acquired.

@@ -219,6 +219,11 @@ pub trait Database: Send + Sync {
     fn is_upgraded(&self) -> bool {
         true
     }
+
+    /// False only in a simulation with a planted fault: schema changes then overwrite concurrent ones.
+    fn compares_footprints(&self) -> bool {
+        true
+    }
     /// Reads a number that [`Self::add`] maintains.
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
         self.add(key, 0)

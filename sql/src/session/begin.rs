@@ -63,6 +63,7 @@ impl Session {
             written_by: catalog.clone(),
             catalog,
             has_new_catalog: begin.at.is_some(),
+            changed: Arc::default(),
             keyspaces: Keyspaces::default(),
             unfilled: Vec::new(),
             own: Vec::new(),

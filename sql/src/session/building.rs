@@ -15,7 +15,7 @@ use crate::ddl::{ROWS_AT_ONCE, duplicate, fill_next};
 use crate::error::{Result, SqlError, state};
 use crate::functions::text::quote_name;
 use crate::kv::Store;
-use crate::kv::catalog::write_object;
+
 use crate::parse::ast::Statement;
 use crate::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode};
 use bytes::Bytes;
@@ -108,7 +108,7 @@ impl Session {
             let mut table = table.clone();
             change_index(&mut table, index.id, |index| index.only_deletes = true);
             let table = Object::Table(Arc::new(table));
-            write_object(&mut *open.store, build.0, Some(&table)).await?;
+
             Arc::make_mut(&mut open.catalog).put(table);
         }
         Ok(())

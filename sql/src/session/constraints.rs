@@ -1,7 +1,7 @@
 //! `SET CONSTRAINTS`, foreign keys that are looked at before a commit, and keys that somebody else has added first.
 
 use super::recorded::Key;
-use super::{Answer, Session, Status};
+use super::{Answer, Open, Session, Status};
 use crate::catalog::{Deferral, ObjectId};
 use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
@@ -57,8 +57,11 @@ impl Session {
     }
 
     async fn check_for_commit(&mut self) -> Result<()> {
-        if self.open.as_ref().is_none_or(|open| open.store.is_clean() && open.deferred.is_empty()) {
+        if self.open.as_ref().is_none_or(|open| !open.writes() && open.deferred.is_empty()) {
             return Ok(());
+        }
+        if self.open.as_ref().is_some_and(Open::changes_schema) {
+            Box::pin(self.lock_catalog()).await?;
         }
 
         // Deferred checks may wait for locks, and a catalog that arrives meanwhile may defer more.
@@ -83,6 +86,7 @@ impl Session {
         let Some(open) = &mut self.open else { return Ok(()) };
         open.store.require_advisory_locks().await?;
         if open.changes_schema() {
+            Box::pin(self.write_catalog()).await?;
             Box::pin(self.guard_migrated_tables()).await?;
         }
         Ok(())

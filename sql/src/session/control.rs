@@ -218,6 +218,7 @@ impl Session {
             written_by: open.written_by.clone(),
             catalog: open.catalog.clone(),
             has_new_catalog: open.has_new_catalog,
+            changed: open.changed.clone(),
             unfilled: open.unfilled.len(),
             wanted: open.wanted.mark(),
             deferred: open.deferred.mark(),
@@ -259,6 +260,7 @@ impl Session {
         open.written_by = savepoint.written_by.clone();
         open.catalog = savepoint.catalog.clone();
         open.has_new_catalog = savepoint.has_new_catalog;
+        open.changed = savepoint.changed.clone();
         open.unfilled.truncate(savepoint.unfilled);
         open.wanted.back_to(savepoint.wanted);
         open.deferred.back_to(&savepoint.deferred);

@@ -1,117 +1,187 @@
 //! Statements that change what there is, and what is found out about tables.
 
-use super::{Answer, Session};
-use crate::bind::{Binder, Field, kept_query, object_name, settle};
-use crate::catalog::{Catalog, Held, Object, ObjectId, Relation, Table, TableStatistics};
-use crate::ddl::{Schema, follow_relations, follow_renames, look_at};
+use super::catalog_changes::concurrent_change;
+use super::{Answer, Session, without_transaction};
+use crate::bind::{Binder, Field, derive_dependencies, kept_query, object_name, settle};
+use crate::catalog::{
+    Catalog, Footprint, Held, Object, ObjectId, Relation, Resource, Table, TableStatistics,
+};
+use crate::ddl::{Keyspaces, Schema, follow_relations, follow_renames, look_at};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::kv::Store;
-use crate::kv::catalog::{load, lock_version};
-use crate::parse::ast::{self, CreateTableAs, Ddl, Dml, Statement};
+use crate::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
+use crate::store::{Amendment, LockMode};
 use crate::types::{Modifier, Type};
-
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-impl Session {
-    /// Lets nobody else change what there is until the transaction ends, and learns what others have changed before.
-    async fn lock_catalog(&mut self) -> Result<Arc<Catalog>> {
-        let Some(open) = &mut self.open else { return Err(without_transaction()) };
-        if lock_version(&mut *open.store).await? != open.catalog.version {
-            if open.store.sees_one_moment() {
-                let message = "could not serialize access due to concurrent update";
-                return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
-            }
-            open.store.begin_statement().await?;
-            let catalog =
-                Arc::new(load(&mut *open.store, &open.catalog).await?.with_temporary_of(&open.catalog));
-            open.catalog = catalog.clone();
-            return self.follow(&catalog).await.map(|()| catalog);
-        }
-        Ok(open.catalog.clone())
-    }
+/// The outcome of a statement, before it has locked its footprint.
+struct Attempt {
+    defined: Defined,
+    catalog: Arc<Catalog>,
+    /// The permanent objects that it has changed.
+    changed: BTreeSet<ObjectId>,
+    notices: Vec<String>,
+}
 
-    /// Changes what there is.
+impl Session {
+    /// Runs a schema change. If another transaction commits a conflicting one meanwhile, it runs again on the new catalog.
     pub(super) async fn define(&mut self, what: Definition<'_>) -> Result<Answer> {
-        let catalog = match (&what, &self.open) {
-            // A temporary table or view belongs to this session alone, so other sessions need not wait.
-            (Definition::Statement(ddl), Some(open)) if creates_temporary(ddl) => open.catalog.clone(),
-            _ => self.lock_catalog().await?,
-        };
-        let environment = self.environment(catalog);
-        let Some(open) = &mut self.open else { return Err(without_transaction()) };
-        let before = (open.keyspaces.clone(), open.unfilled.clone(), open.own.clone());
-        let mut schema = Schema {
-            store: &mut *open.store,
-            database: &*self.shared.database,
-            sequences: &self.shared.sequences,
-            environment: &environment,
-            catalog: (*open.catalog).clone(),
-            keyspaces: before.0,
-            notices: Vec::new(),
-            unfilled: before.1,
-            own: before.2,
-            concerns_others: false,
-        };
-        let may_rename = matches!(
-            what,
-            Definition::Statement(
-                Ddl::AlterEnum { .. }
-                    | Ddl::Rename { kind: ast::ObjectKind::Type | ast::ObjectKind::Schema, .. }
-            )
-        );
-        let may_change_relation = matches!(
-            what,
-            Definition::Statement(
-                Ddl::AlterTable(_)
-                    | Ddl::CreateView(_)
-                    | Ddl::Rename {
-                        kind: ast::ObjectKind::View
-                            | ast::ObjectKind::MaterializedView
-                            | ast::ObjectKind::Sequence,
-                        ..
-                    }
-            )
-        );
-        let is_temporary_only = !environment.authority.rights().is_owner
-            && matches!(what, Definition::Statement(statement) if !matches!(statement, Ddl::Truncate(_)));
-        let result = match what {
-            Definition::Objects(objects) => put_all(objects, &mut schema).await,
-            Definition::Statement(statement) => define(statement, &mut schema).await,
-            Definition::Statistics(found) => schema.remember(found).await.map(|()| Defined::tag("")),
-            Definition::Held(name, held) => schema.hold(name, held).await.map(|()| Defined::tag("")),
-        };
-        let finished = match &result {
-            // `authorize` has checked the objects that the statement names, and not all that it reaches from them.
-            Ok(_) if is_temporary_only && schema.concerns_others => {
-                Err(environment.authority.refusal("must be superuser to change permanent objects"))
+        // Nodes of cluster version 1 lock only the version, and record no dependencies.
+        if !self.shared.database.is_upgraded()
+            && !matches!(what, Definition::Statement(ddl) if creates_temporary(ddl))
+        {
+            self.lock_catalog().await?;
+            self.renew_snapshot().await?;
+        }
+        let attempt = loop {
+            self.lock_targets(&what).await?;
+            let open = self.open.as_ref().ok_or_else(without_transaction)?;
+            let (keyspaces, unfilled) = (open.keyspaces.clone(), open.unfilled.clone());
+            let attempt = Box::pin(self.attempt(&what)).await?;
+            match self.lock_footprint(&attempt).await? {
+                None => break attempt,
+                // Its query was bound by an earlier statement.
+                Some(_) if matches!(what, Definition::Held(..)) => return Err(concurrent_change()),
+                Some(committed) => self.undo_attempt((&keyspaces, unfilled), &committed).await?,
             }
-            Ok(_) => schema.finish().await,
-            Err(_) => Ok(()),
         };
-        let Schema { catalog, keyspaces, notices, unfilled, own, .. } = schema;
-        // What was made is dropped again with the transaction, also after an error.
-        (open.keyspaces, open.unfilled, open.own) = (keyspaces, unfilled, own);
-        let Defined { tag, fill } = result?;
-        finished?;
-        open.catalog = Arc::new(catalog);
-        open.has_new_catalog = true;
-        let after = open.catalog.clone();
+
+        let Attempt { defined: Defined { tag, fill }, catalog, changed, notices } = attempt;
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        Arc::make_mut(&mut open.changed).extend(changed);
+        (open.catalog, open.has_new_catalog) = (catalog, true);
+        Arc::make_mut(&mut open.catalog).version = open.written_by.version + i64::from(open.changes_schema());
         self.notices.extend(notices.into_iter().map(|notice| ("NOTICE", notice)));
-        if may_rename {
-            let objects = follow_renames(&environment, &after, |catalog| self.environment(Arc::new(catalog)));
-            Box::pin(self.define(Definition::Objects(objects))).await?;
-        }
-        if may_change_relation {
-            let views = follow_relations(&environment, &after, |catalog| self.environment(catalog))?;
-            if !views.is_empty() {
-                Box::pin(self.define(Definition::Objects(views))).await?;
-            }
-        }
         match fill {
             Some(fill) => self.fill(tag, fill).await,
             None => Ok(Answer::Done(tag)),
         }
+    }
+
+    /// After a wait: the statement must see the rows that go with its new catalog.
+    async fn renew_snapshot(&mut self) -> Result<()> {
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        open.store.begin_statement().await?;
+        let catalog = open.catalog.clone();
+        self.without_later_indexes(&catalog);
+        Ok(())
+    }
+
+    /// Locks the existing objects that a statement names, so that it waits before it reads their definitions or rows.
+    async fn lock_targets(&mut self, what: &Definition<'_>) -> Result<()> {
+        let mut locked = BTreeSet::new();
+        loop {
+            let open = self.open.as_mut().ok_or_else(without_transaction)?;
+            let targets = what.targets(&open.catalog, &self.settings.known().path);
+            if targets.is_subset(&locked) || !open.lock_resources(&targets, LockMode::Exclusive).await? {
+                return Ok(());
+            }
+            locked.extend(targets);
+            let committed = self.committed_catalog(true).await?;
+            self.rebase(&committed).await?;
+            self.renew_snapshot().await?;
+        }
+    }
+
+    /// Locks everything that an attempt depends on. Returns the committed catalog if that has a conflicting change.
+    async fn lock_footprint(&mut self, attempt: &Attempt) -> Result<Option<Arc<Catalog>>> {
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        let (own, base) =
+            (Footprint::of(&open.catalog, &attempt.catalog, &attempt.changed), open.written_by.clone());
+        let has_locked = open.lock_resources(&own.writes, LockMode::Exclusive).await?
+            | open.lock_resources(&own.reads, LockMode::Share).await?;
+        if !has_locked || !self.shared.database.compares_footprints() {
+            return Ok(None);
+        }
+        let committed = self.committed_catalog(true).await?;
+        let conflicts =
+            committed.version > base.version && own.conflicts_with(&Footprint::between(&base, &committed));
+        Ok(conflicts.then_some(committed))
+    }
+
+    /// An attempt writes rows only to the keyspaces that it creates.
+    async fn undo_attempt(
+        &mut self,
+        (keyspaces, unfilled): (&Keyspaces, Vec<(ObjectId, ObjectId)>),
+        committed: &Arc<Catalog>,
+    ) -> Result<()> {
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        for keyspace in &open.keyspaces.made[keyspaces.made.len()..] {
+            open.store.amend(Amendment::Discard(keyspace.as_str().into())).await?;
+        }
+        open.keyspaces.back_to(keyspaces);
+        open.unfilled = unfilled;
+        self.go_on().await?;
+        self.rebase(committed).await?;
+        self.renew_snapshot().await
+    }
+
+    /// Runs a statement on a copy of the transaction's catalog.
+    async fn attempt(&mut self, what: &Definition<'_>) -> Result<Attempt> {
+        let before = self.environment(self.open.as_ref().ok_or_else(without_transaction)?.catalog.clone());
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        let mut schema = Schema {
+            store: &mut *open.store,
+            database: &*self.shared.database,
+            sequences: &self.shared.sequences,
+            environment: &before,
+            catalog: (*before.catalog).clone(),
+            keyspaces: open.keyspaces.clone(),
+            notices: Vec::new(),
+            unfilled: open.unfilled.clone(),
+            own: open.own.clone(),
+            changed: BTreeSet::new(),
+        };
+        let result = match what {
+            Definition::Statement(statement) => define(statement, &mut schema).await,
+            Definition::Statistics(found) => schema.remember(found.clone()).map(|()| Defined::tag("")),
+            Definition::Held(name, held) => schema.hold(name, held.clone()).map(|()| Defined::tag("")),
+        };
+        let Schema { mut catalog, keyspaces, notices, unfilled, own, mut changed, .. } = schema;
+        // New keyspaces are dropped with the transaction, also after an error.
+        (open.keyspaces, open.unfilled, open.own) = (keyspaces, unfilled, own);
+        let defined = result?;
+
+        if let Definition::Statement(ddl) = what {
+            changed.extend(self.rewrite_dependents(ddl, &before, &mut catalog)?);
+        }
+        let after = self.environment(Arc::new(catalog.clone()));
+        for object in changed.iter().filter_map(|id| after.catalog.object(*id)) {
+            catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, &after))));
+        }
+        changed.retain(|&id| {
+            catalog.object(id).or(before.catalog.object(id)).is_some_and(|object| !object.is_temporary())
+        });
+
+        // `authorize` has checked the objects that the statement names, and not all that it reaches from them.
+        let needs_owner = matches!(what, Definition::Statement(ddl) if !matches!(ddl, Ddl::Truncate(_)));
+        if needs_owner && !changed.is_empty() && !before.authority.rights().is_owner {
+            return Err(before.authority.refusal("must be superuser to change permanent objects"));
+        }
+        Ok(Attempt { defined, catalog: Arc::new(catalog), changed, notices })
+    }
+
+    /// Rewrites the stored definitions whose text a statement would invalidate. Returns their objects.
+    fn rewrite_dependents(
+        &self,
+        ddl: &Ddl,
+        before: &Environment,
+        catalog: &mut Catalog,
+    ) -> Result<Vec<ObjectId>> {
+        let objects = match ddl {
+            Ddl::AlterEnum { .. } | Ddl::Rename { kind: ObjectKind::Type | ObjectKind::Schema, .. } => {
+                follow_renames(before, catalog, |catalog| self.environment(Arc::new(catalog)))
+            }
+            Ddl::AlterTable(_) | Ddl::CreateView(_) | Ddl::Rename { .. } => {
+                follow_relations(before, &Arc::new(catalog.clone()), |catalog| self.environment(catalog))?
+            }
+            _ => Vec::new(),
+        };
+        let ids = objects.iter().map(Object::id).collect();
+        objects.into_iter().for_each(|object| catalog.put(object));
+        Ok(ids)
     }
 
     async fn fill(&mut self, tag: String, fill: Fill) -> Result<Answer> {
@@ -190,19 +260,48 @@ impl Session {
     }
 }
 
-fn without_transaction() -> SqlError {
-    SqlError::internal("a statement has no transaction")
-}
-
 /// A change of what there is.
 pub(super) enum Definition<'a> {
     Statement(&'a Ddl),
-    /// New versions of existing objects.
-    Objects(Vec<Object>),
+
     /// What was found out about the rows of tables.
     Statistics(Vec<(ObjectId, TableStatistics)>),
     /// A table has the rows that it is to hold as a materialized view.
     Held(&'a ast::QualifiedName, Held),
+}
+
+impl Definition<'_> {
+    /// The existing permanent objects that it names.
+    fn targets(&self, catalog: &Catalog, path: &[String]) -> BTreeSet<Resource> {
+        let names = match self {
+            Self::Statistics(found) => {
+                let permanent = found
+                    .iter()
+                    .filter(|(id, _)| catalog.object(*id).is_some_and(|table| !table.is_temporary()));
+                return permanent.map(|(id, _)| Resource::Object(*id)).collect();
+            }
+            Self::Statement(
+                Ddl::AlterTable(ast::AlterTable { name, .. })
+                | Ddl::CreateIndex(ast::CreateIndex { table: name, .. })
+                | Ddl::AlterSequence { name, .. }
+                | Ddl::AlterEnum { name, .. }
+                | Ddl::Refresh { name, .. },
+            ) => std::slice::from_ref(name),
+            Self::Statement(Ddl::Drop(drop))
+                if !matches!(drop.kind, ObjectKind::Schema | ObjectKind::Database) =>
+            {
+                &drop.names
+            }
+            Self::Statement(Ddl::Truncate(truncate)) => &truncate.tables,
+            _ => &[],
+        };
+        let find = |name| {
+            let name = object_name(name).ok()?;
+            catalog.schemas_of(&name, path).into_iter().find_map(|schema| catalog.named(schema, &name.name))
+        };
+        let permanent = names.iter().filter_map(find).filter(|object| !object.is_temporary());
+        permanent.map(|object| Resource::Object(object.id())).collect()
+    }
 }
 
 /// What a statement that changes what there is answers, and what it leaves to do.
@@ -228,13 +327,6 @@ struct Fill {
     is_new: bool,
 }
 
-async fn put_all(objects: Vec<Object>, schema: &mut Schema<'_>) -> Result<Defined> {
-    for object in objects {
-        schema.put(object).await?;
-    }
-    Ok(Defined::tag(""))
-}
-
 fn creates_temporary(ddl: &Ddl) -> bool {
     match ddl {
         Ddl::CreateTable(table) | Ddl::CreateTableAs(CreateTableAs { table, .. }) => table.is_temporary,
@@ -244,6 +336,9 @@ fn creates_temporary(ddl: &Ddl) -> bool {
 }
 
 async fn define(ddl: &Ddl, schema: &mut Schema<'_>) -> Result<Defined> {
+    if matches!(ddl, Ddl::Drop(_) | Ddl::AlterTable(_)) {
+        schema.migrate_dependencies();
+    }
     let mut fill = None;
     match ddl {
         Ddl::CreateTable(create) => drop(schema.create_table(create).await?),

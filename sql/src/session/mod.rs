@@ -9,6 +9,7 @@ mod activity;
 mod authorize;
 mod begin;
 mod building;
+mod catalog_changes;
 mod channels;
 mod constraints;
 mod control;
@@ -165,6 +166,8 @@ struct Open {
     /// The catalog that its written rows agree with.
     written_by: Arc<Catalog>,
     has_new_catalog: bool,
+    /// The permanent objects in which `catalog` differs from `written_by`.
+    changed: Arc<BTreeSet<ObjectId>>,
     keyspaces: Keyspaces,
     unfilled: Vec<(ObjectId, ObjectId)>,
     own: Vec<ObjectId>,
@@ -181,7 +184,12 @@ struct Open {
 impl Open {
     /// Whether it has changed objects that other sessions see.
     fn changes_schema(&self) -> bool {
-        self.has_new_catalog && self.catalog.version > self.written_by.version
+        !self.changed.is_empty()
+    }
+
+    /// Whether its commit writes anything.
+    fn writes(&self) -> bool {
+        !self.store.is_clean() || self.changes_schema()
     }
 }
 
@@ -191,6 +199,7 @@ struct Savepoint {
     written_by: Arc<Catalog>,
     catalog: Arc<Catalog>,
     has_new_catalog: bool,
+    changed: Arc<BTreeSet<ObjectId>>,
     keyspaces: Keyspaces,
     unfilled: usize,
     wanted: (usize, usize),
@@ -544,6 +553,10 @@ impl Session {
             _ => None,
         })
     }
+}
+
+fn without_transaction() -> SqlError {
+    SqlError::internal("a statement has no transaction")
 }
 
 fn failed() -> SqlError {

@@ -42,7 +42,7 @@ impl Session {
                 notices: Vec::new(),
                 unfilled: Vec::new(),
                 own: Vec::new(),
-                concerns_others: false,
+                changed: Default::default(),
             }
             .check_rows(&now, Reading::Snapshot)
             .await;

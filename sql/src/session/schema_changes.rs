@@ -51,6 +51,10 @@ impl Session {
         if self.locks.are_held() {
             Box::pin(self.locks.verify(&*self.shared.database)).await?;
         }
+        if self.open.as_ref().is_some_and(|open| open.has_new_catalog && open.begin.at.is_none()) {
+            let committed = self.committed_catalog(false).await?;
+            Box::pin(self.rebase(&committed)).await?;
+        }
         let catalog = self.catalog(false).await?;
         if self.open.as_ref().is_some_and(|open| !open.has_new_catalog) {
             self.follow(&catalog).await?;
@@ -98,9 +102,12 @@ impl Session {
     pub(super) async fn lease_catalog(&mut self) -> Result<()> {
         let (catalog, verified_at) = self.shared.verified_catalog(false).await?;
         let now = self.temporary.with(self.shared.of_database(catalog, self.database.as_ref()));
-        self.follow(&now).await?;
+        match self.open.as_ref().is_some_and(|open| open.has_new_catalog) {
+            true => Box::pin(self.rebase(&now)).await?,
+            false => self.follow(&now).await?,
+        }
 
-        // Nobody else changes the catalog before a transaction that has changed it commits.
+        // A schema change has locked the catalog's version by now.
         let Some(open) = self.open.as_mut().filter(|open| !open.changes_schema()) else { return Ok(()) };
         let (shared, locks, database) = (self.shared.clone(), self.locks.clone(), self.database.clone());
         let commit =

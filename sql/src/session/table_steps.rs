@@ -1,23 +1,23 @@
 //! The steps of a schema change that are transactions of their own, before or after the client's.
 
 use super::Session;
-use crate::catalog::{Object, ObjectId, Table};
+use crate::catalog::{Object, ObjectId, Resource, Table};
 use crate::error::{Result, SqlError, state};
 use crate::kv::Store;
-use crate::kv::catalog::{VERSION, bump_version, write_object};
+use crate::kv::catalog::{VERSION, bump_version, lock_key, write_object};
 use crate::store::{Begin, CATALOG, Isolation, Lock, LockMode};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a step waits for the catalog's lock before it looks for a cancellation. So a cancelled statement can usually still clean up.
+/// How long a step waits for a lock before it looks for a cancellation. So a cancelled statement can usually still clean up.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
 
 impl Session {
     /// Changes a table's definition.
     ///
     /// # Errors
-    /// `57014` if the statement is cancelled while another transaction holds the catalog's lock.
+    /// `57014` if the statement is cancelled while another transaction is changing the table.
     pub(super) async fn change_table(
         &self,
         id: ObjectId,
@@ -35,12 +35,15 @@ impl Session {
         self.take_step(id, &change, false).await
     }
 
-    async fn next_version(&self, store: &mut dyn Store, may_give_up: bool) -> Result<i64> {
-        let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
-        while store.try_lock(&CATALOG.into(), &keys, lock, LOCK_WAIT).await?.is_none() {
-            let wanted = self.go_on().await;
-            if may_give_up {
-                wanted?;
+    /// Locks the table before the version, as every schema change does.
+    async fn next_version(&self, store: &mut dyn Store, table: ObjectId, may_give_up: bool) -> Result<i64> {
+        for key in [lock_key(&Resource::Object(table)), Bytes::from_static(VERSION)] {
+            let (keys, lock) = ([key], Lock::Any(LockMode::Exclusive));
+            while store.try_lock(&CATALOG.into(), &keys, lock, LOCK_WAIT).await?.is_none() {
+                let wanted = self.go_on().await;
+                if may_give_up {
+                    wanted?;
+                }
             }
         }
         bump_version(store).await
@@ -59,10 +62,14 @@ impl Session {
             let Some(table) = catalog.table(id) else { return Ok(()) };
             let mut table = (**table).clone();
             change(&mut table);
+            table.prune_dependencies();
+            if !database.is_upgraded() {
+                table.dependencies = None;
+            }
             let mut store =
                 database.begin(Begin { isolation: Isolation::RepeatableRead, ..Begin::default() }).await?;
             let object = Object::Table(Arc::new(table));
-            let written = match self.next_version(&mut *store, may_give_up).await {
+            let written = match self.next_version(&mut *store, id, may_give_up).await {
                 Ok(version) if version != catalog.version + 1 => {
                     Err(SqlError::new(state::SERIALIZATION_FAILURE, "the catalog has changed"))
                 }

@@ -2,8 +2,7 @@
 
 use super::rows::{default_number, flag};
 use super::{id, text};
-use crate::bind::named_in;
-use crate::catalog::{Column, FIRST_ID, Index, Object, ObjectId, Table};
+use crate::catalog::{Column, Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, Table};
 use crate::functions::Environment;
 use crate::functions::system::{constraint_of, default_of};
 use crate::types::Type;
@@ -37,6 +36,8 @@ enum Kind {
 struct Dependencies<'a> {
     environment: &'a Environment,
     all: BTreeSet<(Place, Place, Kind)>,
+    /// Those of the current object's stored definitions.
+    recorded: Vec<Dependency>,
 }
 
 /// The number of the rule by which PostgreSQL knows a view's query.
@@ -49,22 +50,26 @@ impl Dependencies<'_> {
         self.all.insert((from, to, kind));
     }
 
-    /// Something names these objects, by its text.
-    fn add_named(&mut self, from: Place, named: impl IntoIterator<Item = ObjectId>) {
-        for named in named {
-            let class = match self.environment.catalog.object(named) {
+    /// Adds the dependencies of a stored definition. A relation is listed as a whole only if none of its columns is.
+    fn add_recorded(&mut self, from: Place, dependent: Dependent, of_columns: &[Kind]) {
+        let mut recorded = self.recorded.clone();
+        recorded.retain(|dependency| dependency.dependent == dependent);
+        for &Dependency { object, column, .. } in &recorded {
+            let class = match self.environment.catalog.object(object) {
                 Some(Object::Type(_)) => TYPE,
                 Some(_) => CLASS,
-                None if named >= FIRST_OF_INDEX => CONSTRAINT,
+                None if object >= FIRST_OF_INDEX => CONSTRAINT,
                 // PostgreSQL's own objects are always there.
                 None => continue,
             };
-            self.add(from, (class, named, 0), Kind::Normal);
+            match column {
+                Some(column) => {
+                    of_columns.iter().for_each(|kind| self.add(from, (class, object, column), *kind))
+                }
+                None if recorded.iter().any(|other| other.object == object && other.column.is_some()) => {}
+                None => self.add(from, (class, object, 0), Kind::Normal),
+            }
         }
-    }
-
-    fn add_expression(&mut self, from: Place, table: &Table, expression: &str) {
-        self.add_named(from, named_in(expression, Some(table), self.environment));
     }
 
     fn column(&mut self, table: &Table, column: &Column) {
@@ -72,10 +77,15 @@ impl Dependencies<'_> {
         if let ty @ (Type::Enum(_) | Type::Array(Type::Enum(_))) = column.ty() {
             self.add(place, (TYPE, ty.oid(), 0), Kind::Normal);
         }
-        if let Some(expression) = default_of(column) {
+        if default_of(column).is_some() {
             let default = (DEFAULT, default_number(table, column), 0);
-            self.add(default, place, Kind::Automatic);
-            self.add_expression(default, table, &expression);
+            self.add(
+                default,
+                place,
+                if column.generated.is_some() { Kind::Internal } else { Kind::Automatic },
+            );
+            self.add_recorded(default, Dependent::Default(column.id), &[]);
+            self.add_recorded(default, Dependent::Generated(column.id), &[Kind::Normal]);
         }
     }
 
@@ -89,9 +99,11 @@ impl Dependencies<'_> {
         for column in index.columns.iter().map(|part| part.column).chain(index.only_if) {
             let computed = table.column(column).filter(|column| column.is_computed());
             self.add(place, (CLASS, table.id, if computed.is_some() { 0 } else { column }), Kind::Automatic);
-            if let Some(expression) = computed.and_then(|column| column.generated.as_ref()) {
-                self.add_expression(place, table, expression);
-            }
+            self.add_recorded(
+                place,
+                Dependent::Generated(computed.map_or(0, |column| column.id)),
+                &[Kind::Automatic],
+            );
         }
     }
 
@@ -104,8 +116,15 @@ impl Dependencies<'_> {
         }
         for check in &table.checks {
             let place = (CONSTRAINT, check.id, 0);
-            self.add(place, (CLASS, table.id, 0), Kind::Automatic);
-            self.add_expression(place, table, &check.expression);
+            let dependent = Dependent::Check(check.id);
+            if !self
+                .recorded
+                .iter()
+                .any(|dependency| dependency.dependent == dependent && dependency.column.is_some())
+            {
+                self.add(place, (CLASS, table.id, 0), Kind::Automatic);
+            }
+            self.add_recorded(place, dependent, &[Kind::Automatic, Kind::Normal]);
         }
         for key in &table.foreign_keys {
             let place = (CONSTRAINT, key.id, 0);
@@ -122,13 +141,14 @@ impl Dependencies<'_> {
     }
 
     /// The query of a view is a rule to PostgreSQL.
-    fn query(&mut self, view: ObjectId, needs: &[ObjectId]) {
+    fn query(&mut self, view: ObjectId) {
         let rule = (RULE, rule_of(view), 0);
         self.add(rule, (CLASS, view, 0), Kind::Internal);
-        self.add_named(rule, needs.iter().copied());
+        self.add_recorded(rule, Dependent::Query, &[Kind::Normal]);
     }
 
     fn object(&mut self, object: &Object) {
+        self.recorded = crate::bind::dependencies(object, self.environment).into_owned();
         let class = if let Object::Type(_) = object { TYPE } else { CLASS };
         if let Some((schema, _)) = object.qualified_name().filter(|(schema, _)| *schema >= FIRST_ID) {
             self.add((class, object.id(), 0), (SCHEMA, schema, 0), Kind::Normal);
@@ -136,11 +156,11 @@ impl Dependencies<'_> {
         match object {
             Object::Table(table) => {
                 self.table(table);
-                if let Some(held) = &table.holds {
-                    self.query(table.id, &held.needs);
+                if table.holds.is_some() {
+                    self.query(table.id);
                 }
             }
-            Object::View(view) => self.query(view.id, &view.needs),
+            Object::View(view) => self.query(view.id),
             Object::Sequence(sequence) => {
                 if let Some((table, column)) = sequence.owner {
                     let owner = self.environment.catalog.table(table).and_then(|table| table.column(column));
@@ -156,7 +176,7 @@ impl Dependencies<'_> {
 }
 
 pub(super) fn dependencies(environment: &Environment) -> Vec<Vec<Value>> {
-    let mut found = Dependencies { environment, all: BTreeSet::new() };
+    let mut found = Dependencies { environment, all: BTreeSet::new(), recorded: Vec::new() };
     environment.catalog.objects().for_each(|object| found.object(object));
     let row = |(from, to, kind): (Place, Place, Kind)| {
         let kind = match kind {
