@@ -92,6 +92,8 @@ pub enum Planted {
     DropIgnoresIntents,
     /// The oracle measures elapsed time with its wall clock, so timestamps leap when that clock is corrected.
     WallClockElapsed,
+    /// An SQL schema change does not look for conflicts with those that commit before it.
+    SchemaConflictsIgnored,
 }
 
 /// All of them, by name.
@@ -136,6 +138,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("lock-weakens-checks", Planted::LockWeakensChecks),
     ("drop-ignores-intents", Planted::DropIgnoresIntents),
     ("wall-clock-elapsed", Planted::WallClockElapsed),
+    ("schema-conflicts-ignored", Planted::SchemaConflictsIgnored),
 ];
 
 #[cfg(debug_assertions)]

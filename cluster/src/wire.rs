@@ -569,6 +569,17 @@ pub struct RangePage {
     pub more: bool,
 }
 
+/// A page of one partition in one allocation, for a reader on the same node.
+#[derive(Debug, Default)]
+pub struct PackedPage {
+    /// Each key, without its keyspace, followed by its value.
+    pub bytes: Vec<u8>,
+    /// For each entry, where its key ends and where its value ends.
+    pub ends: Vec<[usize; 2]>,
+    /// There may be more keys after the last one.
+    pub more: bool,
+}
+
 /// What a client of SQL tells all others that listen to a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {

@@ -19,8 +19,8 @@ use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{
-    Announcement, CheckpointReport, ClusterView, KeyOp, KeyResult, Page, ScanRequest, Topology, TraceContext,
-    VerifyReport,
+    Announcement, CheckpointReport, ClusterView, KeyOp, KeyResult, PackedPage, Page, ScanRequest, Topology,
+    TraceContext, VerifyReport,
 };
 use trandb_cluster::{ClusterId, EncodedKey, Error, KeyspaceId, NodeId, PartitionId, TxnId};
 use trandb_runtime::password::scram::{Challenge, Proof};
@@ -82,6 +82,10 @@ pub trait Backend: Send + Sync + 'static {
     fn execute(&self, ops: Vec<KeyOp>, context: RequestContext) -> BoxFuture<'static, Vec<OpReply>>;
     /// Reads a page of a range.
     fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>>;
+    /// Reads a page of one partition at a snapshot, if this node can do that at once.
+    fn scan_packed(&self, _scan: &ScanRequest, _context: RequestContext) -> Option<PackedPage> {
+        None
+    }
     /// The partitions that can have keys of a range, and who leads them, as far as that is known.
     fn placed(&self, _scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
         Err(Error::unavailable("the partition map is not loaded yet"))

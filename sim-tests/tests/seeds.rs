@@ -203,6 +203,14 @@ fn storms_find_a_keyspace_drop_that_ignores_intents() {
     assert!(code == Some(1) && report.contains("\nverdict    violated"), "{report}");
 }
 
+#[test]
+#[cfg(debug_assertions)]
+fn storms_find_conflicting_schema_changes() {
+    let flags = "--seeds 103..140 --jobs 1 --fail-fast --workload sql --only-fault crash --plant schema-conflicts-ignored";
+    let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
+    assert!(code == Some(1) && report.contains("concurrent schema changes have left"), "{report}");
+}
+
 /// Only storms in which one node grows to several voters can find this fault. The first seed is such a storm.
 #[test]
 #[cfg(debug_assertions)]

@@ -38,6 +38,12 @@ pub mod state {
     pub const AMBIGUOUS_COLUMN: &str = "42702";
     /// Several functions may be meant.
     pub const AMBIGUOUS_FUNCTION: &str = "42725";
+    /// A function with these parameters exists.
+    pub const DUPLICATE_FUNCTION: &str = "42723";
+    /// The definition of a function is inconsistent.
+    pub const INVALID_FUNCTION_DEFINITION: &str = "42P13";
+    /// A function has too many parameters.
+    pub const TOO_MANY_ARGUMENTS: &str = "54023";
     /// A column is neither grouped nor aggregated.
     pub const GROUPING_ERROR: &str = "42803";
     /// A window function stands where none may.
@@ -275,6 +281,13 @@ impl SqlError {
     /// The same without its detail, which may show values.
     pub(crate) fn without_detail(mut self) -> Self {
         self.0.detail = None;
+        self
+    }
+
+    /// Names the innermost function in which it occurred. Its position in the function's body would mislead the client.
+    pub(crate) fn in_function(mut self, name: &str) -> Self {
+        (self.0.offset, self.0.position) = (None, None);
+        self.0.context.get_or_insert_with(|| format!("SQL function \"{name}\""));
         self
     }
 

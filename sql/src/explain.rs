@@ -79,6 +79,10 @@ impl Names<'_> {
                     self.show(right)
                 )
             }
+            Kind::Ahead(ahead) if let crate::plan::AheadKind::Routine(call) = &ahead.what => {
+                let args: Vec<String> = call.args.iter().map(|arg| self.show(arg)).collect();
+                format!("{}({})", call.routine.name, args.join(", "))
+            }
             Kind::Ahead(_) if expr.subplan().is_some() => "(subquery)".to_owned(),
             _ => "(expression)".to_owned(),
         }
@@ -304,8 +308,15 @@ impl<'a> Explain<'a> {
                 .map(|filter| format!("Filter: {}", Names { columns: &columns, ..names }.show(filter))),
         );
         let removed = self.measured.get(&place_of(scan)).map_or(0, |scan| scan.left_out);
-        if self.measured.get(&place_of(scan)).is_some_and(|scan| scan.is_colocated) {
+        let Measured { is_colocated, hash_joins, .. } =
+            self.measured.get(&place_of(scan)).copied().unwrap_or_default();
+        if hash_joins > 0 {
+            details.push(format!("Hash Joins Pushed Down: {hash_joins}"));
+        }
+        if is_colocated {
             details.push(format!("Co-located Join: {removed} rows removed"));
+        } else if hash_joins > 0 {
+            details.push(format!("Rows Removed by Filters and Joins: {removed}"));
         } else if removed > 0 {
             details.push(format!("Rows Removed by Filter: {removed}"));
             details.extend(hint(

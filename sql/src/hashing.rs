@@ -34,7 +34,7 @@ pub(crate) fn hash(values: &[Value]) -> u64 {
 }
 
 /// The places of rows in a list, by their hashes. Rows with one hash are chained, so that a row needs no allocation.
-#[derive(Default)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct HashIndex {
     first: ByHash<usize>,
     /// For each place the next one with the same hash; zero: there is none.
@@ -44,11 +44,19 @@ pub(crate) struct HashIndex {
 impl HashIndex {
     /// Of rows with these hashes.
     pub(crate) fn new(hashes: impl DoubleEndedIterator<Item = u64> + ExactSizeIterator) -> Self {
-        let mut index = Self { first: ByHash::default(), next: vec![0; hashes.len()] };
+        let mut index = Self {
+            first: ByHash::with_capacity_and_hasher(hashes.len(), Default::default()),
+            next: vec![0; hashes.len()],
+        };
         for (place, hash) in hashes.enumerate().rev() {
             index.next[place] = index.first.insert(hash, place).unwrap_or(0);
         }
         index
+    }
+
+    /// Whether no two rows have the same hash.
+    pub(crate) fn is_unique(&self) -> bool {
+        self.first.len() == self.next.len()
     }
 
     /// In order, the places of rows that may have these values.

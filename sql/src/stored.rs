@@ -4,13 +4,16 @@ use crate::catalog::{Column, Index, IndexColumn, Table};
 use crate::effort::spend;
 use crate::error::Result;
 use crate::store::{
-    Cell, KeyBuilder, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row, is_exact,
-    locate_columns,
+    Cell, KeyBuilder, Locator, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row,
+    is_exact,
 };
 use crate::types::Type;
 use crate::value::{Row, Value, from_text};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+
+/// A key and its value.
+pub(crate) type Entry<'a> = (&'a [u8], &'a [u8]);
 
 /// A row with what belongs to it.
 #[derive(Debug, Clone, PartialEq)]
@@ -121,24 +124,40 @@ impl RowReader {
         Ok(Self { places: places.to_vec(), empty, columns, key })
     }
 
+    /// A reader of an index's entries. None unless their keys hold the exact values of these columns.
+    pub(crate) fn of_index(table: &Table, index: &Index, places: &[usize]) -> Option<Self> {
+        let parts = table.parts(index);
+        let output = |(column, part): (&IndexColumn, &Part)| {
+            places.binary_search(&table.place(column.column).filter(|_| is_exact(part.ty))?).ok()
+        };
+        let in_key: Vec<Option<usize>> = index.columns.iter().zip(&parts).map(output).collect();
+        let is_complete = (0..places.len()).all(|position| in_key.contains(&Some(position)));
+        is_complete.then(|| Self {
+            places: places.to_vec(),
+            empty: vec![Value::Null; places.len()],
+            columns: Vec::new(),
+            key: (!places.is_empty()).then_some((parts, in_key)),
+        })
+    }
+
     /// Reads a row.
     ///
     /// # Errors
     /// `XX001`.
     pub(crate) fn read(&self, key: Bytes, value: Bytes) -> Result<StoredRow> {
         let mut values = Row::new();
-        self.read_into(&key, &value, &mut values)?;
+        self.read_into((&key, &value), &value, &mut values)?;
         Ok(StoredRow { key, values, others: Vec::new() })
     }
 
-    /// The same into a row that was used before.
-    pub(crate) fn read_into(&self, key: &[u8], value: &Bytes, values: &mut Row) -> Result<()> {
+    /// The same into a row that was used before. `memory` contains the value.
+    pub(crate) fn read_into(&self, (key, value): Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
         spend(value.len())?;
         values.clear();
         values.reserve_exact(self.empty.len());
         values
             .extend(self.empty.iter().map(|empty| if empty.is_null() { Value::Null } else { empty.clone() }));
-        decode_columns(value, values, &self.columns)?;
+        decode_columns((value, memory), values, &self.columns)?;
         if let Some((parts, places)) = &self.key {
             let wanted = places.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
             each_key_column(key, &parts[..wanted], |number, value| {
@@ -160,9 +179,9 @@ impl RowReader {
         Some(Source::Key(part, parts[part].ty))
     }
 
-    /// Finds the encoded output columns in a row's value.
-    pub(crate) fn locate<'a>(&self, value: &'a [u8], cells: &mut [Option<&'a [u8]>]) -> Result<()> {
-        locate_columns(value, cells, &self.columns)
+    /// Returns what finds the encoded output columns in a row's value.
+    pub(crate) fn locator(&self) -> Locator {
+        Locator::new(&self.columns)
     }
 
     /// Decodes one part of a row's key.

@@ -43,6 +43,14 @@ impl Backend for Database {
         Box::pin(async move { database.scan_allowed(scan, &context).await })
     }
 
+    fn scan_packed(
+        &self,
+        scan: &ScanRequest,
+        context: RequestContext,
+    ) -> Option<trandb_cluster::wire::PackedPage> {
+        self.scan_packed_allowed(scan, &context)
+    }
+
     fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
         Database::placed(self, scan)
     }

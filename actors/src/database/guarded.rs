@@ -123,6 +123,25 @@ impl Database {
         result
     }
 
+    /// [`Self::scan_packed`] with the checks of [`Self::scan_allowed`], which reports a refusal.
+    pub(super) fn scan_packed_allowed(
+        &self,
+        scan: &ScanRequest,
+        context: &RequestContext,
+    ) -> Option<trandb_cluster::wire::PackedPage> {
+        let rules = self.current_rules().ok()?;
+        if rules.are_silent() {
+            return self.scan_packed(scan, context);
+        }
+        let user = self.user(&rules, context);
+        let asked = self.allow_scan(&rules, user, scan).and_then(|()| self.asked_scan(scan)).ok()?;
+        let page = self.scan_packed(scan, context)?;
+        self.pay(&rules, user, from_ref(&asked)).ok()?;
+        self.pay_for_answer(&rules, user, asked.keyspace, page.bytes.len());
+        self.note_asked(&rules, context, &asked, None);
+        Some(page)
+    }
+
     /// Does what is asked of a transaction, if whoever asks may.
     pub(super) async fn txn_allowed(
         &self,

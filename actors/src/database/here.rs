@@ -4,6 +4,7 @@
 use crate::database::Database;
 use crate::partition::step;
 use std::sync::Arc;
+use trandb_cluster::partition::PartitionState;
 use trandb_cluster::wire::{KeyOp, KeyResult, RangePage, RangeScan, TraceContext};
 use trandb_cluster::{Error, PartitionId, Timestamp};
 
@@ -49,19 +50,20 @@ impl Database {
     }
 
     /// A page of a range at a snapshot, if this node can read it at once.
-    pub(crate) fn scan_here(
+    pub(crate) fn scan_here<T>(
         &self,
         partition: PartitionId,
         scan: &RangeScan,
         trace: Option<&TraceContext>,
-    ) -> Option<RangePage> {
+        read: fn(&PartitionState, &RangeScan) -> T,
+    ) -> Option<T> {
         let context = self.context();
         let replica = context.replica(partition)?;
         let leads = context.leader(partition) == Some(context.node);
         let (now, lease) = (context.now(), context.granted_lease());
         let found = replica.core_now(|core| match leads {
-            true => core.page_at_once(scan, now, lease),
-            false => core.past_page(scan),
+            true => core.state_for_scan(scan, now, lease).map(|state| read(state, scan)),
+            false => core.past_state_for_scan(scan).map(|state| read(state, scan)),
         })??;
         drop(step("partition scan", trace, context.node, partition));
         if leads {

@@ -12,9 +12,10 @@ use trandb_cluster::compression::{self, Compression};
 use trandb_cluster::cursor::{Cursor, Position};
 use trandb_cluster::key::after_prefix;
 use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
+use trandb_cluster::partition::PartitionState;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::version::ClusterVersion;
-use trandb_cluster::wire::{Entry, KeyOp, Page, RangePage, RangeScan, ScanRequest};
+use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangePage, RangeScan, ScanRequest};
 use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
 
 /// Entries that each partition is asked for besides its share of a page and what chance adds to that, so that small pages are full, too.
@@ -51,6 +52,32 @@ impl Database {
             self.check_readable(keyspace, at)?;
         }
         self.scan_range(&range, limit, at, scan.keys_only, context).await.map_err(Error::of_chosen_past)
+    }
+
+    /// A page of one partition at a given snapshot, if this node can read it at once. Otherwise [`Self::scan`] waits or reports the error.
+    pub(super) fn scan_packed(&self, scan: &ScanRequest, context: &RequestContext) -> Option<PackedPage> {
+        let (at, keyspace) = (scan.at?, self.keyspace(scan.keyspace.as_deref()).ok()?);
+        let range = Range::of(scan, keyspace).ok()?;
+        let [partition] = range.partitions(&self.routes.borrow().table)[..] else { return None };
+        if keyspace.compression() != Compression::None
+            || range.is_reverse
+            || at > self.context.timestamps_now(1)?
+        {
+            return None;
+        }
+        self.check_readable(keyspace, at).ok()?;
+        let part = RangeScan {
+            start: range.start,
+            end: Some(range.end),
+            at,
+            limit: scan.limit.min(SCAN_PAGE_ENTRIES_MAX as u32),
+            bytes_max: SCAN_PAGE_BYTES_MAX as u32,
+            keys_only: false,
+            is_reverse: false,
+        };
+        let page = self.scan_here(partition, &part, context.trace.as_ref(), PartitionState::scan_packed)?;
+        self.context.gauges.scanned(1);
+        Some(page)
     }
 
     fn check_direction(&self, range: &Range) -> Result<(), Error> {
@@ -148,7 +175,7 @@ impl Database {
         part: &RangeScan,
         context: &RequestContext,
     ) -> Result<RangePage, Error> {
-        if let Some(page) = self.scan_here(partition, part, context.trace.as_ref()) {
+        if let Some(page) = self.scan_here(partition, part, context.trace.as_ref(), PartitionState::scan) {
             return Ok(page);
         }
         let call = Call { partition, writes: false, weight: 256 };

@@ -49,6 +49,7 @@ impl Chain {
         Self::Loose(Box::new(Loose { key: key.into(), versions }))
     }
 
+    #[inline]
     pub(super) fn key(&self) -> &[u8] {
         match self {
             Self::Packed(packed) => packed.key(),
@@ -60,6 +61,7 @@ impl Chain {
         EncodedKey::copied(self.key())
     }
 
+    #[inline]
     pub(super) fn newest(&self) -> VersionView<'_> {
         match self {
             Self::Packed(packed) => packed.version(),
@@ -113,6 +115,7 @@ impl Chain {
     }
 
     /// The newest version whose timestamp is not above `at`, a tombstone too.
+    #[inline]
     pub(super) fn visible(&self, at: Timestamp) -> Option<VersionView<'_>> {
         // Nearly all reads want the latest: look there before searching.
         let newest = self.newest();

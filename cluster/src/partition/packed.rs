@@ -69,10 +69,12 @@ impl Packed {
         self.key_begins() + usize::from(self.key_length() & !HAS_VALUE)
     }
 
+    #[inline]
     pub(super) fn key(&self) -> &[u8] {
         &self.0[self.key_begins()..self.value_begins()]
     }
 
+    #[inline]
     pub(super) fn version(&self) -> VersionView<'_> {
         let has_value = self.key_length() & HAS_VALUE != 0;
         VersionView {

@@ -1,14 +1,18 @@
 //! Reads. Callers make sure that what they read is settled: applied far enough, and not below the GC floor.
 
 use super::PartitionState;
+use super::chain::Chain;
 use crate::compression;
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::mvcc::{Value, VersionView};
 use crate::timestamp::Timestamp;
-use crate::wire::{RangePage, RangeScan, Versioned};
+use crate::wire::{PackedPage, RangePage, RangeScan, Versioned};
 use bytes::Bytes;
 use std::ops::Bound;
+
+/// The number of keys whose memory is fetched together.
+const PREFETCHED: usize = 32;
 
 impl PartitionState {
     /// The value that `key` had at `at`; none if it had none. [`Timestamp::MAX`] is for the latest: if that ends by itself, it may have
@@ -39,39 +43,66 @@ impl PartitionState {
 
     /// One page of a range, in key order or its reverse. A limit of zero entries counts as one, so that paging always ends.
     pub fn scan(&self, scan: &RangeScan) -> RangePage {
-        let mut page = RangePage::default();
+        let mut found = Vec::new();
+        let more = self.visit(scan, |key, version| {
+            found.push((key, VersionView { value: version.value.filter(|_| !scan.keys_only), ..version }));
+        });
+        RangePage { entries: copy_out(&found), more }
+    }
+
+    /// The same page without versions and keyspace prefixes. Values are as they are stored.
+    pub fn scan_packed(&self, scan: &RangeScan) -> PackedPage {
+        let (mut page, prefix) =
+            (PackedPage::default(), EncodedKey::from_parts(scan.start.keyspace(), b"").as_bytes().len());
+        let limit = scan.limit as usize;
+        page.more = self.visit(scan, |key, version| {
+            let value = version.value.as_deref().unwrap_or_default();
+            if page.ends.len() == PREFETCHED {
+                page.bytes
+                    .reserve((page.bytes.len() * (limit / PREFETCHED + 1)).min(scan.bytes_max as usize));
+                page.ends.reserve(limit);
+            }
+            page.bytes.extend_from_slice(&key[prefix..]);
+            let key_end = page.bytes.len();
+            page.bytes.extend_from_slice(value);
+            page.ends.push([key_end, page.bytes.len()]);
+        });
+        page
+    }
+
+    /// Visits the live keys of one page. Returns whether there are more.
+    fn visit<'a>(&'a self, scan: &RangeScan, mut visit: impl FnMut(&'a [u8], VersionView<'a>)) -> bool {
         let internal = EncodedKey::from_parts(KeyspaceId::INTERNAL, b"");
         let end = scan.end.as_ref().map_or(&internal, |end| end.min(&internal));
         if *end <= scan.start {
-            return page;
+            return false;
         }
-        let end = Bound::Excluded(end);
-        let limit = scan.limit.max(1) as usize;
-        let keyspace = scan.start.keyspace();
-        let (mut found, mut bytes) = (Vec::new(), 0);
-        let mut chains = self.keys.range((Bound::Included(&scan.start), end));
-        while let Some(chain) = if scan.is_reverse { chains.next_back() } else { chains.next() } {
-            let Some(version) = chain.visible(scan.at) else { continue };
-            let Some(value) = version.value.filter(|_| version.lives_at(self.time_of(scan.at))) else {
-                continue;
-            };
-            if found.len() == limit {
-                page.more = true;
-                break;
+        let (limit, keyspace, now) =
+            (scan.limit.max(1) as usize, scan.start.keyspace(), self.time_of(scan.at));
+        let mut range = self.keys.range((Bound::Included(&scan.start), Bound::Excluded(end)));
+        let mut range = std::iter::from_fn(|| if scan.is_reverse { range.next_back() } else { range.next() });
+        let (mut count, mut bytes, mut chains) = (0, 0, Vec::<&Chain>::new());
+        loop {
+            chains.clear();
+            chains.extend(range.by_ref().take(PREFETCHED.min(limit + 1)));
+            if chains.is_empty() {
+                return false;
             }
-            let value_bytes = if scan.keys_only { 0 } else { compression::length(keyspace, &value) };
-            bytes += chain.key().len() + value_bytes;
-            if bytes > scan.bytes_max as usize && !found.is_empty() {
-                page.more = true;
-                break;
+            // Each key is a cache miss. In a tight loop the processor overlaps them.
+            std::hint::black_box(chains.iter().map(|chain| chain.key().len()).sum::<usize>());
+
+            for chain in &chains {
+                let Some(version) = chain.visible(scan.at) else { continue };
+                let Some(value) = version.value.filter(|_| version.lives_at(now)) else { continue };
+                let key = chain.key();
+                bytes += key.len() + if scan.keys_only { 0 } else { compression::length(keyspace, &value) };
+                if count == limit || bytes > scan.bytes_max as usize && count > 0 {
+                    return true;
+                }
+                count += 1;
+                visit(key, version);
             }
-            found.push((
-                chain.key(),
-                VersionView { value: Some(value).filter(|_| !scan.keys_only), ..version },
-            ));
         }
-        page.entries = copy_out(&found);
-        page
     }
 }
 

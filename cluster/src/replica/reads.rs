@@ -9,6 +9,7 @@ use super::{Caller, Effects, Now, Replica};
 use crate::error::Error;
 use crate::fault::{Planted, is_planted};
 use crate::key::EncodedKey;
+use crate::partition::PartitionState;
 use crate::timestamp::Timestamp;
 use crate::txn::Blocker;
 use crate::wire::{KeyOp, KeyResult, RangePage, RangeScan, Versioned};
@@ -285,17 +286,22 @@ impl<C: Caller> Replica<C> {
         may.then(|| ops.iter().map(|op| self.answer_key(op)).collect())
     }
 
-    /// The same for a page of a range at a snapshot.
-    pub fn page_at_once(&self, scan: &RangeScan, now: Duration, lease: Duration) -> Option<RangePage> {
+    /// The state, if this leader can answer a scan at its snapshot without waiting.
+    pub fn state_for_scan(
+        &self,
+        scan: &RangeScan,
+        now: Duration,
+        lease: Duration,
+    ) -> Option<&PartitionState> {
         let may = self.leads_with_lease(now, lease)
             && self.state.gc_floor() <= scan.at
             && !self.state.is_dropped(&scan.start)
             && !self.scan_awaits_writes(scan, self.writes.horizon())
             && self.state.intents_of(scan).is_empty();
-        may.then(|| self.state.scan(scan))
+        may.then_some(&self.state)
     }
 
-    /// The same for the first page of a range that lies here alone, and the point in time that it shows: now, or since when nothing has
+    /// The first page of a range that lies here alone, if nothing has to be waited for, and the point in time that it shows: now, or since when nothing has
     /// changed here. `scan.at` is a point in time that has been.
     pub fn scan_at_once(
         &self,
@@ -331,10 +337,10 @@ impl<C: Caller> Replica<C> {
         ops.iter().all(has).then(|| ops.iter().map(|op| self.answer_key(op)).collect())
     }
 
-    /// The same for a part of a range.
-    pub fn past_page(&self, scan: &RangeScan) -> Option<RangePage> {
+    /// The state, if this replica has all versions that a scan of the past needs.
+    pub fn past_state_for_scan(&self, scan: &RangeScan) -> Option<&PartitionState> {
         let is_there = self.holds_past(scan.at) && !self.state.is_dropped(&scan.start);
         let has = is_there && self.state.intents_of(scan).is_empty();
-        has.then(|| self.state.scan(scan))
+        has.then_some(&self.state)
     }
 }

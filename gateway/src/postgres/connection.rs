@@ -33,7 +33,7 @@ use trandb_cluster::Error;
 use trandb_cluster::wire::Announcement;
 use trandb_runtime::strangers::{Door, Opening, Protocol, recognise, turn_away};
 use trandb_sql::effort::{Watch, watched};
-use trandb_sql::session::{Answer, CopyIn, Session, Status};
+use trandb_sql::session::{Answer, CopyIn, Prepared, Session, StatementKey, Status};
 use trandb_sql::{Result, SqlError, state};
 
 /// How long a client may take to say who it is.
@@ -437,6 +437,10 @@ async fn simple(
     if let Err(error) = wire.take_encoding_error() {
         return Ok(Err(error));
     }
+    let key = StatementKey(text, &[], false);
+    if let Some(prepared) = session.cached_statement(key).await {
+        return run_simple(wire, session, batch, &prepared, true).await;
+    }
     let statements = match session.parse(text).await {
         Ok(statements) => statements,
         Err(error) => return Ok(Err(error)),
@@ -449,23 +453,33 @@ async fn simple(
         let limits = Limits::of_statement(&wire.backend, session);
         let prepared =
             limits.run(std::pin::pin!(session.prepare_statement(Some(statement), Vec::new()))).await;
-        let result = match prepared {
-            Ok(prepared) => {
-                let prepared = prepared.of_text(&text[range]);
-                let early = Early { formats: &[], with_columns: true };
-                batch.execute(wire, session, &prepared, &[], is_alone, Some(early)).await?
-            }
-            Err(error) => Err(error.located_in(text)),
+        let prepared = match prepared {
+            Ok(prepared) => Arc::new(prepared.of_text(&text[range])),
+            Err(error) => return Ok(Err(error.located_in(text))),
         };
-        let sent = match result {
-            Ok(answer) => send(wire, answer, &[]).await?,
-            Err(error) => Err(error),
-        };
+        if is_alone {
+            session.cache_statement(key, &prepared);
+        }
+        let sent = run_simple(wire, session, batch, &prepared, is_alone).await?;
         if sent.is_err() {
             return Ok(sent);
         }
     }
     Ok(Ok(()))
+}
+
+async fn run_simple(
+    wire: &mut Wire,
+    session: &mut Session,
+    batch: &mut Batch,
+    prepared: &Prepared,
+    is_alone: bool,
+) -> Result<Result<()>, End> {
+    let early = Early { formats: &[], with_columns: true };
+    match batch.execute(wire, session, prepared, &[], is_alone, Some(early)).await? {
+        Ok(answer) => send(wire, answer, &[]).await,
+        Err(error) => Ok(Err(error)),
+    }
 }
 
 /// Ends a query message, or the messages up to a `Sync`.

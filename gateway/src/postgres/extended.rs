@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql::bind::Field;
 use trandb_sql::functions::Environment;
-use trandb_sql::session::{Answer, Prepared, Session};
+use trandb_sql::session::{Answer, Prepared, Session, StatementKey};
 use trandb_sql::types::Type;
 use trandb_sql::value::{Row, Value};
 use trandb_sql::{Result, SqlError, state};
@@ -141,13 +141,19 @@ impl Extended {
                 ty.ok_or_else(|| SqlError::unsupported(format!("a parameter of the type with OID {oid}")))?,
             );
         }
-        let limits = Limits::of_statement(&wire.backend, session);
-        let prepared = limits.run(std::pin::pin!(session.prepare(&parse.query, types))).await;
-        let prepared = prepared.map_err(|error| error.located_in(&parse.query))?;
+        let key = StatementKey(&parse.query, &types, true);
         if name.is_empty() {
-            self.unnamed = Some(Arc::new(prepared));
-        } else {
-            session.add_statement(name, prepared)?;
+            self.unnamed = session.cached_statement(key).await;
+        }
+        if !name.is_empty() || self.unnamed.is_none() {
+            let limits = Limits::of_statement(&wire.backend, session);
+            let prepared = limits.run(std::pin::pin!(session.prepare(&parse.query, types.clone()))).await;
+            let prepared = prepared.map_err(|error| error.located_in(&parse.query))?;
+            if name.is_empty() {
+                session.cache_statement(key, self.unnamed.insert(Arc::new(prepared)));
+            } else {
+                session.add_statement(name, prepared)?;
+            }
         }
         wire.output.push(&ParseComplete::new());
         Ok(())

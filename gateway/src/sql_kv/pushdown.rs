@@ -18,8 +18,10 @@ use tokio::task::JoinSet;
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
-use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
-use trandb_sql::store::{Page, Range, Reading};
+use trandb_sql::pushdown::{
+    Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+};
+use trandb_sql::store::{Range, Reading};
 use trandb_sql::value::Row;
 use trandb_sql::{Result, SqlError};
 
@@ -72,7 +74,7 @@ impl Rest {
     }
 
     /// Reads the next page and runs a fragment on it. Returns the rows that are ready, and whether there are more pages.
-    async fn step<E, F: Future<Output = Result<wire::Page, E>>>(
+    async fn step<E, F: Future<Output = Result<PackedPage, E>>>(
         &mut self,
         run: &mut Run,
         scan: impl Fn(ScanRequest) -> F,
@@ -85,18 +87,27 @@ impl Rest {
             limit: PAGE,
             how: Reading::Snapshot,
         };
-        let page = page_of(scan(self.request(range)).await?);
-        let parents = match run.parents_of(&page.entries, PAGE) {
-            Some(range) => page_of(scan(self.request(range)).await?),
-            None => Page::default(),
+        let page = scan(self.request(range)).await?;
+        let parents = match run.parents_of(&page, PAGE) {
+            Some(range) => scan(self.request(range)).await?,
+            None => PackedPage::default(),
         };
-        let mut entries = &page.entries[..];
-        let rows = run.take(&mut entries, &parents).map_err(failed)?;
-        // Rows that were not consumed are read again.
-        let next = entries.first().map(|(key, _)| key.clone()).or(page.next);
+        let (rows, next) = run.take(&page, &parents).map_err(failed)?;
         let has_more = next.is_some();
         self.start = next.unwrap_or_default();
         Ok((rows, has_more))
+    }
+}
+
+/// Reads a page of one partition.
+async fn read(
+    backend: &dyn Backend,
+    scan: ScanRequest,
+    context: RequestContext,
+) -> Result<PackedPage, Error> {
+    match backend.scan_packed(&scan, context) {
+        Some(wire::PackedPage { bytes, ends, more }) => Ok(PackedPage::new(bytes, ends, more)),
+        None => Ok(page_of(backend.scan(scan, context).await?).into()),
     }
 }
 
@@ -119,7 +130,7 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
     let mut run = Run::new(Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?));
     let (mut rows, mut count, mut has_more) = (Vec::new(), Count::default(), true);
     while has_more && count.read < ROWS_PER_REQUEST && rows.len() < BYTES_PER_REQUEST {
-        let (found, more) = rest.step(&mut run, |scan| backend.scan(scan, context), failed).await?;
+        let (found, more) = rest.step(&mut run, |scan| read(backend, scan, context), failed).await?;
         has_more = more;
         rows.extend(rows_to_bytes(&found));
         count += run.count();
@@ -177,8 +188,8 @@ impl Work {
         Ok(())
     }
 
-    async fn read(&self, scan: ScanRequest) -> Result<wire::Page> {
-        let read = |context| self.source.backend.scan(scan.clone(), context);
+    async fn read(&self, scan: ScanRequest) -> Result<PackedPage> {
+        let read = |context| read(&*self.source.backend, scan.clone(), context);
         self.source.ask(REQUEST_MAX, read).await.map_err(translated)
     }
 

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
+use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
 use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
 use trandb_cluster::version::ClusterVersion;
@@ -253,6 +254,10 @@ impl Database for Source {
 
     fn is_upgraded(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V2
+    }
+
+    fn compares_footprints(&self) -> bool {
+        !is_planted(Planted::SchemaConflictsIgnored)
     }
 
     fn begin_commit(&self) -> Box<dyn Send> {

@@ -28,6 +28,15 @@ pub enum Ddl {
         name: QualifiedName,
         labels: Vec<String>,
     },
+    CreateFunction(CreateFunction),
+    DropFunctions {
+        functions: Vec<Signature>,
+        if_exists: bool,
+    },
+    SetFunctionOwner {
+        function: Signature,
+        owner: Ident,
+    },
     AlterTable(AlterTable),
     AlterSequence {
         name: QualifiedName,
@@ -77,6 +86,9 @@ impl Ddl {
             Self::CreateSchema { .. } => "CREATE SCHEMA",
             Self::CreateDatabase { .. } => "CREATE DATABASE",
             Self::CreateEnum { .. } => "CREATE TYPE",
+            Self::CreateFunction(_) => "CREATE FUNCTION",
+            Self::DropFunctions { .. } => "DROP FUNCTION",
+            Self::SetFunctionOwner { .. } => "ALTER FUNCTION",
             Self::AlterTable(_) => "ALTER TABLE",
             Self::AlterSequence { .. } => "ALTER SEQUENCE",
             Self::AlterEnum { .. } => "ALTER TYPE",
@@ -333,4 +345,32 @@ pub enum CommentObject {
     Index(QualifiedName),
     Column { table: QualifiedName, name: Ident },
     Constraint { table: QualifiedName, name: Ident },
+}
+
+/// A function in the language SQL.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateFunction {
+    pub name: QualifiedName,
+    pub or_replace: bool,
+    pub parameters: Vec<Parameter>,
+    pub returns: TypeName,
+    pub body: String,
+    /// `immutable`, `stable` or `volatile`.
+    pub volatility: Option<String>,
+    pub is_strict: bool,
+    /// The word after `PARALLEL`.
+    pub parallel: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Parameter {
+    pub name: Option<Ident>,
+    pub ty: TypeName,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Signature {
+    pub name: QualifiedName,
+    /// None if the name alone identifies the function.
+    pub parameters: Option<Vec<Parameter>>,
 }

@@ -9,6 +9,7 @@ mod create;
 mod dml;
 mod expr;
 mod from;
+mod function;
 mod name;
 mod operator;
 mod query;
@@ -93,6 +94,9 @@ impl<'a> Lowering<'a> {
             CREATE_SCHEMA => self.create_schema(node)?,
             CREATE_DATABASE => self.create_database(node)?,
             CREATE_TYPE => self.create_type(node)?,
+            CREATE_FUNCTION => self.create_function(node)?,
+            ALTER_FUNCTION => self.alter_function(node)?,
+            DROP_FUNCTION => self.drop_functions(node)?,
             ALTER_TABLE => self.alter_table(node)?,
             ALTER_VIEW
             | ALTER_MATERIALIZED_VIEW

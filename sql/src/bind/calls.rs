@@ -42,7 +42,8 @@ fn with_defaults(names: &[&str], args: Vec<Expr>, given: &[Ident]) -> Result<Vec
 impl Binder<'_> {
     pub(super) fn call(&self, function: &ast::Call, scope: &Scope<'_>) -> Result<Expr> {
         let name = function.name.name();
-        if let Some(schema) = function.name.qualifier().filter(|schema| !SCHEMAS.contains(schema)) {
+        let user_schema = function.name.qualifier().filter(|schema| !SCHEMAS.contains(schema));
+        if let Some(schema) = user_schema.filter(|schema| self.environment.catalog.schema(schema).is_none()) {
             return Err(SqlError::new(
                 state::INVALID_SCHEMA_NAME,
                 format!("schema \"{schema}\" does not exist"),
@@ -52,6 +53,9 @@ impl Binder<'_> {
             return self.within_group(name, function, scope);
         }
         let mut args = function.args.iter().map(|expr| self.expr(expr, scope)).collect::<Result<Vec<_>>>()?;
+        if let Some(routine) = self.resolve_routine(function, &args, user_schema.is_none())? {
+            return self.routine_call(routine, function, args);
+        }
         let filter = function
             .filter
             .as_ref()

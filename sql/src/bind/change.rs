@@ -120,6 +120,7 @@ impl Binder<'_> {
             rules(&table, self.environment)?
         };
 
+        self.note_write(table.id, &kind);
         let mut change = Change { table, kind, rules, returning };
         self.require_change(&change)?;
         let source = change.source_mut();

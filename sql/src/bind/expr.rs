@@ -204,9 +204,15 @@ impl Binder<'_> {
     }
 
     fn column_or_row(&self, name: &QualifiedName, scope: &Scope<'_>) -> Result<Expr> {
-        match self.column(scope, name.qualifier(), name.name()) {
+        let found = match self.column(scope, name.qualifier(), name.name()) {
             Err(error) if error.state() == state::UNDEFINED_COLUMN && name.qualifiers.is_empty() => {
-                self.copy(&self.whole_row(name.name(), scope).ok_or(error)?)
+                self.whole_row(name.name(), scope).ok_or(error).and_then(|row| self.copy(&row))
+            }
+            other => other,
+        };
+        match found {
+            Err(error) if [state::UNDEFINED_COLUMN, state::UNDEFINED_TABLE].contains(&error.state()) => {
+                self.param(self.parameter_named(name).ok_or(error)?)
             }
             other => other,
         }
@@ -338,6 +344,10 @@ impl Binder<'_> {
     pub(super) fn ahead(&self, what: AheadKind, ty: Type, modifier: Modifier) -> Expr {
         let is_correlated = match &what {
             AheadKind::Scalar(plan) | AheadKind::Exists(plan) | AheadKind::Array(plan) => plan.reaches(1),
+            AheadKind::Routine(call) => {
+                call.routine.volatility == crate::catalog::Volatility::Volatile
+                    || call.args.iter().any(|arg| !arg.is_movable() || arg.reaches(0))
+            }
             AheadKind::Quantified { .. }
             | AheadKind::Sequence { .. }
             | AheadKind::Sleep { .. }

@@ -230,6 +230,7 @@ impl Binder<'_> {
 
     pub(super) fn scan(&self, table: Arc<Table>) -> Result<Plan> {
         let computed = super::computed(&table, self.environment)?.into();
+        self.access.get().reads.insert(table.id);
         Ok(Plan::Scan(Scan::new(table, computed)))
     }
 

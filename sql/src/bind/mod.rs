@@ -6,6 +6,7 @@
 //! | `query.rs`, `select.rs`, `sets.rs`, `from.rs`, `group.rs` | queries |
 //! | `change.rs` | statements that change rows |
 //! | `records.rs` | row types, and JSON of them |
+//! | `routines.rs` | calls and bodies of user-defined functions |
 //! | `scope.rs` | what names stand for |
 //! | `privileges.rs` | the privileges that a statement needs |
 //! | `stored.rs` | texts that the catalog keeps |
@@ -28,6 +29,7 @@ mod privileges;
 mod query;
 mod records;
 mod references;
+mod routines;
 mod scope;
 mod select;
 mod sets;
@@ -40,17 +42,18 @@ pub use change::{computed, default_value, of_row, rules};
 pub(crate) use dependencies::{columns_in, dependencies, derive_dependencies};
 pub use query::settle;
 pub(crate) use references::{ColumnId, FromItem, References};
+pub(crate) use routines::{Nested, NestedStatement, bind_body};
 pub use scope::{Field, NamedQuery, Scope};
 pub(crate) use stored::{Stored, edited, is_valid, with_absolute_times, with_new_names};
 pub use stored::{kept_default, kept_query, shown_expression, shown_query};
 pub(crate) use type_name::{check_collation, is_bytewise};
 pub use window::Windows;
 
-use crate::catalog::Name;
+use crate::catalog::{Name, Routine};
 use crate::error::{Result, SqlError, state};
 use crate::functions::{CastKind, Environment, can_cast, cast};
 use crate::parse::ast::{QualifiedName, Span, TypeName};
-use crate::plan::{Expr, Kind, Plan};
+use crate::plan::{Expr, Kind, Plan, SharedAccess};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 use std::cell::{Cell, RefCell};
@@ -80,6 +83,9 @@ pub struct Binder<'a> {
     is_in_view: Cell<bool>,
     /// The text is a stored definition, whose types must resolve under any search path.
     is_stored: Cell<bool>,
+    /// The function whose body is being bound.
+    routine: Option<&'a Routine>,
+    access: SharedAccess,
 }
 
 /// A query's plan and columns.
@@ -133,6 +139,8 @@ impl<'a> Binder<'a> {
             record: RefCell::default(),
             is_in_view: Cell::new(false),
             is_stored: Cell::new(false),
+            routine: None,
+            access: SharedAccess::default(),
         }
     }
 

@@ -97,6 +97,7 @@ impl Catalog {
                     databases.filter(|(_, name)| Some(name) == schema.database.as_ref()).map(|(id, _)| id),
                 );
             }
+            Object::Function(routine) => required.extend(routine.type_ids().filter_map(user_type)),
             Object::View(_) | Object::Type(_) => {}
         }
         required

@@ -7,6 +7,7 @@ mod dependencies;
 mod footprint;
 mod objects;
 mod records;
+mod routines;
 mod statistics;
 mod system;
 mod types;
@@ -19,6 +20,7 @@ pub use objects::{
     Sequence, SequenceFunction, Table, View,
 };
 pub use records::Object;
+pub use routines::{Routine, Volatility};
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
 pub use system::SystemTable;
 
@@ -54,6 +56,8 @@ pub struct Catalog {
     /// User-defined types and their array types, by OID.
     types: BTreeMap<u32, Type>,
     definitions: types::Definitions,
+    /// The number of user-defined functions.
+    routine_count: usize,
     system: &'static [&'static SystemTable],
 }
 
@@ -165,6 +169,7 @@ impl Catalog {
         }
         match &mut object {
             Object::Type(definition) => self.define_type(definition),
+            Object::Function(_) => self.routine_count += 1,
             Object::Table(table) => types::resolve_columns(table, &self.types),
             _ => {}
         }
@@ -177,6 +182,7 @@ impl Catalog {
         if let Some(name) = object.qualified_name().filter(|name| self.names.get(name) == Some(&id)) {
             self.names.remove(&name);
         }
+        self.routine_count -= usize::from(matches!(object, Object::Function(_)));
         if let Object::Type(definition) = object {
             self.types.remove(&definition.id);
             self.types.remove(&definition.array_id);
@@ -262,7 +268,7 @@ impl Catalog {
                     names.extend(table.foreign_keys.iter().map(|key| &key.name));
                 }
                 Object::View(view) => names.extend(view.columns.iter().map(|(name, ..)| name)),
-                Object::Sequence(_) | Object::Type(_) => {}
+                Object::Sequence(_) | Object::Type(_) | Object::Function(_) => {}
             }
         }
         names.extend(self.names.keys().map(|(_, name)| name));
@@ -323,7 +329,7 @@ impl Catalog {
                 Object::Table(table) => Some(Relation::Table(table.clone())),
                 Object::View(view) => Some(Relation::View(view.clone())),
                 Object::Sequence(sequence) => Some(Relation::Sequence(sequence.clone())),
-                Object::Schema(_) | Object::Type(_) => None,
+                Object::Schema(_) | Object::Type(_) | Object::Function(_) => None,
             }
         }))
     }

@@ -1,7 +1,7 @@
 //! An object of the catalog, as it is stored.
 
 use super::objects::{Schema, Sequence, Table, View};
-use super::{ObjectId, TEMPORARY};
+use super::{ObjectId, Routine, TEMPORARY};
 use crate::types::Enum;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -19,6 +19,8 @@ pub enum Object {
     Sequence(Arc<Sequence>),
     /// A type.
     Type(Arc<Enum>),
+    /// A function.
+    Function(Arc<Routine>),
 }
 
 impl Object {
@@ -30,6 +32,7 @@ impl Object {
             Self::View(view) => view.id,
             Self::Sequence(sequence) => sequence.id,
             Self::Type(own) => own.id,
+            Self::Function(routine) => routine.id,
         }
     }
 
@@ -41,6 +44,7 @@ impl Object {
             Self::View(view) => Some((view.schema, view.name.clone())),
             Self::Sequence(sequence) => Some((sequence.schema, sequence.name.clone())),
             Self::Type(own) => Some((own.schema, own.name.clone())),
+            Self::Function(routine) => Some((routine.schema, routine.unique_name())),
         }
     }
 
@@ -52,6 +56,7 @@ impl Object {
             Self::View(view) => view.schema,
             Self::Sequence(sequence) => sequence.schema,
             Self::Type(own) => own.schema,
+            Self::Function(routine) => routine.schema,
         }
     }
 
@@ -85,7 +90,8 @@ impl Object {
 
     /// Returns its kind and name, for messages.
     pub(crate) fn description(&self) -> String {
-        format!("{} {}", self.kind(), self.qualified_name().map(|(_, name)| name).unwrap_or_default())
+        let name = self.qualified_name().map(|(_, name)| name).unwrap_or_default();
+        format!("{} {}", self.kind(), name.split('\0').next().unwrap_or_default())
     }
 
     /// What kind of object it is.
@@ -97,6 +103,7 @@ impl Object {
             Self::View(_) => "view",
             Self::Sequence(_) => "sequence",
             Self::Type(_) => "type",
+            Self::Function(_) => "function",
         }
     }
 }

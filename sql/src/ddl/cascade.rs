@@ -85,6 +85,13 @@ impl Schema<'_> {
                     table.columns.iter().filter(|column| [ty.id, ty.array_id].contains(&column.type_id));
                 parts.extend(columns.map(|column| (table.id, Part::Column(column.id))));
             }
+            let uses_type = |object: &&Object| matches!(object, Object::Function(routine) if routine.type_ids().any(|id| [ty.id, ty.array_id].contains(&id)));
+            parts.extend(
+                self.catalog
+                    .objects()
+                    .filter(uses_type)
+                    .map(|routine| (routine.id(), Part::Definition(Dependent::Query))),
+            );
         }
         parts
     }

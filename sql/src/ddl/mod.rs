@@ -14,6 +14,7 @@ mod database;
 mod dependent_views;
 mod drop;
 mod foreign_keys;
+mod function;
 mod index;
 mod names;
 mod renames;
@@ -25,6 +26,7 @@ mod view;
 
 pub use analyze::look_at;
 pub(crate) use dependent_views::follow_relations;
+pub(crate) use function::check_body;
 pub(crate) use index::{ROWS_AT_ONCE, duplicate, fill_next};
 pub(crate) use renames::follow_renames;
 

@@ -51,7 +51,7 @@ fn look<'a>(expr: &'a Expr, row: &'a [Value], context: Context<'a>) -> Result<Co
 
 /// Calls a function, and counts the work.
 #[inline]
-fn call(function: &Function, args: &[Value], environment: &Environment) -> Result<Value> {
+pub(crate) fn call(function: &Function, args: &[Value], environment: &Environment) -> Result<Value> {
     // Many functions take a text apart into characters.
     reserve(args.iter().map(Value::text_bytes).sum::<usize>() * size_of::<char>())?;
     let result = (function.run)(args, environment)?;

@@ -48,7 +48,8 @@ fn scan_keyed_by<'p>(plan: &'p Plan, key: &Expr) -> Option<&'p Scan> {
                 scan.reader.as_ref().map_or(Some(*index), |reader| reader.places.get(*index).copied())?;
             let first = table.rows.columns.first()?;
             let is_key = table.place(first.column) == Some(place) && !first.descending && is_exact(key.ty);
-            (is_key && scan.is_long() && table.statistics.is_some()).then_some(scan)
+            (is_key && scan.access.index.is_none() && scan.is_long() && table.statistics.is_some())
+                .then_some(scan)
         }
         _ => None,
     }

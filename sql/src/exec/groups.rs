@@ -1,6 +1,7 @@
 //! Groups and their aggregates.
 
 use super::gather::{Each, compare_all};
+use super::pushdown::send_groups;
 use super::sent::Sent;
 use super::spill::Kept;
 use super::{BATCH, Exec, Outer, Running};
@@ -9,7 +10,7 @@ use crate::error::Result;
 use crate::eval::{Accumulator, order};
 use crate::hashing::{ByHash, hash};
 use crate::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind};
-use crate::pushdown::Fragment;
+
 use crate::value::{Row, Value, equal};
 use std::borrow::Cow;
 
@@ -115,13 +116,10 @@ impl<'p> Groups<'p> {
 
     /// Has groups made where the rows lie, if there are many.
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<Source<'p>> {
-        if let Some((scan, fragment)) = Fragment::of_groups(self.grouping, exec)?
-            && let Some(sent) = Sent::new(scan, fragment, &self.outer, exec).await?
-        {
-            self.in_parts = true;
-            return Ok(Source::Sent(sent));
-        }
-        Ok(Source::Plan(Running::new(&self.grouping.input, self.outer.clone())))
+        let mut input = Running::new(&self.grouping.input, self.outer.clone());
+        let sent = send_groups(self.grouping, &mut input, &self.outer, exec).await?;
+        self.in_parts = sent.is_some();
+        Ok(sent.map_or(Source::Plan(input), Source::Sent))
     }
 
     async fn gather(&mut self, mut source: Source<'p>, depth: u32, exec: &mut Exec<'_>) -> Result<Vec<Row>> {

@@ -8,17 +8,19 @@
 
 use super::fetch::{Matches, look_up_all};
 use super::keys::keys_of;
+use super::pushdown::{Pipeline, all_portable, driving_scan};
 use super::scan::ScanState;
 use super::sent::Sent;
 use super::spill::Kept;
 use super::{Exec, Outer, Running, computed_weight, place_of, within};
 use crate::effort::{STEP, spend};
 use crate::error::Result;
-use crate::hashing::{HashIndex, hash};
+use crate::hashing::hash;
 use crate::plan::{Expr, Join, JoinKind, Kind, Plan};
-use crate::pushdown::{Fragment, RuntimeFilter};
+use crate::pushdown::{HashJoin, HashTable, RuntimeFilter, Step};
 use crate::store::is_exact;
 use crate::value::{Row, Value, equal, weight};
+use std::sync::Arc;
 
 /// Pairs of one batch, and pairs that are tried before the statement may be stopped.
 const BATCH: usize = 4096;
@@ -31,6 +33,9 @@ const PEEKED_MAX: usize = 256;
 
 /// The most keys that replace the scan of the left side.
 const LEFT_KEYS_MAX: usize = 50_000;
+
+/// The largest hash table that is sent to other nodes, by its size in memory.
+const BROADCAST_BYTES_MAX: usize = 4 << 20;
 
 /// The entries of each range that a batch of lookups reads. A semi or anti join mostly needs one.
 const LOOKUP_PAGE: usize = 64;
@@ -66,6 +71,8 @@ pub(super) struct JoinState<'p> {
     outer: Outer,
     left: Left<'p>,
     has_begun: bool,
+    /// It has built its hash table, or decided against one.
+    has_method: bool,
     /// The right rows until they are read. None for a lateral join.
     unread: Option<Running<'p>>,
     /// Rows that are still to be joined.
@@ -84,8 +91,8 @@ pub(super) struct JoinState<'p> {
     /// None for rows that are looked up.
     right: Option<Right>,
     is_over: bool,
-    /// A join above filters the inputs, which a co-located join would not use.
-    has_runtime_filter: bool,
+    /// Those of joins above, if this one may be co-located.
+    runtime_filters: Vec<Step>,
     /// The results, if the partition leaders run the join.
     sent: Option<Sent<'p>>,
 }
@@ -113,13 +120,9 @@ enum Others<'p> {
 
 /// All right rows.
 struct Right {
-    rows: Vec<Row>,
+    table: Arc<HashTable>,
     /// Those that have been in a pair, where others stay as well.
     met: Vec<bool>,
-    /// By the values that pairs are found by.
-    by_key: Option<HashIndex>,
-    /// These values, row after row.
-    keys: Vec<Value>,
     /// What they take of the statement's memory.
     bytes: usize,
 }
@@ -131,6 +134,7 @@ impl<'p> JoinState<'p> {
             join,
             left,
             has_begun: false,
+            has_method: false,
             unread: (!join.is_lateral).then(|| Running::new(&join.right, outer.clone())),
             parts: Vec::new(),
             comes_again: false,
@@ -142,20 +146,58 @@ impl<'p> JoinState<'p> {
             outer,
             right: None,
             is_over: false,
-            has_runtime_filter: false,
+            runtime_filters: Vec::new(),
             sent: None,
         }
     }
 
-    /// Builds the hash table, unless lookups are expected or seen to be cheaper.
+    /// See [`Running::pipeline`].
+    pub(super) async fn pipeline(&mut self, exec: &mut Exec<'_>) -> Result<Option<Pipeline<'p>>> {
+        let join = self.join;
+        if let Some(mut pipeline) = Pipeline::of_colocated(join, exec) {
+            pipeline.steps.extend_from_slice(&self.runtime_filters);
+            return Ok(Some(pipeline));
+        }
+        let is_large = driving_scan(&join.left)
+            .is_some_and(|scan| scan.table.statistics.is_some() && scan.first_page.is_none());
+        if !is_large || join.keys.is_empty() || join.is_lateral || join.kind.preserves_right() {
+            return Ok(None);
+        }
+        let (keys, on) =
+            (all_portable(join.keys.iter().map(|(key, _)| key), exec), all_portable(&join.on, exec));
+        let (Some(keys), Some(mut on)) = (keys, on) else { return Ok(None) };
+
+        self.choose_method(exec).await?;
+        let (Left::Plan(left), Some(Right { table, bytes, .. })) = (&mut self.left, &self.right) else {
+            return Ok(None);
+        };
+        let needs_one_match = !join.kind.returns_right() && join.on.is_none() || table.is_unique();
+        if !needs_one_match || self.lefts.len() > 0 {
+            return Ok(None);
+        }
+        let bytes_max = if exec.database.is_distributed() { BROADCAST_BYTES_MAX } else { usize::MAX };
+        let fits = |pipeline: &Pipeline<'_>| pipeline.bytes + bytes <= bytes_max;
+        let Some(mut pipeline) = left.pipeline(exec).await?.filter(fits) else { return Ok(None) };
+        pipeline.bytes += bytes;
+        let step =
+            HashJoin { kind: join.kind, keys, table: table.clone(), width: join.right_width, on: on.pop() };
+        Ok(Some(pipeline.then(Step::HashJoin(Box::new(step)))))
+    }
+
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
-        if !self.has_runtime_filter
-            && let Some((scan, fragment)) = Fragment::of_join(self.join, exec)?
+        // Without an aggregate above, a broadcast would only send wider rows over the network.
+        if (!exec.database.is_distributed() || super::colocated::sides(self.join).is_some())
+            && let Some(pipeline) = self.pipeline(exec).await?
         {
-            self.sent = Sent::new(scan, fragment, &self.outer, exec).await?;
-            if self.sent.is_some() {
-                return Ok(());
-            }
+            self.sent = Sent::new(pipeline, None, &self.outer, exec).await?;
+        }
+        if self.sent.is_none() { self.choose_method(exec).await } else { Ok(()) }
+    }
+
+    /// Builds the hash table, unless lookups are expected or seen to be cheaper.
+    async fn choose_method(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        if std::mem::replace(&mut self.has_method, true) {
+            return Ok(());
         }
         match self.join.lookup.as_ref().filter(|lookup| !lookup.is_of_left) {
             Some(lookup) if lookup.is_preferred => return Ok(()),
@@ -191,6 +233,15 @@ impl<'p> JoinState<'p> {
                     break;
                 }
             }
+        }
+        // Only a scan that has not begun can be pushed down with the join.
+        if let (Left::Plan(left), Plan::Scan(scan)) = (&mut self.left, &self.join.left)
+            && scan.is_long()
+            && !scan.filter.as_ref().is_some_and(Expr::is_volatile)
+            && scan.estimate.is_some_and(|estimate| estimate.rows > 8.0 * rows.len() as f64)
+            && left.rewind_scan()
+        {
+            return Ok(false);
         }
         self.lefts = rows.into_iter();
         Ok(self.lefts.len() <= few)
@@ -273,12 +324,12 @@ impl<'p> JoinState<'p> {
             rows.extend(more);
         }
         let right = self.indexed(rows, bytes, exec)?;
-        self.look_up_rights(&right.rows, exec).await?;
+        self.look_up_rights(&right.table.rows, exec).await?;
         if let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_left()) {
             for (number, (key, _)) in self.join.keys.iter().enumerate() {
                 if let Kind::Column { level: 0, index } = key.kind {
                     left.add_runtime_filter(index, &|| {
-                        RuntimeFilter::of(right.keys.iter().skip(number).step_by(self.join.keys.len()))
+                        RuntimeFilter::of(right.table.keys.iter().skip(number).step_by(self.join.keys.len()))
                     });
                 }
             }
@@ -292,7 +343,9 @@ impl<'p> JoinState<'p> {
         let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_right()) else {
             return;
         };
-        self.has_runtime_filter = true;
+        if super::colocated::sides(self.join).is_some() {
+            self.runtime_filters.extend(make().map(|filter| Step::RuntimeFilter(column, filter)));
+        }
         match (column.checked_sub(self.join.left_width), &mut self.unread) {
             (None, _) => left.add_runtime_filter(column, make),
             (Some(column), Some(right)) if self.join.kind == JoinKind::Inner => {
@@ -395,9 +448,7 @@ impl<'p> JoinState<'p> {
 
     fn indexed(&self, rows: Vec<Row>, mut bytes: usize, exec: &mut Exec<'_>) -> Result<Right> {
         let met = vec![false; rows.len()];
-        if self.join.keys.is_empty() {
-            return Ok(Right { rows, met, by_key: None, keys: Vec::new(), bytes });
-        }
+
         let mut keys = Vec::with_capacity(rows.len() * self.join.keys.len());
         for row in &rows {
             for (_, right) in &self.join.keys {
@@ -408,8 +459,7 @@ impl<'p> JoinState<'p> {
                 keys.push(key);
             }
         }
-        let by_key = HashIndex::new(keys.chunks(self.join.keys.len()).map(hash));
-        Ok(Right { rows, met, by_key: Some(by_key), keys, bytes })
+        Ok(Right { table: Arc::new(HashTable::new(rows, keys)), met, bytes })
     }
 
     /// The next pairs; none at the end. There may be no pairs in a batch.
@@ -485,12 +535,13 @@ impl<'p> JoinState<'p> {
             }
             let (other, place) = match (&current.others, &self.right) {
                 (Others::LookedUp(matches), _) => (matches.rows.get(current.tried), None),
-                (Others::All(count), Some(right)) => {
-                    (right.rows.get(current.tried).filter(|_| current.tried < *count), Some(current.tried))
-                }
+                (Others::All(count), Some(right)) => (
+                    right.table.rows.get(current.tried).filter(|_| current.tried < *count),
+                    Some(current.tried),
+                ),
                 (Others::Some(places), Some(right)) => {
                     let place = places.get(current.tried).copied();
-                    (place.and_then(|place| right.rows.get(place)), place)
+                    (place.and_then(|place| right.table.rows.get(place)), place)
                 }
                 (_, None) => (None, None),
             };
@@ -532,19 +583,17 @@ impl<'p> JoinState<'p> {
     }
 
     fn candidates(&self, right: &Right, left: &Row, exec: &Exec<'_>) -> Result<Others<'p>> {
-        let Some(by_key) = &right.by_key else { return Ok(Others::All(right.rows.len())) };
+        if self.join.keys.is_empty() {
+            return Ok(Others::All(right.table.rows.len()));
+        }
         let key = self
             .join
             .keys
             .iter()
             .map(|(expr, _)| exec.value(expr, left, &self.outer))
             .collect::<Result<Row>>()?;
-        if key.iter().any(Value::is_null) {
-            return Ok(Others::Some(Vec::new()));
-        }
-        let is_same = |at: &usize| equal(&right.keys[at * key.len()..][..key.len()], &key);
         let needed = if self.join.kind.returns_right() || self.join.on.is_some() { usize::MAX } else { 1 };
-        Ok(Others::Some(by_key.places(&key).filter(is_same).take(needed).collect()))
+        Ok(Others::Some(right.table.matches(&key).take(needed).collect()))
     }
 
     /// Right rows that have no partner, where these stay.
@@ -552,8 +601,10 @@ impl<'p> JoinState<'p> {
         let Some(right) = self.right.take().filter(|_| self.join.kind.preserves_right()) else {
             return Vec::new();
         };
-        let alone = right.rows.into_iter().zip(right.met).filter(|(_, met)| !met);
+        let alone = right.table.rows.iter().zip(right.met).filter(|(_, met)| !met);
         let width = self.join.left_width;
-        alone.map(|(row, _)| std::iter::repeat_n(Value::Null, width).chain(row).collect()).collect()
+        alone
+            .map(|(row, _)| std::iter::repeat_n(Value::Null, width).chain(row.iter().cloned()).collect())
+            .collect()
     }
 }

@@ -18,6 +18,7 @@ mod join;
 mod keys;
 mod locking;
 mod lookup;
+mod nested;
 mod project;
 mod pushdown;
 mod recursive;
@@ -94,6 +95,7 @@ pub struct Exec<'a> {
     slots: BTreeMap<usize, Slot>,
     sets: BTreeMap<usize, Arc<subplan::Found>>,
     named: BTreeMap<usize, Shared>,
+    calls: nested::Calls,
     /// By where their plan is.
     lookups: BTreeMap<usize, lookup::Known>,
     /// The same, if somebody wants to know.
@@ -119,6 +121,8 @@ pub struct Measured {
     pub has_switched: bool,
     /// Of a scan: it was joined with its parent table at the partition leaders.
     pub is_colocated: bool,
+    /// Of a scan: the number of hash joins in its fragment.
+    pub hash_joins: usize,
 }
 
 /// By which a part of a plan is known while it stays where it is.
@@ -157,6 +161,7 @@ impl<'a> Exec<'a> {
             slots: BTreeMap::new(),
             sets: BTreeMap::new(),
             named: BTreeMap::new(),
+            calls: nested::Calls::default(),
             lookups: BTreeMap::new(),
             measured: None,
             scratch: None,

@@ -1,10 +1,11 @@
-//! Which part of a plan becomes a fragment.
+//! Turns a long scan and the operators above it into a fragment.
 
-use super::Exec;
 use super::colocated::{Sides, sides};
+use super::sent::Sent;
+use super::{Exec, Outer, Running};
 use crate::error::Result;
 use crate::plan::{Aggregate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test};
-use crate::pushdown::{Fragment, Parent, RuntimeFilter, Step};
+use crate::pushdown::{Fragment, Parent, Step};
 use crate::store::is_temporary;
 use crate::stored::RowReader;
 use crate::types::Type;
@@ -36,20 +37,32 @@ fn is_bound(part: &Expr) -> bool {
 }
 
 impl Scan {
-    /// Whether it reads a good part of a table, in any order.
+    /// Whether it reads a good part of a table, or many entries of an index and no rows, in any order.
     pub(crate) fn is_long(&self) -> bool {
-        self.access.index.is_none()
+        let rows = match self.access.index {
+            None => self.table.statistics.as_ref().map_or(ROWS_MIN, |known| known.rows as f64),
+            Some(_) => self
+                .estimate
+                .filter(|_| self.table.statistics.is_some())
+                .map_or(0.0, |estimate| estimate.rows),
+        };
+        rows >= ROWS_MIN
             && self.access.prefix.is_empty()
             && !self.access.is_combined()
             && self.order.is_none()
             && !is_temporary(&self.table.rows.keyspace)
-            && self.table.statistics.as_ref().is_none_or(|known| known.rows as f64 >= ROWS_MIN)
+            && (self.access.index.is_none() || self.index_reader().is_some())
+    }
+
+    fn index_reader(&self) -> Option<RowReader> {
+        let reader = self.reader.as_ref().filter(|_| self.access.is_index_only)?;
+        RowReader::of_index(&self.table, self.access.index_of(&self.table), &reader.places)
     }
 }
 
 /// The same expression for another place; none if it can only be computed here. What depends on rows around it is computed for each of them, and
 /// then it is faster to read the rows once (`exec/lookup.rs`).
-fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
+pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
     let mut known = exec.computed_once(expr);
     known.replace(0, &mut |part, _| {
         let Kind::Param(number) = part.kind else { return None };
@@ -58,63 +71,95 @@ fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
     (!known.any(&mut is_bound)).then_some(known)
 }
 
-fn all_portable(exprs: &[Expr], exec: &Exec<'_>) -> Option<Vec<Expr>> {
-    exprs.iter().map(|expr| portable(expr, exec)).collect()
+pub(super) fn all_portable<'e>(
+    exprs: impl IntoIterator<Item = &'e Expr>,
+    exec: &Exec<'_>,
+) -> Option<Vec<Expr>> {
+    exprs.into_iter().map(|expr| portable(expr, exec)).collect()
 }
 
-/// What leaves rows of a long scan out.
-fn of_scan(scan: &Scan, exec: &Exec<'_>) -> Option<Vec<Step>> {
-    let filter = scan.filter.iter().map(|filter| portable(filter, exec).map(Step::Keep));
-    if scan.is_long() { filter.collect() } else { None }
+/// A long scan, and the steps that its rows go through.
+pub(super) struct Pipeline<'p> {
+    pub(super) scan: &'p Scan,
+    pub(super) steps: Vec<Step>,
+    /// The statement's memory that its hash tables take.
+    pub(super) bytes: usize,
 }
 
-/// The scan below, and what is done with its rows.
-fn steps<'p>(plan: &'p Plan, exec: &Exec<'_>) -> Option<(&'p Scan, Vec<Step>)> {
-    let (Plan::Filter { input, .. } | Plan::Project { input, .. }) = plan else {
-        return match plan {
-            Plan::Scan(scan) => Some((scan, of_scan(scan, exec)?)),
-            Plan::Join(join) => join_steps(join, exec),
+/// Returns the long scan whose rows stream through a plan.
+pub(super) fn driving_scan(plan: &Plan) -> Option<&Scan> {
+    match plan {
+        Plan::Scan(scan) => scan.is_long().then_some(scan),
+        Plan::Filter { input, .. } | Plan::Project { input, .. } => driving_scan(input),
+        Plan::Join(join) => driving_scan(&join.left).filter(|scan| scan.table.statistics.is_some()),
+        _ => None,
+    }
+}
+
+impl<'p> Pipeline<'p> {
+    pub(super) fn of_scan(scan: &'p Scan, exec: &Exec<'_>) -> Option<Self> {
+        let filter = scan.filter.iter().map(|filter| portable(filter, exec).map(Step::Keep));
+        Some(Self { scan, steps: scan.is_long().then(|| filter.collect::<Option<_>>())??, bytes: 0 })
+    }
+
+    /// Of a scan below filters and projections.
+    fn of_plan(plan: &'p Plan, exec: &Exec<'_>) -> Option<Self> {
+        match plan {
+            Plan::Scan(scan) => Self::of_scan(scan, exec),
+            Plan::Filter { input, condition } => {
+                Some(Self::of_plan(input, exec)?.then(Step::Keep(portable(condition, exec)?)))
+            }
+            Plan::Project { input, exprs } => {
+                Some(Self::of_plan(input, exec)?.then(Step::Make(all_portable(exprs, exec)?)))
+            }
             _ => None,
-        };
-    };
-    // Most scans are short, and then nothing needs to be copied.
-    let (scan, mut steps) = steps(input, exec)?;
-    steps.push(match plan {
-        Plan::Filter { condition, .. } => Step::Keep(portable(condition, exec)?),
-        Plan::Project { exprs, .. } => Step::Make(all_portable(exprs, exec)?),
-        _ => return None,
-    });
-    Some((scan, steps))
+        }
+    }
+
+    pub(super) fn of_colocated(join: &'p Join, exec: &Exec<'_>) -> Option<Self> {
+        let Sides { child, parent, is_parent_left } = sides(join)?;
+        let Self { scan, steps, .. } = Self::of_plan(parent, exec)?;
+        Some(Self::of_plan(child, exec)?.then(Step::Join(Box::new(Parent {
+            keyspace: scan.table.rows.keyspace.to_string(),
+            reader: reader_of(scan).ok()?,
+            steps,
+            width: parent.width(),
+            is_left: is_parent_left,
+            is_optional: join.kind != JoinKind::Inner,
+            on: all_portable(&join.on, exec)?.pop(),
+        }))))
+    }
+
+    pub(super) fn then(mut self, step: Step) -> Self {
+        self.steps.push(step);
+        self
+    }
+
+    pub(super) fn into_fragment(self, groups: Option<Groups>, exec: &Exec<'_>) -> Result<Arc<Fragment>> {
+        Ok(Arc::new(Fragment {
+            reader: reader_of(self.scan)?,
+            steps: self.steps,
+            groups,
+            zone: crate::value::zone::present(),
+            date_order: crate::value::DateOrder::current(),
+            times: (exec.environment.now, exec.environment.statement_time),
+        }))
+    }
 }
 
-/// Returns the child's scan and its steps up to a co-located join.
-fn join_steps<'p>(join: &'p Join, exec: &Exec<'_>) -> Option<(&'p Scan, Vec<Step>)> {
-    let Sides { child, parent, is_parent_left } = sides(join)?;
-    let ((scan, mut child_steps), (parent_scan, parent_steps)) = (steps(child, exec)?, steps(parent, exec)?);
-    child_steps.push(Step::Join(Box::new(Parent {
-        keyspace: parent_scan.table.rows.keyspace.to_string(),
-        reader: reader_of(parent_scan).ok()?,
-        steps: parent_steps,
-        width: parent.width(),
-        is_left: is_parent_left,
-        is_optional: join.kind != JoinKind::Inner,
-        on: match &join.on {
-            Some(on) => Some(portable(on, exec)?),
-            None => None,
-        },
-    })));
-    Some((scan, child_steps))
-}
+/// The keys of a partial aggregation, and its aggregates.
+pub(super) type Groups = (Vec<Expr>, Vec<Aggregate>);
 
 fn reader_of(scan: &Scan) -> Result<RowReader> {
     match &scan.reader {
+        _ if let Some(reader) = scan.access.index.and_then(|_| scan.index_reader()) => Ok(reader),
         Some(reader) => Ok((**reader).clone()),
         None => RowReader::new(&scan.table, &(0..scan.table.columns.len()).collect::<Vec<_>>()),
     }
 }
 
 /// What groups are made by, and their aggregates, if these can be put together of parts.
-fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<(Vec<Expr>, Vec<Aggregate>)> {
+fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
     let mut aggregates = grouping.aggregates.clone();
     for aggregate in &mut aggregates {
         if !aggregate.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
@@ -128,76 +173,37 @@ fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<(Vec<Expr>, Vec<Aggreg
     if grouping.sets.is_some() { None } else { Some((all_portable(&grouping.groups, exec)?, aggregates)) }
 }
 
-impl Fragment {
-    fn new(scan: &Scan, steps: Vec<Step>, exec: &Exec<'_>) -> Result<Self> {
-        let reader = reader_of(scan)?;
-        let environment = exec.environment;
-        let times = (environment.now, environment.statement_time);
-        Ok(Self {
-            reader,
-            steps,
-            groups: None,
-            zone: crate::value::zone::present(),
-            date_order: crate::value::DateOrder::current(),
-            times,
-        })
-    }
+/// Starts a fragment that returns partial groups. Otherwise `input` can still be run.
+pub(super) async fn send_groups<'p>(
+    grouping: &Grouping,
+    input: &mut Running<'p>,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Sent<'p>>> {
+    let Some(groups) = driving_scan(&grouping.input).and_then(|_| groups(grouping, exec)) else {
+        return Ok(None);
+    };
+    let Some(pipeline) = input.pipeline(exec).await? else { return Ok(None) };
+    Sent::new(pipeline, Some(groups), outer, exec).await
+}
 
-    /// Returns the child's scan and a fragment for a co-located join.
-    pub(crate) fn of_join<'p>(join: &'p Join, exec: &Exec<'_>) -> Result<Option<(&'p Scan, Arc<Self>)>> {
-        let Some((scan, steps)) = join_steps(join, exec) else { return Ok(None) };
-        Ok(Some((scan, Arc::new(Self::new(scan, steps, exec)?))))
+/// Starts a fragment that returns the first rows of each node. Otherwise `input` can still be run.
+pub(super) async fn send_top<'p>(
+    (plan, input): (&Plan, &mut Running<'p>),
+    keys: &[SortKey],
+    limit: usize,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Sent<'p>>> {
+    let is_large = |scan: &Scan| {
+        scan.table.statistics.is_some()
+            && scan.estimate.is_some_and(|estimate| estimate.total > ROWS_MIN.max(4.0 * limit as f64))
+    };
+    if !driving_scan(plan).is_some_and(is_large) {
+        return Ok(None);
     }
-
-    /// One that reads a scan's rows, if it is a long one.
-    ///
-    /// # Errors
-    /// Where the catalog has a value that cannot be read.
-    pub(crate) fn of_scan(
-        scan: &Scan,
-        runtime_filters: Vec<(usize, RuntimeFilter)>,
-        exec: &Exec<'_>,
-    ) -> Result<Option<Arc<Self>>> {
-        let Some(filter) = of_scan(scan, exec) else { return Ok(None) };
-        let runtime_filters = runtime_filters
-            .into_iter()
-            .map(|(column, runtime_filter)| Step::RuntimeFilter(column, runtime_filter));
-        Ok(Some(Arc::new(Self::new(scan, runtime_filters.chain(filter).collect(), exec)?)))
-    }
-
-    /// Returns a scan and a top-N pushdown that each node applies to it. None unless the scan is long.
-    ///
-    /// # Errors
-    /// Where the catalog has a value that cannot be read.
-    pub(crate) fn of_top<'p>(
-        input: &'p Plan,
-        keys: &[SortKey],
-        limit: usize,
-        exec: &Exec<'_>,
-    ) -> Result<Option<(&'p Scan, Arc<Self>)>> {
-        let Some((scan, mut steps)) = steps(input, exec) else { return Ok(None) };
-        let is_large =
-            scan.estimate.is_some_and(|estimate| estimate.total > ROWS_MIN.max(4.0 * limit as f64));
-        let keys = keys.iter().map(|key| Some(SortKey { expr: portable(&key.expr, exec)?, ..*key }));
-        let Some(keys) = keys.collect::<Option<_>>().filter(|_| is_large && scan.table.statistics.is_some())
-        else {
-            return Ok(None);
-        };
-        steps.push(Step::Top(keys, limit));
-        Ok(Some((scan, Arc::new(Self::new(scan, steps, exec)?))))
-    }
-
-    /// One that makes groups of a long scan's rows, and that scan, if nothing else is between them that must stay here.
-    ///
-    /// # Errors
-    /// Where the catalog has a value that cannot be read.
-    pub(crate) fn of_groups<'p>(
-        grouping: &'p Grouping,
-        exec: &Exec<'_>,
-    ) -> Result<Option<(&'p Scan, Arc<Self>)>> {
-        let Some((scan, steps)) = steps(&grouping.input, exec) else { return Ok(None) };
-        let Some(groups) = groups(grouping, exec) else { return Ok(None) };
-        let fragment = Self { groups: Some(groups), ..Self::new(scan, steps, exec)? };
-        Ok(Some((scan, Arc::new(fragment))))
-    }
+    let keys = keys.iter().map(|key| Some(SortKey { expr: portable(&key.expr, exec)?, ..*key }));
+    let Some(keys) = keys.collect() else { return Ok(None) };
+    let Some(pipeline) = input.pipeline(exec).await? else { return Ok(None) };
+    Sent::new(pipeline.then(Step::Top(keys, limit)), None, outer, exec).await
 }

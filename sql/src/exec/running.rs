@@ -5,6 +5,7 @@ use super::gather::Each;
 use super::groups::Groups;
 use super::join::JoinState;
 use super::project::{Project, SideBySide};
+use super::pushdown::{Pipeline, all_portable, portable};
 use super::recursive::Recursive;
 use super::scan::ScanState;
 use super::sets::{Distinct, Set};
@@ -14,7 +15,7 @@ use super::window::Windows;
 use super::{BATCH, Exec, Outer, place_of};
 use crate::error::{Result, SqlError, state};
 use crate::plan::{Expr, Kind, Plan};
-use crate::pushdown::RuntimeFilter;
+use crate::pushdown::{RuntimeFilter, Step};
 use crate::value::{Row, Value};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -111,7 +112,7 @@ impl<'p> Running<'p> {
     }
 
     /// Below a `LIMIT`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
-    fn compute_no_more_than_asked(&mut self) {
+    pub(super) fn compute_no_more_than_asked(&mut self) {
         let (input, exprs) = match &mut self.state {
             State::Filter(input, condition) => (&mut **input, std::slice::from_ref(*condition)),
             State::Project(project) => (&mut project.input, project.exprs),
@@ -140,6 +141,33 @@ impl<'p> Running<'p> {
             }
             _ => {}
         }
+    }
+
+    /// Returns a pipeline that gives the same rows, if it has returned none yet. Its joins build their hash tables for that.
+    pub(super) fn pipeline<'a>(
+        &'a mut self,
+        exec: &'a mut Exec<'_>,
+    ) -> BoxFuture<'a, Result<Option<Pipeline<'p>>>> {
+        Box::pin(async move {
+            let (input, step) = match &mut self.state {
+                State::Scan(scan) => return Ok(scan.pipeline(exec)),
+                State::Join(join) => return join.pipeline(exec).await,
+                State::Filter(input, condition) => (&mut **input, portable(condition, exec).map(Step::Keep)),
+                State::Project(project) => {
+                    (&mut project.input, all_portable(project.exprs, exec).map(Step::Make))
+                }
+                _ => return Ok(None),
+            };
+            let Some(step) = step else { return Ok(None) };
+            Ok(input.pipeline(exec).await?.map(|pipeline| pipeline.then(step)))
+        })
+    }
+
+    /// Starts again if it is only a scan. Returns whether it is.
+    pub(super) fn rewind_scan(&mut self) -> bool {
+        let State::Scan(scan) = &mut self.state else { return false };
+        scan.rewind();
+        true
     }
 
     /// The next rows; none at the end. A batch has at least one.

@@ -3,11 +3,12 @@
 use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
 use super::gather::Each;
 use super::keys::{Keys, keys_of};
+use super::pushdown::Pipeline;
 use super::sent::Sent;
 use super::{Exec, Outer, place_of};
 use crate::error::Result;
 use crate::plan::{Access, Direction, Expr, KeyValues, Scan};
-use crate::pushdown::{Fragment, RuntimeFilter};
+use crate::pushdown::{RuntimeFilter, Step};
 use crate::store::{Range, Reading};
 use crate::stored::{StoredRow, row_of_entry};
 use crate::value::Row;
@@ -255,12 +256,29 @@ impl<'p> ScanState<'p> {
         {
             return Ok(());
         }
-        let Some(fragment) = Fragment::of_scan(self.scan, std::mem::take(&mut self.runtime_filters), exec)?
-        else {
-            return Ok(());
-        };
-        self.sent = Sent::of_range(self.scan, fragment, (start.clone(), end.clone()), exec).await?;
+        if let Some(pipeline) = self.steps(exec) {
+            self.sent = Some(Sent::of_range(pipeline, None, (start.clone(), end.clone()), exec).await?);
+        }
         Ok(())
+    }
+
+    /// Returns all of the scan as a pipeline, unless it has begun.
+    pub(super) fn pipeline(&self, exec: &Exec<'_>) -> Option<Pipeline<'p>> {
+        if self.has_begun { None } else { self.steps(exec) }
+    }
+
+    fn steps(&self, exec: &Exec<'_>) -> Option<Pipeline<'p>> {
+        let mut pipeline = Pipeline::of_scan(self.scan, exec)?;
+        let filters =
+            self.runtime_filters.iter().map(|(column, filter)| Step::RuntimeFilter(*column, filter.clone()));
+        pipeline.steps.splice(0..0, filters);
+        Some(pipeline)
+    }
+
+    /// Starts again from the first key.
+    pub(super) fn rewind(&mut self) {
+        let runtime_filters = std::mem::take(&mut self.runtime_filters);
+        *self = Self { runtime_filters, ..Self::new(self.scan, self.outer.clone()) };
     }
 
     /// The next rows, perhaps none as yet. None at the end.

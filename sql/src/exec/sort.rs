@@ -1,14 +1,14 @@
 //! Sorting. What does not fit into memory is sorted in runs, which are kept on disk and merged.
 
 use super::gather::Each;
-use super::sent::Sent;
+use super::pushdown::send_top;
 use super::spill::{Held, Kept};
 use super::{BATCH, Exec, Outer, Running, computed_weight};
 use crate::effort::{STEP, spend};
 use crate::error::Result;
 use crate::eval::order;
 use crate::plan::{Plan, SortKey};
-use crate::pushdown::Fragment;
+
 use crate::value::{Row, weight};
 
 /// A row behind the values that it is sorted by.
@@ -116,10 +116,8 @@ pub(super) async fn sort<'p>(
     let by = Each::of_keys(keys);
     let mut running = Running::new(input, outer.clone());
     let mut sent = None;
-    if let Some(limit) = limit.filter(|_| presorted == 0)
-        && let Some((scan, fragment)) = Fragment::of_top(input, keys, limit, exec)?
-    {
-        sent = Sent::new(scan, fragment, outer, exec).await?;
+    if let Some(limit) = limit.filter(|_| presorted == 0) {
+        sent = send_top((input, &mut running), keys, limit, outer, exec).await?;
     }
     // The keys of the previous row, and those of the last row that is still within the limit.
     let (mut previous, mut threshold, mut count): (Row, Option<Row>, usize) = Default::default();

@@ -151,6 +151,11 @@ impl Exec<'_> {
                 let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
                 self.sequence(*function, &args).await?
             }
+            AheadKind::Routine(call) => {
+                let args =
+                    call.args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
+                Box::pin(self.call(call, &args)).await?
+            }
             AheadKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
             AheadKind::Sleep { args } => {
                 let Value::Float(seconds) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };

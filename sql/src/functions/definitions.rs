@@ -3,7 +3,7 @@
 use super::names::{name_of, object};
 use super::system::{constraint_of, nothing, optional};
 use super::text::quote_name;
-use super::{Environment, Function, f, int_at, text_at};
+use super::{Environment, Function, f, int_at, routines, text_at};
 use crate::catalog::{Catalog, Deferral, ForeignKey, Index, Object, OnChange, Table};
 use crate::error::Result;
 use crate::types::Type::{Bool, Int4, Oid, Regclass, Text};
@@ -150,12 +150,12 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_get_indexdef", &[Oid, Int4, Bool], Text, index),
     f("pg_get_viewdef", &[Oid], Text, view),
     f("pg_get_viewdef", &[Oid, Bool], Text, view),
-    // Of what is not there.
-    f("pg_get_function_result", &[Oid], Text, nothing),
-    f("pg_get_function_arguments", &[Oid], Text, nothing),
-    f("pg_get_function_identity_arguments", &[Oid], Text, nothing),
+    f("pg_get_function_result", &[Oid], Text, routines::result),
+    f("pg_get_function_arguments", &[Oid], Text, routines::arguments),
+    f("pg_get_function_identity_arguments", &[Oid], Text, routines::arguments),
+    f("pg_get_functiondef", &[Oid], Text, routines::definition),
+    // Of objects that cannot be created.
     f("pg_get_function_sqlbody", &[Oid], Text, nothing),
-    f("pg_get_functiondef", &[Oid], Text, nothing),
     f("pg_get_statisticsobjdef", &[Oid], Text, nothing),
     f("pg_get_statisticsobjdef_columns", &[Oid], Text, nothing),
     f("pg_get_partkeydef", &[Oid], Text, nothing),

@@ -3,12 +3,12 @@
 //! | file | what |
 //! |---|---|
 //! | `arithmetic.rs` | the operators of numbers, and functions of them |
-//! | `text.rs`, `pattern.rs`, `bytes.rs` | texts, patterns to look for in them, and bytes |
+//! | `text.rs`, `like.rs`, `pattern.rs`, `bytes.rs` | texts, patterns to look for in them, and bytes |
 //! | `time.rs` | dates, times and intervals |
 //! | `to_char.rs`, `digits.rs` | `to_char` of these, and of numbers |
 //! | `json.rs`, `array.rs` | values made of values |
 //! | `system.rs`, `names.rs` | the session and the catalog |
-//! | `definitions.rs`, `access.rs` | statements that make objects, and who owns these |
+//! | `definitions.rs`, `routines.rs`, `access.rs` | statements that make objects, and who owns these |
 //! | `cast.rs`, `to_json.rs` | conversions between types |
 //! | `rows.rs` | functions that answer rows |
 
@@ -21,8 +21,10 @@ mod definitions;
 mod digits;
 mod environment;
 mod json;
+mod like;
 pub(crate) mod names;
 mod pattern;
+mod routines;
 pub(crate) mod rows;
 pub(crate) mod system;
 #[cfg(test)]
@@ -35,11 +37,13 @@ mod wire;
 
 pub use cast::{CastKind, can_cast, cast, fit};
 pub use environment::{Environment, Introspection};
+pub(crate) use like::LikePattern;
 pub use rows::RowsFunction;
 pub(crate) use rows::{record_field, rows_named};
 pub use to_json::{Fields, Shape};
 pub(crate) use wire::deserialize;
 
+use crate::catalog::Volatility;
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use crate::value::Value;
@@ -59,17 +63,6 @@ pub enum Returns {
     Same(usize),
     /// That of the elements of an argument.
     Element(usize),
-}
-
-/// The inputs that a function's result depends on, as in PostgreSQL.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Volatility {
-    /// Only its arguments.
-    Immutable,
-    /// Also the session's settings, the time or the catalog. It does not change within a statement.
-    Stable,
-    /// Each call may return another result, or has an effect.
-    Volatile,
 }
 
 /// What computes a function.
@@ -221,27 +214,7 @@ impl Function {
             return None;
         }
         self.common_element(args)?;
-        let (mut exact, mut preferred) = (0, 0);
-        for (at, &given) in args.iter().enumerate() {
-            let wanted = self.arg(at)?;
-            let is_exact =
-                given == wanted || wanted == ANY || wanted == ANY_ARRAY && (given.element().is_some());
-            if is_exact {
-                exact += usize::from(given != Type::Unknown);
-                preferred += usize::from(given == Type::Unknown);
-            } else if wanted == ANY_ARRAY && given == Type::Unknown {
-                // A literal can be an array.
-            } else if wanted == ANY_ARRAY || can_cast(given, wanted) != Some(CastKind::Implicit) {
-                return None;
-            } else {
-                let is_preferred = matches!(
-                    wanted,
-                    Type::Text | Type::Float8 | Type::Timestamptz | Type::Interval | Type::Bool | Type::Oid
-                );
-                preferred += usize::from(is_preferred);
-            }
-        }
-        Some((exact, preferred))
+        fit_arguments(args, |at| self.arg(at))
     }
 
     /// The type that the elements of its arrays share with the elements beside them. None if they cannot be cast to one type.
@@ -281,6 +254,38 @@ impl Function {
         };
         (types, returns)
     }
+}
+
+/// Counts the arguments that match their parameters exactly, and those that are cast to a preferred type. None if one cannot be cast.
+pub(crate) fn fit_arguments(
+    args: &[Type],
+    parameter: impl Fn(usize) -> Option<Type>,
+) -> Option<(usize, usize)> {
+    let (mut exact, mut preferred) = (0, 0);
+    for (at, &given) in args.iter().enumerate() {
+        let wanted = parameter(at)?;
+        let is_exact = given == wanted || wanted == ANY || wanted == ANY_ARRAY && (given.element().is_some());
+        if is_exact {
+            exact += usize::from(given != Type::Unknown);
+            preferred += usize::from(given == Type::Unknown);
+        } else if wanted == ANY_ARRAY && given == Type::Unknown {
+            // A literal can be an array.
+        } else if wanted == ANY_ARRAY || can_cast(given, wanted) != Some(CastKind::Implicit) {
+            return None;
+        } else {
+            let is_preferred = matches!(
+                wanted,
+                Type::Text | Type::Float8 | Type::Timestamptz | Type::Interval | Type::Bool | Type::Oid
+            );
+            preferred += usize::from(is_preferred);
+        }
+    }
+    Some((exact, preferred))
+}
+
+/// The best [`fit_arguments`] among the built-in functions of a name.
+pub(crate) fn best_fit(name: &str, args: &[Type]) -> Option<(usize, usize)> {
+    named(name).filter_map(|function| function.fit(args)).max()
 }
 
 /// Finds the function of that name that fits these arguments best.

@@ -83,6 +83,9 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
             Ok(ARRAY_IN.1)
         }
         Type::Regproc if parse_name(text)?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
+        Type::Regproc if let [routine] = catalog.routines(&parse_name(text)?, &environment.path)[..] => {
+            Ok(routine.id.into())
+        }
         _ => Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))),
     }
 }
@@ -104,6 +107,20 @@ pub(crate) fn name_of(number: i64, ty: Type, environment: Option<&Environment>) 
         },
         Type::Regrole => super::access::role_name(number, environment),
         Type::Regprocedure if number == ARRAY_IN.1 => ARRAY_IN_SIGNATURE.to_owned(),
+        Type::Regproc if let Some(routine) = catalog.routine(id) => {
+            name_in(routine.schema, &routine.name, catalog, path)
+        }
+        Type::Regprocedure if let Some(routine) = catalog.routine(id) => {
+            let types = routine
+                .parameter_types(catalog)
+                .into_iter()
+                .map(|ty| type_name(ty, Modifier::NONE, catalog, path));
+            format!(
+                "{}({})",
+                name_in(routine.schema, &routine.name, catalog, path),
+                types.collect::<Vec<_>>().join(",")
+            )
+        }
         _ if number == ARRAY_IN.1 => ARRAY_IN.0.to_owned(),
         _ => plain(),
     }

@@ -1,6 +1,6 @@
 //! Patterns: `LIKE`, and regular expressions.
 
-use super::{Environment, Function, f, local, text_at};
+use super::{Environment, Function, LikePattern, f, local, text_at};
 use crate::effort::{STEP, TURN, reserve, spend};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{self, Bool, Int4, Name, Text};
@@ -30,53 +30,6 @@ thread_local! {
     static COMPILED: RefCell<Vec<(Rc<Regex>, String)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Whether a text is like a pattern, in which `%` stands for any characters and `_` for one.
-fn is_like(text: &str, pattern: &str, escape: Option<char>) -> Result<bool> {
-    #[derive(PartialEq)]
-    enum Step {
-        Any,
-        One,
-        Is(char),
-    }
-    let mut steps = Vec::new();
-    let mut characters = pattern.chars();
-    while let Some(character) = characters.next() {
-        steps.push(match character {
-            escaped if Some(escaped) == escape => Step::Is(characters.next().ok_or_else(|| {
-                SqlError::new(
-                    state::INVALID_ESCAPE_SEQUENCE,
-                    "LIKE pattern must not end with escape character",
-                )
-            })?),
-            '%' => Step::Any,
-            '_' => Step::One,
-            other => Step::Is(other),
-        });
-    }
-    // Where the last `%` was, to go on one character later when the rest does not fit.
-    let text: Vec<char> = text.chars().collect();
-    let (mut at, mut step, mut back) = (0, 0, None);
-    while at < text.len() {
-        match steps.get(step) {
-            Some(Step::Any) => {
-                back = Some((at, step));
-                step += 1;
-            }
-            Some(Step::One) => (at, step) = (at + 1, step + 1),
-            Some(Step::Is(wanted)) if *wanted == text[at] => (at, step) = (at + 1, step + 1),
-            _ => match back {
-                Some((from, any)) => {
-                    spend(at - from)?;
-                    back = Some((from + 1, any));
-                    (at, step) = (from + 1, any + 1);
-                }
-                None => return Ok(false),
-            },
-        }
-    }
-    Ok(steps[step..].iter().all(|step| *step == Step::Any))
-}
-
 fn like(args: &[Value], ignores_case: bool) -> Result<Value> {
     let escape = match args.get(2) {
         Some(escape) => escape.as_text().and_then(|escape| escape.chars().next()),
@@ -84,9 +37,9 @@ fn like(args: &[Value], ignores_case: bool) -> Result<Value> {
     };
     let (text, pattern) = (text_at(args, 0), text_at(args, 1));
     Ok(Value::Bool(if ignores_case {
-        is_like(&text.to_lowercase(), &pattern.to_lowercase(), escape)?
+        LikePattern::new(&pattern.to_lowercase(), escape)?.matches(&text.to_lowercase())?
     } else {
-        is_like(text, pattern, escape)?
+        LikePattern::new(pattern, escape)?.matches(text)?
     }))
 }
 
@@ -272,6 +225,7 @@ mod tests {
 
     #[test]
     fn like_finds_what_is_like() {
+        let is_like = |text, pattern, escape| LikePattern::new(pattern, escape)?.matches(text);
         for (text, pattern, is) in [
             ("abc", "abc", true),
             ("abc", "a%", true),

@@ -196,7 +196,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     lax("format_type", &[Oid, Int4], Text, |args, environment| optional(type_called(args, environment))),
     f("pg_table_is_visible", &[Oid], Bool, is_visible),
     f("pg_type_is_visible", &[Oid], Bool, yes),
-    f("pg_function_is_visible", &[Oid], Bool, yes),
+    f("pg_function_is_visible", &[Oid], Bool, super::routines::is_visible),
     f("pg_collation_is_visible", &[Oid], Bool, yes),
     f("pg_conversion_is_visible", &[Oid], Bool, yes),
     f("pg_opclass_is_visible", &[Oid], Bool, yes),

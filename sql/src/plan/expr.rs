@@ -1,6 +1,6 @@
 //! Expressions whose names are resolved and whose types are known.
 
-use super::{Aggregate, LockFunction, Plan, WindowCall};
+use super::{Aggregate, LockFunction, Plan, RoutineCall, WindowCall};
 use crate::catalog::SequenceFunction;
 use crate::functions::{Function, RowsFunction, Shape};
 use crate::types::{Modifier, Type};
@@ -187,6 +187,8 @@ pub enum AheadKind {
         /// Its arguments.
         args: Vec<Expr>,
     },
+    /// A user-defined function.
+    Routine(RoutineCall),
     /// `pg_export_snapshot`
     Snapshot,
     /// `pg_sleep`

@@ -1,6 +1,7 @@
 //! Looking at expressions, and changing them, with all that is in them.
 
-use super::{AheadKind, Expr, Kind, Plan, SortKey};
+use super::{AheadKind, Expr, Kind, Plan, RoutineCall, SortKey};
+use crate::catalog::Volatility;
 use crate::types::Type;
 use crate::value::Value;
 use std::sync::Arc;
@@ -52,6 +53,7 @@ impl Expr {
                 AheadKind::Quantified { left: exprs, .. }
                 | AheadKind::Sequence { args: exprs, .. }
                 | AheadKind::Sleep { args: exprs }
+                | AheadKind::Routine(RoutineCall { args: exprs, .. })
                 | AheadKind::Signal { args: exprs, .. }
                 | AheadKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
                 AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) | AheadKind::Snapshot => {}
@@ -88,6 +90,7 @@ impl Expr {
             | AheadKind::Quantified { plan, .. } => Some(plan),
             AheadKind::Sequence { .. }
             | AheadKind::Sleep { .. }
+            | AheadKind::Routine(_)
             | AheadKind::Snapshot
             | AheadKind::Signal { .. }
             | AheadKind::Lock { .. } => None,
@@ -111,6 +114,9 @@ impl Expr {
     /// Whether it has an effect, or may have another value each time for the same row.
     pub(crate) fn is_volatile(&self) -> bool {
         self.any(&mut |expr| match &expr.kind {
+            Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => {
+                call.routine.volatility == Volatility::Volatile
+            }
             Kind::Ahead(_) => expr.subplan().is_none_or(Plan::is_volatile),
             Kind::Call { function, .. } => function.is_volatile(),
             _ => false,
@@ -256,6 +262,7 @@ impl Expr {
                 AheadKind::Quantified { left: args, .. }
                 | AheadKind::Sequence { args, .. }
                 | AheadKind::Sleep { args }
+                | AheadKind::Routine(RoutineCall { args, .. })
                 | AheadKind::Signal { args, .. }
                 | AheadKind::Lock { args, .. } => args.iter_mut().for_each(each),
             },

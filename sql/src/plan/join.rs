@@ -1,6 +1,7 @@
 //! Joins.
 
 use super::{Access, Estimate, Expr, Plan};
+use serde::{Deserialize, Serialize};
 
 /// Joins two inputs. Without `keys`, every pair of rows is tested.
 #[derive(Debug, Clone, PartialEq)]
@@ -22,7 +23,7 @@ pub struct Join {
 }
 
 /// The kinds of join.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum JoinKind {
     Inner,
     Left,

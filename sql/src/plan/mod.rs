@@ -9,6 +9,7 @@ mod change;
 mod expr;
 mod expr_walk;
 mod join;
+mod nested;
 mod scan;
 mod walk;
 mod window;
@@ -19,6 +20,8 @@ pub use change::{Assignments, Change, ChangeKind, Conflict, MergeAction, MergeCl
 pub use expr::{Ahead, AheadKind, Expr, Kind, RowsCall, SortKey, Test};
 pub use join::Join;
 pub(crate) use join::{JoinKind, Lookup};
+pub use nested::RoutineCall;
+pub(crate) use nested::{SharedAccess, TableAccess};
 pub use scan::Scan;
 pub(crate) use scan::{Access, Bound, Direction, KeyValues};
 pub use window::{Frame, FrameBound, FrameUnit, WindowCall, WindowFunction};

@@ -1,12 +1,11 @@
 //! Co-located joins. A child table whose key begins with its parent's primary key has its rows in the same partitions, in the same order.
 //! So a leader merges a page of children with the page of parents that begins at the first child.
 
-use super::Step;
+use super::{PackedPage, Step};
 use crate::plan::Expr;
-use crate::store::{Page, SEPARATOR};
-use crate::stored::RowReader;
+use crate::store::SEPARATOR;
+use crate::stored::{Entry, RowReader};
 use crate::value::{Row, Value};
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// The side of a join that has at most one row for each row of the fragment's scan.
@@ -32,9 +31,9 @@ pub(super) fn parent_key(child: &[u8]) -> &[u8] {
 }
 
 /// Returns the leading children whose parents are on the page if they exist.
-pub(super) fn covered<'a>(children: &'a [(Bytes, Bytes)], parents: &Page) -> &'a [(Bytes, Bytes)] {
+pub(super) fn covered<'a>(children: &'a [Entry<'a>], parents: &PackedPage) -> &'a [Entry<'a>] {
     let is_covered =
-        |(key, _): &(Bytes, Bytes)| parents.next.as_ref().is_none_or(|next| parent_key(key) < &next[..]);
+        |(key, _): &Entry<'_>| parents.next.as_ref().is_none_or(|next| parent_key(key) < &next[..]);
     &children[..children.partition_point(is_covered)]
 }
 
@@ -54,21 +53,23 @@ impl Parent {
 
 /// The position of a merge in a page of parents.
 pub(super) struct Cursor<'a> {
+    /// The memory of the page.
+    pub(super) page: &'a bytes::Bytes,
     /// The entries that do not precede the last child's parent.
-    pub(super) rest: &'a [(Bytes, Bytes)],
+    pub(super) rest: &'a [Entry<'a>],
     /// The first of them, once decoded. The inner `None` means that the parent's steps rejected it.
     pub(super) decoded: Option<Option<Row>>,
 }
 
 impl<'a> Cursor<'a> {
     /// Advances to a child's parent, and returns its entry if it exists.
-    pub(super) fn seek(&mut self, child: &[u8]) -> Option<&'a (Bytes, Bytes)> {
+    pub(super) fn seek(&mut self, child: &[u8]) -> Option<&'a Entry<'a>> {
         let key = parent_key(child);
         while let [(first, _), rest @ ..] = self.rest
-            && &first[..] < key
+            && *first < key
         {
             (self.rest, self.decoded) = (rest, None);
         }
-        self.rest.first().filter(|(first, _)| &first[..] == key)
+        self.rest.first().filter(|(first, _)| *first == key)
     }
 }

@@ -3,12 +3,17 @@
 //! A fragment filters, projects, joins and partially aggregates the rows of a scan. It is self-contained: an expression that needs the
 //! database or the catalog is not pushed down.
 
+mod hash_join;
 mod join;
+mod page;
 mod run;
 mod runtime_filter;
 mod top;
+mod vectorized;
 
+pub(crate) use hash_join::{HashJoin, HashTable};
 pub(crate) use join::Parent;
+pub use page::PackedPage;
 pub use run::Run;
 pub(crate) use runtime_filter::RuntimeFilter;
 
@@ -49,6 +54,8 @@ pub(crate) enum Step {
     Top(Vec<SortKey>, usize),
     /// It is joined with its parent row, at most once in a fragment. A node that cannot decode this step leaves the fragment to its sender.
     Join(Box<Parent>),
+    /// It is joined with a row of a hash table.
+    HashJoin(Box<HashJoin>),
 }
 
 /// How many rows there were, and how many of them were kept.

@@ -2,14 +2,15 @@
 
 use super::join::{Cursor, covered, parent_key};
 use super::top::Top;
-use super::{Count, Fragment, Parent, Step};
+use super::vectorized::{self, Residual};
+use super::{Count, Fragment, HashJoin, PackedPage, Parent, Step};
 use crate::effort::{Allowance, TURN, reserve, spend};
 use crate::error::Result;
 use crate::eval::{Accumulator, Context, Slot, eval};
 use crate::functions::Environment;
 use crate::hashing::{ByHash, hash};
 use crate::plan::{Aggregate, Expr};
-use crate::store::{Page, Range, Reading};
+use crate::store::{Range, Reading};
 use crate::value::zone::within;
 use crate::value::{Row, Value, equal};
 use crate::vector::{self, Batch};
@@ -30,16 +31,10 @@ struct Group {
     next: Option<usize>,
 }
 
-/// The steps that the vectorized filters of a batch left for row-wise evaluation.
-struct Residual<'a> {
-    predicates: Vec<&'a Expr>,
-    steps: &'a [Step],
-}
-
 /// The state of a running fragment.
 pub struct Run {
     fragment: Arc<Fragment>,
-    environment: Environment,
+    environment: Arc<Environment>,
     groups: Vec<Group>,
     by_hash: ByHash<usize>,
     bytes: usize,
@@ -50,7 +45,7 @@ pub struct Run {
 impl Run {
     /// Starts a fragment.
     pub fn new(fragment: Arc<Fragment>) -> Self {
-        let environment = Environment::of_times(fragment.times);
+        let environment = Arc::new(Environment::of_times(fragment.times));
         Self {
             fragment,
             environment,
@@ -63,32 +58,39 @@ impl Run {
     }
 
     /// For a join, returns the range of the same partition from which [`Self::take`] needs a page for these entries.
-    pub fn parents_of(&self, entries: &[(Bytes, Bytes)], limit: usize) -> Option<Range> {
+    pub fn parents_of(&self, page: &PackedPage, limit: usize) -> Option<Range> {
         let keyspace = self.fragment.joined_keyspace()?.into();
-        let ((first, _), (last, _)) = (entries.first()?, entries.last()?);
-        let (start, end) = (first.slice_ref(parent_key(first)), [parent_key(last), &[0]].concat());
+        let ((first, _), (last, _)) = (page.entries().next()?, page.entries().next_back()?);
+        let (start, end) = (Bytes::copy_from_slice(parent_key(first)), [parent_key(last), &[0]].concat());
         Some(Range { keyspace, start, end: Some(end.into()), limit, how: Reading::Snapshot })
     }
 
-    /// Consumes keys and values from the front, as many as one turn and the page of parents allow. Returns the result rows that are ready.
+    /// Consumes as much of a page as one turn and the page of parents allow. Returns the result rows that are ready, and the key from
+    /// which the scan continues.
     ///
     /// # Errors
     /// An expression failed, or a stored row is damaged.
-    pub fn take(&mut self, entries: &mut &[(Bytes, Bytes)], parents: &Page) -> Result<Vec<Row>> {
-        let fragment = self.fragment.clone();
-        let mut cursor = Cursor { rest: &parents.entries, decoded: None };
+    pub fn take(&mut self, page: &PackedPage, parents: &PackedPage) -> Result<(Vec<Row>, Option<Bytes>)> {
+        let (fragment, environment) = (self.fragment.clone(), self.environment.clone());
+        let [all, parent_entries] = [page, parents].map(|page| page.entries().collect::<Vec<_>>());
+        let (mut entries, mut cursor) =
+            (&all[..], Cursor { page: &parents.bytes, rest: &parent_entries, decoded: None });
         fragment.date_order.within(|| {
             within(&fragment.zone, || {
                 let (mut ready, turn) = (Vec::new(), Allowance::of(TURN));
                 while turn.is_left()
                     && let children @ [_, ..] = covered(entries, parents)
                 {
-                    let batch = Batch::new(&fragment.reader, children);
-                    let consumed = self.take_batch(&fragment, batch, &mut cursor, &mut ready)?;
+                    let batch = Batch::new(&fragment.reader, children, &environment);
+                    let consumed =
+                        self.take_batch(&fragment, (batch, &page.bytes), &mut cursor, &mut ready)?;
                     self.count.read += consumed as u64;
-                    *entries = &entries[consumed..];
+                    entries = &entries[consumed..];
                 }
-                Ok(ready)
+                Ok((
+                    ready,
+                    entries.first().map(|(key, _)| Bytes::copy_from_slice(key)).or_else(|| page.next.clone()),
+                ))
             })
         })
     }
@@ -116,16 +118,19 @@ impl Run {
     fn take_batch<'a>(
         &mut self,
         fragment: &'a Fragment,
-        mut batch: Batch<'a>,
-        parents: &mut Cursor<'_>,
+        (mut batch, page): (Batch<'a>, &Bytes),
+        parents: &mut Cursor<'a>,
         ready: &mut Vec<Row>,
     ) -> Result<usize> {
         let entries = batch.entries();
         spend(entries.iter().map(|(key, value)| key.len() + value.len()).sum())?;
-        let residual = filter(&fragment.steps, &mut batch);
+        if let Some((first, _)) = entries.first() {
+            parents.seek(first);
+        }
+        let residual = vectorized::apply(&fragment.steps, &mut batch, parents.rest);
 
         let mut passed = Vec::new();
-        match (&residual.predicates[..], residual.steps, &fragment.groups) {
+        match (&residual.predicates[..], &fragment.steps[residual.passed..], &fragment.groups) {
             ([], [], Some((keys, aggregates)))
                 if let Some(groups) = vector::aggregate(&mut batch, keys, aggregates) =>
             {
@@ -160,7 +165,7 @@ impl Run {
                 consumed = position;
                 break;
             }
-            let (key, value) = &entries[position];
+            let entry @ (key, _) = entries[position];
             let parent = match join {
                 Some(join) => self.find_parent(join, parents, key, &mut spare)?,
                 None => None,
@@ -168,8 +173,8 @@ impl Run {
             if parent.is_none() && join.is_some_and(|join| !join.is_optional) {
                 continue;
             }
-            fragment.reader.read_into(key, value, &mut row)?;
-            if self.apply(&residual, &mut row, parent, &mut spare)? {
+            fragment.reader.read_into(entry, page, &mut row)?;
+            if self.apply((&fragment.steps, &residual), &mut row, parent, &mut spare)? {
                 self.count.kept += 1;
                 self.emit(fragment, &mut row, &mut spare, ready)?;
             }
@@ -188,32 +193,34 @@ impl Run {
         child: &[u8],
         spare: &mut Row,
     ) -> Result<Option<&'c [Value]>> {
-        let Some((key, value)) = cursor.seek(child) else { return Ok(None) };
+        let Some(&entry) = cursor.seek(child) else { return Ok(None) };
         if cursor.decoded.is_none() {
             let mut row = Row::new();
-            join.reader.read_into(key, value, &mut row)?;
-            let steps = Residual { predicates: Vec::new(), steps: &join.steps };
-            cursor.decoded = Some(self.apply(&steps, &mut row, None, spare)?.then_some(row));
+            join.reader.read_into(entry, cursor.page, &mut row)?;
+            let steps = (&join.steps[..], &Residual::default());
+            cursor.decoded = Some(self.apply(steps, &mut row, None, spare)?.then_some(row));
         }
         Ok(cursor.decoded.as_ref().and_then(Option::as_deref))
     }
 
-    /// Applies the residual steps to a row. Returns false if it is filtered out.
+    /// Applies steps to a row, without the filters that it has passed. Returns false if it is filtered out.
     fn apply(
         &self,
-        residual: &Residual<'_>,
+        (steps, residual): (&[Step], &Residual<'_>),
         row: &mut Row,
         parent: Option<&[Value]>,
         spare: &mut Row,
     ) -> Result<bool> {
         let context = context(&self.environment);
-        for predicate in &residual.predicates {
-            if !eval(predicate, row, context)?.is_true() {
-                return Ok(false);
-            }
-        }
-        for step in residual.steps {
+        for (position, step) in steps.iter().enumerate() {
             match step {
+                Step::Keep(_) | Step::RuntimeFilter(..) if position < residual.passed => {
+                    for (_, predicate) in residual.predicates.iter().filter(|(step, _)| *step == position) {
+                        if !eval(predicate, row, context)?.is_true() {
+                            return Ok(false);
+                        }
+                    }
+                }
                 Step::Keep(predicate) if eval(predicate, row, context)?.is_true() => {}
                 Step::RuntimeFilter(column, filter)
                     if row
@@ -234,6 +241,8 @@ impl Run {
                     }
                     std::mem::swap(row, spare);
                 }
+                Step::HashJoin(join) if probe(join, row, context, spare)? => {}
+                Step::HashJoin(_) => return Ok(false),
                 Step::Make(exprs) => {
                     eval_into(exprs, row, context, spare)?;
                     std::mem::swap(row, spare);
@@ -318,22 +327,22 @@ impl Run {
     }
 }
 
-/// Applies the leading filters to a batch, as far as they can be vectorized.
-fn filter<'a>(mut steps: &'a [Step], batch: &mut Batch<'a>) -> Residual<'a> {
-    let mut predicates = Vec::new();
-    while let [step, rest @ ..] = steps {
-        match step {
-            Step::Keep(predicate) => {
-                let conjuncts = Expr::conjuncts_of(Some(predicate)).into_iter();
-                predicates.extend(conjuncts.filter(|conjunct| batch.filter(conjunct).is_none()));
-            }
-            Step::RuntimeFilter(column, filter)
-                if batch.filter_integers(*column, |number| filter.passes(number)).is_some() => {}
-            _ => break,
-        }
-        steps = rest;
+/// Appends a row's match. Returns false if the join does not return the row.
+fn probe(join: &HashJoin, row: &mut Row, context: Context<'_>, key: &mut Row) -> Result<bool> {
+    eval_into(&join.keys, row, context, key)?;
+    let (width, mut is_matched) = (row.len(), false);
+    if let Some(position) = join.table.matches(key).next() {
+        row.extend_from_slice(&join.table.rows[position]);
+        is_matched =
+            join.on.as_ref().map_or(Ok(true), |on| eval(on, row, context).map(|holds| holds.is_true()))?;
     }
-    Residual { predicates, steps }
+    if !is_matched || !join.kind.returns_right() {
+        row.truncate(width);
+    }
+    if join.kind.returns_right() {
+        row.resize(width + join.width, Value::Null);
+    }
+    Ok(join.returns_matched().is_none_or(|wanted| wanted == is_matched))
 }
 
 fn context(environment: &Environment) -> Context<'_> {

@@ -45,7 +45,9 @@ fn new_owner(statement: &Statement) -> Option<&String> {
             AlterTableAction::SetOwner(owner) => Some(&owner.name),
             _ => None,
         }),
-        Ddl::CreateSchema { owner: Some(owner), .. } | Ddl::SetOwner { owner, .. } => Some(&owner.name),
+        Ddl::CreateSchema { owner: Some(owner), .. }
+        | Ddl::SetOwner { owner, .. }
+        | Ddl::SetFunctionOwner { owner, .. } => Some(&owner.name),
         Ddl::CreateDatabase { options, .. } => {
             options.iter().rfind(|option| option.name == "owner")?.value.as_ref()
         }

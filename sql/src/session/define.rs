@@ -6,7 +6,7 @@ use crate::bind::{Binder, Field, derive_dependencies, kept_query, object_name, s
 use crate::catalog::{
     Catalog, Footprint, Held, Object, ObjectId, Relation, Resource, Table, TableStatistics,
 };
-use crate::ddl::{Keyspaces, Schema, follow_relations, follow_renames, look_at};
+use crate::ddl::{Keyspaces, Schema, check_body, follow_relations, follow_renames, look_at};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::kv::Store;
@@ -149,6 +149,9 @@ impl Session {
         }
         let after = self.environment(Arc::new(catalog.clone()));
         for object in changed.iter().filter_map(|id| after.catalog.object(*id)) {
+            if let Object::Function(routine) = object {
+                check_body(routine, &after)?;
+            }
             catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, &after))));
         }
         changed.retain(|&id| {
@@ -355,6 +358,9 @@ async fn define(ddl: &Ddl, schema: &mut Schema<'_>) -> Result<Defined> {
             schema.create_database(&name.name, *if_not_exists, options).await?
         }
         Ddl::CreateEnum { name, labels } => schema.create_enum(name, labels).await?,
+        Ddl::CreateFunction(create) => schema.create_function(create).await?,
+        Ddl::DropFunctions { functions, if_exists } => schema.drop_functions(functions, *if_exists)?,
+        Ddl::SetFunctionOwner { function, .. } => drop(schema.find_function(function)?),
         Ddl::AlterTable(alter) => schema.alter_table(alter).await?,
         Ddl::AlterSequence { name, if_exists, options } => {
             schema.alter_sequence(name, *if_exists, options).await?

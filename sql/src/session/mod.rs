@@ -32,6 +32,7 @@ mod schema_changes;
 mod settings;
 mod shared;
 mod snapshots;
+mod statement_cache;
 mod table_steps;
 mod temporary;
 
@@ -39,6 +40,7 @@ pub use copy::{CopyIn, Format};
 pub use prepared::{OTHER_COLUMNS, Prepared};
 pub use settings::Settings;
 pub use shared::{OfNode, Shared};
+pub use statement_cache::StatementKey;
 
 use crate::bind::Field;
 use crate::catalog::{Catalog, ObjectId};
@@ -225,6 +227,7 @@ pub struct Session {
     locks: Locks,
     temporary: Temporary,
     prepared: BTreeMap<String, Arc<Prepared>>,
+    statement_cache: statement_cache::StatementCache,
     cursors: BTreeMap<String, cursors::Cursor>,
     /// Set by whoever wants the present statement to end.
     pub is_cancelled: Arc<AtomicBool>,
@@ -256,6 +259,7 @@ impl Session {
             locks: Locks::default(),
             temporary: Temporary::default(),
             prepared: BTreeMap::new(),
+            statement_cache: Default::default(),
             cursors: BTreeMap::new(),
             is_cancelled: Arc::default(),
             notices: Vec::new(),

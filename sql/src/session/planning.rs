@@ -9,7 +9,7 @@ use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::optimize::{Optimizer, Options, bind_parameters};
 use crate::parse::ast::Statement;
-use crate::plan::{Change, Plan};
+use crate::plan::{Change, Expr, Kind, Plan};
 use crate::types::Type;
 use crate::value::Value;
 use std::sync::Arc;
@@ -56,6 +56,18 @@ impl Plans {
     pub(super) fn none() -> Self {
         Self { generic: Arc::new(Planned::Other), logical: None }
     }
+}
+
+/// Whether a scan filters by a `LIKE` whose pattern is a parameter. No estimate tells whether its prefix would narrow the scan.
+fn has_pattern_parameter(plan: &Plan) -> bool {
+    let mut is_like = |expr: &Expr| match &expr.kind {
+        Kind::Call { function, args } => {
+            function.name == "~~" && args[1].any(&mut |part| matches!(part.kind, Kind::Param(_)))
+        }
+        _ => false,
+    };
+    matches!(plan, Plan::Scan(scan) if !scan.reads_one_key() && scan.filter.as_ref().is_some_and(|filter| filter.any(&mut is_like)))
+        || plan.parts().1.into_iter().any(|(input, _)| has_pattern_parameter(input))
 }
 
 fn bind(statement: &Statement, binder: &Binder<'_>) -> Result<Planned> {
@@ -114,7 +126,9 @@ impl Session {
         let optimizer = self.optimizer(environment);
         generic.optimize(&optimizer)?;
         let logical = logical.filter(|_| {
-            generic.rows_mut().is_some_and(|plan| optimizer.estimator().work(plan) > CUSTOM_FROM)
+            generic.rows_mut().is_some_and(|plan| {
+                has_pattern_parameter(plan) || optimizer.estimator().work(plan) > CUSTOM_FROM
+            })
         });
         Ok((Plans { generic: Arc::new(generic), logical }, params))
     }

@@ -12,7 +12,7 @@ use crate::privileges::Authority;
 use crate::statistics::{Cost, Text, without_constants};
 use crate::types::Type;
 use crate::value::OutputStyle;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
@@ -38,7 +38,9 @@ pub struct Prepared {
     /// The client was told the columns once, and reads all answers by them.
     keeps_fields: bool,
     plan: Mutex<Option<(PlanKey, Arc<Plans>)>>,
-    /// How often that was since somebody asked.
+    /// Its plan is newer than its parameter types and columns.
+    pub(super) is_replanned: AtomicBool,
+    /// How often it was planned since somebody asked.
     plans: AtomicU64,
     /// Its text without constants.
     text: OnceLock<Text>,
@@ -47,7 +49,16 @@ pub struct Prepared {
 impl Prepared {
     fn new(statement: Option<Statement>, params: Vec<Type>, fields: Option<Vec<Field>>) -> Self {
         let (plan, plans, text) = (Mutex::default(), AtomicU64::new(0), OnceLock::new());
-        Self { statement, params, fields, keeps_fields: false, plan, plans, text }
+        Self {
+            statement,
+            params,
+            fields,
+            keeps_fields: false,
+            is_replanned: AtomicBool::new(false),
+            plan,
+            plans,
+            text,
+        }
     }
 
     /// Whether the client can read the answers of a new plan.
@@ -288,16 +299,10 @@ impl Session {
         catalog: &Arc<Catalog>,
         is_new: bool,
     ) -> Result<Arc<Plans>> {
-        let mut plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner);
-        let (authority, known) = (self.authority(), self.settings.known());
-        if let Some((key, plans)) = &*plan
-            && key.authority.as_ptr() == Arc::as_ptr(&authority)
-            && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
-            && key.stamp == catalog.stamp()
-            && !is_new
-        {
-            return Ok(plans.clone());
+        if let Some(plans) = self.cached_plans(prepared, catalog).filter(|_| !is_new) {
+            return Ok(plans);
         }
+        let authority = self.authority();
         let Some(statement) = &prepared.statement else { return Ok(Arc::new(Plans::none())) };
         prepared.plans.fetch_add(1, Ordering::Relaxed);
         let plans = Arc::new(self.plan_as(statement, catalog, &authority, prepared.params.clone())?.0);
@@ -305,9 +310,22 @@ impl Session {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
         }
         if !is_new {
-            *plan = Some((self.plan_key(catalog, &authority), plans.clone()));
+            prepared.is_replanned.store(true, Ordering::Relaxed);
+            *prepared.plan.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some((self.plan_key(catalog, &authority), plans.clone()));
         }
         Ok(plans)
+    }
+
+    /// The plans of a statement, if they were made for this catalog and the session's current state.
+    pub(super) fn cached_plans(&self, prepared: &Prepared, catalog: &Catalog) -> Option<Arc<Plans>> {
+        let (plan, known) =
+            (prepared.plan.lock().unwrap_or_else(PoisonError::into_inner), self.settings.known());
+        let (key, plans) = plan.as_ref()?;
+        let is_current = key.authority.as_ptr() == Arc::as_ptr(&self.authority())
+            && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
+            && key.stamp == catalog.stamp();
+        is_current.then(|| plans.clone())
     }
 
     /// Counts a run of a statement. Answers how often it had to be planned.

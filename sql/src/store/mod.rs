@@ -18,7 +18,7 @@ pub use lock::{Lock, LockMode};
 pub use notification::Notification;
 pub(crate) use notification::check_notification;
 pub use row::{Cell, decode_columns, decode_row, encode_row};
-pub(crate) use row::{decode_decimal, decode_int, locate_columns};
+pub(crate) use row::{Locator, decode_decimal, decode_int};
 pub use snapshot::{ReadAt, Snapshot};
 
 use crate::error::SqlError;

@@ -180,40 +180,67 @@ pub fn decode_row(
     Ok(others)
 }
 
-/// The same for some of the columns: `columns` has place and type of each at its number.
+/// The same for some of the columns: `columns` has place and type of each at its number. The row is a part of `memory`.
 ///
 /// # Errors
 /// `XX001` for bytes that are no row.
-pub fn decode_columns(row: &Bytes, values: &mut [Value], columns: &[Option<(usize, Type)>]) -> Result<()> {
-    let (mut rest, mut wanted) = (&row[..], columns.iter().flatten().count());
-    while wanted > 0 && !rest.is_empty() {
+pub fn decode_columns(
+    (mut rest, memory): (&[u8], &Bytes),
+    values: &mut [Value],
+    columns: &[Option<(usize, Type)>],
+) -> Result<()> {
+    let mut wanted = values.len();
+    while wanted > 0 && !rest.is_empty() && !columns.is_empty() {
         let (marked, bytes) = take_cell(&mut rest)?;
         if let Some(Some((place, ty))) = columns.get((marked >> 1) as usize) {
-            values[*place] = if marked & 1 == 1 { Value::Null } else { take_value(row, bytes, *ty)? };
+            values[*place] = if marked & 1 == 1 { Value::Null } else { take_value(memory, bytes, *ty)? };
             wanted -= 1;
         }
     }
     Ok(())
 }
 
-/// Finds the cells of the same columns without decoding them. Absent and NULL columns keep their entry in `cells`.
-///
-/// # Errors
-/// `XX001` for a damaged row.
-pub(crate) fn locate_columns<'a>(
-    mut row: &'a [u8],
-    cells: &mut [Option<&'a [u8]>],
-    columns: &[Option<(usize, Type)>],
-) -> Result<()> {
-    let mut remaining = columns.iter().flatten().count();
-    while remaining > 0 && !row.is_empty() {
-        let (marked, bytes) = take_cell(&mut row)?;
-        if let Some(Some((place, _))) = columns.get((marked >> 1) as usize) {
-            cells[*place] = (marked & 1 == 0).then_some(bytes);
-            remaining -= 1;
-        }
+/// Finds the cells of some columns without decoding them.
+pub(crate) struct Locator {
+    /// The output position of each wanted column, at its number.
+    positions: Vec<Option<u16>>,
+    wanted: usize,
+}
+
+impl Locator {
+    pub(crate) fn new(columns: &[Option<(usize, Type)>]) -> Self {
+        let positions =
+            columns.iter().map(|column| column.and_then(|(position, _)| position.try_into().ok())).collect();
+        Self { positions, wanted: columns.iter().flatten().count() }
     }
-    Ok(())
+
+    /// Absent and NULL columns keep their entry in `cells`. None for a damaged row.
+    #[inline]
+    pub(crate) fn locate<'a>(&self, mut row: &'a [u8], cells: &mut [Option<&'a [u8]>]) -> Option<()> {
+        let mut remaining = self.wanted;
+        while remaining > 0 && !row.is_empty() {
+            let (marked, bytes);
+            (marked, bytes, row) = match *row {
+                [marked @ 0..0x80, length @ 0..0x80, ref rest @ ..] => {
+                    let (bytes, rest) = rest.split_at_checked(length.into())?;
+                    (usize::from(marked), bytes, rest)
+                }
+                _ => take_long_cell(row)?,
+            };
+            if let Some(Some(position)) = self.positions.get(marked >> 1) {
+                cells[usize::from(*position)] = (marked & 1 == 0).then_some(bytes);
+                remaining -= 1;
+            }
+        }
+        Some(())
+    }
+}
+
+/// Returns a cell's mark and bytes, and the rest of the row.
+#[cold]
+fn take_long_cell(mut row: &[u8]) -> Option<(usize, &[u8], &[u8])> {
+    let (marked, bytes) = take_cell(&mut row).ok()?;
+    Some((marked.try_into().ok()?, bytes, row))
 }
 
 /// The next column's [`mark`] and bytes.

@@ -1,5 +1,5 @@
-//! PostgreSQL's tables about code in the database: functions, operators, triggers, policies. Nobody can make any here, and what is built in is
-//! not listed. So they are empty, and there because tools look at them.
+//! PostgreSQL's tables about code in the database: functions, operators, triggers, policies. Built-in ones are not listed, so most of these
+//! tables are empty.
 
 use super::Definition;
 use super::pg::{TEXTS, none, table};
@@ -81,7 +81,7 @@ pub(super) const TABLES: &[Definition] = &[
             ("lanvalidator", Oid),
             ("lanacl", TEXTS),
         ],
-        none,
+        super::routines::languages,
     ),
     table(
         2616,
@@ -177,7 +177,7 @@ pub(super) const TABLES: &[Definition] = &[
             ("proconfig", TEXTS),
             ("proacl", TEXTS),
         ],
-        none,
+        super::routines::routines,
     ),
     table(
         3576,

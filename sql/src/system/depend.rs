@@ -16,6 +16,7 @@ const CONSTRAINT: u32 = 2606;
 const DEFAULT: u32 = 2604;
 const RULE: u32 = 2618;
 const SCHEMA: u32 = 2615;
+const FUNCTION: u32 = 1255;
 
 /// Numbers of constraints that belong to indexes begin here.
 const FIRST_OF_INDEX: ObjectId = 1 << 31;
@@ -149,7 +150,11 @@ impl Dependencies<'_> {
 
     fn object(&mut self, object: &Object) {
         self.recorded = crate::bind::dependencies(object, self.environment).into_owned();
-        let class = if let Object::Type(_) = object { TYPE } else { CLASS };
+        let class = match object {
+            Object::Type(_) => TYPE,
+            Object::Function(_) => FUNCTION,
+            _ => CLASS,
+        };
         if let Some((schema, _)) = object.qualified_name().filter(|(schema, _)| *schema >= FIRST_ID) {
             self.add((class, object.id(), 0), (SCHEMA, schema, 0), Kind::Normal);
         }
@@ -170,6 +175,11 @@ impl Dependencies<'_> {
                 }
             }
             Object::Type(own) => self.add((TYPE, own.array_id, 0), (TYPE, own.id, 0), Kind::Internal),
+            Object::Function(routine) => {
+                for ty in routine.type_ids().filter(|ty| *ty >= FIRST_ID) {
+                    self.add((FUNCTION, routine.id, 0), (TYPE, ty, 0), Kind::Normal);
+                }
+            }
             Object::Schema(_) => {}
         }
     }

@@ -7,6 +7,7 @@ mod code;
 mod depend;
 mod pg;
 mod roles;
+mod routines;
 mod rows;
 mod standard;
 mod statements;

@@ -31,7 +31,7 @@ fn numbers(numbers: impl IntoIterator<Item = u32>) -> Value {
 }
 
 /// The catalog's vectors begin with number zero.
-fn vector(entries: impl IntoIterator<Item = i64>) -> Value {
+pub(super) fn vector(entries: impl IntoIterator<Item = i64>) -> Value {
     let elements: Vec<Value> = entries.into_iter().map(Value::Int).collect();
     Value::Array(Arc::new(Array { dimensions: vec![(elements.len(), 0)], elements }))
 }
@@ -142,7 +142,7 @@ pub(super) fn classes(environment: &Environment) -> Vec<Vec<Value>> {
             Object::Sequence(sequence) => {
                 rows.push(relation(sequence.id, &sequence.name, sequence.schema, "S", 3, (false, 0, false)))
             }
-            Object::Schema(_) | Object::Type(_) => {}
+            Object::Schema(_) | Object::Type(_) | Object::Function(_) => {}
         }
     }
     rows
@@ -267,7 +267,7 @@ pub(super) fn attributes(environment: &Environment) -> Vec<Vec<Value>> {
                     ));
                 }
             }
-            Object::Sequence(_) | Object::Schema(_) | Object::Type(_) => {}
+            Object::Sequence(_) | Object::Schema(_) | Object::Type(_) | Object::Function(_) => {}
         }
     }
     rows

@@ -147,7 +147,7 @@ fn columns(environment: &Environment) -> Vec<Vec<Value>> {
                     ));
                 }
             }
-            Object::Schema(_) | Object::Sequence(_) | Object::Type(_) => {}
+            Object::Schema(_) | Object::Sequence(_) | Object::Type(_) | Object::Function(_) => {}
         }
     }
     rows

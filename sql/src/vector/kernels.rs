@@ -3,7 +3,9 @@
 //! All operands are evaluated for all rows, also where `eval` would skip them. That is safe because a failure only causes a fallback.
 
 use super::{Batch, Layout, Vector, power_of_ten};
-use crate::effort::spend;
+use crate::effort::{Allowance, TURN, spend};
+use crate::eval::call;
+use crate::functions::{Function, LikePattern};
 use crate::plan::{Expr, Kind, Test};
 use crate::types::{Modifier, Type};
 use crate::value::{Comparison, DAY, Value, bounds};
@@ -15,7 +17,7 @@ pub(super) fn evaluate<'a>(expr: &'a Expr, batch: &mut Batch<'a>) -> Option<Rc<V
     Layout::of(expr.ty)?;
     spend(length).ok()?;
     Some(Rc::new(match &expr.kind {
-        Kind::Column { level: 0, index } => return batch.column(*index),
+        Kind::Column { level: 0, index } => return batch.column(*index, expr.ty),
         Kind::Const(value) => Vector::constant(value, expr.ty, length)?,
         Kind::Compare { op, left, right } => compare(*op, evaluate(left, batch)?, evaluate(right, batch)?)?,
         Kind::And(parts) => connect(false, length, parts.iter().map(|part| predicate(part, batch)))?,
@@ -69,11 +71,10 @@ pub(super) fn evaluate<'a>(expr: &'a Expr, batch: &mut Batch<'a>) -> Option<Rc<V
             return cast(evaluate(inner, batch)?, inner.ty, expr.ty);
         }
         Kind::Call { function, args }
-            if let ("+" | "-" | "*" | "/" | "%", [left, right]) = (function.name, &args[..]) =>
+            if let ("+" | "-" | "*" | "/" | "%", [left, right]) = (function.name, &args[..])
+                && (left.ty, right.ty) == (expr.ty, expr.ty)
+                && expr.ty.is_number() =>
         {
-            if left.ty != expr.ty || right.ty != expr.ty || !expr.ty.is_number() {
-                return None;
-            }
             let (left, right) = (evaluate(left, batch)?, evaluate(right, batch)?);
             if expr.ty == Type::Numeric {
                 decimal_arithmetic(function.name, left, right)?
@@ -81,8 +82,52 @@ pub(super) fn evaluate<'a>(expr: &'a Expr, batch: &mut Batch<'a>) -> Option<Rc<V
                 check_bounds(integer_arithmetic(function.name, &left, &right)?, expr.ty)?
             }
         }
+        Kind::Call { function, args }
+            if let ("~~" | "!~~", [text, pattern]) = (function.name, &args[..])
+                && let Some(Value::Text(pattern)) = pattern.as_const() =>
+        {
+            like(&*evaluate(text, batch)?, pattern, function.name == "~~")?
+        }
+        Kind::Call { function, args } => {
+            let args: Vec<_> = args.iter().map(|arg| evaluate(arg, batch)).collect::<Option<_>>()?;
+            call_each(function, &args, expr.ty, batch)?
+        }
         _ => return None,
     }))
+}
+
+fn like(texts: &Vector<'_>, pattern: &str, expected: bool) -> Option<Vector<'static>> {
+    let pattern = LikePattern::new(pattern, Some('\\')).ok().filter(|_| texts.layout.is_string())?;
+    let test =
+        |text: &&[u8]| Some(i64::from(pattern.matches(std::str::from_utf8(text).ok()?).ok()? == expected));
+    let numbers = texts.strings.iter().map(test).collect::<Option<_>>()?;
+    Some(Vector::of_numbers(Layout::Bool, numbers, texts.nulls.clone()))
+}
+
+/// Calls a function without a kernel for each row. Its result must not be a string, which a vector only borrows.
+fn call_each(
+    function: &Function,
+    args: &[Rc<Vector<'_>>],
+    ty: Type,
+    batch: &Batch<'_>,
+) -> Option<Vector<'static>> {
+    let (length, turn) = (batch.selection().len(), Allowance::of(TURN));
+    let layout = Layout::of(ty).filter(|layout| !layout.is_string())?;
+    let (mut results, mut values) = (Vector::with_capacity(layout, length), Vec::with_capacity(args.len()));
+    for row in 0..length {
+        values.clear();
+        for arg in args {
+            values.push(arg.value(row)?);
+        }
+        if !turn.is_left() {
+            return None;
+        } else if function.strict && values.iter().any(Value::is_null) {
+            results.push_null();
+        } else {
+            results.push_value(&call(function, &values, batch.environment).ok()?)?;
+        }
+    }
+    Some(results)
 }
 
 pub(super) fn predicate<'a>(expr: &'a Expr, batch: &mut Batch<'a>) -> Option<Rc<Vector<'a>>> {

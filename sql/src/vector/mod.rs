@@ -5,10 +5,12 @@
 
 mod aggregate;
 mod batch;
+mod input;
 mod kernels;
 
 pub(crate) use aggregate::aggregate;
 pub(crate) use batch::Batch;
+pub(crate) use input::{Input, NO_ROW};
 
 use crate::types::Type;
 use crate::value::{Decimal, Value};
@@ -74,19 +76,24 @@ impl<'a> Vector<'a> {
         Self { layout, nulls: Vec::new(), numbers: Vec::new(), scales: Vec::new(), strings: Vec::new() }
     }
 
+    fn with_capacity(layout: Layout, rows: usize) -> Self {
+        let mut vector = Self::new(layout);
+        vector.nulls.reserve(rows);
+        if layout.is_string() {
+            vector.strings.reserve(rows)
+        } else {
+            vector.numbers.reserve(rows)
+        }
+        vector
+    }
+
     fn of_numbers(layout: Layout, numbers: Vec<i64>, nulls: Vec<bool>) -> Self {
         Self { numbers, nulls, ..Self::new(layout) }
     }
 
     fn constant(value: &'a Value, ty: Type, length: usize) -> Option<Self> {
         let mut one = Self::new(Layout::of(ty)?);
-        match (value, one.layout) {
-            (Value::Text(text), Layout::Text) | (Value::Character(text), Layout::Character) => {
-                one.push_string(text.as_bytes());
-            }
-            (Value::Uuid(bytes), Layout::Uuid) => one.push_string(&bytes[..]),
-            _ => one.push_value(value)?,
-        }
+        one.push_borrowed(value)?;
         Some(Self {
             layout: one.layout,
             nulls: one.nulls.repeat(length),
@@ -133,6 +140,17 @@ impl<'a> Vector<'a> {
             digits
         });
         self.scales.push(scale);
+        Some(())
+    }
+
+    fn push_borrowed(&mut self, value: &'a Value) -> Option<()> {
+        match (value, self.layout) {
+            (Value::Text(text), Layout::Text) | (Value::Character(text), Layout::Character) => {
+                self.push_string(text.as_bytes());
+            }
+            (Value::Uuid(bytes), Layout::Uuid) => self.push_string(&bytes[..]),
+            _ => self.push_value(value)?,
+        }
         Some(())
     }
 

@@ -180,9 +180,12 @@ impl Store for Txn {
             let (mut own, mut rows) =
                 (entries.chunks(share.max(1)).nth(node).unwrap_or_default(), Vec::new());
             while !own.is_empty() {
+                let page = Page { entries: own.to_vec(), next: None }.into();
                 let parents =
-                    run.parents_of(own, PARENTS_PER_PAGE).map(|range| self.page(&range, range.limit));
-                rows.extend(run.take(&mut own, &parents.unwrap_or_default())?);
+                    run.parents_of(&page, PARENTS_PER_PAGE).map(|range| self.page(&range, range.limit));
+                let (found, next) = run.take(&page, &parents.unwrap_or_default().into())?;
+                rows.extend(found);
+                own = &own[next.map_or(own.len(), |next| own.partition_point(|(key, _)| *key < next))..];
             }
             rows.extend(run.groups());
             Ok((rows_to_bytes(&rows), run.count()))

@@ -2,6 +2,7 @@
 //! [`audit`] checks totals, foreign keys and indexes, during the faults and once more after them.
 
 mod audit;
+mod migrations;
 mod session;
 
 use super::{Board, Kind, Work, Workload};
@@ -67,15 +68,16 @@ impl Workload for Sql {
     fn client(self: Rc<Self>, cluster: Cluster, node: usize, mut random: StdRng) -> Work {
         Box::pin(async move {
             let mut session = Session::new(&cluster, node);
+            let migrations = migrations::run(&self.board, Session::new(&cluster, node), random.random());
             if node != 0 {
-                return self.work(&mut session, &mut random).await;
+                return futures_util::try_join!(self.work(&mut session, &mut random), migrations).map(drop);
             }
 
             let created = self.board.eventually(async || create(&mut session).await).await;
             created.map_err(|failure| format!("sql: the tables cannot be created: {failure}"))?;
             self.is_ready.set(true);
             let changes = self.change_schema(Session::new(&cluster, node), random.random());
-            futures_util::try_join!(self.work(&mut session, &mut random), changes).map(drop)
+            futures_util::try_join!(self.work(&mut session, &mut random), changes, migrations).map(drop)
         })
     }
 

@@ -1,0 +1,73 @@
+-- Dependencies on sequences.
+CREATE SEQUENCE s;
+CREATE TABLE a (id int PRIMARY KEY DEFAULT nextval('s'), n serial, i int GENERATED ALWAYS AS IDENTITY, note text);
+CREATE TABLE b (id int DEFAULT nextval('a_n_seq'), note text);
+CREATE VIEW next AS SELECT nextval('s');
+DROP SEQUENCE s;
+DROP SEQUENCE a_i_seq CASCADE;
+DROP TABLE a;
+ALTER TABLE a DROP COLUMN n;
+ALTER TABLE a DROP COLUMN n CASCADE;
+SELECT relname FROM pg_class WHERE relname LIKE 'a\_%seq' ORDER BY 1;
+INSERT INTO b (note) VALUES ('no default') RETURNING id;
+DROP SEQUENCE s CASCADE;
+SELECT * FROM next;
+INSERT INTO a (note) VALUES ('no default');
+ALTER TABLE a DROP COLUMN i;
+SELECT count(*) FROM pg_class WHERE relname LIKE 'a\_%seq';
+DROP TABLE a, b;
+-- Objects of one statement may depend on each other, in any order.
+CREATE TABLE parent (id int PRIMARY KEY);
+CREATE TABLE child (id int REFERENCES parent);
+CREATE VIEW v1 AS SELECT id FROM child;
+CREATE VIEW v2 AS SELECT id FROM v1;
+DROP VIEW v1;
+DROP VIEW v1, v2;
+DROP TABLE parent;
+DROP TABLE parent, child, parent;
+SELECT count(*) FROM pg_class WHERE relname IN ('parent', 'child', 'v1', 'v2');
+-- A column is not a function or a type of the same name.
+CREATE TABLE t (lower text, date text, name text, born timestamp, CHECK (lower(name) <> ''), CHECK (born::date > '1900-01-01'));
+SELECT conname, conkey FROM pg_constraint WHERE conrelid = 't'::regclass ORDER BY 1;
+ALTER TABLE t DROP COLUMN lower, DROP COLUMN date;
+INSERT INTO t VALUES ('', '2000-01-01');
+INSERT INTO t VALUES ('x', '1800-01-01');
+-- pg_depend has columns.
+CREATE VIEW names AS SELECT upper(name) FROM t;
+CREATE VIEW counted AS SELECT count(*) FROM t;
+ALTER TABLE t RENAME COLUMN name TO title;
+SELECT r.ev_class::regclass::text, d.refobjsubid, d.deptype FROM pg_depend d JOIN pg_rewrite r ON r.oid = d.objid WHERE d.classid = 'pg_rewrite'::regclass AND d.refobjid = 't'::regclass ORDER BY 1;
+SELECT c.conname, d.refobjsubid, d.deptype FROM pg_depend d JOIN pg_constraint c ON c.oid = d.objid WHERE d.classid = 'pg_constraint'::regclass AND d.refobjid = 't'::regclass ORDER BY 1, 3;
+ALTER TABLE t DROP COLUMN title;
+ALTER TABLE t ALTER COLUMN title TYPE varchar(9);
+ALTER TABLE t DROP COLUMN born;
+ALTER TABLE t DROP COLUMN title CASCADE;
+SELECT * FROM names;
+SELECT * FROM counted;
+DROP TABLE t CASCADE;
+-- Dependencies on types.
+CREATE TYPE mood AS ENUM ('sad', 'glad');
+CREATE TYPE unused AS ENUM ('x');
+CREATE TABLE m (id int PRIMARY KEY, mood mood, moods mood[], word text DEFAULT 'sad'::mood::text, CHECK (word <> 'glad'::mood::text));
+CREATE INDEX m_mood ON m (mood);
+CREATE VIEW glad AS SELECT 'glad'::mood;
+CREATE FUNCTION best() RETURNS mood LANGUAGE sql AS $$ SELECT 'glad'::mood $$;
+DROP TYPE unused, mood;
+DROP TYPE unused, mood CASCADE;
+INSERT INTO m (id) VALUES (1) RETURNING *;
+INSERT INTO m VALUES (2, 'glad') RETURNING *;
+SELECT count(*) FROM pg_class WHERE relname IN ('glad', 'm_mood');
+SELECT best();
+-- A schema takes the dependents in other schemas with it.
+CREATE SCHEMA "Other";
+CREATE TYPE "Other".size AS ENUM ('s');
+CREATE TABLE "Other".o (id serial PRIMARY KEY, size "Other".size);
+CREATE FUNCTION "Other".one() RETURNS int LANGUAGE sql AS 'SELECT 1';
+ALTER TABLE m ADD COLUMN o int DEFAULT nextval('"Other".o_id_seq'), ADD COLUMN size "Other".size;
+SET search_path TO "Other", public;
+SELECT one(), count(*) FROM o;
+SHOW search_path;
+RESET search_path;
+DROP SCHEMA "Other";
+DROP SCHEMA "Other" CASCADE;
+INSERT INTO m (id) VALUES (3) RETURNING *;
