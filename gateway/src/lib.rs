@@ -4,6 +4,8 @@
 //! actors own how connections begin and end, one task per connection moves its bytes. All doors check,
 //! execute and answer through the same few functions, so that a bad key is the same bad key everywhere.
 
+#![recursion_limit = "256"]
+
 mod backend;
 mod catalog_lease;
 mod connection;

@@ -29,7 +29,10 @@ fn check(name: &str) {
     // Queries on the catalog join too many tables to test every combination of their rows.
     let reads_catalog = matches!(name, "dumped" | "evaluation" | "psql" | "tools");
     for disabled in ["", if reads_catalog { ALL_BUT_JOINS } else { "all" }] {
-        asked::check(name, &read("sql"), &read("out"), disabled);
+        let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
+        let check = || asked::check(name, &read("sql"), &read("out"), disabled);
+        std::thread::scope(|scope| thread.spawn_scoped(scope, check).expect("starts").join())
+            .expect("the answers are right");
     }
 }
 

@@ -29,6 +29,7 @@ mod invitations;
 mod joining;
 mod keyspaces;
 mod limits;
+mod migrations;
 mod operations;
 mod page;
 mod past;

@@ -265,7 +265,7 @@ fn a_build_that_waits_for_the_catalog_can_be_cancelled_and_is_finished_later() {
     let cancel = changer.cancel_token();
     let building = std::thread::spawn(move || ask(&mut changer, "CREATE INDEX waits ON t (n)"));
     wait_for_row(&mut other, "SELECT 1 FROM pg_stat_progress_create_index");
-    run(&mut other, "BEGIN; CREATE TABLE holds_the_catalog ()");
+    run(&mut other, "BEGIN; ALTER TABLE t ADD holds_the_table int");
     cancel.cancel_query(postgres::NoTls).expect("is sent");
     eventually("the end of the build", || if building.is_finished() { Ok(()) } else { Err("it waits") });
     assert_eq!(building.join().expect("it ends"), "57014");

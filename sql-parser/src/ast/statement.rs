@@ -59,6 +59,8 @@ pub enum Statement {
         is_vacuum: bool,
         analyzes: bool,
         tables: Vec<QualifiedName>,
+        /// The columns listed after each table.
+        columns: Vec<Vec<Ident>>,
     },
     /// A valid statement that TranDB does not implement.
     Unsupported(Box<ParseError>),
@@ -175,6 +177,8 @@ pub enum FetchDirection {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct CopyStatement {
+    /// It names a table without columns.
+    pub is_whole_table: bool,
     pub kind: CopyKind,
     /// Options in the older syntax are included, under their current names.
     pub options: Vec<NamedOption>,

@@ -11,6 +11,26 @@ use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
 
+/// Quotes a schema for `search_path`. A string with a whole list is taken as it is.
+fn path_element(name: String) -> String {
+    let is_plain = name.chars().all(|character| matches!(character, 'a'..='z' | '0'..='9' | '_'));
+    if is_plain || name.contains([',', '"']) { name } else { format!("\"{name}\"") }
+}
+
+const VACUUM_OPTIONS: [&str; 11] = [
+    "analyse",
+    "analyze",
+    "disable_page_skipping",
+    "freeze",
+    "full",
+    "index_cleanup",
+    "parallel",
+    "process_toast",
+    "skip_locked",
+    "truncate",
+    "verbose",
+];
+
 impl Lowering<'_> {
     pub(super) fn session_statement(&mut self, node: Node<'_>) -> Result<Statement> {
         let mut optional_name = || node.nodes().next().map(|name| self.ident(name)).transpose();
@@ -136,7 +156,13 @@ impl Lowering<'_> {
                     CONFIG_VALUE_NAME if !value.text().ends_with('"') => Ok(value.text().to_owned()),
                     _ => self.option_value(value),
                 };
-                let texts = values.nodes().map(value).collect::<Result<Vec<_>>>()?;
+                let texts = match name.eq_ignore_ascii_case("search_path") {
+                    true => values
+                        .nodes()
+                        .map(|schema| self.option_value(schema).map(path_element))
+                        .collect::<Result<Vec<_>>>()?,
+                    false => values.nodes().map(value).collect::<Result<_>>()?,
+                };
                 Some(SetValue::Text(values.required(texts.first()).map(|_| texts.join(", "))?))
             }
         };
@@ -236,21 +262,31 @@ impl Lowering<'_> {
                 }
             }
         };
-        Ok(CopyStatement { kind, options })
+        let is_whole_table = source.kind() != COPY_QUERY && !source.has(COLUMN_REF_LIST);
+        Ok(CopyStatement { kind, options, is_whole_table })
     }
 
     /// Old versions are removed in the background, so only `ANALYZE` has work to do. It reads all columns.
     fn maintain(&mut self, node: Node<'_>) -> Result<Statement> {
         let options =
             node.child(VACUUM_OPTION_LIST).map(|list| self.options(list)).transpose()?.unwrap_or_default();
+        if let Some(option) = options.iter().find(|option| !VACUUM_OPTIONS.contains(&&*option.name)) {
+            return Err(ParseError::syntax(
+                format!("unrecognized option \"{}\"", option.name),
+                node.offset(),
+            ));
+        }
         let asks = |option: &NamedOption| {
             matches!(&*option.name, "analyze" | "analyse") && option.is_on() != Some(false)
         };
         let analyzes = node.has(ANALYZE_KW) || node.has(ANALYSE_KW) || options.iter().any(asks);
         let tables = node.child(TABLE_AND_COLUMNS_LIST).into_iter().flat_map(Node::nodes);
-        let tables =
-            tables.map(|table| self.name(table.required(table.nodes().next())?)).collect::<Result<_>>()?;
-        Ok(Statement::Maintain { is_vacuum: node.kind() == VACUUM, analyzes, tables })
+        let (mut names, mut columns) = (Vec::new(), Vec::new());
+        for table in tables {
+            names.push(self.name(table.required(table.nodes().next())?)?);
+            columns.push(table.nodes().nth(1).map(|list| self.idents(list)).transpose()?.unwrap_or_default());
+        }
+        Ok(Statement::Maintain { is_vacuum: node.kind() == VACUUM, analyzes, tables: names, columns })
     }
 }
 

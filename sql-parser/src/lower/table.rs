@@ -99,6 +99,18 @@ impl Lowering<'_> {
                 return Err(option.unsupported());
             }
         }
+        let defaults = node.nodes().filter(|part| part.kind() == DEFAULT_CONSTRAINT).count();
+        if defaults > 1 || node.has(NULL_CONSTRAINT) && node.has(NOT_NULL_CONSTRAINT) {
+            let what = if defaults > 1 {
+                "multiple default values"
+            } else {
+                "conflicting NULL/NOT NULL declarations"
+            };
+            return Err(ParseError::syntax(
+                format!("{what} for column \"{}\"", column.name.name),
+                node.offset(),
+            ));
+        }
         if node.has(DEFAULT_CONSTRAINT) && node.has(GENERATED_CONSTRAINT) {
             let message = format!(
                 "both default and generation expression specified for column \"{}\"",

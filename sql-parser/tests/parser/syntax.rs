@@ -28,7 +28,7 @@ fn syntax_errors_name_the_offending_token() {
 #[test]
 fn valid_statements_that_are_not_implemented_are_refused_by_name() {
     for (text, feature) in [
-        ("CREATE FUNCTION f() RETURNS int RETURN 1", "CREATE FUNCTION"),
+        ("CREATE FUNCTION f() RETURNS int RETURN 1", "a function body that is not a string"),
         ("DO $$ BEGIN END $$", "DO"),
         ("SELECT * FROM t TABLESAMPLE system (1)", "TABLESAMPLE"),
         ("SELECT sum(a) OVER (ROWS 1 PRECEDING EXCLUDE TIES)", "EXCLUDE TIES"),

@@ -11,7 +11,7 @@ use crate::types::{Modifier, Type};
 use crate::value::Value;
 
 /// Schemas whose functions are all here.
-const SCHEMAS: [&str; 3] = ["pg_catalog", "information_schema", "public"];
+pub(super) const SCHEMAS: [&str; 3] = ["pg_catalog", "information_schema", "public"];
 
 /// Functions whose arguments have names, and are 0 where they are left out.
 const WITH_DEFAULTS: [(&str, &[&str]); 1] =
@@ -53,7 +53,7 @@ impl Binder<'_> {
             return self.within_group(name, function, scope);
         }
         let mut args = function.args.iter().map(|expr| self.expr(expr, scope)).collect::<Result<Vec<_>>>()?;
-        if let Some(routine) = self.resolve_routine(function, &args, user_schema.is_none())? {
+        if let Some(routine) = self.resolve_routine(function, &args)? {
             return self.routine_call(routine, function, args);
         }
         let filter = function

@@ -239,7 +239,12 @@ impl Binder<'_> {
         let literal = match &written.unit {
             None => unknown(&written.text),
             Some(unit) if !unit.contains(" to ") && written.text.trim().parse::<f64>().is_ok() => {
-                unknown(&format!("{} {unit}", written.text))
+                // The unit is also the precision.
+                let whole = written.text.trim().parse::<f64>().unwrap_or_default().trunc().to_string();
+                unknown(&format!(
+                    "{} {unit}",
+                    if unit.starts_with("second") { &written.text } else { &whole }
+                ))
             }
             Some(_) => return Err(SqlError::unsupported(format!("the interval {written}"))),
         };

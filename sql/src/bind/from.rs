@@ -288,6 +288,14 @@ impl Binder<'_> {
             return Err(SqlError::unsupported(format!("{call} in FROM")));
         }
         let args = call.args.iter().map(|arg| self.expr(arg, scope)).collect::<Result<Vec<_>>>()?;
+        if let Some(routine) = self.resolve_routine(call, &args)? {
+            return one_row(
+                self.routine_call(routine, call, args)?,
+                call.name.name(),
+                with_ordinality,
+                alias,
+            );
+        }
         // Several arrays are expanded side by side.
         let function = call.name.name();
         let calls =
@@ -319,18 +327,7 @@ impl Binder<'_> {
                     }
                     calls.push((call, columns.len()));
                 }
-                None => {
-                    // Any other function answers one row.
-                    let value = self.call_bound(name, args)?;
-                    let mut fields = vec![Field::new(called.clone(), value.ty, value.modifier)];
-                    let mut row = vec![value];
-                    if with_number {
-                        row.push(Expr::value(Value::Int(1), Type::Int8));
-                        fields.push(Field::new("ordinality", Type::Int8, Modifier::NONE));
-                    }
-                    rename(&mut fields, alias, Some(name))?;
-                    return Ok(Query { plan: Plan::Values(vec![row]), fields });
-                }
+                None => return one_row(self.call_bound(name, args)?, name, with_number, alias),
             }
         }
         if with_number {
@@ -339,6 +336,18 @@ impl Binder<'_> {
         rename(&mut fields, alias, Some(name))?;
         Ok(Query { plan: Plan::Rows { calls, with_number }, fields })
     }
+}
+
+/// The result of a scalar function in `FROM`.
+fn one_row(value: Expr, name: &str, with_number: bool, alias: Option<&Alias>) -> Result<Query> {
+    let column = alias.map_or(name, |alias| &alias.name.name);
+    let (mut fields, mut row) = (vec![Field::new(column, value.ty, value.modifier)], vec![value]);
+    if with_number {
+        row.push(Expr::value(Value::Int(1), Type::Int8));
+        fields.push(Field::new("ordinality", Type::Int8, Modifier::NONE));
+    }
+    rename(&mut fields, alias, Some(name))?;
+    Ok(Query { plan: Plan::Values(vec![row]), fields })
 }
 
 /// Gives columns the alias of their table, and names of their own where the alias has some.

@@ -104,8 +104,9 @@ impl<'a> Binder<'a> {
         &self,
         call: &ast::Call,
         args: &[Expr],
-        may_be_built_in: bool,
     ) -> Result<Option<&'a Arc<Routine>>> {
+        let may_be_built_in =
+            call.name.qualifier().is_none_or(|schema| super::calls::SCHEMAS.contains(&schema));
         let Environment { catalog, path, .. } = self.environment;
         let candidates = if catalog.has_routines() {
             catalog.routines(&object_name(&call.name)?, path)

@@ -50,6 +50,19 @@ impl Schema<'_> {
             ObjectKind::Schema => self.rename_schema(name.name(), &to.name).await,
             ObjectKind::Database => self.rename_database(name.name(), &to.name).await,
             ObjectKind::Table | ObjectKind::View | ObjectKind::MaterializedView | ObjectKind::Sequence => {
+                let (wanted, found) = (
+                    kind.keyword().to_lowercase(),
+                    self.catalog.find_relation(&object_name(name)?, &self.environment.path)?,
+                );
+                if found
+                    .and_then(|found| self.catalog.object(found.id()))
+                    .is_some_and(|found| found.kind() != wanted)
+                {
+                    return Err(SqlError::new(
+                        state::WRONG_OBJECT_TYPE,
+                        format!("\"{name}\" is not a {wanted}"),
+                    ));
+                }
                 let actions = vec![AlterTableAction::Rename(to.clone())];
                 Box::pin(self.alter_table(&AlterTable { name: name.clone(), if_exists, actions })).await
             }

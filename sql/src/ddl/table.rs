@@ -31,7 +31,17 @@ fn placement(options: &[NamedOption]) -> Result<Placement> {
                 );
             }
             // How full PostgreSQL fills its pages means nothing here.
-            ("fillfactor", _) => placement,
+            ("fillfactor", percent)
+                if percent.parse().is_ok_and(|percent: u8| (10..=100).contains(&percent)) =>
+            {
+                placement
+            }
+            ("fillfactor", _) => {
+                return Err(SqlError::new(
+                    state::INVALID_PARAMETER_VALUE,
+                    "fillfactor must be between 10 and 100",
+                ));
+            }
             (other, _) => {
                 return Err(SqlError::new(
                     state::INVALID_PARAMETER_VALUE,

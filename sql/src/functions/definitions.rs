@@ -1,6 +1,6 @@
 //! Objects of the catalog as the statements that make them, for `psql` and `pg_dump`.
 
-use super::names::{name_of, object};
+use super::names::{name_of, number_of, object};
 use super::system::{constraint_of, nothing, optional};
 use super::text::quote_name;
 use super::{Environment, Function, f, int_at, routines, text_at};
@@ -124,6 +124,10 @@ fn expression(args: &[Value], environment: &Environment) -> Result<Value> {
     Ok(Value::text(environment.shown_expression(text_at(args, 0), table)))
 }
 
+fn view_named(args: &[Value], environment: &Environment) -> Result<Value> {
+    view(&[Value::Int(number_of(text_at(args, 0), Regclass, Some(environment))?)], environment)
+}
+
 fn view(args: &[Value], environment: &Environment) -> Result<Value> {
     let query = object(int_at(args, 0), environment).and_then(Object::query);
     optional(query.map(|query| format!("{};", environment.shown_query(query))))
@@ -148,6 +152,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_get_constraintdef", &[Oid, Bool], Text, constraint),
     f("pg_get_indexdef", &[Oid], Text, index),
     f("pg_get_indexdef", &[Oid, Int4, Bool], Text, index),
+    f("pg_get_viewdef", &[Text], Text, view_named),
+    f("pg_get_viewdef", &[Text, Bool], Text, view_named),
     f("pg_get_viewdef", &[Oid], Text, view),
     f("pg_get_viewdef", &[Oid, Bool], Text, view),
     f("pg_get_function_result", &[Oid], Text, routines::result),

@@ -12,7 +12,7 @@ use crate::exec::{Exec, Running};
 use crate::functions::Environment;
 use crate::kv::Store;
 use crate::parse::ast::{self, CopyKind, Ident, QualifiedName, Statement};
-use crate::plan::{Change, ChangeKind, Plan};
+use crate::plan::{Change, ChangeKind, Expr, Plan};
 use crate::store::Patience;
 use crate::types::Type;
 use crate::value::{Row, Value, weight};
@@ -27,6 +27,32 @@ const HANDED_ON_FROM: usize = 4 << 20;
 
 /// By which the plan of a `COPY` knows the rows that have come in.
 const INCOMING: usize = usize::MAX;
+
+/// Fails unless a relation exists and has these columns.
+fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Environment) -> Result<()> {
+    let Relation::Table(table) = environment.catalog.relation(&object_name(name)?, &environment.path)? else {
+        return Ok(());
+    };
+    columns.iter().find(|column| table.column_named(&column.name).is_none()).map_or(Ok(()), |column| {
+        let message = format!("column \"{}\" of relation \"{}\" does not exist", column.name, table.name);
+        Err(SqlError::new(state::UNDEFINED_COLUMN, message))
+    })
+}
+
+/// Leaves out the generated columns of a table, which `COPY FROM` does not read.
+fn without_generated(Query { plan, fields }: Query, environment: &Environment) -> Query {
+    let is_generated = |(table, column)| {
+        environment
+            .catalog
+            .table(table)
+            .and_then(|table| table.column(column))
+            .is_some_and(|column| column.generated.is_some())
+    };
+    let kept = fields.into_iter().enumerate().filter(|(_, field)| !field.source.is_some_and(is_generated));
+    let (exprs, fields) =
+        kept.map(|(position, field)| (Expr::column(position, field.ty, field.modifier), field)).unzip();
+    Query { plan: plan.project(exprs), fields }
+}
 
 impl Session {
     /// Runs a statement in the transaction that is open.
@@ -132,7 +158,8 @@ impl Session {
                         self.copy_in(table, columns, format, &environment)
                     }
                     CopyKind::ToStdout(query) => {
-                        Box::pin(self.copy_out(query, &format, &environment, receiver)).await
+                        Box::pin(self.copy_out((query, copy.is_whole_table), &format, &environment, receiver))
+                            .await
                     }
                     CopyKind::Server => Err(SqlError::new(
                         state::INSUFFICIENT_PRIVILEGE,
@@ -142,7 +169,11 @@ impl Session {
                 }
             }
             Statement::Lock(lock) => self.lock_tables(lock, &environment),
-            Statement::Maintain { analyzes, tables, .. } => {
+            Statement::Maintain { analyzes, tables, columns, .. } => {
+                tables
+                    .iter()
+                    .zip(columns)
+                    .try_for_each(|(table, columns)| require_columns(table, columns, &environment))?;
                 if *analyzes {
                     Box::pin(self.analyze(tables, &environment)).await?;
                 }
@@ -311,12 +342,15 @@ impl Session {
 
     async fn copy_out(
         &mut self,
-        query: &ast::Query,
+        (query, skips_generated): (&ast::Query, bool),
         format: &Format,
         environment: &Environment,
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
     ) -> Result<Answer> {
         let mut query = Binder::new(environment, Vec::new()).whole_query(query)?;
+        if skips_generated {
+            query = without_generated(query, environment);
+        }
         self.optimizer(environment).query(&mut query.plan);
         let types: Vec<Type> = query.fields.iter().map(|field| field.ty).collect();
         let names: Vec<String> = query.fields.iter().map(|field| field.name.clone()).collect();

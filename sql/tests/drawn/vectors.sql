@@ -16,3 +16,6 @@ INSERT INTO child SELECT n, line, nullif((n + line) % 9, 4) FROM generate_series
 INSERT INTO child SELECT 47, line, line % 9 FROM generate_series(4, 1300) AS line;
 INSERT INTO twin SELECT n * 2, n % 3, n % 9 FROM generate_series(-500, 1700) AS n;
 INSERT INTO reversed SELECT line, id, b FROM twin;
+CREATE TABLE dim (id int PRIMARY KEY, a int, t text, n numeric(5, 1), r float8);
+INSERT INTO dim SELECT n, nullif(n % 5, 1), (ARRAY['a', 'ab', NULL, 'B', ''])[abs(n) % 5 + 1], nullif(n, 4) / 2.0, n FROM generate_series(-12, 12) AS n WHERE n % 4 <> 3;
+CREATE INDEX ON v (p, i);
