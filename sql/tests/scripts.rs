@@ -105,6 +105,42 @@ fn long_names_of_an_earlier_release_stay_distinct() {
 }
 
 #[test]
+fn dependencies_are_derived_for_records_of_cluster_version_1() {
+    let memory = Memory::default();
+    let connect = |memory: Memory| {
+        Session::new(Arc::new(Shared::new(Arc::new(memory), Arc::default(), 1 << 20)), "trandb", 1)
+    };
+    let mut old = connect(memory.before_upgrade());
+    for text in [
+        "CREATE SEQUENCE s",
+        "CREATE TYPE mood AS ENUM ('sad')",
+        "CREATE TABLE t (a int DEFAULT nextval('s'), b text CHECK (b <> 'sad'::mood::text), c int)",
+        "CREATE VIEW v AS SELECT b FROM t",
+    ] {
+        run(&mut old, text).expect(text);
+    }
+    assert_eq!(
+        shown(&mut old, "CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1'"),
+        "ERROR:  0A000\n"
+    );
+    assert_eq!(memory.records_with("dependencies"), 0);
+
+    let mut new = connect(memory.clone());
+    let listed =
+        "SELECT classid, objid, refobjid, refobjsubid, deptype FROM pg_depend ORDER BY 1, 2, 3, 4, 5";
+    let derived = shown(&mut new, listed);
+    for stored in 0..2 {
+        assert_eq!(memory.records_with("dependencies"), stored);
+        for text in ["DROP SEQUENCE s", "DROP TYPE mood", "ALTER TABLE t DROP b"] {
+            assert_eq!(shown(&mut new, text), "ERROR:  2BP01\n", "{text}");
+        }
+        run(&mut new, "ALTER TABLE t DROP IF EXISTS c").expect("nothing uses it");
+        new = connect(memory.clone());
+    }
+    assert_eq!(shown(&mut new, listed), derived);
+}
+
+#[test]
 fn a_temporary_view_says_that_its_table_is_gone() {
     let shared = Arc::new(shared(1 << 20));
     let mut owner = Session::new(shared.clone(), "trandb", 1);

@@ -89,7 +89,11 @@ impl PartitionState {
                 return false;
             }
             // Each key is a cache miss. In a tight loop the processor overlaps them.
-            std::hint::black_box(chains.iter().map(|chain| chain.key().len()).sum::<usize>());
+            std::hint::black_box(
+                chains
+                    .iter()
+                    .fold(0, |all, chain| all ^ chain.newest().timestamp.0 ^ u64::from(chain.key()[0])),
+            );
 
             for chain in &chains {
                 let Some(version) = chain.visible(scan.at) else { continue };

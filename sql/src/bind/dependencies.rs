@@ -1,7 +1,7 @@
 //! Derives the dependencies of stored definitions by binding their text.
 
 use super::stored::Stored;
-use crate::catalog::{Dependency, Dependent, Object, ObjectId, Table};
+use crate::catalog::{Catalog, Dependency, Dependent, Object, ObjectId, Table};
 use crate::functions::Environment;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -57,6 +57,15 @@ pub(crate) fn derive_dependencies(object: &Object, environment: &Environment) ->
         all.extend(found.map(|(object, column)| Dependency { dependent, object, column }));
     }
     all.into_iter().collect()
+}
+
+/// Returns the catalog with the dependencies that records of cluster version 1 lack. Such a record is stored with them when it next changes.
+pub(crate) fn migrate_dependencies(environment: &Environment) -> Catalog {
+    let mut catalog = Catalog::clone(&environment.catalog);
+    for object in environment.catalog.objects().filter(|object| object.dependencies().is_none()) {
+        catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, environment))));
+    }
+    catalog
 }
 
 /// Returns an object's recorded dependencies, or derives them.

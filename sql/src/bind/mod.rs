@@ -39,7 +39,7 @@ mod window;
 mod window_plan;
 
 pub use change::{computed, default_value, of_row, rules};
-pub(crate) use dependencies::{columns_in, dependencies, derive_dependencies};
+pub(crate) use dependencies::{columns_in, dependencies, derive_dependencies, migrate_dependencies};
 pub use query::settle;
 pub(crate) use references::{ColumnId, FromItem, References};
 pub(crate) use routines::{Nested, NestedStatement, bind_body};

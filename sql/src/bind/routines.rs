@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// The logical plan of a statement in a function.
 pub(crate) enum Nested {
-    Query(Plan),
+    Query(Box<Plan>),
     Change(Box<Change>),
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn bind_body(routine: &Routine, environment: &Environment) -> Result<
         let binder = Binder { routine: Some(routine), ..Binder::new(environment, parameters.clone()) };
         let (plan, fields) = match &statement {
             Statement::Query(query) => {
-                binder.whole_query(query).map(|query| (Nested::Query(query.plan), query.fields))?
+                binder.whole_query(query).map(|query| (Nested::Query(Box::new(query.plan)), query.fields))?
             }
             Statement::Dml(dml) => {
                 let (change, fields) = binder.change(dml)?;

@@ -137,14 +137,6 @@ impl Schema<'_> {
         self.catalog.remove(id);
     }
 
-    /// Derives the dependencies that records of cluster version 1 lack. Such a record is stored with them when it next changes.
-    pub(crate) fn migrate_dependencies(&mut self) {
-        for object in self.environment.catalog.objects().filter(|object| object.dependencies().is_none()) {
-            let dependencies = crate::bind::derive_dependencies(object, self.environment);
-            self.catalog.put(object.clone().with_dependencies(Some(dependencies)));
-        }
-    }
-
     /// Makes a keyspace for the rows of a table, or for one of its indexes.
     async fn keyspace(&mut self, table: &Table, id: ObjectId, placement: Placement) -> Result<Arc<str>> {
         if table.schema == TEMPORARY {

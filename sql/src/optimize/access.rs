@@ -10,7 +10,7 @@ use crate::plan::{Access, Bound, Direction, Estimate, Expr, KeyValues, Kind, Sca
 
 /// A whole table costs at least as much as this many rows. Statistics lag behind a growing table, and at `serializable` a scan of all
 /// rows conflicts with every writer.
-const SCANNED_ROWS_MIN: f64 = 1000.0;
+const SCANNED_ROWS_MIN: f64 = 3000.0;
 
 /// The most branches of an `OR` that become a union of paths.
 const UNION_MAX: usize = 2000;

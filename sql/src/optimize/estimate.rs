@@ -12,18 +12,20 @@ use crate::value::Value;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// Costs, in rows of a sequential scan.
+/// Costs, in rows of a vectorized sequential scan.
 pub(super) mod cost {
     /// Fetching a row by its key, in a batch.
-    pub(in crate::optimize) const FETCH: f64 = 4.0;
+    pub(in crate::optimize) const FETCH: f64 = 16.0;
     /// Starting to read a key range in one partition.
-    pub(in crate::optimize) const RANGE: f64 = 20.0;
+    pub(in crate::optimize) const RANGE: f64 = 70.0;
+    /// A request to this node's own partitions.
+    pub(in crate::optimize) const LOCAL_REQUEST: f64 = 20.0;
     /// Starting to read a key range in all partitions.
     pub(in crate::optimize) const FAN_OUT: f64 = 150.0;
     /// A round trip to other nodes.
     pub(in crate::optimize) const ROUND_TRIP: f64 = 500.0;
     /// Adding a row to a hash table.
-    pub(in crate::optimize) const HASH: f64 = 2.0;
+    pub(in crate::optimize) const HASH: f64 = 4.0;
     /// Sorting a row.
     pub(in crate::optimize) const SORT: f64 = 3.0;
     /// Passing a row through an operator.
@@ -107,7 +109,7 @@ impl<'a> Estimator<'a> {
 
     /// The latency of one request to the partitions.
     pub(super) fn round_trip(&self) -> f64 {
-        if self.options.is_distributed { cost::ROUND_TRIP } else { cost::RANGE }
+        if self.options.is_distributed { cost::ROUND_TRIP } else { cost::LOCAL_REQUEST }
     }
 
     /// The cost of a plan and its subqueries, without the latency that even a lookup in a secondary index has.

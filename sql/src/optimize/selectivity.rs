@@ -15,7 +15,7 @@ const EQUAL: f64 = 0.02;
 const PATTERN: f64 = 0.05;
 const BETWEEN: f64 = 0.005;
 /// Of `<` or `>` on a table that was never analyzed. It is low enough that an index is used.
-const UNANALYZED_RANGE: f64 = 0.1;
+const UNANALYZED_RANGE: f64 = 0.03;
 
 /// The least selectivity of a range with two ends: a tenth of a histogram bucket.
 const BETWEEN_MIN: f64 = 0.002;

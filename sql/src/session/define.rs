@@ -2,7 +2,9 @@
 
 use super::catalog_changes::concurrent_change;
 use super::{Answer, Session, without_transaction};
-use crate::bind::{Binder, Field, derive_dependencies, kept_query, object_name, settle};
+use crate::bind::{
+    Binder, Field, derive_dependencies, kept_query, migrate_dependencies, object_name, settle,
+};
 use crate::catalog::{
     Catalog, Footprint, Held, Object, ObjectId, Relation, Resource, Table, TableStatistics,
 };
@@ -11,6 +13,7 @@ use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::kv::Store;
 use crate::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
+use crate::privileges::Authority;
 use crate::store::{Amendment, LockMode};
 use crate::types::{Modifier, Type};
 use std::collections::BTreeSet;
@@ -121,13 +124,19 @@ impl Session {
     /// Runs a statement on a copy of the transaction's catalog.
     async fn attempt(&mut self, what: &Definition<'_>) -> Result<Attempt> {
         let before = self.environment(self.open.as_ref().ok_or_else(without_transaction)?.catalog.clone());
+        let catalog = match what {
+            Definition::Statement(Ddl::Drop(_) | Ddl::AlterTable(_)) => {
+                migrate_dependencies(&self.unrestricted(before.catalog.clone()))
+            }
+            _ => Catalog::clone(&before.catalog),
+        };
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         let mut schema = Schema {
             store: &mut *open.store,
             database: &*self.shared.database,
             sequences: &self.shared.sequences,
             environment: &before,
-            catalog: (*before.catalog).clone(),
+            catalog,
             keyspaces: open.keyspaces.clone(),
             notices: Vec::new(),
             unfilled: open.unfilled.clone(),
@@ -147,12 +156,15 @@ impl Session {
         if let Definition::Statement(ddl) = what {
             changed.extend(self.rewrite_dependents(ddl, &before, &mut catalog)?);
         }
-        let after = self.environment(Arc::new(catalog.clone()));
-        for object in changed.iter().filter_map(|id| after.catalog.object(*id)) {
-            if let Object::Function(routine) = object {
-                check_body(routine, &after)?;
+        // An automatic `ANALYZE` changes no definition, and may run in another database.
+        if !matches!(what, Definition::Statistics(_)) {
+            let after = self.unrestricted(Arc::new(catalog.clone()));
+            for object in changed.iter().filter_map(|id| after.catalog.object(*id)) {
+                if let Object::Function(routine) = object {
+                    check_body(routine, &after)?;
+                }
+                catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, &after))));
             }
-            catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, &after))));
         }
         changed.retain(|&id| {
             catalog.object(id).or(before.catalog.object(id)).is_some_and(|object| !object.is_temporary())
@@ -164,6 +176,11 @@ impl Session {
             return Err(before.authority.refusal("must be superuser to change permanent objects"));
         }
         Ok(Attempt { defined, catalog: Arc::new(catalog), changed, notices })
+    }
+
+    /// An environment in which stored definitions bind whatever the user's privileges are.
+    fn unrestricted(&self, catalog: Arc<Catalog>) -> Environment {
+        Environment { authority: Authority::internal(), ..self.environment(catalog) }
     }
 
     /// Rewrites the stored definitions whose text a statement would invalidate. Returns their objects.
@@ -339,9 +356,6 @@ fn creates_temporary(ddl: &Ddl) -> bool {
 }
 
 async fn define(ddl: &Ddl, schema: &mut Schema<'_>) -> Result<Defined> {
-    if matches!(ddl, Ddl::Drop(_) | Ddl::AlterTable(_)) {
-        schema.migrate_dependencies();
-    }
     let mut fill = None;
     match ddl {
         Ddl::CreateTable(create) => drop(schema.create_table(create).await?),

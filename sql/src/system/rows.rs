@@ -380,7 +380,7 @@ pub(super) fn constraints(environment: &Environment) -> Vec<Vec<Value>> {
             );
         }
         for check in &table.checks {
-            let columns = numbers(crate::bind::columns_in(&check.expression, table, environment).into_iter());
+            let columns = numbers(crate::bind::columns_in(&check.expression, table, environment));
             push(check.id, &check.name, "c", 0, columns, None);
         }
         for key in &table.foreign_keys {

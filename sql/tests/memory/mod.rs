@@ -43,9 +43,23 @@ pub(crate) struct Memory {
     time: Arc<AtomicU64>,
     /// Fragments that it was given.
     pub(crate) fragments: Arc<AtomicU64>,
+    /// The cluster has version 1.
+    is_old: bool,
 }
 
 impl Memory {
+    /// The same data in a cluster of version 1.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn before_upgrade(&self) -> Self {
+        Self { is_old: true, ..self.clone() }
+    }
+
+    /// The number of stored records that contain this text.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn records_with(&self, text: &str) -> usize {
+        self.state().values.values().filter(|value| String::from_utf8_lossy(value).contains(text)).count()
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("nobody panics with it")
     }
@@ -323,6 +337,10 @@ impl Database for Memory {
     /// A second later each time, from 2024-01-01 on.
     fn now(&self) -> i64 {
         757_382_400_000_000 + self.time.fetch_add(1, Ordering::Relaxed) as i64 * 1_000_000
+    }
+
+    fn is_upgraded(&self) -> bool {
+        !self.is_old
     }
 
     fn random(&self) -> u64 {

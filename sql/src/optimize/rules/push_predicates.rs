@@ -7,8 +7,11 @@ use crate::optimize::Context;
 use crate::optimize::predicate::{
     against_value, comparison, equality, extent, is_pushable, size, strip_casts, try_substitute, uses_only,
 };
-use crate::plan::{Expr, Join, JoinKind, Plan};
+use crate::plan::{Expr, Join, JoinKind, Kind, Plan};
 use crate::value::Comparison;
+
+/// The largest `OR` from which predicates for single relations are derived.
+const IMPLIED_SIZE_MAX: usize = 512;
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
     push(plan, Vec::new(), context.estimator.environment);
@@ -111,6 +114,11 @@ fn push_into_join(join: &mut Join, above: &mut Vec<Expr>, environment: &Environm
         }
     }
 
+    for predicate in &on {
+        left.extend(implied_by_or(predicate, is_of_left).filter(|_| !kind.preserves_left()));
+        right.extend(implied_by_or(predicate, is_of_right).filter(|_| !kind.preserves_right()));
+    }
+
     let on_right = |predicate: Expr| {
         let mut predicate = predicate.moved(&|column| column - width);
         if join.is_lateral {
@@ -122,6 +130,24 @@ fn push_into_join(join: &mut Join, above: &mut Vec<Expr>, environment: &Environm
     push(&mut join.left, left, environment);
     push(&mut join.right, right, environment);
     join.on = Expr::all(on);
+}
+
+/// From `a1 AND b1 OR a2 AND b2` follows `a1 OR a2`, which uses only one side of a join.
+fn implied_by_or(predicate: &Expr, is_of_side: impl Fn(&Expr) -> bool) -> Option<Expr> {
+    let Kind::Or(branches) = &predicate.kind else { return None };
+    if !predicate.is_movable() || size(predicate) > IMPLIED_SIZE_MAX {
+        return None;
+    }
+    let of_side = |branch| {
+        let conjuncts = Expr::conjuncts_of(Some(branch)).into_iter();
+        Expr::all(
+            conjuncts
+                .filter(|conjunct| extent(conjunct).is_some() && is_of_side(conjunct))
+                .cloned()
+                .collect(),
+        )
+    };
+    Some(Expr::new(Kind::Or(branches.iter().map(of_side).collect::<Option<_>>()?), predicate.ty))
 }
 
 /// From `known = value` and `known = equal` follows `equal = value`.
