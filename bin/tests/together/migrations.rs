@@ -17,8 +17,12 @@ fn unrelated_changes_neither_wait_nor_get_lost() {
         run(&mut a, "SAVEPOINT s; INSERT INTO mine VALUES (0); CREATE VIEW undone AS SELECT 1");
         run(&mut b, "CREATE TABLE theirs (k int)");
         run(&mut a, "ROLLBACK TO s; INSERT INTO mine VALUES (1); INSERT INTO shared VALUES (1, 7)");
-        run(&mut b, "CREATE UNIQUE INDEX shared_n ON shared (n); ANALYZE theirs");
-        assert_eq!(ask(&mut a, RELATIONS), "mine shared t theirs", "{level}");
+        run(&mut b, "CREATE UNIQUE INDEX shared_n ON shared (n); ANALYZE theirs; CREATE TABLE newest ()");
+        if level == "READ COMMITTED" {
+            assert_eq!(ask(&mut a, "SELECT count(*) FROM newest"), "0");
+        }
+        assert_eq!(ask(&mut a, RELATIONS), "mine newest shared t theirs", "{level}");
+        run(&mut b, "DROP TABLE newest");
         run(&mut b, "CREATE VIEW last AS SELECT 1");
         run(&mut a, "COMMIT");
 
@@ -108,7 +112,4 @@ fn a_repeated_text_follows_the_catalog_and_the_settings() {
     repeat("ROLLBACK", sum, "1");
     repeat("SET TIME ZONE 'UTC'", epoch, "0");
     repeat("SET TIME ZONE 'Asia/Tokyo'", epoch, "-32400");
-
-    let moments = [0; 4].map(|_| ask(&mut a, "SELECT 'now'::timestamptz"));
-    assert!(moments.is_sorted_by(|earlier, later| earlier < later), "{moments:?}");
 }

@@ -171,7 +171,7 @@ fn a_waiting_build_ends_with_a_timeout_or_with_its_index() {
     let building = std::thread::spawn(move || ask(&mut changer, "CREATE INDEX waits ON t (n)"));
     wait_for_row(&mut other, "SELECT 1 FROM pg_stat_progress_create_index");
     run(&mut other, "DROP INDEX waits");
-    assert_eq!(building.join().expect("it ends"), "42704");
+    assert_eq!(building.join().expect("it ends"), "");
     run(&mut writer, "COMMIT");
 }
 

@@ -179,7 +179,8 @@ impl Binder<'_> {
         };
         match (name, args.len()) {
             ("coalesce", 1..) => {
-                let (args, ty) = self.unify(args, "COALESCE")?;
+                let (mut args, ty) = self.unify(args, "COALESCE")?;
+                self.fix_conditions(&mut args, std::iter::empty());
                 Ok(Expr::new(Kind::Coalesce(args), ty))
             }
             ("greatest" | "least", 1..) => {

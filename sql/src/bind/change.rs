@@ -123,8 +123,8 @@ impl Binder<'_> {
         self.note_write(table.id, &kind);
         let mut change = Change { table, kind, rules, returning };
         self.require_change(&change)?;
-        let source = change.source_mut();
-        *source = super::query::with_ctes(with, source.take());
+        let source = change.source_mut().take();
+        *change.source_mut() = super::query::with_ctes(with, source, &change.exprs());
         Ok((change, fields))
     }
 

@@ -4,7 +4,7 @@ use super::{Binder, Scope, check_collation, offset, unknown};
 use crate::error::{Result, SqlError, state};
 use crate::functions::{CastKind, record_field};
 use crate::parse::ast::{self, Accessor, IsTest, LikeKind, Literal, QualifiedName, TypedLiteral};
-use crate::plan::{Ahead, AheadKind, Expr, Kind, Test};
+use crate::plan::{Ahead, AheadKind, Expr, Kind, Plan, Test, returns_sets};
 use crate::types::{Modifier, Type};
 use crate::value::{Comparison, Decimal, OutputStyle, Value};
 use std::sync::Arc;
@@ -107,7 +107,17 @@ impl Binder<'_> {
             // The types of its fields stay open until the row is compared with another one.
             E::Row(fields) => Expr::new(Kind::Row(bind_all(fields)?), Type::Record),
             E::Exists(query) => {
-                self.ahead(AheadKind::Exists(self.subquery(query, scope)?.plan), Type::Bool, Modifier::NONE)
+                let mut plan = self.subquery(query, scope)?.plan;
+                // As in PostgreSQL, the select list is not evaluated.
+                if let Plan::Project { exprs, .. } = &mut plan
+                    && !returns_sets(exprs)
+                {
+                    exprs
+                        .iter_mut()
+                        .filter(|expr| expr.is_volatile())
+                        .for_each(|expr| *expr = Expr::value(Value::Null, expr.ty));
+                }
+                self.ahead(AheadKind::Exists(plan), Type::Bool, Modifier::NONE)
             }
             E::Subquery(query) => {
                 let query = self.subquery(query, scope)?;
@@ -166,11 +176,13 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let bind = |expr: &ast::Expr| self.expr(expr, scope);
         let operand = operand.map(bind).transpose()?;
+        let is_switch = operand.as_ref().is_some_and(Expr::is_volatile);
         let mut tests = Vec::with_capacity(branches.len());
         // The value of `ELSE` comes first in the search for their common type.
         let mut values: Vec<Expr> = otherwise.map(bind).transpose()?.into_iter().collect();
         for (condition, result) in branches {
             tests.push(match &operand {
+                Some(_) if is_switch => bind(condition)?,
                 Some(operand) => self.compare(Comparison::Equal, self.copy(operand)?, bind(condition)?)?,
                 None => self.boolean(bind(condition)?, "CASE/WHEN")?,
             });
@@ -178,7 +190,38 @@ impl Binder<'_> {
         }
         let (mut values, ty) = self.unify(values, "CASE")?;
         let otherwise = (values.len() > tests.len()).then(|| Box::new(values.remove(0)));
-        Ok(Expr::new(Kind::Case { branches: tests.into_iter().zip(values).collect(), otherwise }, ty))
+        if let Some(operand) = operand.filter(|_| is_switch) {
+            tests.insert(0, operand);
+            tests = self.unify_for_comparison(tests)?.0;
+        }
+        self.fix_conditions(&mut tests, values.iter().chain(otherwise.as_deref()));
+        let operand = is_switch.then(|| Box::new(tests.remove(0)));
+        let branches = tests.into_iter().zip(values).collect();
+        Ok(Expr::new(
+            match operand {
+                Some(operand) => Kind::Switch { operand, branches, otherwise },
+                None => Kind::Case { branches, otherwise },
+            },
+            ty,
+        ))
+    }
+
+    /// The executor reads conditions before it decides which subqueries and calls to run, and again afterwards. Volatile ones must not
+    /// change in between.
+    pub(super) fn fix_conditions<'e>(
+        &self,
+        conditions: &mut [Expr],
+        mut results: impl Iterator<Item = &'e Expr>,
+    ) {
+        if results.any(Expr::needs_database) || conditions.iter().any(Expr::needs_database) {
+            for condition in conditions.iter_mut().filter(|condition| !condition.is_repeatable()) {
+                *condition = self.ahead(
+                    AheadKind::Condition(vec![condition.clone()]),
+                    condition.ty,
+                    condition.modifier,
+                );
+            }
+        }
     }
 
     fn array(&self, elements: Vec<Expr>) -> Result<Expr> {
@@ -340,7 +383,7 @@ impl Binder<'_> {
             .all(|(at, expr)| matches!(expr.kind, Kind::Column { level: 0, index } if index == at));
         let plan = match is_plain {
             true => query.plan,
-            false => crate::plan::Plan::Project { input: Box::new(query.plan), exprs: found },
+            false => Plan::Project { input: Box::new(query.plan), exprs: found },
         };
         Ok(self.ahead(AheadKind::Quantified { left: wanted, plan, test, all }, Type::Bool, Modifier::NONE))
     }
@@ -355,6 +398,7 @@ impl Binder<'_> {
             }
             AheadKind::Quantified { .. }
             | AheadKind::Sequence { .. }
+            | AheadKind::Condition(_)
             | AheadKind::Sleep { .. }
             | AheadKind::Snapshot
             | AheadKind::Signal { .. }

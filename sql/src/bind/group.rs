@@ -148,7 +148,7 @@ impl Binder<'_> {
             expr.replace(0, &mut |expr, depth| {
                 let mut add = |aggregate: Aggregate, expr: &Expr| {
                     let at =
-                        aggregates.iter().position(|other| *other == aggregate).unwrap_or(aggregates.len());
+                        aggregates.iter().position(|other| *other == aggregate && !expr.is_volatile()).unwrap_or(aggregates.len());
                     if at == aggregates.len() {
                         aggregates.push(aggregate);
                     }

@@ -23,13 +23,15 @@ pub(super) struct Cte {
     is_materialized: bool,
 }
 
-/// Runs the queries of a `WITH` clause before a plan.
-pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan) -> Plan {
-    ctes.into_iter().rfold(plan, |input, Cte { id, rows, is_materialized }| Plan::With {
-        id,
-        rows: Box::new(rows),
-        input: Box::new(input),
-        is_materialized,
+/// Runs the queries of a `WITH` clause before a plan. One that neither the plan nor `outside` reads must have no effect, unless it modifies rows.
+pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan, outside: &[&Expr]) -> Plan {
+    ctes.into_iter().rfold(plan, |input, Cte { id, rows, is_materialized }| {
+        let is_read =
+            || input.cte_references(id) > 0 || outside.iter().any(|expr| expr.cte_references(id) > 0);
+        if rows.is_volatile() && rows.changes().is_empty() && !is_read() {
+            return input;
+        }
+        Plan::With { id, rows: Box::new(rows), input: Box::new(input), is_materialized }
     })
 }
 
@@ -80,7 +82,7 @@ impl Binder<'_> {
         if count.is_some() || skip.is_some() {
             result.plan = Plan::Limit { input: Box::new(result.plan), count, skip };
         }
-        result.plan = with_ctes(with, result.plan);
+        result.plan = with_ctes(with, result.plan, &[]);
         Ok(result)
     }
 

@@ -3,7 +3,7 @@
 use super::{Binder, Field, object_name};
 use crate::catalog::{Catalog, ObjectId, Routine};
 use crate::error::{Result, SqlError, state};
-use crate::functions::{CastKind, Environment, best_fit, can_cast, fit_arguments};
+use crate::functions::{CastKind, Environment, can_cast, fit_arguments, resolve};
 use crate::parse::ast::{self, QualifiedName, Statement};
 use crate::plan::{AheadKind, Change, ChangeKind, Expr, Plan, RoutineCall, SharedAccess};
 use crate::types::{Modifier, Type};
@@ -51,6 +51,11 @@ pub(crate) fn bind_body(routine: &Routine, environment: &Environment) -> Result<
     }
 
     let returns = routine.result_type(&environment.catalog);
+    if let Some(NestedStatement { plan: Nested::Query(plan), .. }) =
+        body.last_mut().filter(|_| returns != Type::Void)
+    {
+        **plan = plan.take().limit(1);
+    }
     let detail = match body.last().map_or(&[][..], |last| &last.fields) {
         _ if returns == Type::Void => return Ok(body),
         [field] if can_cast(field.ty, returns).is_some_and(|kind| kind <= CastKind::Assignment) => {
@@ -61,6 +66,14 @@ pub(crate) fn bind_body(routine: &Routine, environment: &Environment) -> Result<
     };
     let message = format!("return type mismatch in function declared to return {returns}");
     Err(SqlError::new(state::INVALID_FUNCTION_DEFINITION, message).detail(detail))
+}
+
+/// Ranks a function for a call: by its exact matches, then by the untyped literals that it takes as text, then by its preferred types.
+fn rank(args: &[Type], parameters: &[Type]) -> Option<(usize, usize, usize)> {
+    let (exact, preferred) = fit_arguments(args, |at| parameters.get(at).copied())?;
+    let texts =
+        args.iter().zip(parameters).filter(|(arg, parameter)| **arg == Type::Unknown && parameter.is_text());
+    Some((exact, texts.count(), preferred))
 }
 
 /// The tables whose rows the referential actions of a table may change, and the table itself.
@@ -119,15 +132,26 @@ impl<'a> Binder<'a> {
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
         let fit = |routine: &Routine| {
             let parameters = routine.parameter_types(catalog);
-            fit_arguments(&types, |at| parameters.get(at).copied())
-                .filter(|_| parameters.len() == types.len())
+            rank(&types, &parameters).filter(|_| parameters.len() == types.len())
         };
         let best = candidates.iter().filter_map(|routine| fit(routine)).max();
 
-        // A stored definition keeps the function that it was created with.
-        let built_in = best_fit(call.name.name(), &types).filter(|_| may_be_built_in);
-        let prefers_built_in =
-            built_in.is_some() && self.is_stored.get() || call.name.qualifier().is_none() && built_in >= best;
+        let built_in = resolve(call.name.name(), &types)
+            .ok()
+            .filter(|_| may_be_built_in)
+            .map(|function| rank(&types, &function.types(&types).0));
+        let position = |schema: &str| path.iter().position(|listed| listed == schema);
+        let precedes_built_in = |routine: &&Arc<Routine>| {
+            fit(routine) == best
+                && position("pg_catalog")
+                    .is_some_and(|last| position(&catalog.schema_name(routine.schema)) < Some(last))
+        };
+        let prefers_built_in = built_in.is_some_and(|built_in| {
+            // A stored definition keeps the function that it was created with.
+            self.is_stored.get()
+                || call.name.qualifier().is_none()
+                    && (built_in > best || built_in == best && !candidates.iter().any(precedes_built_in))
+        });
         if may_be_built_in && (best.is_none() || prefers_built_in) {
             return Ok(None);
         }

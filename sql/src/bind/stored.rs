@@ -162,6 +162,7 @@ pub(crate) fn with_new_names(
     binder.replace_mentions(text, |mention| match mention.what {
         Mentioned::Type => later.type_of(mention.id).map(|ty| type_name(ty, Modifier::NONE, later, &[])),
         Mentioned::Relation => relation_name(mention.id, later, &[]),
+        Mentioned::Value { .. } => Some(binder.name(mention, Reader::Catalog)),
         _ => None,
     })
 }

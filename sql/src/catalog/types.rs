@@ -45,11 +45,6 @@ impl Catalog {
         self.schemas().into_iter().find_map(|(schema, _)| self.user_type(schema, name))
     }
 
-    /// Whether any database has a user-defined type.
-    pub(crate) fn has_user_types(&self) -> bool {
-        !self.types.is_empty()
-    }
-
     fn user_type(&self, schema: ObjectId, name: &str) -> Option<Type> {
         let exact = |name| self.types.get(&self.named(schema, name)?.id()).copied();
         exact(name).or_else(|| exact(name.strip_prefix('_').or_else(|| name.strip_suffix("[]"))?)?.array())

@@ -60,17 +60,22 @@ impl Schema<'_> {
                 // An earlier cascade may have dropped it.
                 let Some(dependent) = self.catalog.object(id).cloned() else { continue };
                 let Some(description) = describe(&dependent, &part) else { continue };
-                if !cascade {
-                    let message =
-                        format!("cannot drop {} because other objects depend on it", object.description());
-                    return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
-                        .detail(format!("{description} depends on {}", object.description()))
-                        .hint("Use DROP ... CASCADE to drop the dependent objects too."));
-                }
-                self.notices.push(format!("drop cascades to {description}"));
+                self.note_cascade(&object.description(), &description, cascade)?;
                 Box::pin(self.drop_part(dependent, part)).await?;
             }
         }
+        Ok(())
+    }
+
+    /// Reports that a dependent is dropped too, or fails without `cascade`.
+    pub(super) fn note_cascade(&mut self, dropped: &str, dependent: &str, cascade: bool) -> Result<()> {
+        if !cascade {
+            let message = format!("cannot drop {dropped} because other objects depend on it");
+            return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                .detail(format!("{dependent} depends on {dropped}"))
+                .hint("Use DROP ... CASCADE to drop the dependent objects too."));
+        }
+        self.notices.push(format!("drop cascades to {dependent}"));
         Ok(())
     }
 

@@ -37,11 +37,8 @@ fn map_definitions(object: &Object, map: impl Fn(&str, Stored<'_>) -> String) ->
     mapped
 }
 
-/// A table whose row expressions name their types with the schema, so that they mean the same under every search path.
+/// A table whose row expressions name their types with the schema and their sequences by OID, so that they mean the same under every search path.
 pub(super) fn with_qualified_types(object: Object, catalog: &Catalog, environment: &Environment) -> Object {
-    if !catalog.has_user_types() {
-        return object;
-    }
     map_definitions(&object, |text, kind| match kind {
         Stored::OfRow(_) | Stored::Generated(..) => with_new_names(text, kind, environment, catalog),
         Stored::Query | Stored::Default(_) => text.to_owned(),

@@ -145,6 +145,12 @@ impl Schema<'_> {
             // The table may refer to itself.
             table.foreign_keys.retain(|key| key.id != foreign.id);
         }
+        for (view, _) in self.catalog.dependents(crate::functions::system::constraint_of(&table.rows), None) {
+            let Some(view) = self.catalog.object(view).cloned() else { continue };
+            let constraint = format!("constraint {} on table {}", table.rows.name, table.name);
+            self.note_cascade(&constraint, &view.description(), cascade)?;
+            self.drop_object(view, true).await?;
+        }
         let before = table.clone();
         let column = row_id(table);
         table.rows.columns = vec![IndexColumn { column: column.id, descending: false, moves_nulls: false }];

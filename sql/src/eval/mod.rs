@@ -180,6 +180,16 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             }
             otherwise.as_ref().map_or(Ok(Value::Null), |expr| value(expr))?
         }
+        Kind::Switch { operand, branches, otherwise } => {
+            spend(branches.len() * STEP)?;
+            let operand = [value(operand)?];
+            for (candidate, result) in branches {
+                if !operand[0].is_null() && crate::value::equal(&operand, &[value(candidate)?]) {
+                    return value(result);
+                }
+            }
+            otherwise.as_ref().map_or(Ok(Value::Null), |expr| value(expr))?
+        }
         Kind::Coalesce(exprs) => {
             for expr in exprs {
                 let value = value(expr)?;

@@ -75,7 +75,7 @@ impl Exec<'_> {
                 plans: std::mem::take(&mut self.calls.plans),
             };
             let is_result = position + 1 == body.len() && returns != Type::Void;
-            let row = Box::pin(self.run_nested(&statement.plan, args, calls, is_result)).await?;
+            let row = Box::pin(self.run_nested(&statement.plan, args, calls)).await?;
             if let Some(value) = row.and_then(|mut row| row.pop()).filter(|_| is_result) {
                 result = cast(
                     value,
@@ -143,14 +143,8 @@ impl Exec<'_> {
         }
     }
 
-    /// Returns the statement's first row. A query that `is_result` stops there.
-    async fn run_nested(
-        &mut self,
-        plan: &Nested,
-        args: &[Value],
-        calls: Calls,
-        is_result: bool,
-    ) -> Result<Option<Row>> {
+    /// Returns the statement's first row.
+    async fn run_nested(&mut self, plan: &Nested, args: &[Value], calls: Calls) -> Result<Option<Row>> {
         let (memory_max, outer): (_, Outer) = (self.memory_max.saturating_sub(self.memory), Arc::from([]));
         let Self { store, database, environment, sequences, given, locks, is_cancelled, stayed, .. } = self;
         let mut exec = Exec::new(
@@ -169,12 +163,7 @@ impl Exec<'_> {
             Nested::Change(change) => dml::run(change, &mut exec).await?.rows.into_iter().next(),
             Nested::Query(plan) => {
                 let (mut running, mut first) = (Running::new(plan, outer), None);
-                if is_result {
-                    running.compute_no_more_than_asked();
-                }
-                while (first.is_none() || !is_result)
-                    && let Some(rows) = running.next(&mut exec).await?
-                {
+                while let Some(rows) = running.next(&mut exec).await? {
                     first = first.or(rows.into_iter().next());
                 }
                 first

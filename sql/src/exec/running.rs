@@ -112,7 +112,7 @@ impl<'p> Running<'p> {
     }
 
     /// Below a `LIMIT`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
-    pub(super) fn compute_no_more_than_asked(&mut self) {
+    fn compute_no_more_than_asked(&mut self) {
         let (input, exprs) = match &mut self.state {
             State::Filter(input, condition) => (&mut **input, std::slice::from_ref(*condition)),
             State::Project(project) => (&mut project.input, project.exprs),

@@ -33,11 +33,6 @@ impl Found {
     }
 }
 
-/// Whether a prepared expression can be computed twice, with the same result and without a second effect.
-fn is_repeatable(expr: &Expr) -> bool {
-    !expr.any(&mut |part| matches!(&part.kind, Kind::Call { function, .. } if function.is_volatile()))
-}
-
 impl Exec<'_> {
     /// Computes what an expression needs of the database for a row.
     ///
@@ -64,7 +59,7 @@ impl Exec<'_> {
     /// Prepares the parts of an expression that will be computed. A subquery or `nextval` in a branch that is not taken must not run.
     async fn prepare_children(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<()> {
         match &expr.kind {
-            Kind::Case { branches, otherwise } if branches.iter().all(|(when, _)| is_repeatable(when)) => {
+            Kind::Case { branches, otherwise } if branches.iter().all(|(when, _)| when.is_repeatable()) => {
                 let mut taken = otherwise.as_deref();
                 for (when, then) in branches {
                     if self.compute(when, row, outer).await?.is_true() {
@@ -76,7 +71,24 @@ impl Exec<'_> {
                     self.prepare(taken, row, outer).await?;
                 }
             }
-            Kind::And(parts) | Kind::Or(parts) | Kind::Coalesce(parts) if parts.iter().all(is_repeatable) => {
+            Kind::Switch { operand, branches, otherwise }
+                if operand.is_repeatable() && branches.iter().all(|(value, _)| value.is_repeatable()) =>
+            {
+                let (operand, mut taken) = ([self.compute(operand, row, outer).await?], otherwise.as_deref());
+                for (candidate, result) in branches {
+                    if !operand[0].is_null() && equal(&operand, &[self.compute(candidate, row, outer).await?])
+                    {
+                        taken = Some(result);
+                        break;
+                    }
+                }
+                if let Some(taken) = taken.filter(|taken| taken.needs_database()) {
+                    self.prepare(taken, row, outer).await?;
+                }
+            }
+            Kind::And(parts) | Kind::Or(parts) | Kind::Coalesce(parts)
+                if parts.iter().all(Expr::is_repeatable) =>
+            {
                 for part in parts {
                     let value = self.compute(part, row, outer).await?;
                     let decides = match expr.kind {
@@ -156,6 +168,7 @@ impl Exec<'_> {
                     call.args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
                 Box::pin(self.call(call, &args)).await?
             }
+            AheadKind::Condition(exprs) => self.value(&exprs[0], row, outer)?,
             AheadKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
             AheadKind::Sleep { args } => {
                 let Value::Float(seconds) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };

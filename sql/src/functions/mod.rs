@@ -283,11 +283,6 @@ pub(crate) fn fit_arguments(
     Some((exact, preferred))
 }
 
-/// The best [`fit_arguments`] among the built-in functions of a name.
-pub(crate) fn best_fit(name: &str, args: &[Type]) -> Option<(usize, usize)> {
-    named(name).filter_map(|function| function.fit(args)).max()
-}
-
 /// Finds the function of that name that fits these arguments best.
 ///
 /// # Errors

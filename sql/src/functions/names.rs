@@ -83,11 +83,25 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
             Ok(ARRAY_IN.1)
         }
         Type::Regproc if parse_name(text)?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
+        Type::Regprocedure if let Some(id) = routine_with_signature(text, environment) => Ok(id.into()),
         Type::Regproc if let [routine] = catalog.routines(&parse_name(text)?, &environment.path)[..] => {
             Ok(routine.id.into())
         }
         _ => Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))),
     }
+}
+
+/// Finds a user-defined function by a text such as `add(integer, integer)`.
+fn routine_with_signature(text: &str, environment: &Environment) -> Option<ObjectId> {
+    let (name, list) = text.trim().strip_suffix(')')?.rsplit_once('(')?;
+    let written = list.split(',').filter(|ty| !ty.trim().is_empty());
+    let types: Vec<i64> = written
+        .map(|ty| number_of(ty.trim(), Type::Regtype, Some(environment)).ok())
+        .collect::<Option<_>>()?;
+    let mut candidates = environment.catalog.routines(&parse_name(name).ok()?, &environment.path).into_iter();
+    candidates
+        .find(|routine| routine.parameters.iter().map(|(_, ty)| i64::from(*ty)).eq(types.iter().copied()))
+        .map(|routine| routine.id)
 }
 
 /// The name of the object of that number, with its schema where that is not looked through.

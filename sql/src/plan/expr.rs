@@ -147,10 +147,20 @@ pub enum Kind {
     /// A value as `json` or `jsonb`.
     #[serde(skip)]
     ToJson(Box<Expr>, Box<Shape>),
+    /// A simple `CASE` whose operand is volatile, and so must be evaluated only once.
+    #[serde(skip)]
+    Switch {
+        /// The operand.
+        operand: Box<Expr>,
+        /// Values of its type, each with its result.
+        branches: Vec<(Expr, Expr)>,
+        /// The result if it equals none.
+        otherwise: Option<Box<Expr>>,
+    },
 }
 
 /// What is computed before the rest of an expression, since it has to ask the database.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct Ahead {
     /// Where its result is found.
     pub slot: usize,
@@ -158,6 +168,13 @@ pub struct Ahead {
     pub is_correlated: bool,
     /// What it is.
     pub what: AheadKind,
+}
+
+/// Two occurrences of one expression are equal, as `GROUP BY` and `ORDER BY` need.
+impl PartialEq for Ahead {
+    fn eq(&self, other: &Self) -> bool {
+        self.what == other.what
+    }
 }
 
 /// The kinds of [`Ahead`].
@@ -189,6 +206,8 @@ pub enum AheadKind {
     },
     /// A user-defined function.
     Routine(RoutineCall),
+    /// A volatile condition that decides whether another of these is computed. It is read twice, and evaluated once.
+    Condition(Vec<Expr>),
     /// `pg_export_snapshot`
     Snapshot,
     /// `pg_sleep`

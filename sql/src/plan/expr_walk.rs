@@ -45,6 +45,14 @@ impl Expr {
                 let all = branches.iter().flat_map(|(condition, value)| [condition, value]);
                 all.chain(otherwise.as_deref()).for_each(visit);
             }
+            Kind::Switch { operand, branches, otherwise } => {
+                visit(operand);
+                branches
+                    .iter()
+                    .flat_map(|(value, result)| [value, result])
+                    .chain(otherwise.as_deref())
+                    .for_each(visit);
+            }
             Kind::Slice { array, bounds } => {
                 visit(array);
                 bounds.iter().flatten().for_each(|bound| visit(bound));
@@ -53,6 +61,7 @@ impl Expr {
                 AheadKind::Quantified { left: exprs, .. }
                 | AheadKind::Sequence { args: exprs, .. }
                 | AheadKind::Sleep { args: exprs }
+                | AheadKind::Condition(exprs)
                 | AheadKind::Routine(RoutineCall { args: exprs, .. })
                 | AheadKind::Signal { args: exprs, .. }
                 | AheadKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
@@ -90,6 +99,7 @@ impl Expr {
             | AheadKind::Quantified { plan, .. } => Some(plan),
             AheadKind::Sequence { .. }
             | AheadKind::Sleep { .. }
+            | AheadKind::Condition(_)
             | AheadKind::Routine(_)
             | AheadKind::Snapshot
             | AheadKind::Signal { .. }
@@ -123,6 +133,15 @@ impl Expr {
         })
     }
 
+    /// Whether it gives the same result each time once its [`Kind::Ahead`] parts are computed, and has no further effect.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        let mut is_repeatable = !matches!(&self.kind, Kind::Call { function, .. } if function.is_volatile());
+        if !matches!(self.kind, Kind::Ahead(_)) {
+            self.for_each_child(&mut |child| is_repeatable = is_repeatable && child.is_repeatable());
+        }
+        is_repeatable
+    }
+
     /// Whether it may be evaluated elsewhere or repeatedly: it is not volatile and needs no other rows.
     pub(crate) fn is_movable(&self) -> bool {
         !self.any(&mut |expr| match &expr.kind {
@@ -152,6 +171,16 @@ impl Expr {
         if let Some(plan) = self.subplan() {
             plan.columns(level + 1, visit);
         }
+    }
+
+    /// See [`Plan::cte_references`].
+    pub(crate) fn cte_references(&self, cte: usize) -> usize {
+        let mut count = 0;
+        self.any(&mut |part| {
+            count += part.subplan().map_or(0, |plan| plan.cte_references(cte));
+            false
+        });
+        count
     }
 
     /// Whether it has the same value for the same row in every session, as an index requires.
@@ -253,6 +282,14 @@ impl Expr {
                 each(array);
                 numbers.iter_mut().for_each(each);
             }
+            Kind::Switch { operand, branches, otherwise } => {
+                each(operand);
+                branches
+                    .iter_mut()
+                    .flat_map(|(value, result)| [value, result])
+                    .chain(otherwise.as_deref_mut())
+                    .for_each(each);
+            }
             Kind::Slice { array, bounds } => {
                 each(array);
                 bounds.iter_mut().flatten().for_each(|bound| each(bound));
@@ -262,6 +299,7 @@ impl Expr {
                 AheadKind::Quantified { left: args, .. }
                 | AheadKind::Sequence { args, .. }
                 | AheadKind::Sleep { args }
+                | AheadKind::Condition(args)
                 | AheadKind::Routine(RoutineCall { args, .. })
                 | AheadKind::Signal { args, .. }
                 | AheadKind::Lock { args, .. } => args.iter_mut().for_each(each),

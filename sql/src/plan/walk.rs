@@ -141,6 +141,17 @@ impl Plan {
         }
     }
 
+    /// The number of times that it reads a CTE.
+    pub(crate) fn cte_references(&self, cte: usize) -> usize {
+        let (exprs, inputs) = match self {
+            Self::Named { id, .. } => return usize::from(*id == cte),
+            Self::Change(change) => (change.exprs(), vec![(change.source(), 0)]),
+            _ => self.parts(),
+        };
+        let below = inputs.into_iter().map(|(input, _)| input.cte_references(cte));
+        exprs.into_iter().map(|expr| expr.cte_references(cte)).chain(below).sum()
+    }
+
     /// Whether it has a `FOR UPDATE` outside of its expressions.
     pub fn locks_rows(&self) -> bool {
         matches!(self, Self::Lock { .. }) || self.parts().1.into_iter().any(|(plan, _)| plan.locks_rows())

@@ -12,7 +12,7 @@
 use super::{Answer, Prepared, Session};
 use crate::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table};
 use crate::ddl::{ROWS_AT_ONCE, duplicate, fill_next};
-use crate::error::{Result, SqlError, state};
+use crate::error::{Result, SqlError};
 use crate::functions::text::quote_name;
 use crate::kv::Store;
 
@@ -244,12 +244,8 @@ impl Session {
         loop {
             self.go_on().await?;
             let environment = self.environment(self.shared.catalog(done == 0).await?);
-            let Some((table, index)) = find(&environment.catalog, build) else {
-                return Err(SqlError::new(
-                    state::UNDEFINED_OBJECT,
-                    "the index was dropped while it was built",
-                ));
-            };
+            // Another session has dropped the index, after this one committed it.
+            let Some((table, index)) = find(&environment.catalog, build) else { return Ok(()) };
             if !index.is_building {
                 return Ok(());
             }

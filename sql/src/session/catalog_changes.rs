@@ -76,6 +76,15 @@ impl Session {
         self.follow(committed).await
     }
 
+    /// Lets a transaction with a catalog of its own see the changes that others have committed.
+    pub(super) async fn follow_other_changes(&mut self) -> Result<()> {
+        if self.open.as_ref().is_some_and(|open| open.has_new_catalog && open.begin.at.is_none()) {
+            let committed = self.committed_catalog(false).await?;
+            Box::pin(self.rebase(&committed)).await?;
+        }
+        Ok(())
+    }
+
     /// Locks the catalog's version until the transaction ends, and applies the changes to that version.
     pub(super) async fn lock_catalog(&mut self) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;

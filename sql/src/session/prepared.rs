@@ -235,6 +235,7 @@ impl Session {
             };
             return Ok(Prepared::new(statement, params, fields));
         }
+        self.follow_other_changes().await?;
         let mut catalog = self.catalog(false).await?;
         let mut authority = self.authority();
         let mut found = self.plan_as(parsed, &catalog, &authority, params.clone());

@@ -51,10 +51,7 @@ impl Session {
         if self.locks.are_held() {
             Box::pin(self.locks.verify(&*self.shared.database)).await?;
         }
-        if self.open.as_ref().is_some_and(|open| open.has_new_catalog && open.begin.at.is_none()) {
-            let committed = self.committed_catalog(false).await?;
-            Box::pin(self.rebase(&committed)).await?;
-        }
+        self.follow_other_changes().await?;
         let catalog = self.catalog(false).await?;
         if self.open.as_ref().is_some_and(|open| !open.has_new_catalog) {
             self.follow(&catalog).await?;

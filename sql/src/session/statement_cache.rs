@@ -2,7 +2,7 @@
 
 use super::{Prepared, Session};
 use crate::parse::ast::Statement;
-use crate::parse::token::tokens;
+
 use crate::types::Type;
 use foldhash::quality::FixedState;
 use std::collections::BTreeMap;
@@ -13,9 +13,6 @@ use std::sync::atomic::Ordering;
 const SLOTS: u64 = 128;
 
 const TEXT_BYTES_MAX: usize = 4096;
-
-/// Literals with these words are evaluated when a statement is bound.
-const RELATIVE_TIMES: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
 
 /// A text, the parameter types that the client has declared, and whether it came in a Parse message.
 #[derive(Clone, Copy)]
@@ -72,17 +69,12 @@ impl Session {
         );
         let Some(hash) = key.hash().filter(|_| is_cacheable && self.notices.is_empty()) else { return };
         let (known, cached) = self.statement_cache.0.entry(hash % SLOTS).or_default();
-        let is_relative =
-            |literal: String| RELATIVE_TIMES.iter().any(|word| literal.to_lowercase().contains(word));
         let is_repeated = std::mem::replace(known, hash) == hash;
-        *cached =
-            (is_repeated && !tokens(key.0).filter_map(|token| token.string()).any(is_relative)).then(|| {
-                Cached {
-                    text: key.0.to_owned(),
-                    types: key.type_ids().collect(),
-                    settings: self.settings.all().clone(),
-                    prepared: prepared.clone(),
-                }
-            });
+        *cached = is_repeated.then(|| Cached {
+            text: key.0.to_owned(),
+            types: key.type_ids().collect(),
+            settings: self.settings.all().clone(),
+            prepared: prepared.clone(),
+        });
     }
 }

@@ -71,3 +71,13 @@ RESET search_path;
 DROP SCHEMA "Other";
 DROP SCHEMA "Other" CASCADE;
 INSERT INTO m (id) VALUES (3) RETURNING *;
+-- A check follows its sequence, and a view needs the primary key that it groups by.
+CREATE SEQUENCE q;
+CREATE TABLE k (id int PRIMARY KEY DEFAULT nextval('q'), n int CHECK (n <= currval('q')));
+ALTER SEQUENCE q RENAME TO renamed;
+INSERT INTO k (n) VALUES (1) RETURNING id;
+SELECT pg_get_constraintdef(oid) LIKE '%''renamed''::regclass%' FROM pg_constraint WHERE conname = 'k_n_check';
+CREATE VIEW grouped AS SELECT id, n FROM k GROUP BY id;
+ALTER TABLE k DROP CONSTRAINT k_pkey;
+ALTER TABLE k DROP CONSTRAINT k_pkey CASCADE;
+SELECT * FROM grouped;

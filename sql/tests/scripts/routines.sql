@@ -97,3 +97,30 @@ BEGIN;
 DROP FUNCTION fact(int);
 ROLLBACK;
 SELECT fact(3);
+-- Equal calls are one expression.
+CREATE FUNCTION parity(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT $1 % 2';
+SELECT parity(id), count(*) FROM accounts GROUP BY parity(id) ORDER BY parity(id);
+SELECT DISTINCT parity(id) FROM accounts ORDER BY parity(id);
+SELECT parity(g), p FROM generate_series(1, 2) g, LATERAL parity(g + 1) p;
+-- Volatile expressions run as often as in PostgreSQL.
+CREATE SEQUENCE calls;
+CREATE FUNCTION tick() RETURNS bigint LANGUAGE sql AS $$ SELECT nextval('calls') $$;
+SELECT CASE nextval('calls') WHEN 0 THEN 'zero' WHEN 1 THEN 'one' WHEN 2 THEN 'two' ELSE 'else' END, currval('calls');
+SELECT CASE tick() WHEN 1 THEN tick() WHEN 2.0 THEN -1 ELSE tick() END, currval('calls');
+SELECT count(CASE floor(random() * 2)::int WHEN 0 THEN 'a' WHEN 1 THEN 'b' END) FROM generate_series(1, 200);
+SELECT count(CASE WHEN random() > 2 THEN tick() END), count(CASE floor(random())::int WHEN 1 THEN tick() END), count(coalesce(random(), tick())) FROM generate_series(1, 9);
+SELECT tick() FROM generate_series(1, 3) ORDER BY tick();
+SELECT nextval('calls'), nextval('calls'), sum(nextval('calls')), sum(nextval('calls'));
+WITH unread AS (SELECT tick()) SELECT EXISTS (SELECT tick());
+WITH unread AS (SELECT tick()), read AS (SELECT tick() AS n) INSERT INTO later VALUES (0) RETURNING (SELECT n FROM read);
+SELECT currval('calls');
+ALTER TABLE later ADD COLUMN side text NOT NULL DEFAULT CASE floor(random() * 2)::int WHEN 0 THEN 'a' WHEN 1 THEN 'b' END;
+-- An untyped literal prefers text, and the search path decides between equal signatures.
+CREATE FUNCTION kind(float8) RETURNS text LANGUAGE sql AS $$ SELECT 'float' $$;
+CREATE FUNCTION kind(text) RETURNS text LANGUAGE sql AS $$ SELECT 'text' $$;
+CREATE FUNCTION kind(int) RETURNS text LANGUAGE sql AS $$ SELECT 'int' $$;
+CREATE FUNCTION abs(text) RETURNS text LANGUAGE sql AS 'SELECT $1';
+CREATE FUNCTION upper(text) RETURNS text LANGUAGE sql AS $$ SELECT 'own' $$;
+SELECT kind('abc'), kind(1.5), kind(1), abs('-1'), abs(-1), upper('a'), public.upper('a'), 'kind(double precision)'::regprocedure, 'public.tick()'::regprocedure;
+SET search_path = public, pg_catalog;
+SELECT upper('a'), pg_catalog.upper('a');

@@ -3,15 +3,15 @@
 //! A CTE stays if it is `MATERIALIZED`, volatile or recursive, or if it would run more than once.
 
 use crate::optimize::Context;
-use crate::plan::{Expr, Plan};
+use crate::plan::Plan;
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
     plan.visit_up(&mut |node| {
         let Plan::With { id, rows, input, is_materialized } = node else { return };
-        if rows.is_volatile() || context.outside.iter().any(|expr| references_in(expr, *id) > 0) {
+        if rows.is_volatile() || context.outside.iter().any(|expr| expr.cte_references(*id) > 0) {
             return;
         }
-        let is_inlined = match references(input, *id) {
+        let is_inlined = match input.cte_references(*id) {
             0 => true,
             1 => !*is_materialized && !matches!(**rows, Plan::Recursive { .. }) && inline(input, *id, rows),
             _ => false,
@@ -20,25 +20,6 @@ pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
             *node = input.take();
         }
     });
-}
-
-fn references(plan: &Plan, cte: usize) -> usize {
-    let (exprs, inputs) = match plan {
-        Plan::Named { id, .. } => return usize::from(*id == cte),
-        Plan::Change(change) => (change.exprs(), vec![(change.source(), 0)]),
-        _ => plan.parts(),
-    };
-    let below = inputs.into_iter().map(|(input, _)| references(input, cte));
-    exprs.into_iter().map(|expr| references_in(expr, cte)).chain(below).sum()
-}
-
-fn references_in(expr: &Expr, cte: usize) -> usize {
-    let mut count = 0;
-    expr.any(&mut |part| {
-        count += part.subplan().map_or(0, |plan| references(plan, cte));
-        false
-    });
-    count
 }
 
 /// Moves `rows` to their reference, unless that is in a subquery or in another part that may run repeatedly.
