@@ -127,7 +127,7 @@ fn large_rows_pass_in_small_batches_or_end_at_the_memory_of_the_node() {
 fn a_long_call_lets_others_work_and_can_be_stopped() {
     let (cluster, mut other) = start();
     for (number, endless) in [
-        "repeat('x', 4000000) LIKE '%' || repeat('x', 2000000) || 'y'",
+        "repeat('x', 4000000) LIKE '%' || repeat('x', 2000000) || '_y%'",
         "string_to_array(repeat('x', 500000) || 'y', NULL) @> string_to_array(repeat('y', 500000), NULL)",
     ]
     .into_iter()

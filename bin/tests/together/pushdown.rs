@@ -147,24 +147,24 @@ fn leaders_probe_broadcast_hash_tables_and_scan_indexes() {
         "CREATE TABLE kinds (id int PRIMARY KEY, name text); CREATE TABLE facts (id int PRIMARY KEY, kind int, day int);
          CREATE INDEX ON facts (day);
          INSERT INTO kinds VALUES (0, 'a'), (1, 'b'), (2, 'a');
-         INSERT INTO facts SELECT n, n % 4, n % 100 FROM generate_series(1, 12000) n",
+         INSERT INTO facts SELECT n, n % 4, n % 1000 FROM generate_series(1, 80000) n",
     );
     run(&mut client, "ANALYZE");
     let join =
         "SELECT count(*) FROM facts f LEFT JOIN kinds k ON k.id = f.kind GROUP BY k.name ORDER BY k.name";
-    let range = "SELECT count(*) FROM facts WHERE day >= 10 AND day < 35";
+    let range = "SELECT count(*) FROM facts WHERE day >= 100 AND day < 140";
     assert!(ask(&mut client, &format!("EXPLAIN ANALYZE {join}")).contains("Hash Joins Pushed Down: 1"));
     assert!(ask(&mut client, &format!("EXPLAIN {range}")).contains("Index Only Scan"));
 
     let sent = || cluster.nodes.iter().map(|node| node.metric("trandb_sql_errands_total", &[])).sum::<f64>();
     for (query, committed, with_own_row) in
-        [(join, "6000 3000 3000", "6000 3001 3000"), (range, "3000", "3001")]
+        [(join, "40000 20000 20000", "40000 20001 20000"), (range, "3200", "3201")]
     {
         let before = sent();
         assert_eq!(ask(&mut client, query), committed);
         assert!(sent() > before, "{query}");
         assert_eq!(
-            ask(&mut client, &format!("BEGIN; INSERT INTO facts VALUES (0, 1, 20); {query}; ROLLBACK")),
+            ask(&mut client, &format!("BEGIN; INSERT INTO facts VALUES (0, 1, 120); {query}; ROLLBACK")),
             with_own_row
         );
     }

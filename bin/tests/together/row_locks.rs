@@ -74,7 +74,7 @@ fn a_wait_ends_with_a_timeout_a_cancellation_or_a_deadlock() {
         "DELETE FROM t",
         "SELECT pg_advisory_lock(7)",
         "INSERT INTO t VALUES (4)",
-        "CREATE SCHEMA two",
+        "CREATE SCHEMA one",
     ] {
         for (setting, state) in [("lock_timeout", "55P03"), ("statement_timeout", "57014")] {
             run(&mut b, &format!("BEGIN; SET LOCAL {setting} = '50ms'"));

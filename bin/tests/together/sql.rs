@@ -557,11 +557,11 @@ fn build_index(rows: i32) {
     };
     let by_table = sums("g + 0 > -1");
     // In parts, since no plan goes by an index for all rows.
-    let parts = (0..10).map(|part| format!("g >= {} AND g < {}", part * 100, part * 100 + 100));
+    let parts = (0..50).map(|part| format!("g >= {} AND g < {}", part * 20, part * 20 + 20));
     let by_index = parts.chain(["g >= 1000".to_owned()]).map(|part| sums(&part));
     let by_index = by_index.fold((0, 0), |all, part| (all.0 + part.0, all.1 + part.1));
     assert_eq!(by_index, by_table);
-    let plan = client.query("EXPLAIN SELECT * FROM big WHERE g >= 100 AND g < 200", &[]).expect("answers");
+    let plan = client.query("EXPLAIN SELECT * FROM big WHERE g >= 100 AND g < 120", &[]).expect("answers");
     let plan: Vec<String> = plan.iter().map(|row| row.get(0)).collect();
     assert!(plan.iter().any(|line| line.contains("big_g")), "{plan:?}");
     let (done, unknown) = (done.into_inner(), unknown.into_inner());
