@@ -23,7 +23,7 @@ pub(super) struct Cte {
     is_materialized: bool,
 }
 
-/// Runs the queries of a `WITH` clause before a plan. One that neither the plan nor `outside` reads must have no effect, unless it modifies rows.
+/// Runs the queries of a `WITH` clause before a plan. A volatile `SELECT` is left out if neither the plan nor `outside` reads it.
 pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan, outside: &[&Expr]) -> Plan {
     ctes.into_iter().rfold(plan, |input, Cte { id, rows, is_materialized }| {
         let is_read =
