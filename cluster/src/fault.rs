@@ -110,6 +110,12 @@ pub enum Planted {
     RetiredServesReads,
     /// A follower serves a linearizable read without waiting for the leader's read index.
     FollowerSkipsReadIndex,
+    /// An update leaves the entries of an inverted index as they are.
+    InvertedIndexIgnoresUpdates,
+    /// `AFTER` triggers do not fire for deleted rows.
+    TriggersIgnoreDeletes,
+    /// Statements on a table do not wait for its `LOCK TABLE`.
+    TableLocksIgnored,
 }
 
 /// All of them, by name.
@@ -163,6 +169,9 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("fence-ignores-intents", Planted::FenceIgnoresIntents),
     ("retired-serves-reads", Planted::RetiredServesReads),
     ("follower-skips-read-index", Planted::FollowerSkipsReadIndex),
+    ("inverted-index-ignores-updates", Planted::InvertedIndexIgnoresUpdates),
+    ("triggers-ignore-deletes", Planted::TriggersIgnoreDeletes),
+    ("table-locks-ignored", Planted::TableLocksIgnored),
 ];
 
 #[cfg(debug_assertions)]

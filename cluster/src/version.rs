@@ -24,11 +24,13 @@ pub enum ClusterVersion {
     V4 = 4,
     /// Splits, merges, the placement planner, cluster settings, follower reads and gRPC addresses.
     V5 = 5,
+    /// SQL owners, policies, PL/pgSQL, triggers, inverted indexes, partitioned tables and further data types.
+    V6 = 6,
 }
 
 impl ClusterVersion {
     /// The newest version that this release supports.
-    pub const CURRENT: Self = Self::V5;
+    pub const CURRENT: Self = Self::V6;
 
     /// Its number.
     pub const fn number(self) -> u32 {
@@ -57,6 +59,7 @@ impl TryFrom<u32> for ClusterVersion {
             3 => Ok(Self::V3),
             4 => Ok(Self::V4),
             5 => Ok(Self::V5),
+            6 => Ok(Self::V6),
             _ => Err(format!(
                 "cluster version {number} is unknown, this release supports up to {}",
                 Self::CURRENT

@@ -25,7 +25,7 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
-use trandb_sql::kv::{Database, Scratch, Store, TableKeyspaces, repeat_if_unknown};
+use trandb_sql::kv::{Database, Fault, Scratch, Store, TableKeyspaces, repeat_if_unknown};
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
     Activity, Begin, CATALOG, Notification, Once, Placement, Put, ReadAt, Reading, Signal, Snapshot,
@@ -257,6 +257,10 @@ impl Database for Source {
         self.backend.cluster_version() >= ClusterVersion::V2
     }
 
+    fn has_extended_catalog(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V6
+    }
+
     fn can_ingest(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V3
     }
@@ -271,6 +275,14 @@ impl Database for Source {
 
     fn table_keyspaces(&self) -> BoxFuture<'_, Result<TableKeyspaces>> {
         Box::pin(self.list_table_keyspaces())
+    }
+
+    fn is_planted(&self, fault: Fault) -> bool {
+        is_planted(match fault {
+            Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
+            Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
+            Fault::TableLocksIgnored => Planted::TableLocksIgnored,
+        })
     }
 
     fn compares_footprints(&self) -> bool {

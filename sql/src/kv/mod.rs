@@ -205,6 +205,17 @@ pub struct TableKeyspaces {
     pub deadline_ms: u64,
 }
 
+/// A bug that the simulation plants, to show that its checks find it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// An update leaves the entries of an inverted index as they are.
+    InvertedIndexIgnoresUpdates,
+    /// `AFTER` triggers do not fire for deleted rows.
+    TriggersIgnoreDeletes,
+    /// Statements on a table do not wait for its `LOCK TABLE`.
+    TableLocksIgnored,
+}
+
 /// The cluster.
 pub trait Database: Send + Sync {
     /// Begins a transaction.
@@ -230,11 +241,18 @@ pub trait Database: Send + Sync {
     fn is_distributed(&self) -> bool {
         false
     }
-    /// Whether all nodes understand the catalog fields of this release.
+    /// Whether all nodes understand the catalog fields of cluster version 2.
     fn is_upgraded(&self) -> bool {
         true
     }
-
+    /// Whether all nodes understand the objects, types and functions of cluster version 6.
+    fn has_extended_catalog(&self) -> bool {
+        self.is_upgraded()
+    }
+    /// True only in a simulation with this planted fault.
+    fn is_planted(&self, _fault: Fault) -> bool {
+        false
+    }
     /// False only in a simulation with a planted fault: schema changes then overwrite concurrent ones.
     fn compares_footprints(&self) -> bool {
         true
