@@ -26,6 +26,11 @@ sim SEEDS="100":
 differential SEED="1" COUNT="10000" NODES="1":
     DIFFERENTIAL_SEED={{SEED}} DIFFERENTIAL_TRANSACTIONS={{COUNT}} DIFFERENTIAL_NODES={{NODES}} .ci/run differential
 
+# Real PostgreSQL applications on three nodes: all of them, or the named ones (docs/testing.md)
+applications *NAMES:
+    cargo build --release --bin trandb-node
+    bin/tests/applications/run.py {{NAMES}}
+
 # One run of the simulation, or what else it can do
 simulate *ARGS:
     cargo run --release --config .ci/simulation.toml --bin trandb-sim -- {{ARGS}}

@@ -5,8 +5,10 @@
   growth    its indexed statements again with ten times the rows
   tpch      the 22 TPC-H queries, with indexes on primary and foreign keys
   pgbench   pgbench -S at scale 10 with 16 clients, over both protocols
+  search    full-text and jsonb lookups with GIN indexes
+  tpcc      the five TPC-C transactions and their consistency conditions (tpcc.py)
 
-Exits with 1 if any result differs. Needs the packages in requirements.txt, and pgbench for that workload.
+Exits with 1 if any result differs. Needs the packages in requirements.txt, and pgbench for pgbench and tpcc.
 """
 
 import functools
@@ -23,10 +25,11 @@ from typing import NamedTuple
 
 import duckdb
 import psycopg
+import tpcc
 from servers import Database, Pair, Row, argument_parser, scratch_pair
 
 HERE = Path(__file__).parent
-WORKLOADS = ("everyday", "growth", "tpch", "pgbench")
+WORKLOADS = ("everyday", "growth", "tpch", "pgbench", "search", "tpcc")
 ROUNDS_MAX = 9
 SECONDS_PER_STATEMENT = 2
 
@@ -120,6 +123,24 @@ def tpch(pair: Pair, scale: float) -> list[Timing]:
     return [measure(pair, Statement(f"query {number}", text)) for number, text in queries]
 
 
+def search(pair: Pair, rows: int) -> list[Timing]:
+    """Each article has a common, a medium and a rare word, and three JSON fields of similar frequencies."""
+    pair.execute("CREATE TABLE articles (id int PRIMARY KEY, words tsvector, data jsonb)")
+    for first in range(0, rows, 50_000):
+        pair.execute(f"""INSERT INTO articles SELECT n,
+            to_tsvector('english', format('common%s medium%s rare%s', n % 7, n % 1009, n % 100003)),
+            jsonb_build_object('kind', n % 7, 'shop', n % 1009, 'author', n % 100003)
+            FROM generate_series({first}, {min(first + 50_000, rows) - 1}) n""")
+    pair.execute("CREATE INDEX ON articles USING gin (words)")
+    pair.execute("CREATE INDEX ON articles USING gin (data jsonb_path_ops)")
+    analyze(pair)
+    queries = ["rare77", "medium5", "rare77 & common0", "medium5 & common3", "rare77 | rare78", "rare7777:*"]
+    documents = [{"author": 77}, {"shop": 5}, {"author": 77, "kind": 0}, {"shop": 5, "kind": 3}]
+    conditions = [f"words @@ to_tsquery('english', '{query}')" for query in queries]
+    conditions += [f"data @> '{json.dumps(document)}'" for document in documents]
+    return [measure(pair, Statement(text, f"SELECT count(*), sum(id) FROM articles WHERE {text}")) for text in conditions]
+
+
 def pgbench(database: Database, *options: str) -> str:
     return subprocess.run(["pgbench", *options, database.conninfo], stdout=subprocess.PIPE, text=True, check=True).stdout
 
@@ -134,6 +155,8 @@ def main() -> int:
     parser.add_argument("--only", action="append", choices=WORKLOADS, help="default: all workloads")
     parser.add_argument("--tickets", type=int, default=300_000, help="rows of the largest everyday table")
     parser.add_argument("--scale", type=float, default=0.1, help="TPC-H scale factor")
+    parser.add_argument("--articles", type=int, default=1_000_000, help="rows for search")
+    parser.add_argument("--warehouses", type=int, default=2, help="TPC-C scale factor")
     arguments = parser.parse_args()
     chosen, scratch = arguments.only or WORKLOADS, functools.partial(scratch_pair, arguments)
     summary: list[str] = []
@@ -171,6 +194,18 @@ def main() -> int:
                     f"pgbench -S, {protocol}, throughput: {statistics.median(ratios):.2f}"
                     f" ({min(ratios):.2f} to {max(ratios):.2f})"
                 )
+    if "search" in chosen:
+        with scratch() as pair:
+            found = search(pair, arguments.articles)
+        ratios = [timing.trandb / timing.postgres for timing in found]
+        summary.append(f"search, time: geometric mean {statistics.geometric_mean(ratios):.2f}, worst {max(ratios):.2f}")
+        timings += found
+    if "tpcc" in chosen:
+        with scratch() as pair:
+            tpcc.load(pair, arguments.warehouses)
+            analyze(pair)
+            ours, theirs = (tpcc.run(database, arguments.warehouses) for database in pair)
+        summary.append(f"tpcc, throughput: {ours / theirs:.2f} ({ours:.0f} against {theirs:.0f} new orders per minute)")
 
     differing = sum(not timing.is_same for timing in timings)
     print("", "Ratios of TranDB to PostgreSQL:", *summary, f"{differing} of {len(timings)} results differ", sep="\n")

@@ -85,6 +85,7 @@ const PATHS: &[Path] = &[
     ("expiries timed", Source::Line("an expiry was timed")),
     ("SQL transfers", Source::Line("an SQL transfer has committed")),
     ("SQL schema changes", Source::Line("an SQL schema change has committed")),
+    ("SQL document audits", Source::Line("an audit of SQL documents is complete")),
     ("SQL audits", Source::Line("an SQL audit is complete")),
     ("boots", Source::Line("booted")),
 ];

@@ -222,6 +222,21 @@ fn storms_find_conflicting_schema_changes() {
     assert!(code == Some(1) && report.contains("concurrent schema changes have left"), "{report}");
 }
 
+#[test]
+#[cfg(debug_assertions)]
+fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
+    for (fault, finding) in [
+        ("triggers-ignore-deletes", "the trigger yields"),
+        ("inverted-index-ignores-updates", "the GIN index"),
+        ("table-locks-ignored", "a locked table changed"),
+    ] {
+        let flags =
+            format!("--seeds 1..20 --jobs 1 --fail-fast --workload sql --only-fault crash --plant {fault}");
+        let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
+        assert!(code == Some(1) && report.contains(finding), "{report}");
+    }
+}
+
 /// Only storms in which one node grows to several voters can find this fault. The first seed is such a storm.
 #[test]
 #[cfg(debug_assertions)]

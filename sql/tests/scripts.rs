@@ -10,6 +10,7 @@ mod asked;
 mod beyond_memory;
 mod memory;
 mod plans;
+mod schema_changes;
 
 use asked::{now, run, shared, shown};
 use memory::Memory;
@@ -40,7 +41,14 @@ macro_rules! scripts {
     ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
 }
 
-scripts! { aggregates arrays branches cascades changes characters columns comments cursors deferred definitions dependencies dumped enums evaluation expressions extremes functions indexes ingest json lateral locking merge modes numbers psql queries refused rewrites routines savepoints schema sequences settings statistics strictness syntax temporary times together tools transactions types views with zones }
+scripts! {
+    access_policies access_privileges aggregates array_changes arrays branches cascades changes characters citext columns comments
+    composite_types cursors datetime_formats deferred definitions dependencies dml_clauses dml_partitions dml_views domains dumped
+    enums evaluation expressions extremes functions gin indexes ingest inheritance json json_documents lateral locking merge
+    migrations modes network_and_bits numbers partitions plpgsql procedures psql queries query_aggregates query_frames query_from
+    query_functions ranges refused rewrites routines savepoints schema sequences settings statistics strictness syntax
+    system_catalog temporary text_search times together tools transactions triggers types views with zones
+}
 
 #[test]
 fn the_temporary_tables_of_a_session_hold_so_many_bytes_together() {
@@ -214,7 +222,7 @@ fn explain_analyze_does_what_it_shows() {
     run(&mut session, "SET default_transaction_read_only = on").expect("is set");
     for (text, state, why) in [
         ("EXPLAIN ANALYZE DELETE FROM t", "25006", "DELETE"),
-        ("EXPLAIN (FORMAT JSON) SELECT 1", "0A000", "EXPLAIN (FORMAT JSON)"),
+        ("EXPLAIN (FORMAT XML) SELECT 1", "0A000", "EXPLAIN (FORMAT JSON)"),
         ("EXPLAIN (FORMAT word) SELECT 1", "22023", "\"format\""),
         ("EXPLAIN (ANALYZE 7) SELECT 1", "22023", "\"analyze\""),
         ("EXPLAIN (COLOUR) SELECT 1", "42601", "\"colour\""),

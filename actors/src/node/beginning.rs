@@ -245,8 +245,8 @@ impl Beginning {
         });
         let probes = probes.take().map(Probes::stop);
         let doors = vec![
-            tokio::spawn(serve_native(self.native, backend.clone(), sql, gateway, closing.clone())),
-            tokio::spawn(serve_http(self.http, backend, self.http_options, closing.clone())),
+            tokio::spawn(serve_native(self.native, backend.clone(), sql.clone(), gateway, closing.clone())),
+            tokio::spawn(serve_http(self.http, backend, sql, self.http_options, closing.clone())),
         ];
         let doors = doors.into_iter().chain(postgres).chain(grpc).chain(probes).collect();
         self.status.set_serving();

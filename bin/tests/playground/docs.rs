@@ -186,11 +186,21 @@ fn the_sql_page_works() {
     let dumped = format!("cat {}/tests/drivers/dumped.sql", env!("CARGO_MANIFEST_DIR"));
     on_fresh_node(commands(&page.replace("pg_dump --no-owner shop", &dumped)));
 
-    let blocks = page.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next());
     // The tutorial's tables are younger than ten minutes.
-    let statements = blocks.collect::<String>().replace("'-10 min'", "'-1 ms'");
+    let statements = sql_blocks(&page).replace("'-10 min'", "'-1 ms'");
     let psql = &commands(&page)[0];
     on_fresh_node(vec![format!("{psql} <<'SQL'\nCREATE TABLE jobs (id int PRIMARY KEY);\n{statements}SQL")]);
+
+    let topics = std::fs::read_dir(repository().join("docs/sql")).expect("is there");
+    let topics = topics
+        .map(|entry| entry.expect("is listed").path())
+        .filter(|path| path.extension() == Some("md".as_ref()));
+    let examples = topics.map(|path| sql_blocks(&std::fs::read_to_string(path).expect("is text")));
+    on_fresh_node(examples.map(|sql| format!("{psql} <<'SQL'\n{sql}SQL")).collect());
+}
+
+fn sql_blocks(page: &str) -> String {
+    page.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next()).collect()
 }
 
 #[test]

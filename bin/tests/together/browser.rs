@@ -1,6 +1,7 @@
 //! Chromium without a window, spoken to over the two pipes of its DevTools protocol: messages in JSON, each ended by a zero byte.
 
 use crate::harness::{PATIENCE, within};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -135,6 +136,19 @@ impl Browser {
         self.run(&format!("document.querySelector({field:?}).focus()"));
         self.run("document.activeElement.select()");
         self.call("Input.insertText", json!({ "text": text }));
+    }
+
+    /// Saves a picture of an element in the directory `SCREENSHOTS`, if that variable is set.
+    pub(crate) fn screenshot(&mut self, selector: &str, name: &str) {
+        let Ok(folder) = std::env::var("SCREENSHOTS") else { return };
+        self.call(
+            "Emulation.setDeviceMetricsOverride",
+            json!({ "width": 1200, "height": 900, "deviceScaleFactor": 1, "mobile": false }),
+        );
+        self.run(&format!("document.querySelector('{selector}').scrollIntoView()"));
+        let picture = self.call("Page.captureScreenshot", json!({}));
+        let png = BASE64_STANDARD.decode(picture["data"].as_str().expect("is text")).expect("is base64");
+        std::fs::write(format!("{folder}/{name}.png"), png).expect("is written");
     }
 
     /// What went wrong in the page so far.

@@ -153,10 +153,9 @@ fn users_may_do_what_was_granted_to_them() {
     does(&mut ada, "REVOKE seller FROM bob");
     refused(&mut bob, "SELECT * FROM shop", &SqlState::INSUFFICIENT_PRIVILEGE);
 
-    refused(&mut ada, "GRANT INSERT (name) ON shop TO bob", &SqlState::FEATURE_NOT_SUPPORTED);
     refused(&mut ada, "CREATE USER bob", &SqlState::DUPLICATE_OBJECT);
     refused(&mut ada, "GRANT SELECT ON shop TO nobody", &SqlState::UNDEFINED_OBJECT);
-    refused(&mut ada, "BEGIN; CREATE ROLE late", &SqlState::ACTIVE_SQL_TRANSACTION);
+    refused(&mut ada, "BEGIN; CREATE USER late PASSWORD 'x'", &SqlState::ACTIVE_SQL_TRANSACTION);
     does(&mut ada, "ROLLBACK");
     does(&mut ada, "ALTER USER bob PASSWORD 'three'");
     assert!(sign_in(addr, "bob", "two").is_err());

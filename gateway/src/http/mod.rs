@@ -26,6 +26,7 @@ mod scan;
 mod server;
 mod session;
 mod sign_in;
+mod sql;
 #[cfg(test)]
 mod tests;
 mod txn;
@@ -39,6 +40,7 @@ use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
+use super::postgres::SqlEngine;
 use super::rules;
 use super::session::SessionMessage;
 use super::waiting::Startup;
@@ -47,13 +49,13 @@ use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
-use ractor::ActorRef;
+use ractor::{ActorCell, ActorRef};
 use serde::Serialize;
 use session::Sessions;
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -102,6 +104,12 @@ struct Http {
     large: Arc<Semaphore>,
     /// Browsers that have signed in.
     sessions: Sessions,
+    /// None while the node starts.
+    sql: Option<SqlEngine>,
+    /// The supervisor of SQL sessions.
+    listener: OnceLock<ActorCell>,
+    /// Limits the concurrent SQL requests.
+    sql_requests: Semaphore,
 }
 
 impl Http {
@@ -114,6 +122,9 @@ impl Http {
             large: Arc::new(Semaphore::new(options.gateway.large_permits().max(body::BATCH_BYTES_MAX))),
             options,
             sessions: Sessions::default(),
+            sql: None,
+            listener: OnceLock::new(),
+            sql_requests: Semaphore::new(sql::REQUESTS_MAX),
         }
     }
 
@@ -181,7 +192,10 @@ impl Protocol for HttpProtocol {
         "http"
     }
 
-    fn serve(&self, connection: Connection, _: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
+    fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
+        if let Some(listener) = actor.try_get_supervisor() {
+            self.http.listener.get_or_init(|| listener);
+        }
         Box::pin(server::serve(connection, Arc::clone(&self.http), self.router.clone()))
     }
 
@@ -195,10 +209,11 @@ impl Protocol for HttpProtocol {
 pub fn serve_http(
     listener: Box<dyn Listener>,
     backend: Arc<dyn Backend>,
+    sql: SqlEngine,
     options: HttpOptions,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(serve(listener, backend, options, shutdown))
+    Box::pin(serve(listener, Http { sql: Some(sql), ..Http::new(backend, options) }, shutdown))
 }
 
 /// The same while there is no database: `/readyz` and all that is asked of keys say why.
@@ -208,17 +223,12 @@ pub fn serve_waiting(
     options: HttpOptions,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(serve(listener, Arc::new(startup), options, shutdown))
+    Box::pin(serve(listener, Http::new(Arc::new(startup), options), shutdown))
 }
 
-async fn serve(
-    listener: Box<dyn Listener>,
-    backend: Arc<dyn Backend>,
-    options: HttpOptions,
-    shutdown: CancellationToken,
-) {
-    let (connections_max, drain_ms) = (options.gateway.connections_max, options.gateway.drain_ms);
-    let http = Arc::new(Http::new(backend, options));
+async fn serve(listener: Box<dyn Listener>, http: Http, shutdown: CancellationToken) {
+    let GatewayOptions { connections_max, drain_ms, .. } = http.options.gateway;
+    let http = Arc::new(http);
     let router = routes::router(Arc::clone(&http));
     let protocol = Arc::new(HttpProtocol { http, router });
     door::run(DoorArguments { listener, protocol, connections_max, drain_ms, shutdown }).await;

@@ -3,7 +3,9 @@
 #[cfg(debug_assertions)]
 use super::debug;
 use super::problem::Failure;
-use super::{Http, access, admin, change, invitations, keys, keyspaces, page, scan, session, txn, watch};
+use super::{
+    Http, access, admin, change, invitations, keys, keyspaces, page, scan, session, sql, txn, watch,
+};
 use axum::Router;
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -59,6 +61,7 @@ fn routes() -> Vec<Route> {
         },
         route(&["/batch"], post(txn::batch::run)),
         route(&["/batch/id"], post(txn::batch::name)),
+        route(&["/sql"], post(sql::run)),
         route(&["/watch"], get(watch::events)),
         route(&["/healthz"], get(admin::healthz)),
         route(&["/readyz"], get(admin::readyz)),

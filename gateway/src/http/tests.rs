@@ -40,7 +40,7 @@ async fn open_for(gateway: GatewayOptions, admission: Admission) -> Door {
         commit: "abc".to_owned(),
     };
     let backend = Arc::new(database.clone());
-    let ended = tokio::spawn(serve(Box::new(listener), backend, options, shutdown.clone()));
+    let ended = tokio::spawn(serve(Box::new(listener), Http::new(backend, options), shutdown.clone()));
     Door { addr, database, shutdown, ended }
 }
 

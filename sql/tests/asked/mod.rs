@@ -36,7 +36,7 @@ pub(crate) fn shown(session: &mut Session, text: &str) -> String {
 
 fn lines(result: trandb_sql::Result<Answer>) -> String {
     match result {
-        Err(error) => format!("ERROR:  {}\n", error.state()),
+        Err(error) => format!("ERROR:  {}\n", error.code()),
         Ok(Answer::Rows { fields, rows, names, .. }) => {
             let line = |row: &Vec<_>| {
                 let cells = row.iter().zip(&fields).map(|(value, field): (&trandb_sql::value::Value, _)| {
@@ -54,14 +54,14 @@ fn lines(result: trandb_sql::Result<Answer>) -> String {
     }
 }
 
-/// Statements end with a semicolon at the end of a line.
+/// Statements end with a semicolon at the end of a line, outside `$$`.
 pub(crate) fn statements(script: &str) -> Vec<String> {
     let mut all = vec![String::new()];
     for line in script.lines() {
         let last = all.last_mut().expect("there is one");
         *last += line;
         last.push('\n');
-        if line.ends_with(';') {
+        if line.ends_with(';') && last.matches("$$").count().is_multiple_of(2) {
             all.push(String::new());
         }
     }

@@ -5,11 +5,12 @@
 //! | variable | meaning | default |
 //! |---|---|---|
 //! | `DIFFERENTIAL_SEED` | the seed of the first round | 1 |
-//! | `DIFFERENTIAL_TRANSACTIONS` | how many to run | 200 |
+//! | `DIFFERENTIAL_TRANSACTIONS` | how many to run of each workload | 200 and 60 |
 //! | `DIFFERENTIAL_NODES` | the size of the cluster; transactions go through all its nodes | 1 |
 //! | `TRANDB_BIN_DIR` | a directory with another `trandb-node` | |
 //! | `POSTGRES_BIN_DIR` | the directory of `initdb` and `postgres` | Debian's |
 
+mod documents;
 mod pair;
 pub(crate) mod reference;
 mod templates;
@@ -21,7 +22,7 @@ use pair::{History, Pair};
 use reference::Postgres;
 use std::time::Duration;
 use templates::Generator;
-use workload::{ALONE, CREATE, DDL, DML, FILL, INDEXES, QUERIES, TABLES, foreign_key_options};
+use workload::{FOREIGN_KEYS, Workload, foreign_key_options};
 
 /// The table sizes of consecutive rounds. The largest exceeds the 4,096 rows of a scan's page and of a batch of locks, and a transaction
 /// that fills it exceeds the 10,000 new keys that are locked.
@@ -46,19 +47,27 @@ fn setting(name: &str, default: u64) -> u64 {
 
 struct Round<'a> {
     pair: &'a mut Pair,
+    workload: &'a Workload,
     generator: Generator,
     history: History,
 }
 
 impl<'a> Round<'a> {
     /// Creates and fills the tables.
-    fn start(pair: &'a mut Pair, seed: u64, may_abandon: bool) -> Self {
+    fn start(pair: &'a mut Pair, workload: &'a Workload, seed: u64, may_abandon: bool) -> Self {
         let size = SIZES[(seed % SIZES.len() as u64) as usize];
-        let mut round =
-            Self { pair, generator: Generator::new(seed, size), history: History::new(seed, may_abandon) };
-        let indexes = INDEXES.iter().filter(|_| size > UNINDEXED_SIZE_MAX || round.generator.below(4) > 0);
+        let mut round = Self {
+            pair,
+            workload,
+            generator: Generator::new(seed, size),
+            history: History::new(seed, may_abandon),
+        };
+        let indexes =
+            workload.indexes.iter().filter(|_| size > UNINDEXED_SIZE_MAX || round.generator.below(4) > 0);
         let indexes: Vec<&str> = indexes.copied().collect();
-        for template in [&["BEGIN"], CREATE, &indexes, &["COMMIT", "BEGIN"], FILL, &["COMMIT"]].concat() {
+        for template in
+            [&["BEGIN"], workload.create, &indexes, &["COMMIT", "BEGIN"], workload.fill, &["COMMIT"]].concat()
+        {
             assert!(round.run_one_of(&[template]), "seed {seed}: {template} failed on both servers");
         }
         round
@@ -77,9 +86,10 @@ impl<'a> Round<'a> {
 
     /// Returns whether it committed.
     fn transaction(&mut self) -> bool {
+        let Workload { dml, queries, ddl, alone, .. } = *self.workload;
         match self.generator.below(10) {
-            0 => return self.run_one_of(DML),
-            1 if self.generator.below(2) == 0 => return self.run_one_of(ALONE),
+            0 => return self.run_one_of(dml),
+            1 if self.generator.below(2) == 0 => return self.run_one_of(alone),
             _ => self.run_one_of(&["BEGIN {||ISOLATION LEVEL REPEATABLE READ|ISOLATION LEVEL SERIALIZABLE}"]),
         };
 
@@ -89,7 +99,7 @@ impl<'a> Round<'a> {
                 self.run(&format!("SAVEPOINT s{savepoints}"));
                 savepoints += 1;
             }
-            let templates = [DML, DML, DML, DML, QUERIES, QUERIES, DDL, DDL][self.generator.below(8)];
+            let templates = [dml, dml, dml, dml, queries, queries, ddl, ddl][self.generator.below(8)];
             let succeeded = self.run_one_of(templates);
             if savepoints == 0 {
                 if succeeded {
@@ -115,7 +125,7 @@ impl<'a> Round<'a> {
         }
         // A transaction must see its own writes. Not all of them look, because that changes what they have read.
         if self.generator.below(2) == 0 {
-            for table in TABLES {
+            for table in self.workload.tables {
                 self.run(&format!("SELECT * FROM {table}"));
             }
         }
@@ -124,7 +134,7 @@ impl<'a> Round<'a> {
     }
 
     fn compare_tables(&mut self) {
-        for table in TABLES {
+        for table in self.workload.tables {
             assert!(self.pair.compare(&format!("SELECT * FROM {table}"), &mut self.history));
         }
     }
@@ -142,18 +152,30 @@ impl<'a> Round<'a> {
 #[test]
 #[ignore = "needs PostgreSQL 15: .ci/run differential"]
 fn transactions_agree_with_postgresql() {
-    let (first, count) = (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_TRANSACTIONS", 200));
+    compare(&FOREIGN_KEYS, 200);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 15: .ci/run differential"]
+fn triggers_policies_and_inverted_indexes_agree_with_postgresql() {
+    compare(&documents::DOCUMENTS, 60);
+}
+
+fn compare(workload: &Workload, default_count: u64) {
+    let (first, count) =
+        (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_TRANSACTIONS", default_count));
     let postgres = Postgres::start();
     let cluster = Cluster::start(setting("DIFFERENTIAL_NODES", 1) as usize, &[]);
     let sessions = cluster.nodes.iter().map(|node| connect(&node.ports.postgres)).collect();
     let mut pair = Pair { reference: postgres.connect("ada"), sessions, node: 0 };
+    assert!(pair.compare("CREATE ROLE tenant", &mut History::new(first, false)));
 
     let mut commits = 0;
     for (seed, done) in (first..).zip((0..count).step_by(ROUND_TRANSACTIONS as usize)) {
         println!("seed {seed}: {done} transactions so far, {commits} committed");
         for attempt in 1..=ATTEMPTS_MAX {
             pair.node = 0;
-            let mut round = Round::start(&mut pair, seed, attempt < ATTEMPTS_MAX);
+            let mut round = Round::start(&mut pair, workload, seed, attempt < ATTEMPTS_MAX);
             let mut committed = 0;
             for _ in 0..ROUND_TRANSACTIONS.min(count - done) {
                 // The same statements start the same automatic `ANALYZE`, so a repeated round gives it time to finish.

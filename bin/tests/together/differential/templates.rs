@@ -55,6 +55,13 @@ impl Generator {
                 }
             }
             "table" => "{parent|child|item}".to_owned(),
+            "role" => "{|SET LOCAL ROLE tenant;|RESET ROLE;}".to_owned(),
+            "word" => "{dog|dogs|fox|red|running|the}".to_owned(),
+            "tags" => "{ARRAY[{digit}]|ARRAY[{digit}, {key}]|ARRAY[{digit}, NULL]|ARRAY[]|NULL}::int[]".to_owned(),
+            "document" => "jsonb_build_object({'a', {digit}|'a', {digit}.0|'b', {tags}|'{word}', NULL|})".to_owned(),
+            "search" => "{k {range}|tags {@>|&&|<@|=} {tags}|body @> {document}|body ? '{word}'|body @@ '$.a == {digit}'|\
+                         words @@ to_tsquery('english', '{|!}{word} {|& {word}|<-> {word}|& ru:*}')|title {LIKE|ILIKE} '%{word}%'}"
+                .to_owned(),
             "cat" => CONCATENATE.to_owned(),
             other => panic!("no template is called {other}"),
         }

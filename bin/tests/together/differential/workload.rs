@@ -2,7 +2,32 @@
 //!
 //! No outcome may depend on the physical order of rows. So a statement that changes unique columns selects its rows by the primary key alone.
 
-pub(super) const TABLES: [&str; 3] = ["parent", "child", "item"];
+type Templates = &'static [&'static str];
+
+pub(super) struct Workload {
+    /// Compared after each transaction.
+    pub(super) tables: Templates,
+    pub(super) create: Templates,
+    /// Small tables get only some of them.
+    pub(super) indexes: Templates,
+    pub(super) fill: Templates,
+    pub(super) dml: Templates,
+    pub(super) queries: Templates,
+    pub(super) ddl: Templates,
+    /// Run outside transaction blocks.
+    pub(super) alone: Templates,
+}
+
+pub(super) const FOREIGN_KEYS: Workload = Workload {
+    tables: &["parent", "child", "item"],
+    create: CREATE,
+    indexes: INDEXES,
+    fill: FILL,
+    dml: DML,
+    queries: QUERIES,
+    ddl: DDL,
+    alone: ALONE,
+};
 
 const ACTION: &str = "{CASCADE|CASCADE|CASCADE|SET NULL|NO ACTION|RESTRICT}";
 
@@ -13,7 +38,7 @@ pub(super) fn foreign_key_options() -> String {
     format!("{{{usual}|{usual}|{usual}|ON DELETE SET DEFAULT ON UPDATE CASCADE}}")
 }
 
-pub(super) const CREATE: &[&str] = &[
+const CREATE: &[&str] = &[
     "DROP TABLE IF EXISTS item, child, parent",
     "CREATE TABLE parent (k {int|bigint} PRIMARY KEY, v int, code {char(8)|varchar(8)|text} UNIQUE)",
     "CREATE TABLE child (k int PRIMARY KEY, v int CHECK (v < 1000), p {smallint|int|bigint} {|DEFAULT 1}, up int)",
@@ -25,20 +50,20 @@ pub(super) const CREATE: &[&str] = &[
 ];
 
 /// Without them each changed parent costs a scan, which only small tables can afford.
-pub(super) const INDEXES: &[&str] = &[
+const INDEXES: &[&str] = &[
     "CREATE INDEX ON child (p)",
     "CREATE INDEX ON child (up)",
     "CREATE INDEX ON item (c)",
     "CREATE INDEX ON item (code)",
 ];
 
-pub(super) const FILL: &[&str] = &[
+const FILL: &[&str] = &[
     "INSERT INTO parent SELECT g, g % 10, 'c' {cat} g FROM generate_series(1, {size}) g WHERE g % {gap} <> 0",
     "INSERT INTO child SELECT k, k % 7, CASE WHEN k % 5 = 3 THEN k - 1 ELSE k END, CASE WHEN k % 5 = 4 THEN k - 1 END FROM parent",
     "INSERT INTO item SELECT k, k % 3, k, CASE WHEN k % 4 = 0 THEN 'c' {cat} k END FROM child",
 ];
 
-pub(super) const DML: &[&str] = &[
+const DML: &[&str] = &[
     "INSERT INTO parent (k, v, code) VALUES ({key}, {digit}, 'c{key}')",
     "INSERT INTO parent (k, v, code) SELECT g, {digit}, 'c' {cat} g FROM {series} g ON CONFLICT DO NOTHING",
     "INSERT INTO parent (k, v, code) SELECT g, {digit}, 'c' {cat} g FROM {series} g ON CONFLICT (k) DO UPDATE SET v = parent.v + 1",
@@ -66,7 +91,7 @@ pub(super) const DML: &[&str] = &[
      WHEN MATCHED THEN UPDATE SET v = s.v WHEN NOT MATCHED THEN INSERT (k, v, p) VALUES (s.k, s.v, s.k)",
 ];
 
-pub(super) const QUERIES: &[&str] = &[
+const QUERIES: &[&str] = &[
     "SELECT count(*), sum(v), min(k), max(k) FROM {table} {|WHERE k {range}|WHERE v = {digit}}",
     "SELECT k FROM {table} WHERE k >= {0|{key}} ORDER BY k {|DESC} LIMIT {1|70|300}",
     "SELECT * FROM {child WHERE p|child WHERE up|item WHERE c} {range}",
@@ -76,7 +101,7 @@ pub(super) const QUERIES: &[&str] = &[
     "SELECT k FROM {table} WHERE k {range} FOR UPDATE",
 ];
 
-pub(super) const DDL: &[&str] = &[
+const DDL: &[&str] = &[
     "ALTER TABLE {table} ADD {a|b} {int|int DEFAULT {digit}|text NOT NULL DEFAULT 'x'|bigint GENERATED ALWAYS AS (k::bigint * 2) STORED}",
     // The numbers follow the physical order of the rows, so they cannot stay.
     "ALTER TABLE child ADD n serial; ALTER TABLE child DROP n",
@@ -96,7 +121,7 @@ pub(super) const DDL: &[&str] = &[
 ];
 
 /// TranDB looks for duplicates in a new unique index only at the commit, so these run as transactions of their own.
-pub(super) const ALONE: &[&str] = &[
+const ALONE: &[&str] = &[
     "ALTER TABLE item {ADD CONSTRAINT once UNIQUE (k, c)|DROP CONSTRAINT IF EXISTS once}",
     "ALTER TABLE parent {DROP CONSTRAINT IF EXISTS parent_code_key {|CASCADE}|ADD CONSTRAINT parent_code_key UNIQUE (code)}",
     "ANALYZE {table}",

@@ -2,7 +2,6 @@
 //! their privileges, limits, audit, metrics and `pg_stat_activity`.
 
 mod command;
-mod pipe;
 mod session;
 mod values;
 

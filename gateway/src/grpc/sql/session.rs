@@ -1,10 +1,11 @@
 //! Translates each request to messages of the PostgreSQL protocol, and their replies to responses.
 
 use super::command::{Command, Load, Parameter};
-use super::pipe::Pipe;
 use super::values::{binary_type, decode};
 use crate::grpc::status::Failure;
 use crate::grpc::stream::Responder;
+use crate::postgres::Embedding;
+use crate::sql_pipe::Pipe;
 use bytes::BytesMut;
 use fallible_iterator::FallibleIterator;
 use postgres_protocol::IsNull;
@@ -35,7 +36,16 @@ pub(super) async fn serve(
     mut requests: Streaming<SessionRequest>,
 ) -> Result<(), Failure> {
     let Some(mut command) = receive(&responder, &mut requests).await? else { return Ok(()) };
-    let pipe = Pipe::open(&responder.call).await?;
+    let (call, client) = (&responder.call, &responder.call.client);
+    let embedding = Embedding { user: call.user, trace: call.trace, prepares_copy: false };
+    let pipe = Pipe::open(
+        client.shared.sql.clone(),
+        embedding,
+        "grpc",
+        client.from,
+        client.actor.try_get_supervisor(),
+    )
+    .await?;
     let mut session =
         Session { responder: &responder, pipe, reply: Reply::default(), phase: Phase::New, has_state: false };
 

@@ -1,4 +1,4 @@
-//! The page at `/`: the cluster, its keys and a transaction to try, through the same interface that every client has.
+//! The page at `/`: the cluster, its keys, an SQL editor and a transaction to try, through the same interface that every client has.
 //!
 //! It is one document without anything from elsewhere, put together from the files beside this one. Its policy lets a browser run this very
 //! script and nothing else, whatever a key or value holds, and lets no other site put the page in a frame.
@@ -21,6 +21,7 @@ const SCRIPT: &str = concat!(
     include_str!("cluster.js"),
     include_str!("keys.js"),
     include_str!("transaction.js"),
+    include_str!("sql.js"),
     include_str!("commands.js"),
 );
 

@@ -2,6 +2,7 @@
 //! [`audit`] checks totals, foreign keys and indexes, during the faults and once more after them.
 
 mod audit;
+mod documents;
 mod migrations;
 mod session;
 
@@ -21,7 +22,7 @@ use tokio::time::sleep;
 /// The kind.
 pub(super) const KIND: Kind = Kind {
     name: "sql",
-    about: "SQL transfers, foreign keys and schema changes, with audits of totals, orphans and indexes",
+    about: "SQL transfers, foreign keys, triggers, policies and schema changes, with audits of totals, orphans and indexes",
     make: |board| Rc::new(Sql { board, ledger: RefCell::default(), is_ready: Cell::new(false) }),
 };
 
@@ -69,15 +70,19 @@ impl Workload for Sql {
         Box::pin(async move {
             let mut session = Session::new(&cluster, node);
             let migrations = migrations::run(&self.board, Session::new(&cluster, node), random.random());
+            let documents =
+                documents::run(&self.board, &self.is_ready, Session::new(&cluster, node), random.random());
             if node != 0 {
-                return futures_util::try_join!(self.work(&mut session, &mut random), migrations).map(drop);
+                return futures_util::try_join!(self.work(&mut session, &mut random), migrations, documents)
+                    .map(drop);
             }
 
             let created = self.board.eventually(async || create(&mut session).await).await;
             created.map_err(|failure| format!("sql: the tables cannot be created: {failure}"))?;
             self.is_ready.set(true);
             let changes = self.change_schema(Session::new(&cluster, node), random.random());
-            futures_util::try_join!(self.work(&mut session, &mut random), changes, migrations).map(drop)
+            futures_util::try_join!(self.work(&mut session, &mut random), changes, migrations, documents)
+                .map(drop)
         })
     }
 
@@ -159,7 +164,8 @@ async fn create(session: &mut Session) -> Result<(), Failure> {
     let accounts = accounts.join(", ");
     let sql =
         format!("{SCHEMA}; INSERT INTO accounts (id, balance) VALUES {accounts} ON CONFLICT DO NOTHING");
-    session.query(&sql).await.map(drop)
+    session.query(&sql).await?;
+    documents::create(session).await
 }
 
 /// A statement on customers or orders. Those that would leave an order without its customer must fail or cascade.

@@ -1,12 +1,12 @@
 //! An in-memory connection to an embedded session, which is an actor under the listener.
 
-use crate::grpc::call::Call;
-use crate::postgres::Embedding;
+use crate::postgres::{Embedding, SqlEngine};
 use crate::session::{Session, SessionArguments, SessionMessage};
 use bytes::BytesMut;
 use postgres_protocol::message::backend::Message;
-use ractor::{Actor, ActorRef};
+use ractor::{Actor, ActorCell, ActorRef};
 use std::io;
+use std::net::IpAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf};
 use tokio::sync::oneshot;
 use trandb_cluster::Error;
@@ -16,7 +16,7 @@ use trandb_sql::store::Signal;
 /// The buffer in each direction.
 const PIPE_BYTES: usize = 64 << 10;
 
-pub(super) struct Pipe {
+pub(crate) struct Pipe {
     reader: ReadHalf<DuplexStream>,
     writer: WriteHalf<DuplexStream>,
     input: BytesMut,
@@ -25,17 +25,21 @@ pub(super) struct Pipe {
 }
 
 impl Pipe {
-    pub(super) async fn open(call: &Call) -> Result<Self, Error> {
+    /// Starts a session, unless the listener has stopped.
+    pub(crate) async fn open(
+        engine: SqlEngine,
+        embedding: Embedding,
+        protocol: &'static str,
+        from: IpAddr,
+        listener: Option<ActorCell>,
+    ) -> Result<Self, Error> {
         let ((near, far), (close, closed)) = (tokio::io::duplex(PIPE_BYTES), oneshot::channel());
-        let (engine, from) = (call.client.shared.sql.clone(), call.client.from);
-        let embedding = Embedding { user: call.user, trace: call.trace, prepares_copy: false };
         let pump =
             Box::new(move |actor| engine.serve_embedded(Box::new(far), from, embedding, closed, actor));
-        let arguments = SessionArguments { pump, close, door: "grpc", peer: from.to_string() };
+        let arguments = SessionArguments { pump, close, door: protocol, peer: from.to_string() };
 
         // As a child of the connection's actor, it would be killed before it could roll back.
-        let listener =
-            call.client.actor.try_get_supervisor().ok_or_else(|| Error::unavailable(NODE_IS_STOPPING))?;
+        let listener = listener.ok_or_else(|| Error::unavailable(NODE_IS_STOPPING))?;
         let spawned = Actor::spawn_linked(None, Session, arguments, listener).await;
         let (actor, _) = spawned.map_err(|error| Error::unavailable(error.to_string()))?;
         let (reader, writer) = tokio::io::split(near);
@@ -43,7 +47,7 @@ impl Pipe {
     }
 
     /// Queues messages. Encoding fails for a string with a zero byte, which ends the session before any of them is sent.
-    pub(super) fn queue(
+    pub(crate) fn queue(
         &mut self,
         encode: impl FnOnce(&mut BytesMut) -> io::Result<()>,
     ) -> Result<(), Error> {
@@ -51,7 +55,7 @@ impl Pipe {
     }
 
     /// Sends the queued messages while it waits for the next one. With `until_sent`, it returns none once all are sent. Safe to cancel.
-    pub(super) async fn next(&mut self, until_sent: bool) -> Result<Option<Message>, Error> {
+    pub(crate) async fn next(&mut self, until_sent: bool) -> Result<Option<Message>, Error> {
         loop {
             if let Some(message) =
                 Message::parse(&mut self.input).map_err(|error| Error::internal(error.to_string()))?
