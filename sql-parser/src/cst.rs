@@ -235,6 +235,25 @@ impl<'a> Node<'a> {
         self.child(kind).is_some()
     }
 
+    /// Returns a child that the production must have.
+    pub(crate) fn expect(self, kind: SyntaxKind) -> Result<Self> {
+        self.required(self.child(kind))
+    }
+
+    /// Returns the first child node, which the production must have.
+    pub(crate) fn first(self) -> Result<Self> {
+        self.required(self.nodes().next())
+    }
+
+    /// Returns the nodes of an optional list.
+    pub(crate) fn items(self, list: SyntaxKind) -> impl Iterator<Item = Self> + use<'a> {
+        self.child(list).into_iter().flat_map(Self::nodes)
+    }
+
+    pub(crate) fn starts_with(self, keyword: SyntaxKind) -> bool {
+        self.tokens().next().is_some_and(|token| token.kind() == keyword)
+    }
+
     /// Returns the child nodes, which must be exactly `N`.
     pub(crate) fn exactly<const N: usize>(self) -> Result<[Self; N]> {
         let (mut nodes, mut all) = (self.nodes(), [self; N]);
@@ -258,7 +277,7 @@ impl<'a> Node<'a> {
         let end = self.element().end as usize;
         let next =
             self.tree.masked.iter().filter(|range| range.start >= end).min_by_key(|range| range.start)?;
-        self.tree.text[end..next.start].trim().is_empty().then(|| &self.tree.text[next.clone()])
+        significant(&self.tree.text[end..next.start]).next().is_none().then(|| &self.tree.text[next.clone()])
     }
 
     pub(crate) fn is_masked(self) -> bool {

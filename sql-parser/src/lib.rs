@@ -18,6 +18,7 @@ mod legacy;
 mod limits;
 mod literal;
 mod lower;
+pub mod plpgsql;
 mod precedence;
 mod print;
 mod repair;
@@ -79,9 +80,32 @@ pub fn stored_query(text: &str) -> Result<Query> {
 /// # Errors
 /// `42601` unless the text is one expression.
 pub fn stored_expression(text: &str) -> Result<Expr> {
+    lone_expression(&legacy::translate(text), Dialect::Stored)
+}
+
+/// Parses a client's expression.
+///
+/// # Errors
+/// `42601` unless the text is one expression.
+pub fn expression(text: &str) -> Result<Expr> {
+    lone_expression(text, Dialect::Postgres)
+}
+
+/// Parses the name of a type.
+///
+/// # Errors
+/// `42601` unless the text is one type.
+pub fn type_name(text: &str) -> Result<ast::TypeName> {
+    match expression(&format!("NULL::{text}")).map_err(|error| ParseError { offset: None, ..error })? {
+        Expr::Cast { operand, ty, .. } if matches!(*operand, Expr::Literal(..)) => Ok(*ty),
+        _ => Err(ParseError::syntax(format!("invalid type name \"{}\"", error::shortened(text)), 0)),
+    }
+}
+
+fn lone_expression(text: &str, dialect: Dialect) -> Result<Expr> {
     // The grammar starts only at statements.
     const PREFIX: &str = "SELECT WHERE ";
-    let text = format!("{PREFIX}{}", legacy::translate(text));
-    let tree = repair::parse(&text, PREFIX.len(), Dialect::Stored)?;
-    Lowering::new(Dialect::Stored, &|_| true).condition_of_empty_select(tree.root().single()?)
+    let text = format!("{PREFIX}{text}");
+    let tree = repair::parse(&text, PREFIX.len(), dialect)?;
+    Lowering::new(dialect, &|_| dialect == Dialect::Stored).condition_of_empty_select(tree.root().single()?)
 }

@@ -14,7 +14,8 @@ use std::ops::Range;
 const REPARSED_BYTES_MAX: usize = 16 << 20;
 
 /// Phrases whose second half is blanked.
-const OPTIONAL_WORDS: [(&[&str], &[&str]); 6] = [
+const OPTIONAL_WORDS: [(&[&str], &[&str]); 7] = [
+    (&[], &["for", "read", "only"]),
     (&["create", "database"], &["if", "not", "exists"]),
     (&["create", "view"], &["if", "not", "exists"]),
     (&["temp", "view"], &["if", "not", "exists"]),
@@ -118,6 +119,7 @@ pub(crate) fn parse(text: &str, origin: usize, dialect: Dialect) -> Result<Tree<
     let words: Vec<Token<'_>> = significant(text).collect();
     let mut masked = Masked { seen: text.to_owned(), ranges: Vec::new() };
     mask_phrases(&words, &mut masked);
+    words.split(|word| word.text == ";").for_each(|statement| mask_clauses(statement, &mut masked));
     let mut failure = match parse(&masked.seen, &masked.ranges) {
         Ok(tree) => return Ok(tree),
         Err(failure) => failure,
@@ -158,7 +160,8 @@ fn mask_phrases(words: &[Token<'_>], masked: &mut Masked) {
     for (at, word) in words.iter().enumerate() {
         for (before, optional) in OPTIONAL_WORDS {
             let first = at + before.len();
-            let is_comparison = before[0] == "time" && !(at > 0 && is(at - 1, &["set", "local", "session"]));
+            let is_comparison =
+                before.first() == Some(&"time") && !(at > 0 && is(at - 1, &["set", "local", "session"]));
             if stands(at, before) && stands(first, optional) && !is_comparison {
                 masked.mask(words[first].start..words[first + optional.len() - 1].range().end, "", " ");
             }
@@ -184,6 +187,34 @@ fn mask_phrases(words: &[Token<'_>], masked: &mut Masked) {
                 masked.mask(word.range(), "::", " ");
             }
         }
+    }
+}
+
+/// Masks the clauses that the grammar lacks, or accepts only in one order.
+fn mask_clauses(statement: &[Token<'_>], masked: &mut Masked) {
+    let find = |phrase: &[&str]| {
+        let found = statement
+            .windows(phrase.len())
+            .find(|found| found.iter().zip(phrase).all(|(token, word)| token.is_any(&[word])))?;
+        Some(found.first()?.start..found.last()?.range().end)
+    };
+    let [first, second, ..] = statement else { return };
+    let mask = match [first, second].map(|word| word.text.to_ascii_lowercase()).each_ref().map(String::as_str)
+    {
+        ["set", _] => find(&["role", "="]).and(find(&["role"])).map(|role| (role, "", "_")),
+        ["alter", "role" | "user" | "database"] => {
+            find(&["set", "time", "zone"]).and(find(&["time", "zone"])).map(|name| (name, "", "_"))
+        }
+        ["alter", "index"] => find(&["owner", "to"]).map(|_| (second.range(), "table", " ")),
+        // The roles continue the list of schemas.
+        ["alter", "default"] => find(&["privileges", "in", "schema"])
+            .and(find(&["for", "role"]).or(find(&["for", "user"])))
+            .map(|roles| (roles, ",", " ")),
+        ["create", "extension"] => find(&["cascade"]).map(|word| (word, "", " ")),
+        _ => None,
+    };
+    if let Some((range, start, fill)) = mask {
+        masked.mask(range, start, fill);
     }
 }
 
@@ -229,6 +260,7 @@ fn error(text: &str, origin: usize, failure: &Failure) -> ParseError {
         Kind::Number => "trailing junk after numeric literal",
         _ => message,
     };
+    let state = if message.starts_with("Unicode escape requires") { "22025" } else { "42601" };
     let message = format!("{message} at or near \"{}\"", shortened(token.text));
-    ParseError::syntax(message, token.start.saturating_sub(origin))
+    ParseError::new(state, message, token.start.saturating_sub(origin))
 }

@@ -1,7 +1,7 @@
 //! Parses SQL within the memory budget of a statement. The parser is the crate `trandb-sql-parser`.
 
 pub use trandb_sql_parser::ast;
-pub(crate) use trandb_sql_parser::{Script, token, truncated};
+pub(crate) use trandb_sql_parser::{Script, plpgsql, token, truncated, type_name};
 
 use crate::effort::reserve;
 use crate::error::{Result, SqlError};

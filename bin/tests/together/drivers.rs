@@ -83,15 +83,24 @@ fn compare(dump: &str, expected: &str) {
     assert_eq!(found.len(), wanted.len(), "{dump}");
 }
 
-/// The dump that is expected was restored into a PostgreSQL 15 once.
+/// `drivers/dump-check` restores the expected dumps into PostgreSQL.
 #[test]
 #[ignore = "needs pg_dump of PostgreSQL 15: .ci/run drivers"]
 fn pg_dump() {
+    dumps_and_restores(include_str!("../drivers/dumped.sql"), include_str!("../drivers/dump.sql"));
+    let objects = concat!(
+        "CREATE ROLE clerk; CREATE ROLE auditor; COMMIT;",
+        include_str!("../drivers/dumped_objects.sql")
+    );
+    dumps_and_restores(objects, include_str!("../drivers/dump_objects.sql"));
+}
+
+fn dumps_and_restores(schema: &str, expected: &str) {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     let (host, port) = cluster.nodes[0].ports.postgres.rsplit_once(':').expect("an address has a port");
     let mut client = Client::connect(&format!("host={host} port={port} user=ada dbname=trandb"), NoTls)
         .expect("the node answers");
-    client.batch_execute(include_str!("../drivers/dumped.sql")).expect("is made");
+    client.batch_execute(schema).expect("is made");
     let run = |program: &str, args: &[&str]| {
         let mut program = clean(Command::new(program));
         let output = program.args(["-h", host, "-p", port, "-U", "ada"]).args(args).output().expect("starts");
@@ -99,7 +108,7 @@ fn pg_dump() {
         String::from_utf8(output.stdout).expect("is UTF-8")
     };
     let dump = run("pg_dump", &["--no-owner", "trandb"]);
-    compare(&dump, include_str!("../drivers/dump.sql"));
+    compare(&dump, expected);
 
     // Its workers import the snapshot of the first connection.
     let folder = cluster.nodes[0].data_dir().join("parallel");

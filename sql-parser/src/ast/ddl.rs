@@ -1,6 +1,11 @@
 //! Statements that change the catalog.
 
-use super::{Expr, Ident, NamedOption, QualifiedName, Query, SortBy, TypeName};
+use super::{
+    AlterFunction, AlterTable, AlterTableAction, Attribute, ColumnDef, Constraint, CreateAggregate,
+    CreateFunction, CreateIndex, CreateTable, CreateTableAs, CreateTrigger, Expr, Ident, NamedOption,
+    ObjectKind, Policy, QualifiedName, Query, RoutineKind, SequenceOption, SettingChange, Signature,
+    TypeName,
+};
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Ddl {
@@ -12,12 +17,16 @@ pub enum Ddl {
     CreateSequence {
         name: QualifiedName,
         if_not_exists: bool,
+        is_temporary: bool,
+        is_unlogged: bool,
         options: Vec<SequenceOption>,
     },
     CreateSchema {
         name: Ident,
         if_not_exists: bool,
         owner: Option<Ident>,
+        /// The objects to create in it, as written.
+        elements: Vec<Self>,
     },
     CreateDatabase {
         name: Ident,
@@ -29,13 +38,97 @@ pub enum Ddl {
         labels: Vec<String>,
     },
     CreateFunction(CreateFunction),
+    CreateAggregate(CreateAggregate),
     DropFunctions {
+        kind: RoutineKind,
         functions: Vec<Signature>,
         if_exists: bool,
+        cascade: bool,
     },
-    SetFunctionOwner {
+    AlterFunction {
+        kind: RoutineKind,
         function: Signature,
-        owner: Ident,
+        action: AlterFunction,
+    },
+    CreateTrigger(CreateTrigger),
+    RenameTrigger {
+        table: QualifiedName,
+        name: Ident,
+        to: Ident,
+    },
+    DropTrigger {
+        table: QualifiedName,
+        name: Ident,
+        if_exists: bool,
+    },
+    CreatePolicy(Policy),
+    /// It sets only `roles`, `using` and `check`.
+    AlterPolicy(Policy),
+    RenamePolicy {
+        table: QualifiedName,
+        name: Ident,
+        to: Ident,
+    },
+    DropPolicy {
+        table: QualifiedName,
+        name: Ident,
+        if_exists: bool,
+    },
+    CreateDomain(CreateDomain),
+    AlterDomain {
+        name: QualifiedName,
+        action: AlterDomain,
+    },
+    /// The fields have only a name, a type and a collation.
+    CreateComposite {
+        name: QualifiedName,
+        fields: Vec<ColumnDef>,
+    },
+    /// The actions are `AddColumn`, `DropColumn`, `RenameColumn`, and `AlterColumn` with `SetType`.
+    AlterComposite {
+        name: QualifiedName,
+        actions: Vec<AlterTableAction>,
+        cascade: bool,
+    },
+    CreateRange {
+        name: QualifiedName,
+        attributes: Vec<Attribute>,
+    },
+    CreateExtension {
+        name: Ident,
+        if_not_exists: bool,
+        schema: Option<Ident>,
+        version: Option<String>,
+    },
+    /// `ALTER EXTENSION … UPDATE`.
+    UpdateExtension {
+        name: Ident,
+        version: Option<String>,
+    },
+    DropExtensions {
+        names: Vec<Ident>,
+        if_exists: bool,
+        cascade: bool,
+    },
+    AlterDatabase {
+        name: Ident,
+        action: AlterDatabase,
+    },
+    /// `ALTER … SET SCHEMA`, also of a table.
+    SetSchema {
+        kind: ObjectKind,
+        name: QualifiedName,
+        if_exists: bool,
+        schema: Ident,
+    },
+    /// The kind is `Index`, `Table`, `Schema` or `Database`.
+    Reindex {
+        kind: ObjectKind,
+        name: QualifiedName,
+    },
+    Cluster {
+        table: Option<QualifiedName>,
+        index: Option<Ident>,
     },
     AlterTable(AlterTable),
     AlterSequence {
@@ -85,14 +178,34 @@ impl Ddl {
             Self::CreateSequence { .. } => "CREATE SEQUENCE",
             Self::CreateSchema { .. } => "CREATE SCHEMA",
             Self::CreateDatabase { .. } => "CREATE DATABASE",
-            Self::CreateEnum { .. } => "CREATE TYPE",
+            Self::CreateEnum { .. } | Self::CreateComposite { .. } | Self::CreateRange { .. } => {
+                "CREATE TYPE"
+            }
+            Self::CreateFunction(create) if create.is_procedure => "CREATE PROCEDURE",
             Self::CreateFunction(_) => "CREATE FUNCTION",
-            Self::DropFunctions { .. } => "DROP FUNCTION",
-            Self::SetFunctionOwner { .. } => "ALTER FUNCTION",
-            Self::AlterTable(_) => "ALTER TABLE",
+            Self::CreateAggregate(_) => "CREATE AGGREGATE",
+            Self::DropFunctions { kind, .. } => return format!("DROP {}", kind.keyword()),
+            Self::AlterFunction { kind, .. } => return format!("ALTER {}", kind.keyword()),
+            Self::CreateTrigger(_) => "CREATE TRIGGER",
+            Self::RenameTrigger { .. } => "ALTER TRIGGER",
+            Self::DropTrigger { .. } => "DROP TRIGGER",
+            Self::CreatePolicy(_) => "CREATE POLICY",
+            Self::AlterPolicy(_) | Self::RenamePolicy { .. } => "ALTER POLICY",
+            Self::DropPolicy { .. } => "DROP POLICY",
+            Self::CreateDomain(_) => "CREATE DOMAIN",
+            Self::AlterDomain { .. } => "ALTER DOMAIN",
+            Self::CreateExtension { .. } => "CREATE EXTENSION",
+            Self::UpdateExtension { .. } => "ALTER EXTENSION",
+            Self::DropExtensions { .. } => "DROP EXTENSION",
+            Self::AlterDatabase { .. } => "ALTER DATABASE",
+            Self::Cluster { .. } => "CLUSTER",
+            Self::Reindex { .. } => "REINDEX",
             Self::AlterSequence { .. } => "ALTER SEQUENCE",
-            Self::AlterEnum { .. } => "ALTER TYPE",
-            Self::Rename { kind, .. } | Self::SetOwner { kind, .. } => {
+            Self::AlterEnum { .. } | Self::AlterComposite { .. } => "ALTER TYPE",
+            Self::AlterTable(AlterTable { kind, .. })
+            | Self::SetSchema { kind, .. }
+            | Self::Rename { kind, .. }
+            | Self::SetOwner { kind, .. } => {
                 return format!("ALTER {}", kind.keyword());
             }
             Self::Drop(drop) => return format!("DROP {}", drop.kind.keyword()),
@@ -104,155 +217,6 @@ impl Ddl {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ObjectKind {
-    Table,
-    View,
-    MaterializedView,
-    Sequence,
-    Index,
-    Type,
-    Schema,
-    Database,
-}
-
-impl ObjectKind {
-    pub fn keyword(self) -> &'static str {
-        match self {
-            Self::Table => "TABLE",
-            Self::View => "VIEW",
-            Self::MaterializedView => "MATERIALIZED VIEW",
-            Self::Sequence => "SEQUENCE",
-            Self::Index => "INDEX",
-            Self::Type => "TYPE",
-            Self::Schema => "SCHEMA",
-            Self::Database => "DATABASE",
-        }
-    }
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct CreateTable {
-    pub name: QualifiedName,
-    pub is_temporary: bool,
-    pub if_not_exists: bool,
-    pub columns: Vec<ColumnDef>,
-    pub constraints: Vec<Constraint>,
-    pub options: Vec<NamedOption>,
-    pub on_commit: Option<OnCommit>,
-}
-
-impl CreateTable {
-    pub(crate) fn named(name: QualifiedName) -> Self {
-        let (columns, constraints, options) = Default::default();
-        Self {
-            name,
-            is_temporary: false,
-            if_not_exists: false,
-            columns,
-            constraints,
-            options,
-            on_commit: None,
-        }
-    }
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct CreateTableAs {
-    /// It has neither columns nor constraints.
-    pub table: CreateTable,
-    pub is_materialized_view: bool,
-    pub column_names: Vec<Ident>,
-    pub query: Box<Query>,
-    pub with_data: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OnCommit {
-    PreserveRows,
-    DeleteRows,
-    Drop,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct ColumnDef {
-    pub name: Ident,
-    pub ty: TypeName,
-    pub collation: Option<QualifiedName>,
-    pub not_null: bool,
-    pub value: Option<ColumnValue>,
-    /// The constraints written at the column. Their column lists name it.
-    pub constraints: Vec<Constraint>,
-}
-
-/// The source of a column's value when a statement gives none.
-#[derive(Debug, Clone, PartialEq)]
-pub enum ColumnValue {
-    Default(Expr),
-    Generated(Expr),
-    Identity(Identity),
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct Identity {
-    pub is_always: bool,
-    pub options: Vec<SequenceOption>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct Constraint {
-    pub name: Option<Ident>,
-    /// For a check: the column at which it was written, if any.
-    pub columns: Vec<Ident>,
-    pub kind: ConstraintKind,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub enum ConstraintKind {
-    PrimaryKey,
-    Unique,
-    Check(Expr),
-    ForeignKey(Box<References>),
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct References {
-    pub table: QualifiedName,
-    pub columns: Vec<Ident>,
-    pub on_delete: ReferentialAction,
-    pub on_update: ReferentialAction,
-    pub is_deferrable: bool,
-    pub is_initially_deferred: bool,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum ReferentialAction {
-    #[default]
-    NoAction,
-    Restrict,
-    Cascade,
-    SetNull,
-    SetDefault,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct CreateIndex {
-    pub name: Option<Ident>,
-    pub table: QualifiedName,
-    pub is_unique: bool,
-    pub if_not_exists: bool,
-    /// The name after `USING`.
-    pub method: Option<Ident>,
-    pub keys: Vec<IndexKey>,
-    pub predicate: Option<Expr>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct IndexKey {
-    pub sort: SortBy,
-    pub operator_class: Option<QualifiedName>,
-}
-
 #[derive(Debug, Clone, PartialEq)]
 pub struct CreateView {
     pub name: QualifiedName,
@@ -260,54 +224,9 @@ pub struct CreateView {
     pub is_temporary: bool,
     pub if_not_exists: bool,
     pub columns: Vec<Ident>,
+    /// `WITH CHECK OPTION` is given as the option `check_option`, with the value `local` or `cascaded`.
     pub options: Vec<NamedOption>,
     pub query: Box<Query>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub enum SequenceOption {
-    As(TypeName),
-    Increment(i64),
-    MinValue(Option<i64>),
-    MaxValue(Option<i64>),
-    Start(i64),
-    Restart(Option<i64>),
-    Cache(i64),
-    Cycle(bool),
-    /// None for `OWNED BY NONE`.
-    OwnedBy(Option<QualifiedName>),
-    /// `SEQUENCE NAME`, for an identity column.
-    Name(QualifiedName),
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct AlterTable {
-    pub name: QualifiedName,
-    pub if_exists: bool,
-    pub actions: Vec<AlterTableAction>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub enum AlterTableAction {
-    AddColumn { column: Box<ColumnDef>, if_not_exists: bool },
-    DropColumn { name: Ident, if_exists: bool, cascade: bool },
-    RenameColumn { from: Ident, to: Ident },
-    AlterColumn { name: Ident, action: AlterColumn },
-    AddConstraint(Constraint),
-    DropConstraint { name: Ident, if_exists: bool, cascade: bool },
-    RenameConstraint { from: Ident, to: Ident },
-    Rename(Ident),
-    SetOwner(Ident),
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub enum AlterColumn {
-    SetDefault(Expr),
-    DropDefault,
-    SetNotNull,
-    DropNotNull,
-    SetType { ty: Box<TypeName>, collation: Option<QualifiedName>, using: Option<Expr> },
-    AddIdentity(Identity),
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -329,48 +248,57 @@ pub struct DropObjects {
     pub kind: ObjectKind,
     pub names: Vec<QualifiedName>,
     pub if_exists: bool,
+    /// `CASCADE`, or a database's `WITH (FORCE)`.
     pub cascade: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Truncate {
     pub tables: Vec<QualifiedName>,
+    /// Whether each table has `ONLY`.
+    pub only: Vec<bool>,
     pub restarts_identity: bool,
     pub cascade: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum CommentObject {
-    Table(QualifiedName),
-    Index(QualifiedName),
+    Object(ObjectKind, QualifiedName),
+    Routine(RoutineKind, Signature),
+    Extension(Ident),
+    Role(Ident),
+    Trigger { table: QualifiedName, name: Ident },
+    Policy { table: QualifiedName, name: Ident },
+    DomainConstraint { domain: QualifiedName, name: Ident },
     Column { table: QualifiedName, name: Ident },
     Constraint { table: QualifiedName, name: Ident },
 }
 
-/// A function in the language SQL.
 #[derive(Debug, Clone, PartialEq)]
-pub struct CreateFunction {
+pub struct CreateDomain {
     pub name: QualifiedName,
-    pub or_replace: bool,
-    pub parameters: Vec<Parameter>,
-    pub returns: TypeName,
-    pub body: String,
-    /// `immutable`, `stable` or `volatile`.
-    pub volatility: Option<String>,
-    pub is_strict: bool,
-    /// The word after `PARALLEL`.
-    pub parallel: Option<String>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct Parameter {
-    pub name: Option<Ident>,
     pub ty: TypeName,
+    pub collation: Option<QualifiedName>,
+    pub not_null: bool,
+    pub default: Option<Expr>,
+    /// Only checks.
+    pub constraints: Vec<Constraint>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Signature {
-    pub name: QualifiedName,
-    /// None if the name alone identifies the function.
-    pub parameters: Option<Vec<Parameter>>,
+pub enum AlterDomain {
+    SetDefault(Expr),
+    DropDefault,
+    SetNotNull,
+    DropNotNull,
+    AddConstraint(Constraint),
+    DropConstraint { name: Ident, if_exists: bool },
+    RenameConstraint { from: Ident, to: Ident },
+    ValidateConstraint(Ident),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum AlterDatabase {
+    Options(Vec<NamedOption>),
+    Setting(SettingChange),
 }

@@ -1,11 +1,14 @@
 //! `INSERT`, `UPDATE`, `DELETE` and `MERGE`.
 
-use super::{Expr, Ident, JoinTree, QualifiedName, Query, SelectItem, With};
+use super::{Accessor, Expr, Ident, JoinTree, QualifiedName, Query, SelectItem, With};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Dml {
     pub with: Option<With>,
     pub table: QualifiedName,
+    pub only: bool,
+    /// The cursor of `WHERE CURRENT OF`. The statement then has no condition.
+    pub current_of: Option<Ident>,
     pub alias: Option<Ident>,
     pub kind: DmlKind,
     pub returning: Option<Vec<SelectItem>>,
@@ -15,7 +18,7 @@ impl Dml {
     /// Returns `INSERT INTO table query`.
     pub fn insert(table: QualifiedName, query: Box<Query>) -> Self {
         let kind = DmlKind::Insert(Insert { source: Some(query), ..Insert::default() });
-        Self { with: None, table, alias: None, kind, returning: None }
+        Self { with: None, table, only: false, current_of: None, alias: None, kind, returning: None }
     }
 
     pub fn command(&self) -> &'static str {
@@ -39,6 +42,10 @@ pub enum DmlKind {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Insert {
     pub columns: Vec<Ident>,
+    /// The subscripts and fields after each column. It is empty if no column has any.
+    pub accessors: Vec<Vec<Accessor>>,
+    /// `OVERRIDING USER VALUE`.
+    pub overrides_user_value: bool,
     /// `OVERRIDING SYSTEM VALUE`.
     pub overrides_identity: bool,
     /// None for `DEFAULT VALUES`.
@@ -57,13 +64,17 @@ pub struct OnConflict {
 #[derive(Debug, Clone, PartialEq)]
 pub enum ConflictTarget {
     Constraint(Ident),
-    Index { keys: Vec<Expr>, predicate: Option<Expr> },
+    Index { keys: Vec<Expr>, operator_classes: Vec<Option<QualifiedName>>, predicate: Option<Expr> },
 }
 
 /// An item of `SET`. `(a, b) = (1, 2)` is two of them.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Assignment {
     Column(Ident, Expr),
+    /// `a[1].b = value`.
+    Part(Ident, Vec<Accessor>, Expr),
+    /// `(a, b) = ROW(t.*)`, whose length only the binder knows.
+    Row(Vec<Ident>, Vec<Expr>),
     Subquery(Vec<Ident>, Box<Query>),
 }
 
@@ -86,5 +97,5 @@ pub enum MergeAction {
     Nothing,
     Delete,
     Update(Vec<Assignment>),
-    Insert { columns: Vec<Ident>, values: Vec<Expr> },
+    Insert { columns: Vec<Ident>, values: Vec<Expr>, overrides_identity: bool, overrides_user_value: bool },
 }

@@ -156,6 +156,8 @@ pub enum LikeKind {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Accessor {
     Field(Ident),
+    /// `(value).*`. It is the last accessor.
+    Star,
     Subscript(Expr),
     Slice(Option<Expr>, Option<Expr>),
 }
@@ -168,6 +170,8 @@ pub struct Call {
     pub args: Vec<Expr>,
     /// The names of the last arguments, as in `f(1, b => 2)`.
     pub arg_names: Vec<Ident>,
+    /// The last argument has `VARIADIC`.
+    pub is_variadic: bool,
     /// `count(*)`.
     pub is_star: bool,
     pub is_distinct: bool,
@@ -182,15 +186,20 @@ impl Call {
     pub fn is_plain(&self) -> bool {
         let has_order = !self.order_by.is_empty() || !self.within_group.is_empty();
         let has_clause = self.is_star || self.is_distinct || self.filter.is_some() || self.over.is_some();
-        self.syntax != CallSyntax::Position && self.arg_names.is_empty() && !has_order && !has_clause
+        self.syntax != CallSyntax::Position
+            && self.arg_names.is_empty()
+            && !self.is_variadic
+            && !has_order
+            && !has_clause
     }
 
-    pub(crate) fn new(name: QualifiedName, syntax: CallSyntax, args: Vec<Expr>) -> Self {
+    pub fn new(name: QualifiedName, syntax: CallSyntax, args: Vec<Expr>) -> Self {
         Self {
             name,
             syntax,
             args,
             arg_names: Vec::new(),
+            is_variadic: false,
             is_star: false,
             is_distinct: false,
             order_by: Vec::new(),
@@ -242,6 +251,15 @@ pub struct Frame {
     pub unit: FrameUnit,
     pub start: FrameBound,
     pub end: FrameBound,
+    pub exclusion: FrameExclusion,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FrameExclusion {
+    NoOthers,
+    CurrentRow,
+    Group,
+    Ties,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

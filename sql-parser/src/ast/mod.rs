@@ -2,16 +2,22 @@
 
 #![expect(missing_docs, reason = "most variants and fields are named after their SQL")]
 
+mod access;
 mod ddl;
 mod dml;
 mod expr;
 mod name;
 mod query;
+mod routine;
 mod statement;
+mod table;
 
+pub use access::*;
 pub use ddl::*;
 pub use dml::*;
 pub use expr::*;
 pub use name::*;
 pub use query::*;
+pub use routine::*;
 pub use statement::*;
+pub use table::*;

@@ -80,9 +80,15 @@ pub struct TypeName {
     /// The numbers in parentheses.
     pub modifiers: Vec<i64>,
     pub is_array: bool,
+    /// The fields of an interval type in lower case, such as `day to second`.
+    pub interval_fields: Option<String>,
 }
 
 impl TypeName {
+    pub fn named(name: QualifiedName) -> Self {
+        Self { name, modifiers: Vec::new(), is_array: false, interval_fields: None }
+    }
+
     /// Returns the name if it has neither quotes nor a schema.
     pub fn keyword(&self) -> Option<&str> {
         (self.name.qualifiers.is_empty() && !self.name.last.is_quoted).then(|| self.name.name())
@@ -105,4 +111,53 @@ impl NamedOption {
             Some(_) => None,
         }
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ObjectKind {
+    Table,
+    View,
+    MaterializedView,
+    Sequence,
+    Index,
+    Type,
+    Domain,
+    Schema,
+    Database,
+}
+
+impl ObjectKind {
+    pub fn keyword(self) -> &'static str {
+        match self {
+            Self::Table => "TABLE",
+            Self::View => "VIEW",
+            Self::MaterializedView => "MATERIALIZED VIEW",
+            Self::Sequence => "SEQUENCE",
+            Self::Index => "INDEX",
+            Self::Type => "TYPE",
+            Self::Domain => "DOMAIN",
+            Self::Schema => "SCHEMA",
+            Self::Database => "DATABASE",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SetValue {
+    /// The values, separated by commas.
+    Text(String),
+    /// The text of an interval, for `SET TIME ZONE`.
+    Interval(String),
+}
+
+/// The `SET` or `RESET` clause of a function, a role or a database.
+#[derive(Debug, Clone, PartialEq)]
+pub enum SettingChange {
+    Set {
+        name: String,
+        value: SetValue,
+    },
+    FromCurrent(String),
+    /// Also `SET … TO DEFAULT`. None stands for `ALL`.
+    Reset(Option<String>),
 }

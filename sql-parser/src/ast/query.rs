@@ -1,6 +1,6 @@
 //! Queries.
 
-use super::{Call, Dml, Expr, Ident, QualifiedName, SortBy, Span, WindowSpec};
+use super::{Call, Dml, Expr, Ident, QualifiedName, SortBy, Span, TypeName, WindowSpec};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
@@ -9,6 +9,7 @@ pub struct Query {
     pub order_by: Vec<SortBy>,
     /// Of `LIMIT` or `FETCH FIRST`.
     pub limit: Option<Expr>,
+    pub with_ties: bool,
     pub offset: Option<Expr>,
     pub locks: Vec<LockingClause>,
 }
@@ -16,12 +17,16 @@ pub struct Query {
 impl Query {
     /// Returns `SELECT columns FROM table`, or `SELECT *` for no columns.
     pub fn of_table(name: QualifiedName, columns: &[Ident]) -> Self {
+        Self::of_relation(name, columns, false)
+    }
+
+    pub(crate) fn of_relation(name: QualifiedName, columns: &[Ident], only: bool) -> Self {
         let column = |name: &Ident| SelectItem::Expr { expr: Expr::Column(name.clone().into()), alias: None };
         let mut items: Vec<SelectItem> = columns.iter().map(column).collect();
         if items.is_empty() {
             items.push(SelectItem::Star { table: None, span: Span::default() });
         }
-        let from = vec![TableRef::Table { name, alias: None }.into()];
+        let from = vec![TableRef::Table { name, alias: None, only, sample: None }.into()];
         QueryBody::Select(Box::new(Select { items, from, ..Select::default() })).into()
     }
 
@@ -37,7 +42,15 @@ impl Query {
 
 impl From<QueryBody> for Query {
     fn from(body: QueryBody) -> Self {
-        Self { with: None, body, order_by: Vec::new(), limit: None, offset: None, locks: Vec::new() }
+        Self {
+            with: None,
+            body,
+            order_by: Vec::new(),
+            limit: None,
+            with_ties: false,
+            offset: None,
+            locks: Vec::new(),
+        }
     }
 }
 
@@ -69,7 +82,28 @@ pub struct Cte {
     pub is_materialized: Option<bool>,
     /// Its body reads a relation with its own name.
     pub names_itself: bool,
+    /// The unqualified names of the relations that its body reads. It is empty without `RECURSIVE`.
+    pub references: Vec<String>,
     pub body: CteBody,
+    pub search: Option<Search>,
+    pub cycle: Option<Box<Cycle>>,
+}
+
+/// `SEARCH … FIRST BY columns SET sequence`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Search {
+    pub is_breadth_first: bool,
+    pub columns: Vec<Ident>,
+    pub sequence: Ident,
+}
+
+/// `CYCLE columns SET mark [TO values.0 DEFAULT values.1] USING path`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Cycle {
+    pub columns: Vec<Ident>,
+    pub mark: Ident,
+    pub values: Option<(Expr, Expr)>,
+    pub path: Ident,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -85,6 +119,8 @@ pub struct Select {
     pub from: Vec<JoinTree>,
     pub condition: Option<Expr>,
     pub group_by: Vec<GroupBy>,
+    /// `GROUP BY DISTINCT`.
+    pub group_distinct: bool,
     pub having: Option<Expr>,
     pub windows: Vec<(Ident, WindowSpec)>,
 }
@@ -138,6 +174,8 @@ pub struct Join {
     pub kind: JoinKind,
     pub right: TableRef,
     pub condition: JoinCondition,
+    /// `USING (…) AS alias`.
+    pub using_alias: Option<Ident>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -158,17 +196,48 @@ pub enum JoinCondition {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum TableRef {
-    Table { name: QualifiedName, alias: Option<Alias> },
-    Function { call: Box<Call>, with_ordinality: bool, alias: Option<Alias> },
-    Subquery { query: Box<Query>, is_lateral: bool, alias: Option<Alias> },
-    Nested { tree: Box<JoinTree>, alias: Option<Alias> },
+    Table {
+        name: QualifiedName,
+        alias: Option<Alias>,
+        only: bool,
+        sample: Option<Box<TableSample>>,
+    },
+    /// `ROWS FROM (…)`: each call, and its column definitions.
+    RowsFrom {
+        calls: Vec<(Call, Vec<(Ident, TypeName)>)>,
+        with_ordinality: bool,
+        alias: Option<Alias>,
+    },
+    Function {
+        call: Box<Call>,
+        with_ordinality: bool,
+        alias: Option<Alias>,
+    },
+    Subquery {
+        query: Box<Query>,
+        is_lateral: bool,
+        alias: Option<Alias>,
+    },
+    Nested {
+        tree: Box<JoinTree>,
+        alias: Option<Alias>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Alias {
     pub name: Ident,
     pub columns: Vec<Ident>,
+    /// The types of the columns, in a function's column definition list.
+    pub types: Vec<TypeName>,
     pub span: Span,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct TableSample {
+    pub method: Ident,
+    pub args: Vec<Expr>,
+    pub seed: Option<Expr>,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -1,6 +1,6 @@
 //! Statements.
 
-use super::{Ddl, Dml, Expr, Ident, NamedOption, QualifiedName, Query, TypeName};
+use super::{Access, Call, Ddl, Dml, Expr, Ident, NamedOption, QualifiedName, Query, SetValue, TypeName};
 use crate::error::ParseError;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -10,7 +10,12 @@ pub enum Statement {
     Ddl(Box<Ddl>),
     Access(Access),
     Transaction(Transaction),
-    /// None as the value stands for the default.
+    Call(Box<Call>),
+    Do {
+        language: Option<String>,
+        body: String,
+    },
+    /// None as the value stands for the default. `SET ROLE` sets `role`, and `SET SESSION AUTHORIZATION` sets `session_authorization`.
     Set {
         name: String,
         value: Option<SetValue>,
@@ -52,8 +57,7 @@ pub enum Statement {
         statement: Box<Self>,
     },
     Copy(Box<CopyStatement>),
-    /// `LOCK TABLE … IN ACCESS SHARE MODE`.
-    Lock(Vec<QualifiedName>),
+    Lock(LockTables),
     /// `VACUUM` or `ANALYZE`. No tables stand for all.
     Maintain {
         is_vacuum: bool,
@@ -75,6 +79,8 @@ impl Statement {
             Self::Ddl(ddl) => return ddl.command(),
             Self::Access(access) => access.command(),
             Self::Transaction(_) => "a transaction command",
+            Self::Call(_) => "CALL",
+            Self::Do { .. } => "DO",
             Self::Set { .. } => "SET",
             Self::Reset(_) => "RESET",
             Self::Show(_) => "SHOW",
@@ -112,6 +118,8 @@ pub enum Transaction {
     Begin(TransactionModes),
     Commit,
     Rollback,
+    CommitAndChain,
+    RollbackAndChain,
     Savepoint(Ident),
     Release(Ident),
     RollbackTo(Ident),
@@ -131,6 +139,7 @@ pub enum Transaction {
 pub struct TransactionModes {
     pub isolation: Option<IsolationLevel>,
     pub read_only: Option<bool>,
+    pub deferrable: Option<bool>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,14 +148,6 @@ pub enum IsolationLevel {
     ReadCommitted,
     RepeatableRead,
     Serializable,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SetValue {
-    /// The values, separated by commas.
-    Text(String),
-    /// The text of an interval, for `SET TIME ZONE`.
-    Interval(String),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -189,78 +190,32 @@ pub enum CopyKind {
     FromStdin {
         table: QualifiedName,
         columns: Vec<Ident>,
+        condition: Option<Expr>,
     },
     ToStdout(Box<Query>),
+    /// `COPY (… RETURNING …) TO STDOUT`.
+    DmlToStdout(Box<Dml>),
     /// To or from a file or a program on the server.
     Server,
 }
 
-/// Statements about roles and privileges.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Access {
-    CreateRole {
-        name: Ident,
-        options: RoleOptions,
-    },
-    AlterRole {
-        name: Ident,
-        options: RoleOptions,
-    },
-    DropRoles {
-        names: Vec<Ident>,
-        if_exists: bool,
-    },
-    /// `GRANT role TO member`, or its `REVOKE`.
-    Membership {
-        is_grant: bool,
-        roles: Vec<Ident>,
-        members: Vec<Ident>,
-    },
-    /// None as the privileges stands for `ALL`. Their keywords are in upper case.
-    Privileges {
-        is_grant: bool,
-        privileges: Option<Vec<String>>,
-        objects: GrantObjects,
-        grantees: Vec<Ident>,
-    },
+pub struct LockTables {
+    pub tables: Vec<QualifiedName>,
+    /// Whether each table has `ONLY`.
+    pub only: Vec<bool>,
+    pub mode: LockMode,
+    pub nowait: bool,
 }
 
-impl Access {
-    /// Returns the command tag.
-    pub fn command(&self) -> &'static str {
-        match self {
-            Self::CreateRole { .. } => "CREATE ROLE",
-            Self::AlterRole { .. } => "ALTER ROLE",
-            Self::DropRoles { .. } => "DROP ROLE",
-            Self::Membership { is_grant: true, .. } => "GRANT ROLE",
-            Self::Membership { .. } => "REVOKE ROLE",
-            Self::Privileges { is_grant: true, .. } => "GRANT",
-            Self::Privileges { .. } => "REVOKE",
-        }
-    }
-}
-
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct RoleOptions {
-    pub login: Option<bool>,
-    pub superuser: Option<bool>,
-    pub password: Option<String>,
-    pub connection_limit: Option<i64>,
-    pub member_of: Vec<Ident>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct GrantObjects {
-    pub kind: GrantKind,
-    pub names: Vec<QualifiedName>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GrantKind {
-    Tables,
-    Sequences,
-    AllTablesInSchemas,
-    AllSequencesInSchemas,
-    Schemas,
-    Databases,
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LockMode {
+    AccessShare,
+    RowShare,
+    RowExclusive,
+    ShareUpdateExclusive,
+    Share,
+    ShareRowExclusive,
+    Exclusive,
+    AccessExclusive,
 }

@@ -1,131 +1,226 @@
 //! Roles and privileges.
 
+use super::function::routine_kind;
 use super::name::{integer, string, words};
 use super::{Lowering, unsupported_in};
-use crate::ast::{Access, GrantKind, GrantObjects, Ident, RoleOptions};
+use crate::ast::{Access, Grant, GrantKind, GrantObjects, Ident, Privilege, RoleOptions};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
 
 impl Lowering<'_> {
     pub(super) fn access(&mut self, node: Node<'_>) -> Result<Access> {
-        match node.kind() {
-            GRANT | REVOKE => return self.grant(node),
-            DROP_ROLE | DROP_USER => {
-                let names = node.nodes().filter(|part| part.kind() != IF_EXISTS).map(|name| self.role(name));
-                return Ok(Access::DropRoles {
-                    names: names.collect::<Result<_>>()?,
-                    if_exists: node.has(IF_EXISTS),
-                });
+        Ok(match node.kind() {
+            GRANT | REVOKE => match node.child(ON_PRIVILEGE_OBJECTS_CLAUSE) {
+                Some(on) => Access::Privileges {
+                    grant: self.grant(node)?,
+                    objects: self.grant_objects(on.single()?)?,
+                },
+                None => self.role_membership(node)?,
+            },
+            ALTER_DEFAULT_PRIVILEGES => self.default_privileges(node)?,
+            DROP_ROLE | DROP_USER | DROP_GROUP => {
+                Access::DropRoles { names: self.roles(node)?, if_exists: node.has(IF_EXISTS) }
             }
-            _ => {}
-        }
-        let (mut name, mut options) = (None, RoleOptions::default());
-        for part in node.children().skip(2) {
-            match part.kind() {
-                ROLE | ROLE_REF => name = Some(self.role(part)?),
-                ROLE_OPTION_LIST => {
-                    part.nodes().try_for_each(|option| self.role_option(option, &mut options))?
-                }
-                _ => return Err(unsupported_in("ALTER ROLE", part)),
+            DROP_OWNED => Access::DropOwned { roles: self.roles(node)?, cascade: node.has(CASCADE) },
+            REASSIGN => {
+                let [roles, to] = node.exactly()?;
+                Access::ReassignOwned { roles: self.roles(roles)?, to: self.role(to.single()?)? }
             }
-        }
-        let name = node.required(name)?;
-        if matches!(node.kind(), ALTER_ROLE | ALTER_USER) {
-            return match options.member_of.first() {
-                Some(role) => {
-                    Err(ParseError::syntax("ALTER ROLE does not take IN ROLE", role.span.range().start))
-                }
-                None => Ok(Access::AlterRole { name, options }),
-            };
-        }
-        options.login = options.login.or((node.kind() == CREATE_USER).then_some(true));
-        Ok(Access::CreateRole { name, options })
+            ALTER_ROLE | ALTER_USER | ALTER_GROUP => self.alter_role(node)?,
+            _ => {
+                let mut options = self.role_options(node)?;
+                options.login = options.login.or((node.kind() == CREATE_USER).then_some(true));
+                Access::CreateRole { name: self.role(node.first()?)?, options }
+            }
+        })
     }
 
-    fn role_option(&mut self, node: Node<'_>, options: &mut RoleOptions) -> Result<()> {
-        let refused =
-            |what: &str| Err(ParseError::unsupported(format_args!("a role with {what}"), node.offset()));
-        match node.kind() {
-            ROLE_OPTION_INHERIT => {}
-            ROLE_OPTION_PASSWORD if node.has(NULL_KW) => return refused("PASSWORD NULL"),
-            ROLE_OPTION_PASSWORD | ROLE_OPTION_ENCRYPTED_PASSWORD => {
-                options.password = Some(string(node.single()?)?)
+    fn alter_role(&mut self, node: Node<'_>) -> Result<Access> {
+        let (role, action) =
+            (self.optional(node, ROLE_REF, Self::role)?, node.required(node.nodes().last())?);
+        if matches!(action.kind(), SET_CONFIG_PARAM | RESET_CONFIG_PARAM) {
+            let database = self.optional(node, IN_DATABASE, Self::inner_ident)?;
+            return Ok(Access::AlterRoleSetting { role, database, change: self.setting_change(action)? });
+        }
+
+        let name = node.required(role.filter(|_| !node.has(IN_DATABASE)))?;
+        if action.has(RENAME_KW) {
+            return Ok(Access::RenameRole { name, to: self.role(action.single()?)? });
+        }
+        if node.kind() == ALTER_GROUP {
+            let (is_grant, members) = (action.has(ADD_KW), self.roles(action)?);
+            return Ok(Access::Membership {
+                is_grant,
+                roles: vec![name],
+                members,
+                admin_option: false,
+                granted_by: None,
+            });
+        }
+        let options = self.role_options(node)?;
+        match options.member_of.first().or(options.admins.first()) {
+            Some(role) => {
+                Err(ParseError::syntax("ALTER ROLE does not take IN ROLE or ADMIN", role.span.range().start))
             }
-            ROLE_OPTION_CONNECTION_LIMIT => options.connection_limit = Some(integer(node.single()?)?),
-            ROLE_OPTION_IN_ROLE | ROLE_OPTION_IN_GROUP => {
-                options.member_of.extend(self.roles(node.single()?)?)
-            }
-            ROLE_OPTION_ROLE | ROLE_OPTION_USER | ROLE_OPTION_ADMIN => {
-                return refused("members: GRANT it to them");
-            }
-            ROLE_OPTION_GENERIC => match words(node).as_str() {
-                word @ ("login" | "nologin") => options.login = Some(word == "login"),
-                word @ ("superuser" | "nosuperuser") => options.superuser = Some(word == "superuser"),
-                "nocreatedb" | "nocreaterole" | "noreplication" | "nobypassrls" => {}
-                word @ ("createdb" | "createrole" | "replication" | "bypassrls" | "noinherit") => {
-                    return refused(&word.to_uppercase());
+            None => Ok(Access::AlterRole { name, options }),
+        }
+    }
+
+    fn role_options(&mut self, statement: Node<'_>) -> Result<RoleOptions> {
+        let mut options = RoleOptions::default();
+        for node in statement.items(ROLE_OPTION_LIST) {
+            match node.kind() {
+                ROLE_OPTION_PASSWORD if node.has(NULL_KW) => options.clears_password = true,
+                ROLE_OPTION_PASSWORD | ROLE_OPTION_ENCRYPTED_PASSWORD => {
+                    options.password = Some(string(node.single()?)?)
                 }
-                word => {
-                    return Err(ParseError::syntax(
-                        format!("unrecognized role option \"{word}\""),
+                ROLE_OPTION_VALID_UNTIL => options.valid_until = Some(string(node.single()?)?),
+                ROLE_OPTION_CONNECTION_LIMIT => options.connection_limit = Some(integer(node.single()?)?),
+                ROLE_OPTION_IN_ROLE | ROLE_OPTION_IN_GROUP => options.member_of.extend(self.roles(node)?),
+                ROLE_OPTION_ROLE | ROLE_OPTION_USER => options.members.extend(self.roles(node)?),
+                ROLE_OPTION_ADMIN => options.admins.extend(self.roles(node)?),
+                ROLE_OPTION_INHERIT | ROLE_OPTION_GENERIC => role_attribute(node, &mut options)?,
+                _ => {
+                    return Err(ParseError::unsupported(
+                        format_args!("a role with {}", node.feature()),
                         node.offset(),
                     ));
                 }
-            },
-            _ => return refused(&node.feature()),
+            }
         }
-        Ok(())
+        Ok(options)
     }
 
-    fn roles(&mut self, list: Node<'_>) -> Result<Vec<Ident>> {
-        list.nodes().map(|role| self.role(role)).collect()
+    /// Lowers all roles below a node.
+    pub(super) fn roles(&mut self, node: Node<'_>) -> Result<Vec<Ident>> {
+        node.descendants().filter(|part| part.kind() == ROLE_REF).map(|role| self.role(role)).collect()
     }
 
-    /// No privilege depends on another, so `CASCADE` and `RESTRICT` change nothing.
-    fn grant(&mut self, node: Node<'_>) -> Result<Access> {
-        let (is_grant, mut objects, mut grantees) = (node.kind() == GRANT, None, Vec::new());
-        let granted = node.required(node.child(REVOKE_COMMAND_LIST).or(node.child(ALL_PRIVILEGES)))?;
-        if let Some(columns) = granted.descendants().find(|part| part.kind() == COLUMN_REF_LIST) {
-            return Err(ParseError::unsupported("a privilege on columns", columns.offset()));
+    fn grantor(&mut self, node: Node<'_>) -> Result<Option<Ident>> {
+        self.optional(node, GRANTED_BY_CLAUSE, |this, clause| this.role(clause.single()?))
+    }
+
+    /// No membership depends on another, so `CASCADE` changes nothing.
+    fn role_membership(&mut self, node: Node<'_>) -> Result<Access> {
+        let Some(roles) =
+            node.child(REVOKE_COMMAND_LIST).filter(|list| list.nodes().all(|role| role.has(ROLE_REF)))
+        else {
+            return Err(ParseError::syntax("a privilege needs ON and an object", node.first()?.offset()));
+        };
+        Ok(Access::Membership {
+            is_grant: node.kind() == GRANT,
+            roles: self.idents(roles)?,
+            members: self.roles(node.expect(ROLE_REF_LIST)?)?,
+            admin_option: has_option(node, "admin")?,
+            granted_by: self.grantor(node)?,
+        })
+    }
+
+    fn grant(&mut self, node: Node<'_>) -> Result<Grant> {
+        let mut privileges = Vec::new();
+        for privilege in node.items(REVOKE_COMMAND_LIST).chain(node.child(ALL_PRIVILEGES)) {
+            privileges.push(Privilege {
+                keyword: self.ident(privilege.required(privilege.tokens().next())?)?.name.to_uppercase(),
+                columns: self.optional(privilege, COLUMN_REF_LIST, Self::idents)?.unwrap_or_default(),
+            });
         }
-        for part in node.nodes() {
-            match part.kind() {
-                REVOKE_COMMAND_LIST | ALL_PRIVILEGES | CASCADE | RESTRICT => {}
-                ON_PRIVILEGE_OBJECTS_CLAUSE => objects = Some(self.grant_objects(part.single()?)?),
-                ROLE_REF_LIST => grantees = self.roles(part)?,
-                _ => return Err(unsupported_in(if is_grant { "GRANT" } else { "REVOKE" }, part)),
-            }
-        }
-        let is_list = granted.kind() == REVOKE_COMMAND_LIST;
-        match objects {
-            Some(objects) => {
-                let privileges = is_list
-                    .then(|| granted.nodes().map(|privilege| words(privilege).to_uppercase()).collect());
-                Ok(Access::Privileges { is_grant, privileges, objects, grantees })
-            }
-            None if is_list && granted.nodes().all(|role| role.has(ROLE_REF)) => {
-                Ok(Access::Membership { is_grant, roles: self.idents(granted)?, members: grantees })
-            }
-            None => Err(ParseError::syntax("a privilege needs ON and an object", granted.offset())),
-        }
+        node.required(privileges.first())?;
+        Ok(Grant {
+            is_grant: node.starts_with(GRANT_KW),
+            privileges,
+            grantees: self.roles(node.expect(ROLE_REF_LIST)?)?,
+            grant_option: has_option(node, "grant")?,
+            granted_by: self.grantor(node)?,
+            cascade: node.has(CASCADE),
+        })
     }
 
     fn grant_objects(&mut self, node: Node<'_>) -> Result<GrantObjects> {
-        let kind = match node.kind() {
-            PRIVILEGE_DEFAULT | PRIVILEGE_TABLE => GrantKind::Tables,
-            PRIVILEGE_SEQUENCE => GrantKind::Sequences,
-            PRIVILEGE_ALL_TABLES_IN_SCHEMA => GrantKind::AllTablesInSchemas,
-            PRIVILEGE_ALL_SEQUENCES_IN_SCHEMA => GrantKind::AllSequencesInSchemas,
-            PRIVILEGE_SCHEMA => GrantKind::Schemas,
-            PRIVILEGE_DATABASE => GrantKind::Databases,
-            _ => {
-                return Err(ParseError::unsupported(
-                    format_args!("changing privileges on {}", node.feature()),
-                    node.offset(),
-                ));
+        Ok(match grant_kind(node)? {
+            kind @ GrantKind::Routines(_) => {
+                GrantObjects { kind, names: Vec::new(), routines: self.signatures(node)? }
             }
-        };
-        Ok(GrantObjects { kind, names: self.names(node)? })
+            kind => GrantObjects { kind, names: self.names(node)?, routines: Vec::new() },
+        })
     }
+
+    fn default_privileges(&mut self, node: Node<'_>) -> Result<Access> {
+        let action = node.required(node.nodes().last())?;
+        let objects = action.children().skip_while(|part| part.kind() != ON_KW).nth(1);
+        let mut roles = self.optional(node, FOR_ROLES, Self::roles)?.unwrap_or_default();
+        let mut schemas = self.optional(node, IN_SCHEMAS, Self::idents)?.unwrap_or_default();
+        // A repair masks `FOR ROLE` after the schemas as a comma.
+        let precedes_roles = |schema: Node<'_>| schema.masked_after().is_some();
+        if let Some(last) = node.items(IN_SCHEMAS).position(precedes_roles) {
+            roles = schemas.split_off(last + 1);
+        }
+        Ok(Access::DefaultPrivileges {
+            roles,
+            schemas,
+            kind: grant_kind(action.required(objects)?)?,
+            grant: self.grant(action)?,
+        })
+    }
+}
+
+fn role_attribute(node: Node<'_>, options: &mut RoleOptions) -> Result<()> {
+    let word = words(node);
+    let slot = match word.strip_prefix("no").unwrap_or(&word) {
+        "login" => &mut options.login,
+        "superuser" => &mut options.superuser,
+        "createdb" => &mut options.create_db,
+        "createrole" => &mut options.create_role,
+        "inherit" => &mut options.inherit,
+        "replication" => &mut options.replication,
+        "bypassrls" => &mut options.bypass_rls,
+        _ => return Err(ParseError::syntax(format!("unrecognized role option \"{word}\""), node.offset())),
+    };
+    *slot = Some(!word.starts_with("no"));
+    Ok(())
+}
+
+/// Whether a statement has `WITH … OPTION` or `… OPTION FOR`. Any option but `name` is refused.
+fn has_option(node: Node<'_>, name: &str) -> Result<bool> {
+    let is_option =
+        |part: &Node<'_>| part.kind() == GRANT_WITH_CLAUSE || part.has(OPTION_KW) && part.has(FOR_KW);
+    match node.nodes().find(is_option) {
+        None => Ok(false),
+        Some(clause)
+            if [format!("with {name} option"), format!("{name} option for")].contains(&words(clause)) =>
+        {
+            Ok(true)
+        }
+        Some(clause) => {
+            Err(unsupported_in(if node.starts_with(GRANT_KW) { "GRANT" } else { "REVOKE" }, clause))
+        }
+    }
+}
+
+fn grant_kind(node: Node<'_>) -> Result<GrantKind> {
+    Ok(match node.kind() {
+        PRIVILEGE_DEFAULT | PRIVILEGE_TABLE | PRIVILEGE_TARGET_TABLES => GrantKind::Tables,
+        PRIVILEGE_SEQUENCE | PRIVILEGE_TARGET_SEQUENCES => GrantKind::Sequences,
+        PRIVILEGE_FUNCTION
+        | PRIVILEGE_PROCEDURE
+        | PRIVILEGE_ROUTINE
+        | PRIVILEGE_TARGET_FUNCTIONS
+        | PRIVILEGE_TARGET_ROUTINES => GrantKind::Routines(routine_kind(node)),
+        PRIVILEGE_ALL_TABLES_IN_SCHEMA => GrantKind::AllTablesInSchemas,
+        PRIVILEGE_ALL_SEQUENCES_IN_SCHEMA => GrantKind::AllSequencesInSchemas,
+        PRIVILEGE_ALL_FUNCTIONS_IN_SCHEMA
+        | PRIVILEGE_ALL_PROCEDURES_IN_SCHEMA
+        | PRIVILEGE_ALL_ROUTINES_IN_SCHEMA => GrantKind::AllRoutinesInSchemas(routine_kind(node)),
+        PRIVILEGE_SCHEMA | PRIVILEGE_TARGET_SCHEMAS => GrantKind::Schemas,
+        PRIVILEGE_DATABASE => GrantKind::Databases,
+        PRIVILEGE_TYPE | PRIVILEGE_TARGET_TYPES => GrantKind::Types,
+        PRIVILEGE_DOMAIN => GrantKind::Domains,
+        PRIVILEGE_LANGUAGE => GrantKind::Languages,
+        _ => {
+            return Err(ParseError::unsupported(
+                format_args!("changing privileges on {}", node.feature()),
+                node.offset(),
+            ));
+        }
+    })
 }

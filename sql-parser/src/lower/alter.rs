@@ -1,18 +1,16 @@
 //! `ALTER`, `DROP` and the other statements that change existing objects.
 
+use super::function::routine_kind;
 use super::name::string;
-use super::{Lowering, unsupported_in};
-use crate::ast::{
-    AlterColumn, AlterEnum, AlterTable, AlterTableAction, CommentObject, Ddl, DropObjects, ObjectKind,
-    Truncate,
-};
+use super::{Lowering, operands, unsupported_in};
+use crate::ast::{AlterDatabase, AlterTable, CommentObject, Ddl, DropObjects, ObjectKind, Truncate};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
 
-/// Returns the kind of object that `ALTER` or `DROP` names.
-fn object_kind(statement: Node<'_>) -> Result<ObjectKind> {
-    Ok(match statement.required(statement.tokens().nth(1))?.kind() {
+/// Returns the kind of object that the first keywords of a node name.
+fn object_kind(node: Node<'_>) -> Result<ObjectKind> {
+    Ok(match node.required(node.tokens().find(|word| !matches!(word.kind(), ALTER_KW | DROP_KW)))?.kind() {
         TABLE_KW => ObjectKind::Table,
         VIEW_KW => ObjectKind::View,
         MATERIALIZED_KW => ObjectKind::MaterializedView,
@@ -21,13 +19,9 @@ fn object_kind(statement: Node<'_>) -> Result<ObjectKind> {
         TYPE_KW => ObjectKind::Type,
         SCHEMA_KW => ObjectKind::Schema,
         DATABASE_KW => ObjectKind::Database,
-        _ => return Err(statement.unsupported()),
+        DOMAIN_KW => ObjectKind::Domain,
+        _ => return Err(node.unsupported()),
     })
-}
-
-/// Returns the child nodes other than `IF EXISTS`, `CASCADE` and `RESTRICT`.
-fn operands(node: Node<'_>) -> impl Iterator<Item = Node<'_>> {
-    node.nodes().filter(|part| !matches!(part.kind(), IF_EXISTS | CASCADE | RESTRICT))
 }
 
 /// Returns the name in an `ALTER` statement, and at least one action.
@@ -42,96 +36,58 @@ fn name_and_actions<'a>(node: Node<'a>, command: &str) -> Result<(Node<'a>, Vec<
 }
 
 impl Lowering<'_> {
-    pub(super) fn alter_table(&mut self, node: Node<'_>) -> Result<Ddl> {
-        let (name, actions) = name_and_actions(node, "ALTER TABLE")?;
-        let actions = actions.into_iter().map(|action| self.table_action(action)).collect::<Result<_>>()?;
-        Ok(Ddl::AlterTable(AlterTable { name: self.name(name)?, if_exists: node.has(IF_EXISTS), actions }))
-    }
-
-    fn table_action(&mut self, node: Node<'_>) -> Result<AlterTableAction> {
-        let (if_exists, cascade) = (node.has(IF_EXISTS), node.has(CASCADE));
-        let mut parts = operands(node);
-        let mut name = || Ok::<_, ParseError>(self.name(node.required(parts.next())?)?.last);
-        Ok(match node.kind() {
-            DROP_COLUMN => AlterTableAction::DropColumn { name: name()?, if_exists, cascade },
-            DROP_CONSTRAINT => AlterTableAction::DropConstraint { name: name()?, if_exists, cascade },
-            RENAME_COLUMN => AlterTableAction::RenameColumn { from: name()?, to: name()? },
-            RENAME_CONSTRAINT => AlterTableAction::RenameConstraint { from: name()?, to: name()? },
-            TABLE_RENAME_TO => AlterTableAction::Rename(name()?),
-            OWNER_TO => AlterTableAction::SetOwner(self.role(node.single()?)?),
-            ADD_COLUMN => AlterTableAction::AddColumn {
-                column: Box::new(self.column(node)?),
-                if_not_exists: node.has(IF_NOT_EXISTS),
-            },
-            ADD_CONSTRAINT => AlterTableAction::AddConstraint(self.constraint(node.single()?, None)?),
-            ALTER_COLUMN => {
-                let [name, action] = node.exactly()?;
-                AlterTableAction::AlterColumn { name: self.ident(name)?, action: self.column_action(action)? }
-            }
-            _ => return Err(unsupported_in("ALTER TABLE", node)),
-        })
-    }
-
-    fn column_action(&mut self, node: Node<'_>) -> Result<AlterColumn> {
-        Ok(match node.kind() {
-            SET_DEFAULT => AlterColumn::SetDefault(self.inner_expr(node)?),
-            DROP_DEFAULT => AlterColumn::DropDefault,
-            SET_NOT_NULL => AlterColumn::SetNotNull,
-            DROP_NOT_NULL => AlterColumn::DropNotNull,
-            ADD_GENERATED => AlterColumn::AddIdentity(self.identity(node)?),
-            SET_TYPE => AlterColumn::SetType {
-                ty: Box::new(self.type_name(node.required(node.nodes().next())?)?),
-                collation: node.child(COLLATE).map(|collation| self.name(collation)).transpose()?,
-                using: node.child(USING_EXPR).map(|using| self.inner_expr(using)).transpose()?,
-            },
-            _ => return Err(unsupported_in("ALTER TABLE", node)),
-        })
-    }
-
     pub(super) fn alter_object(&mut self, node: Node<'_>) -> Result<Ddl> {
         let (kind, if_exists) = (object_kind(node)?, node.has(IF_EXISTS));
-        let command = format!("ALTER {}", kind.keyword());
-        let (name, actions) = name_and_actions(node, &command)?;
-        let (name, action) = (self.name(name)?, actions[0]);
-        Ok(match action.kind() {
-            OWNER_TO if actions.len() == 1 => {
+        let (target, actions) = name_and_actions(node, &format!("ALTER {}", kind.keyword()))?;
+        let (name, action) = (self.name(target)?, actions[0]);
+        let is_generic = actions.len() == 1 && kind != ObjectKind::Table;
+        let renames = action.tokens().take(2).map(Node::kind).eq([RENAME_KW, TO_KW]);
+        Ok(match (kind, action.kind()) {
+            (_, SET_SCHEMA) if actions.len() == 1 => {
+                Ddl::SetSchema { kind, name, if_exists, schema: self.inner_ident(action)? }
+            }
+            (_, OWNER_TO) if is_generic => {
                 Ddl::SetOwner { kind, name, if_exists, owner: self.role(action.single()?)? }
             }
-            _ if actions.len() == 1
-                && action.has(RENAME_KW)
-                && action.tokens().nth(1).is_some_and(|word| word.kind() == TO_KW) =>
-            {
+            _ if is_generic && renames => {
                 Ddl::Rename { kind, name, if_exists, to: self.name(action.single()?)?.last }
             }
-            SET_SCHEMA => return Err(unsupported_in(&command, action)),
-            _ if kind == ObjectKind::Sequence => {
-                let options =
-                    actions.into_iter().map(|option| self.sequence_option(option)).collect::<Result<_>>()?;
-                Ddl::AlterSequence { name, if_exists, options }
+            (ObjectKind::Type, _) => self.alter_type(name, action)?,
+            (ObjectKind::Domain, _) => Ddl::AlterDomain { name, action: self.domain_action(action)? },
+            (ObjectKind::Database, _) => {
+                Ddl::AlterDatabase { name: name.last, action: self.database_action(action)? }
             }
-            ADD_VALUE => {
-                let label = string(action.required(action.child(LITERAL))?)?;
-                let neighbor = action.child(BEFORE_VALUE).or(action.child(AFTER_VALUE));
-                let neighbor = neighbor
-                    .map(|side| Ok((string(side.single()?)?, side.kind() == AFTER_VALUE)))
-                    .transpose()?;
-                Ddl::AlterEnum {
-                    name,
-                    action: AlterEnum::AddLabel { label, if_not_exists: action.has(IF_NOT_EXISTS), neighbor },
-                }
+            (ObjectKind::Sequence, first) if !matches!(first, SET_LOGGED | SET_UNLOGGED) => {
+                let options = actions.into_iter().map(|option| self.sequence_option(option));
+                Ddl::AlterSequence { name, if_exists, options: options.collect::<Result<_>>()? }
             }
-            RENAME_VALUE => {
-                let [from, to] = action.exactly()?;
-                Ddl::AlterEnum {
-                    name,
-                    action: AlterEnum::RenameLabel { from: string(from)?, to: string(to)? },
-                }
+            _ => {
+                let actions = self.table_actions(&actions)?;
+                Ddl::AlterTable(AlterTable { kind, only: target.has(ONLY_KW), name, if_exists, actions })
             }
-            _ => return Err(unsupported_in(&command, actions[actions.len() - 1])),
         })
     }
 
-    /// No drop waits for readers or sessions, so `CONCURRENTLY` and `FORCE` change nothing.
+    fn database_action(&mut self, node: Node<'_>) -> Result<AlterDatabase> {
+        match node.kind() {
+            SET_CONFIG_PARAM | RESET_CONFIG_PARAM => self.setting_change(node).map(AlterDatabase::Setting),
+            DATABASE_OPTION_LIST => self.database_options(node).map(AlterDatabase::Options),
+            _ => Err(unsupported_in("ALTER DATABASE", node)),
+        }
+    }
+
+    pub(super) fn reindex(&mut self, node: Node<'_>) -> Result<Ddl> {
+        for option in
+            node.items(REINDEX_OPTION_LIST).filter(|option| option.kind() == REINDEX_OPTION_TABLESPACE)
+        {
+            self.tablespace(option)?;
+        }
+        let target = node.required(node.nodes().last())?;
+        let kind = object_kind(target).map_err(|_| unsupported_in("REINDEX", target))?;
+        Ok(Ddl::Reindex { kind, name: self.name(target.single()?)? })
+    }
+
+    /// No drop waits for readers, so `CONCURRENTLY` changes nothing.
     pub(super) fn drop(&mut self, node: Node<'_>) -> Result<Ddl> {
         let names = operands(node).filter(|part| part.kind() != DROP_DATABASE_FORCE_CLAUSE);
         let names: Vec<_> = names.map(|name| self.name(name)).collect::<Result<_>>()?;
@@ -140,7 +96,7 @@ impl Lowering<'_> {
             kind: object_kind(node)?,
             names,
             if_exists: node.has(IF_EXISTS),
-            cascade: node.has(CASCADE),
+            cascade: node.has(CASCADE) || node.has(DROP_DATABASE_FORCE_CLAUSE),
         }))
     }
 
@@ -149,6 +105,7 @@ impl Lowering<'_> {
         node.required(tables.first())?;
         Ok(Ddl::Truncate(Truncate {
             tables,
+            only: node.items(TABLE_LIST).map(|table| table.has(ONLY_KW)).collect(),
             restarts_identity: node.has(RESTART_IDENTITY),
             cascade: node.has(CASCADE),
         }))
@@ -157,8 +114,14 @@ impl Lowering<'_> {
     pub(super) fn comment(&mut self, node: Node<'_>) -> Result<Ddl> {
         let target = node.required(node.nodes().next())?;
         let object = match target.kind() {
-            OBJECT_TABLE => CommentObject::Table(self.name(target.single()?)?),
-            OBJECT_INDEX => CommentObject::Index(self.name(target.single()?)?),
+            _ if let Ok(kind) = object_kind(target) => {
+                CommentObject::Object(kind, self.name(target.single()?)?)
+            }
+            OBJECT_FUNCTION | OBJECT_PROCEDURE | OBJECT_ROUTINE | OBJECT_AGGREGATE => {
+                CommentObject::Routine(routine_kind(target), self.signature(target.single()?)?)
+            }
+            OBJECT_EXTENSION => CommentObject::Extension(self.inner_ident(target)?),
+            OBJECT_ROLE => CommentObject::Role(self.inner_ident(target)?),
             OBJECT_COLUMN => {
                 let name = self.name(target.single()?)?;
                 let table = name
@@ -166,9 +129,15 @@ impl Lowering<'_> {
                     .ok_or_else(|| ParseError::syntax("column name must be qualified", target.offset()))?;
                 CommentObject::Column { table, name: name.last }
             }
-            OBJECT_CONSTRAINT if !target.has(DOMAIN_KW) => {
+            OBJECT_CONSTRAINT | OBJECT_TRIGGER | OBJECT_POLICY => {
                 let [name, table] = target.exactly()?;
-                CommentObject::Constraint { table: self.name(table)?, name: self.name(name)?.last }
+                let (name, table) = (self.name(name)?.last, self.name(table)?);
+                match target.kind() {
+                    OBJECT_TRIGGER => CommentObject::Trigger { table, name },
+                    OBJECT_POLICY => CommentObject::Policy { table, name },
+                    _ if target.has(DOMAIN_KW) => CommentObject::DomainConstraint { domain: table, name },
+                    _ => CommentObject::Constraint { table, name },
+                }
             }
             _ => {
                 return Err(ParseError::unsupported(

@@ -4,7 +4,8 @@ use super::name::implied;
 use super::operator::operator_name;
 use super::{Lowering, set_once};
 use crate::ast::{
-    Call, CallSyntax, Expr, Frame, FrameBound, FrameUnit, Literal, Over, SortBy, Span, WindowSpec,
+    Call, CallSyntax, Expr, Frame, FrameBound, FrameExclusion, FrameUnit, Literal, Over, QualifiedName,
+    SortBy, Span, WindowSpec,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
@@ -21,12 +22,10 @@ impl Lowering<'_> {
     pub(super) fn call(&mut self, node: Node<'_>) -> Result<Box<Call>> {
         let mut parts = node.nodes();
         let first = node.required(parts.next())?;
-        let name = match first.kind() {
-            NAME_REF => self.name(first)?,
-            FIELD_EXPR if let Expr::Column(name) = self.primary(first)? => name,
-            _ if node.has(ARG_LIST) => return Err(first.syntax_error_after()),
-            _ => return self.special_call(node.single()?).map(Box::new),
-        };
+        if !node.has(ARG_LIST) {
+            return self.special_call(node.single()?).map(Box::new);
+        }
+        let name = self.function_name(first)?;
         let mut call = Box::new(Call::new(name, CallSyntax::Plain, Vec::new()));
         for part in parts {
             match part.kind() {
@@ -43,7 +42,21 @@ impl Lowering<'_> {
                 _ => return Err(part.unsupported()),
             }
         }
+        if first.starts_with(NORMALIZE_KW)
+            && let [_, form] = &mut call.args[..]
+            && let Some(name @ ("nfc" | "nfd" | "nfkc" | "nfkd")) = form.as_name()
+        {
+            *form = Expr::Literal(Literal::String(name.to_uppercase()), Span::default());
+        }
         Ok(call)
+    }
+
+    pub(super) fn function_name(&mut self, node: Node<'_>) -> Result<QualifiedName> {
+        match node.kind() {
+            NAME_REF | PROCEDURE_NAME_REF => self.name(node),
+            FIELD_EXPR if let Expr::Column(name) = self.primary(node)? => Ok(name),
+            _ => Err(node.syntax_error_after()),
+        }
     }
 
     fn arguments(&mut self, list: Node<'_>, call: &mut Call) -> Result<()> {
@@ -52,7 +65,7 @@ impl Lowering<'_> {
                 STAR => call.is_star = true,
                 ALL => {}
                 DISTINCT => call.is_distinct = true,
-                ARG if call.order_by.is_empty() => {
+                ARG if call.order_by.is_empty() && !call.is_variadic => {
                     arg.children().try_for_each(|part| self.argument(part, call))?
                 }
                 // The grammar may end a sort list at a comma.
@@ -71,7 +84,7 @@ impl Lowering<'_> {
                 call.arg_names.push(self.ident(name)?);
                 call.args.push(self.expr(value)?);
             }
-            VARIADIC_KW => return Err(part.unsupported()),
+            VARIADIC_KW => call.is_variadic = true,
             _ if !call.arg_names.is_empty() => {
                 return Err(ParseError::syntax(
                     "positional argument cannot follow named argument",
@@ -92,6 +105,10 @@ impl Lowering<'_> {
                     Expr::Literal(Literal::String(self.option_value(field)?.to_lowercase()), Span::default());
                 ("extract", CallSyntax::Extract, vec![field, self.expr(source)?])
             }
+            JSON_OBJECT_FN if node.nodes().all(|arg| !format!("{:?}", arg.kind()).starts_with("JSON_")) => {
+                ("json_object", CallSyntax::Plain, self.exprs(node)?)
+            }
+            COLLATION_FOR_FN => ("pg_collation_for", CallSyntax::Plain, self.exprs(node)?),
             POSITION_FN => ("position", CallSyntax::Position, self.exprs(node)?),
             OVERLAY_FN => {
                 let list = node.single()?;
@@ -103,9 +120,6 @@ impl Lowering<'_> {
                 let list = node.single()?;
                 let mut args = self.exprs(list)?;
                 match list.kind() {
-                    SUBSTRING_SIMILAR_ESCAPE => {
-                        return Err(ParseError::unsupported("SUBSTRING … SIMILAR", node.offset()));
-                    }
                     SUBSTRING_FOR_FROM if args.len() == 3 => args.swap(1, 2),
                     SUBSTRING_FOR_FROM => {
                         args.insert(1, Expr::Literal(Literal::Number("1".to_owned()), Span::default()))
@@ -146,7 +160,7 @@ impl Lowering<'_> {
             SortBy { expr: self.expr(node.required(parts.next())?)?, descending: false, nulls_first: None };
         for part in parts {
             match part.kind() {
-                SORT_ASC | OP_CLASS_REF => {}
+                SORT_ASC | OP_CLASS_REF | ATTRIBUTE_LIST => {}
                 SORT_DESC => key.descending = true,
                 SORT_USING => match operator_name(part.single()?)?.as_str() {
                     direction @ ("<" | ">") => key.descending = direction == ">",
@@ -179,14 +193,25 @@ impl Lowering<'_> {
     }
 
     fn frame(&mut self, node: Node<'_>) -> Result<Frame> {
-        let mut frame =
-            Frame { unit: FrameUnit::Range, start: FrameBound::CurrentRow, end: FrameBound::CurrentRow };
+        let mut frame = Frame {
+            unit: FrameUnit::Range,
+            start: FrameBound::CurrentRow,
+            end: FrameBound::CurrentRow,
+            exclusion: FrameExclusion::NoOthers,
+        };
         for part in node.children() {
             match part.kind() {
                 FRAME_RANGE => {}
                 FRAME_ROWS => frame.unit = FrameUnit::Rows,
                 FRAME_GROUPS => frame.unit = FrameUnit::Groups,
-                FRAME_EXCLUDE if part.has(NO_OTHERS) => {}
+                FRAME_EXCLUDE => {
+                    frame.exclusion = match part.single()?.kind() {
+                        CURRENT_ROW => FrameExclusion::CurrentRow,
+                        GROUP => FrameExclusion::Group,
+                        TIES => FrameExclusion::Ties,
+                        _ => FrameExclusion::NoOthers,
+                    }
+                }
                 FRAME_BETWEEN => {
                     let [start, end] = part.exactly()?;
                     (frame.start, frame.end) = (self.frame_bound(start)?, self.frame_bound(end)?);

@@ -1,14 +1,16 @@
-//! `CREATE` of anything but tables and roles.
+//! `CREATE` of indexes, views, sequences, schemas, databases and extensions.
 
-use super::name::{integer, string, words};
+use super::name::{integer, words};
 use super::{Lowering, unsupported_in};
-use crate::ast::{CreateIndex, CreateView, Ddl, IndexKey, NamedOption, SequenceOption};
+use crate::ast::{
+    Alias, CreateIndex, CreateView, Cte, CteBody, Ddl, Ident, IndexKey, NamedOption, Query, SequenceOption,
+    Statement, With,
+};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
 
 impl Lowering<'_> {
-    /// Every index is built concurrently, so that word changes nothing.
     pub(super) fn create_index(&mut self, node: Node<'_>) -> Result<Ddl> {
         let mut index = CreateIndex {
             name: None,
@@ -18,19 +20,25 @@ impl Lowering<'_> {
             method: None,
             keys: Vec::new(),
             predicate: None,
+            include: Vec::new(),
+            nulls_not_distinct: false,
+            options: Vec::new(),
+            only: node.expect(TABLE_RELATION_NAME)?.has(ONLY_KW),
+            is_concurrent: node.has(CONCURRENTLY_KW),
         };
         for part in node.nodes() {
             match part.kind() {
                 TABLE_RELATION_NAME | IF_NOT_EXISTS | NULLS_DISTINCT => {}
                 INDEX => index.name = Some(self.name(part)?.last),
                 USING_METHOD => index.method = Some(self.ident(part.single()?)?),
-                PARTITION_ITEM_LIST => {
-                    for key in part.nodes() {
-                        let operator_class =
-                            key.child(OP_CLASS_REF).map(|class| self.name(class)).transpose()?;
-                        index.keys.push(IndexKey { sort: self.sort_by(key)?, operator_class });
-                    }
+                PARTITION_ITEM_LIST => index.keys = self.index_keys(part)?,
+                INDEX_INCLUDE_CLAUSE => {
+                    let refused = |_| ParseError::unsupported("an expression in INCLUDE", part.offset());
+                    index.include = self.idents(part.single()?).map_err(refused)?;
                 }
+                NULLS_NOT_DISTINCT => index.nulls_not_distinct = true,
+                WITH_PARAMS => index.options = self.options(part.single()?)?,
+                TABLESPACE_CLAUSE => self.tablespace(part)?,
                 WHERE_CLAUSE => index.predicate = Some(self.inner_expr(part)?),
                 _ => return Err(unsupported_in("CREATE INDEX", part)),
             }
@@ -39,11 +47,41 @@ impl Lowering<'_> {
         Ok(Ddl::CreateIndex(index))
     }
 
+    /// The only parameter of an operator class, `siglen`, tunes a structure that no index here has.
+    pub(super) fn index_keys(&mut self, list: Node<'_>) -> Result<Vec<IndexKey>> {
+        list.first()?;
+        for parameters in list.nodes().filter_map(|key| key.child(ATTRIBUTE_LIST)) {
+            match &self.options(parameters)?[..] {
+                [NamedOption { name, value: Some(bytes) }]
+                    if name == "siglen" && matches!(bytes.parse::<u16>(), Ok(1..=2024)) => {}
+                _ => {
+                    return Err(ParseError::new(
+                        "22023",
+                        "invalid parameters for the operator class",
+                        parameters.offset(),
+                    ));
+                }
+            }
+        }
+        let key = |key: Node<'_>| {
+            Ok(IndexKey {
+                sort: self.sort_by(key)?,
+                operator_class: self.optional(key, OP_CLASS_REF, Self::name)?,
+            })
+        };
+        list.nodes().map(key).collect()
+    }
+
     pub(super) fn create_view(&mut self, node: Node<'_>) -> Result<Ddl> {
         let (mut name, mut columns, mut options, mut query) = (None, Vec::new(), Vec::new(), None);
         for part in node.children() {
             match part.kind() {
-                CREATE_KW | VIEW_KW | AS_KW | OR_REPLACE | TEMP => {}
+                CREATE_KW | VIEW_KW | AS_KW | OR_REPLACE | TEMP | RECURSIVE_KW => {}
+                WITH_CHECK_OPTION if !node.has(RECURSIVE_KW) => {
+                    let level = if part.has(LOCAL_CHECK_OPTION) { "local" } else { "cascaded" };
+                    options
+                        .push(NamedOption { name: "check_option".to_owned(), value: Some(level.to_owned()) });
+                }
                 VIEW => name = Some(self.name(part)?),
                 COLUMN_LIST => columns = self.idents(part)?,
                 WITH_PARAMS => options = self.options(part.single()?)?,
@@ -51,30 +89,34 @@ impl Lowering<'_> {
                 _ => return Err(unsupported_in("CREATE VIEW", part)),
             }
         }
+        let (name, mut query) = (node.required(name)?, node.required(query)?);
+        if node.has(RECURSIVE_KW) {
+            node.required(columns.first())?;
+
+            query = Box::new(recursive_view(&name.last, &columns, query, super::query::references(node)));
+        }
         Ok(Ddl::CreateView(CreateView {
-            name: node.required(name)?,
+            name,
             or_replace: node.has(OR_REPLACE),
             is_temporary: node.has(TEMP),
             if_not_exists: node.child(VIEW_KW).and_then(Node::masked_after).is_some(),
             columns,
             options,
-            query: node.required(query)?,
+            query,
         }))
     }
 
     pub(super) fn create_sequence(&mut self, node: Node<'_>) -> Result<Ddl> {
-        let mut parts = node.nodes().filter(|part| part.kind() != IF_NOT_EXISTS);
-        let name = match node.required(parts.next())? {
-            name if name.kind() == SEQUENCE => self.name(name)?,
-            other => {
-                return Err(ParseError::unsupported(
-                    format_args!("CREATE {} SEQUENCE", other.feature()),
-                    other.offset(),
-                ));
-            }
-        };
+        let mut parts = node.nodes().filter(|part| !matches!(part.kind(), IF_NOT_EXISTS | TEMP | UNLOGGED));
+        let name = self.name(node.required(parts.next())?)?;
         let options = parts.map(|option| self.sequence_option(option)).collect::<Result<_>>()?;
-        Ok(Ddl::CreateSequence { name, if_not_exists: node.has(IF_NOT_EXISTS), options })
+        Ok(Ddl::CreateSequence {
+            name,
+            if_not_exists: node.has(IF_NOT_EXISTS),
+            is_temporary: node.has(TEMP),
+            is_unlogged: node.has(UNLOGGED),
+            options,
+        })
     }
 
     pub(super) fn sequence_option(&mut self, node: Node<'_>) -> Result<SequenceOption> {
@@ -87,7 +129,9 @@ impl Lowering<'_> {
             OPTION_MAX_VALUE => SequenceOption::MaxValue(Some(number()?)),
             OPTION_NO_MAX_VALUE => SequenceOption::MaxValue(None),
             OPTION_START => SequenceOption::Start(number()?),
-            OPTION_RESTART => SequenceOption::Restart(node.nodes().next().map(integer).transpose()?),
+            OPTION_RESTART | RESTART => {
+                SequenceOption::Restart(node.nodes().next().map(integer).transpose()?)
+            }
             OPTION_CACHE => SequenceOption::Cache(number()?),
             OPTION_CYCLE | OPTION_NO_CYCLE => SequenceOption::Cycle(node.kind() == OPTION_CYCLE),
             OPTION_OWNED_BY if node.has(OWNED_BY_NONE) => SequenceOption::OwnedBy(None),
@@ -100,23 +144,20 @@ impl Lowering<'_> {
     pub(super) fn create_schema(&mut self, node: Node<'_>) -> Result<Ddl> {
         let mut parts = node.nodes().filter(|part| part.kind() != IF_NOT_EXISTS);
         let target = node.required(parts.next())?;
-        if let Some(element) = parts.next() {
-            return Err(unsupported_in("CREATE SCHEMA", element));
-        }
+        let element = |element: Node<'_>| match self.statement(element)? {
+            Statement::Ddl(ddl) if !node.has(IF_NOT_EXISTS) => Ok(*ddl),
+            _ => Err(unsupported_in("CREATE SCHEMA", element)),
+        };
+        let elements = parts.map(element).collect::<Result<_>>()?;
         let name = self.ident(target.required(target.nodes().next())?)?;
         let owner = target.nodes().last().filter(|_| target.has(AUTHORIZATION_KW));
         let owner = owner.map(|owner| self.role(owner)).transpose()?;
-        Ok(Ddl::CreateSchema { name, if_not_exists: node.has(IF_NOT_EXISTS), owner })
+        Ok(Ddl::CreateSchema { name, if_not_exists: node.has(IF_NOT_EXISTS), owner, elements })
     }
 
     pub(super) fn create_database(&mut self, node: Node<'_>) -> Result<Ddl> {
         let name = self.ident(node.required(node.child(DATABASE))?)?;
-        let mut options = Vec::new();
-        for option in node.child(DATABASE_OPTION_LIST).into_iter().flat_map(Node::nodes) {
-            let name = words(option.required(option.tokens().next())?);
-            let value = option.nodes().next().map(|value| self.option_value(value)).transpose()?;
-            options.push(NamedOption { name, value });
-        }
+        let options = self.optional(node, DATABASE_OPTION_LIST, Self::database_options)?.unwrap_or_default();
         Ok(Ddl::CreateDatabase {
             name,
             if_not_exists: node.child(DATABASE_KW).and_then(Node::masked_after).is_some(),
@@ -124,11 +165,60 @@ impl Lowering<'_> {
         })
     }
 
-    pub(super) fn create_type(&mut self, node: Node<'_>) -> Result<Ddl> {
-        let Some(labels) = node.child(ENUM_TYPE) else {
-            return Err(ParseError::unsupported("CREATE TYPE other than AS ENUM", node.offset()));
+    pub(super) fn database_options(&mut self, list: Node<'_>) -> Result<Vec<NamedOption>> {
+        let option = |option: Node<'_>| {
+            let name = match option.kind() {
+                DATABASE_OPTION_CONNECTION_LIMIT => "connection_limit".to_owned(),
+                _ => words(option.required(option.tokens().next())?),
+            };
+            Ok(NamedOption {
+                name,
+                value: option.nodes().next().map(|value| self.option_value(value)).transpose()?,
+            })
         };
-        let name = self.name(node.required(node.child(TYPE_NAME))?)?;
-        Ok(Ddl::CreateEnum { name, labels: labels.single()?.nodes().map(string).collect::<Result<_>>()? })
+        list.nodes().map(option).collect()
+    }
+
+    /// No extension requires another, so `CREATE EXTENSION … CASCADE` changes nothing.
+    pub(super) fn extension(&mut self, node: Node<'_>) -> Result<Ddl> {
+        let version = |this: &mut Self, clause: Node<'_>| this.option_value(clause.single()?);
+        Ok(match node.kind() {
+            CREATE_EXTENSION => Ddl::CreateExtension {
+                name: self.ident(node.expect(EXTENSION)?)?,
+                if_not_exists: node.has(IF_NOT_EXISTS),
+                schema: self.optional(node, EXTENSION_SCHEMA, Self::inner_ident)?,
+                version: self.optional(node, EXTENSION_VERSION_CLAUSE, version)?,
+            },
+            DROP_EXTENSION => Ddl::DropExtensions {
+                names: super::operands(node).map(|name| self.ident(name)).collect::<Result<_>>()?,
+                if_exists: node.has(IF_EXISTS),
+                cascade: node.has(CASCADE),
+            },
+            _ => match node.exactly()? {
+                [name, action] if action.kind() == ALTER_EXTENSION_UPDATE => Ddl::UpdateExtension {
+                    name: self.ident(name)?,
+                    version: self.optional(action, UPDATE_TO, version)?,
+                },
+                [_, action] => return Err(unsupported_in("ALTER EXTENSION", action)),
+            },
+        })
+    }
+}
+
+/// Returns `WITH RECURSIVE name (columns) AS (query) SELECT columns FROM name`.
+fn recursive_view(name: &Ident, columns: &[Ident], query: Box<Query>, references: Vec<String>) -> Query {
+    let alias = Alias { name: name.clone(), columns: columns.to_vec(), types: Vec::new(), span: name.span };
+    let cte = Cte {
+        alias,
+        is_materialized: None,
+        names_itself: references.contains(&name.name),
+        references,
+        body: CteBody::Query(query),
+        search: None,
+        cycle: None,
+    };
+    Query {
+        with: Some(With { is_recursive: true, ctes: vec![cte] }),
+        ..Query::of_table(name.clone().into(), columns)
     }
 }

@@ -3,12 +3,23 @@
 use super::query::is_query;
 use super::{Lowering, unsupported_in};
 use crate::ast::{
-    Assignment, ConflictTarget, Dml, DmlKind, Expr, Ident, Insert, Merge, MergeAction, MergeClause,
+    Accessor, Assignment, ConflictTarget, Dml, DmlKind, Expr, Ident, Insert, Merge, MergeAction, MergeClause,
     OnConflict,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
+
+/// A column, and the subscripts and fields after it.
+type Target = (Ident, Vec<Accessor>);
+
+fn assignment((column, accessors): Target, value: Expr) -> Assignment {
+    if accessors.is_empty() {
+        Assignment::Column(column, value)
+    } else {
+        Assignment::Part(column, accessors, value)
+    }
+}
 
 impl Lowering<'_> {
     pub(super) fn dml(&mut self, node: Node<'_>) -> Result<Dml> {
@@ -23,22 +34,35 @@ impl Lowering<'_> {
                     Some(options) => return Err(unsupported_in("RETURNING", options)),
                     None => returning = Some(self.select_list(part.single()?)?),
                 },
+                WHERE_CURRENT_OF => {}
                 _ => clauses.push(part),
             }
         }
+        let names = table.iter().map(|table| &table.last).chain(&alias);
+        self.target_names = names.map(|name| name.name.clone()).collect();
         let kind = match node.kind() {
             INSERT => DmlKind::Insert(self.insert(node, &clauses)?),
             MERGE => DmlKind::Merge(Box::new(self.merge(node, &clauses)?)),
             _ => self.update_or_delete(node, &clauses)?,
         };
-        Ok(Dml { with, table: node.required(table)?, alias, kind, returning })
+        let only = node
+            .nodes()
+            .any(|part| matches!(part.kind(), RELATION_NAME | TABLE_RELATION_NAME) && part.has(ONLY_KW));
+        let current_of = self.optional(node, WHERE_CURRENT_OF, Self::inner_ident)?;
+        Ok(Dml { with, only, current_of, table: node.required(table)?, alias, kind, returning })
     }
 
     fn insert(&mut self, node: Node<'_>, clauses: &[Node<'_>]) -> Result<Insert> {
         let mut insert = Insert::default();
         for &part in clauses {
             match part.kind() {
-                COLUMN_TARGET_LIST => insert.columns = self.targets(part, "INSERT")?,
+                COLUMN_TARGET_LIST => {
+                    (insert.columns, insert.accessors) = self.targets(part)?.into_iter().unzip();
+                    if insert.accessors.iter().all(Vec::is_empty) {
+                        insert.accessors.clear();
+                    }
+                }
+                OVERRIDING_USER_VALUE => insert.overrides_user_value = true,
                 OVERRIDING_SYSTEM_VALUE => insert.overrides_identity = true,
                 DEFAULT_VALUES => {}
                 ON_CONFLICT_CLAUSE => insert.on_conflict = Some(Box::new(self.on_conflict(part)?)),
@@ -59,17 +83,13 @@ impl Lowering<'_> {
                     conflict.target = Some(ConflictTarget::Constraint(self.name(first?)?.last))
                 }
                 CONFLICT_ON_INDEX => {
-                    if let Some(class) = first.clone()?.nodes().find_map(|key| key.child(OP_CLASS_REF)) {
-                        return Err(ParseError::unsupported(
-                            "an operator class in ON CONFLICT",
-                            class.offset(),
-                        ));
-                    }
-                    let keys = first?
-                        .nodes()
-                        .map(|key| self.sort_by(key).map(|key| key.expr))
-                        .collect::<Result<_>>()?;
-                    conflict.target = Some(ConflictTarget::Index { keys, predicate: condition });
+                    let (keys, operator_classes) = self
+                        .index_keys(first?)?
+                        .into_iter()
+                        .map(|key| (key.sort.expr, key.operator_class))
+                        .unzip();
+                    conflict.target =
+                        Some(ConflictTarget::Index { keys, operator_classes, predicate: condition });
                 }
                 CONFLICT_DO_NOTHING => {}
                 CONFLICT_DO_UPDATE_SET => {
@@ -102,18 +122,34 @@ impl Lowering<'_> {
         })
     }
 
-    fn target(&mut self, node: Node<'_>, command: &str) -> Result<Ident> {
-        let mut parts = node.nodes();
-        match (node.required(parts.next())?, parts.next(), parts.next()) {
-            (column, None, _) => self.ident(column),
-            // No column has fields, so `t.a` can only be the column `a`.
-            (_, Some(field), None) if field.kind() == FIELD_ACCESSOR => self.ident(field.single()?),
-            _ => Err(ParseError::unsupported(format_args!("{command} of an array element"), node.offset())),
-        }
+    fn target(&mut self, node: Node<'_>) -> Result<Target> {
+        let accessor = |step: Node<'_>| match step.kind() {
+            FIELD_ACCESSOR if step.has(STAR) => {
+                Err(ParseError::unsupported("assigning to .*", step.offset()))
+            }
+            FIELD_ACCESSOR => self.inner_ident(step).map(Accessor::Field),
+            INDEX_ACCESSOR => self.inner_expr(step).map(Accessor::Subscript),
+            _ => self.slice(step.children()),
+        };
+        let accessors = node.nodes().skip(1).map(accessor).collect::<Result<_>>()?;
+        Ok((self.ident(node.first()?)?, accessors))
     }
 
-    fn targets(&mut self, list: Node<'_>, command: &str) -> Result<Vec<Ident>> {
-        list.nodes().map(|target| self.target(target, command)).collect()
+    fn targets(&mut self, list: Node<'_>) -> Result<Vec<Target>> {
+        list.nodes().map(|target| self.target(target)).collect()
+    }
+
+    /// Lowers a list of whole columns. `t.a` stands for the column `a` if `t` is the statement's table.
+    fn whole_columns(&mut self, list: Node<'_>) -> Result<Vec<Ident>> {
+        let targets = self.targets(list)?;
+        let column = |(name, accessors): Target| match &accessors[..] {
+            [] => Ok(name),
+            [Accessor::Field(column)] if self.target_names.contains(&name.name) => Ok(column.clone()),
+            _ => {
+                Err(ParseError::unsupported("a subscript or a field in this list of columns", list.offset()))
+            }
+        };
+        targets.into_iter().map(column).collect()
     }
 
     fn assigned_value(&mut self, node: Node<'_>) -> Result<Expr> {
@@ -125,23 +161,28 @@ impl Lowering<'_> {
         for item in clause.single()?.nodes() {
             let [target, value] = item.exactly()?;
             if item.kind() == SET_SINGLE_COLUMN {
-                all.push(Assignment::Column(self.target(target, "UPDATE")?, self.assigned_value(value)?));
+                all.push(assignment(self.target(target)?, self.assigned_value(value)?));
                 continue;
             }
-            let columns = self.targets(target, "UPDATE")?;
+
             if is_query(value) {
-                all.push(Assignment::Subquery(columns, self.query(value)?));
+                all.push(Assignment::Subquery(self.whole_columns(target)?, self.query(value)?));
                 continue;
             }
-            if value.nodes().count() != columns.len() {
+            let values: Vec<Expr> =
+                value.nodes().map(|value| self.assigned_value(value)).collect::<Result<_>>()?;
+            if values.iter().any(|value| matches!(value, Expr::WholeRow(_))) {
+                all.push(Assignment::Row(self.whole_columns(target)?, values));
+                continue;
+            }
+            let columns = self.targets(target)?;
+            if values.len() != columns.len() {
                 return Err(ParseError::syntax(
                     "number of columns does not match number of values",
                     value.offset(),
                 ));
             }
-            for (column, value) in columns.into_iter().zip(value.nodes()) {
-                all.push(Assignment::Column(column, self.assigned_value(value)?));
-            }
+            all.extend(columns.into_iter().zip(values).map(|(column, value)| assignment(column, value)));
         }
         Ok(all)
     }
@@ -185,8 +226,8 @@ impl Lowering<'_> {
         let (mut columns, mut values) = (Vec::new(), Vec::new());
         for part in node.nodes() {
             match part.kind() {
-                COLUMN_TARGET_LIST => columns = self.targets(part, "INSERT")?,
-                DEFAULT_VALUES => {}
+                COLUMN_TARGET_LIST => columns = self.whole_columns(part)?,
+                DEFAULT_VALUES | OVERRIDING_SYSTEM_VALUE | OVERRIDING_USER_VALUE => {}
                 VALUES => match part.single()?.single() {
                     Ok(row) => values = self.exprs(row)?,
                     Err(_) => {
@@ -199,6 +240,11 @@ impl Lowering<'_> {
                 _ => return Err(unsupported_in("MERGE", part)),
             }
         }
-        Ok(MergeAction::Insert { columns, values })
+        Ok(MergeAction::Insert {
+            columns,
+            values,
+            overrides_identity: node.has(OVERRIDING_SYSTEM_VALUE),
+            overrides_user_value: node.has(OVERRIDING_USER_VALUE),
+        })
     }
 }

@@ -1,12 +1,12 @@
 //! Expressions other than operators and calls.
 
 use super::Lowering;
-use super::name::{integer, is_string, number, string, words};
+use super::name::{interval_fields, is_string, number, string};
 use super::operator::is_operator;
 use super::query::is_query;
-use crate::ast::{Accessor, Call, CallSyntax, Expr, Ident, Literal, QualifiedName, TypedLiteral};
+use crate::ast::{Accessor, Call, CallSyntax, Expr, Ident, Literal, QualifiedName, TypeName, TypedLiteral};
 use crate::cst::Node;
-use crate::error::{ParseError, Result};
+use crate::error::Result;
 use crate::precedence::Dialect;
 use squawk_parser::SyntaxKind::*;
 
@@ -103,7 +103,14 @@ impl Lowering<'_> {
             DEFAULT_KW => return Ok(Expr::Default),
             // In stored definitions, the digits are text.
             BIT_STRING | BYTE_STRING if self.dialect == Dialect::Postgres => {
-                return Err(ParseError::unsupported("a bit string constant", node.offset()));
+                let text = format!("{}{}", if token.kind() == BIT_STRING { 'b' } else { 'x' }, string(node)?);
+                let ty = TypeName::named(Ident::quoted("bit").into());
+                return Ok(Expr::TypedLiteral(Box::new(TypedLiteral {
+                    ty,
+                    text,
+                    span: node.span(),
+                    unit: None,
+                })));
             }
             _ => Literal::String(string(node)?),
         };
@@ -119,10 +126,7 @@ impl Lowering<'_> {
         let mut unit =
             value.masked_after().filter(|_| ty.keyword() == Some("interval")).map(str::to_lowercase);
         for qualifier in parts {
-            unit = Some(
-                qualifier.children().filter(|part| part.is_token()).map(words).collect::<Vec<_>>().join(" "),
-            );
-            ty.modifiers.extend(qualifier.child(LITERAL).map(integer).transpose()?);
+            unit = Some(interval_fields(qualifier, &mut ty)?);
         }
         Ok(TypedLiteral { ty, text: string(value)?, span: value.span(), unit })
     }
@@ -171,6 +175,9 @@ impl Lowering<'_> {
         if steps.is_empty() {
             return Ok(base);
         }
+        if let Some(star) = steps[1..].iter().find(|step| step.has(STAR)) {
+            return Err(star.syntax_error_after());
+        }
         let accessors = steps.into_iter().rev().map(|step| self.accessor(step)).collect::<Result<_>>()?;
         Ok(Expr::Indirection { base: Box::new(base), accessors })
     }
@@ -178,22 +185,22 @@ impl Lowering<'_> {
     fn accessor(&mut self, step: Node<'_>) -> Result<Accessor> {
         let second = || step.required(step.nodes().nth(1));
         Ok(match step.kind() {
-            FIELD_EXPR if step.has(STAR) => {
-                return Err(ParseError::unsupported("expanding a value with .*", step.offset()));
-            }
+            FIELD_EXPR if step.has(STAR) => Accessor::Star,
             FIELD_EXPR => Accessor::Field(self.ident(second()?)?),
             INDEX_EXPR => Accessor::Subscript(self.expr(second()?)?),
-            _ => {
-                let (mut bounds, mut is_upper) = ([None, None], false);
-                for part in step.children().skip(1) {
-                    match part.kind() {
-                        COLON => is_upper = true,
-                        _ => bounds[usize::from(is_upper)] = Some(self.expr(part)?),
-                    }
-                }
-                let [lower, upper] = bounds;
-                Accessor::Slice(lower, upper)
-            }
+            _ => self.slice(step.children().skip(1))?,
         })
+    }
+
+    pub(super) fn slice<'n>(&mut self, parts: impl Iterator<Item = Node<'n>>) -> Result<Accessor> {
+        let (mut bounds, mut is_upper) = ([None, None], false);
+        for part in parts {
+            match part.kind() {
+                COLON => is_upper = true,
+                _ => bounds[usize::from(is_upper)] = Some(self.expr(part)?),
+            }
+        }
+        let [lower, upper] = bounds;
+        Ok(Accessor::Slice(lower, upper))
     }
 }

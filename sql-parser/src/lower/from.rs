@@ -5,12 +5,16 @@
 
 use super::Lowering;
 use super::query::is_query;
-use crate::ast::{Alias, Join, JoinCondition, JoinKind, JoinTree, TableRef};
+use crate::ast::{
+    Alias, Call, Expr, Ident, Join, JoinCondition, JoinKind, JoinTree, TableRef, TableSample, TypeName,
+};
 use crate::cst::Node;
-use crate::error::{ParseError, Result};
+use crate::error::Result;
 use crate::limits::{DEPTH_MAX, too_deep};
 use squawk_parser::SyntaxKind::*;
 use std::iter::Peekable;
+
+type ColumnDefinitions = Vec<(Ident, TypeName)>;
 
 /// Tables, `JOIN` nodes and conditions, in the order of the text.
 struct Sequence<'a> {
@@ -84,37 +88,50 @@ impl Lowering<'_> {
             } else {
                 self.table_ref(sequence.next()?)?
             };
+            let mut using_alias = None;
             let condition = match sequence.items.next_if(|item| is_condition(item) && takes_condition(&join))
             {
                 None if join.has(NATURAL_KW) => JoinCondition::Natural,
                 None => JoinCondition::None,
                 Some(on) if on.kind() == ON_CLAUSE => JoinCondition::On(self.inner_expr(on)?),
-                Some(using) if using.has(REQUIRED_AS_ALIAS) => {
-                    return Err(ParseError::unsupported("an alias for the columns of USING", using.offset()));
+                Some(using) => {
+                    using_alias = self.optional(using, REQUIRED_AS_ALIAS, Self::inner_ident)?;
+                    JoinCondition::Using(self.idents(using.first()?)?)
                 }
-                Some(using) => JoinCondition::Using(self.idents(using.single()?)?),
             };
-            tree.joins.push(Join { kind, right, condition });
+            tree.joins.push(Join { kind, right, condition, using_alias });
         }
         Ok(tree)
     }
 
     fn table_ref(&mut self, node: Node<'_>) -> Result<TableRef> {
-        if !matches!(node.kind(), RELATION_FROM_ITEM | FUNCTION_FROM_ITEM | PAREN_FROM_ITEM) {
+        if !matches!(
+            node.kind(),
+            RELATION_FROM_ITEM | FUNCTION_FROM_ITEM | PAREN_FROM_ITEM | ROWS_FROM_ITEM | EXPR_FROM_ITEM
+        ) {
             return Err(node.unsupported());
         }
-        let mut parts = node.nodes();
-        let (source, mut alias, mut with_ordinality) = (node.required(parts.next())?, None, false);
-        for part in parts {
-            match part.kind() {
-                FROM_ALIAS => alias = Some(self.alias(part)?),
-                WITH_ORDINALITY => with_ordinality = true,
-                _ => return Err(part.unsupported()),
-            }
-        }
+        let (source, with_ordinality) = (node.first()?, node.has(WITH_ORDINALITY));
+        let alias = self.optional(node, FROM_ALIAS, |this, alias| this.alias(alias, source))?;
         Ok(match source.kind() {
-            RELATION_NAME_REF => TableRef::Table { name: self.name(source)?, alias },
+            RELATION_NAME_REF => TableRef::Table {
+                name: self.name(source)?,
+                alias,
+                only: node.has(ONLY_KW),
+                sample: self.optional(node, TABLESAMPLE_CLAUSE, Self::sample)?,
+            },
+            _ if node.has(ONLY_KW) => match source.single()?.single()? {
+                name if name.kind() == RELATION_NAME_REF => {
+                    TableRef::Table { name: self.name(name)?, alias, only: true, sample: None }
+                }
+                other => return Err(other.syntax_error()),
+            },
             CALL_EXPR => TableRef::Function { call: self.call(source)?, with_ordinality, alias },
+            ROWS_FROM_ARG => TableRef::RowsFrom { calls: self.rows_from(node)?, with_ordinality, alias },
+            _ if node.kind() != PAREN_FROM_ITEM => match self.expr(source)? {
+                Expr::Call(call) => TableRef::Function { call, with_ordinality, alias },
+                _ => return Err(super::unsupported_in("FROM", source)),
+            },
             _ if is_query(source) => {
                 let is_plain = source.nodes().count() == 1;
                 let query = self.query(if is_plain { source.single()? } else { source })?;
@@ -127,13 +144,44 @@ impl Lowering<'_> {
         })
     }
 
-    fn alias(&mut self, node: Node<'_>) -> Result<Alias> {
-        if let Some(list) = node.child(COLUMN_DEF_LIST) {
-            return Err(ParseError::unsupported("a column definition list", list.offset()));
+    fn rows_from(&mut self, node: Node<'_>) -> Result<Vec<(Call, ColumnDefinitions)>> {
+        let item =
+            |item: Node<'_>| Ok((*self.call(item.expect(CALL_EXPR)?)?, self.column_definitions(item)?));
+        node.nodes().filter(|item| item.kind() == ROWS_FROM_ARG).map(item).collect()
+    }
+
+    fn column_definitions(&mut self, parent: Node<'_>) -> Result<ColumnDefinitions> {
+        let column = |column: Node<'_>| {
+            let [name, ty] = column.exactly()?;
+            Ok((self.ident(name)?, self.type_name(ty)?))
+        };
+        parent.items(COLUMN_DEF_LIST).map(column).collect()
+    }
+
+    fn sample(&mut self, node: Node<'_>) -> Result<Box<TableSample>> {
+        let Call { name, args, .. } = *self.call(node.expect(CALL_EXPR)?)?;
+        Ok(Box::new(TableSample {
+            method: name.last,
+            args,
+            seed: self.optional(node, REPEATABLE_CLAUSE, Self::inner_expr)?,
+        }))
+    }
+
+    fn alias(&mut self, node: Node<'_>, source: Node<'_>) -> Result<Alias> {
+        let name = match node.child(TABLE_ALIAS) {
+            None if source.kind() == CALL_EXPR && node.has(COLUMN_DEF_LIST) => {
+                self.function_name(source.first()?)?.last
+            }
+            name => self.ident(node.required(name)?)?,
+        };
+        let (columns, types) = match node.child(COLUMN_LIST) {
+            Some(list) => (self.idents(list)?, Vec::new()),
+            None => self.column_definitions(node)?.into_iter().unzip(),
+        };
+        if !types.is_empty() && !matches!(source.kind(), CALL_EXPR | ROWS_FROM_ARG) {
+            return Err(node.syntax_error());
         }
-        let name = self.ident(node.required(node.child(TABLE_ALIAS))?)?;
-        let columns = node.child(COLUMN_LIST).map(|list| self.idents(list)).transpose()?;
-        Ok(Alias { name, columns: columns.unwrap_or_default(), span: node.span() })
+        Ok(Alias { name, columns, types, span: node.span() })
     }
 }
 

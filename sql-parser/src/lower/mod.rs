@@ -4,7 +4,9 @@
 
 mod access;
 mod alter;
+mod alter_table;
 mod call;
+mod constraint;
 mod create;
 mod dml;
 mod expr;
@@ -12,22 +14,28 @@ mod from;
 mod function;
 mod name;
 mod operator;
+mod partition;
 mod query;
 mod session;
+mod setting;
 mod table;
+mod trigger;
+mod types;
 
-use crate::ast::{Expr, Statement};
+use crate::ast::{Ddl, Expr, Statement};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use crate::limits::{DEPTH_MAX, too_deep};
 use crate::precedence::Dialect;
-use squawk_parser::SyntaxKind::*;
+use squawk_parser::SyntaxKind::{self, *};
 use std::ops::Range;
 
 pub(crate) struct Lowering<'a> {
     dialect: Dialect,
     keeps_name: &'a dyn Fn(&str) -> bool,
     long_names: Vec<String>,
+    /// The name and the alias of the table that the current statement changes.
+    target_names: Vec<String>,
     /// The height of the tallest tree that was lowered within the current node.
     height: usize,
 }
@@ -42,7 +50,7 @@ fn above(height: usize) -> Result<usize> {
 
 impl<'a> Lowering<'a> {
     pub(crate) fn new(dialect: Dialect, keeps_name: &'a dyn Fn(&str) -> bool) -> Self {
-        Self { dialect, keeps_name, long_names: Vec::new(), height: 0 }
+        Self { dialect, keeps_name, long_names: Vec::new(), target_names: Vec::new(), height: 0 }
     }
 
     pub(crate) fn into_long_names(self) -> Vec<String> {
@@ -60,6 +68,16 @@ impl<'a> Lowering<'a> {
     fn child<T>(&mut self, (tree, height): Measured<T>) -> T {
         self.height = self.height.max(height);
         tree
+    }
+
+    /// Lowers the child of this kind, if there is one.
+    fn optional<'n, T>(
+        &mut self,
+        node: Node<'n>,
+        kind: SyntaxKind,
+        lower: impl FnOnce(&mut Self, Node<'n>) -> Result<T>,
+    ) -> Result<Option<T>> {
+        node.child(kind).map(|child| lower(self, child)).transpose()
     }
 
     pub(crate) fn script(&mut self, root: Node<'_>) -> Result<Vec<(Statement, Range<usize>)>> {
@@ -84,7 +102,20 @@ impl<'a> Lowering<'a> {
                 None => return Ok(Statement::Query(self.query(node)?)),
             },
             INSERT | UPDATE | DELETE | MERGE => return Ok(Statement::Dml(Box::new(self.dml(node)?))),
-            CREATE_ROLE | CREATE_USER | ALTER_ROLE | ALTER_USER | DROP_ROLE | DROP_USER | GRANT | REVOKE => {
+            CREATE_ROLE
+            | CREATE_USER
+            | ALTER_ROLE
+            | ALTER_USER
+            | DROP_ROLE
+            | DROP_USER
+            | CREATE_GROUP
+            | ALTER_GROUP
+            | DROP_GROUP
+            | GRANT
+            | REVOKE
+            | ALTER_DEFAULT_PRIVILEGES
+            | DROP_OWNED
+            | REASSIGN => {
                 return self.access(node).map(Statement::Access);
             }
             CREATE_TABLE | CREATE_TABLE_AS | CREATE_MATERIALIZED_VIEW => self.create_table(node)?,
@@ -94,11 +125,26 @@ impl<'a> Lowering<'a> {
             CREATE_SCHEMA => self.create_schema(node)?,
             CREATE_DATABASE => self.create_database(node)?,
             CREATE_TYPE => self.create_type(node)?,
-            CREATE_FUNCTION => self.create_function(node)?,
-            ALTER_FUNCTION => self.alter_function(node)?,
-            DROP_FUNCTION => self.drop_functions(node)?,
-            ALTER_TABLE => self.alter_table(node)?,
-            ALTER_VIEW
+            CREATE_DOMAIN => self.create_domain(node)?,
+            CREATE_FUNCTION | CREATE_PROCEDURE => self.create_function(node)?,
+            CREATE_AGGREGATE => self.create_aggregate(node)?,
+            ALTER_FUNCTION | ALTER_PROCEDURE | ALTER_ROUTINE | ALTER_AGGREGATE => {
+                self.alter_function(node)?
+            }
+            DROP_FUNCTION | DROP_PROCEDURE | DROP_ROUTINE | DROP_AGGREGATE => self.drop_functions(node)?,
+            CREATE_TRIGGER => self.create_trigger(node)?,
+            ALTER_TRIGGER | DROP_TRIGGER | CREATE_POLICY | ALTER_POLICY | DROP_POLICY => {
+                self.trigger_or_policy(node)?
+            }
+            CREATE_EXTENSION | ALTER_EXTENSION | DROP_EXTENSION => self.extension(node)?,
+            CLUSTER if !node.has(CLUSTER_LEGACY) && !node.has(OPTION_ITEM_LIST) => Ddl::Cluster {
+                table: self.optional(node, TABLE_NAME_REF, Self::name)?,
+                index: self.optional(node, CLUSTER_USING_INDEX, Self::inner_ident)?,
+            },
+            REINDEX => self.reindex(node)?,
+            ALTER_TABLE
+            | ALTER_DOMAIN
+            | ALTER_VIEW
             | ALTER_MATERIALIZED_VIEW
             | ALTER_SEQUENCE
             | ALTER_INDEX
@@ -111,6 +157,7 @@ impl<'a> Lowering<'a> {
             | DROP_SEQUENCE
             | DROP_INDEX
             | DROP_TYPE
+            | DROP_DOMAIN
             | DROP_SCHEMA
             | DROP_DATABASE => self.drop(node)?,
             TRUNCATE => self.truncate(node)?,
@@ -130,4 +177,15 @@ fn unsupported_in(command: &str, clause: Node<'_>) -> ParseError {
 /// Stores a clause that may stand only once.
 fn set_once<T>(slot: &mut Option<T>, value: T, clause: Node<'_>) -> Result<()> {
     slot.replace(value).map_or(Ok(()), |_| Err(clause.syntax_error()))
+}
+
+/// Stores an option that may be given only once.
+fn set_option<T>(slot: &mut Option<T>, value: T, option: Node<'_>) -> Result<()> {
+    slot.replace(value)
+        .map_or(Ok(()), |_| Err(ParseError::syntax("conflicting or redundant options", option.offset())))
+}
+
+/// Returns the child nodes other than `IF EXISTS`, `CASCADE` and `RESTRICT`.
+fn operands(node: Node<'_>) -> impl Iterator<Item = Node<'_>> {
+    node.nodes().filter(|part| !matches!(part.kind(), IF_EXISTS | CASCADE | RESTRICT))
 }

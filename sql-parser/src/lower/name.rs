@@ -111,6 +111,11 @@ impl Lowering<'_> {
         Ok(Ident { name, is_quoted: is_quoted || token.is_masked(), span: node.span() })
     }
 
+    /// Lowers the only child node, which is a name.
+    pub(super) fn inner_ident(&mut self, clause: Node<'_>) -> Result<Ident> {
+        self.ident(clause.single()?)
+    }
+
     /// Lowers each child of a list of names.
     pub(super) fn idents(&mut self, list: Node<'_>) -> Result<Vec<Ident>> {
         let ident = |node: Node<'_>| match node.kind() {
@@ -120,7 +125,7 @@ impl Lowering<'_> {
         list.nodes().map(ident).collect()
     }
 
-    /// Lowers a node that consists of one name with or without qualifiers. `ONLY` and `*` are allowed: no table inherits from another.
+    /// Lowers a node that consists of one name with or without qualifiers. The caller reads `ONLY`.
     pub(super) fn name(&mut self, node: Node<'_>) -> Result<QualifiedName> {
         let mut segments =
             node.descendants().filter(|part| matches!(part.kind(), PATH_SEGMENT | PATH_SEGMENT_REF));
@@ -141,9 +146,21 @@ impl Lowering<'_> {
     }
 
     pub(super) fn type_name(&mut self, node: Node<'_>) -> Result<TypeName> {
+        if node.starts_with(SETOF_KW) {
+            return Err(ParseError::new(
+                "42P16",
+                "SETOF is allowed only for the result of a function",
+                node.offset(),
+            ));
+        }
+        self.type_after_setof(node)
+    }
+
+    /// Lowers a type. The caller reads `SETOF`.
+    pub(super) fn type_after_setof(&mut self, node: Node<'_>) -> Result<TypeName> {
         if node.kind() == ARRAY_TYPE {
             let mut parts = node.nodes().filter(|part| part.kind() != ARRAY_BOUND);
-            return Ok(TypeName { is_array: true, ..self.type_name(node.required(parts.next())?)? });
+            return Ok(TypeName { is_array: true, ..self.type_after_setof(node.required(parts.next())?)? });
         }
         let keywords = match node.kind() {
             VARCHAR_TYPE => "character varying",
@@ -159,11 +176,11 @@ impl Lowering<'_> {
             PATH_TYPE => "",
             _ => return Err(node.syntax_error()),
         };
-        let mut ty =
-            TypeName { name: implied(keywords, node.span()), modifiers: Vec::new(), is_array: false };
+        let mut ty = TypeName::named(implied(keywords, node.span()));
         for part in node.children() {
             match part.kind() {
-                SETOF_KW => return Err(part.unsupported()),
+                INTERVAL_YEAR | INTERVAL_MONTH | INTERVAL_DAY | INTERVAL_HOUR | INTERVAL_MINUTE
+                | INTERVAL_SECOND => ty.interval_fields = Some(interval_fields(part, &mut ty)?),
                 PATH_REF => ty.name = self.name(part)?,
                 ARG_LIST => {
                     let modifier = |arg| integer(arg).map_err(|_| unsupported_type(node));
@@ -205,4 +222,10 @@ impl Lowering<'_> {
 
 fn unsupported_type(node: Node<'_>) -> ParseError {
     ParseError::unsupported(format_args!("type {}", crate::error::shortened(node.text())), node.offset())
+}
+
+/// Returns the fields of an interval, and gives their precision to the type.
+pub(super) fn interval_fields(node: Node<'_>, ty: &mut TypeName) -> Result<String> {
+    ty.modifiers.extend(node.child(LITERAL).map(integer).transpose()?);
+    Ok(node.children().filter(|part| part.is_token()).map(words).collect::<Vec<_>>().join(" "))
 }

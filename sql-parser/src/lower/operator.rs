@@ -3,9 +3,9 @@
 //! The grammar's precedence is not PostgreSQL's. So its tree of operators is only read as a sequence, from which precedence climbing
 //! builds the syntax tree.
 
-use super::name::words;
+use super::name::{implied, words};
 use super::{Lowering, Measured, above};
-use crate::ast::{Expr, IsTest, LikeKind};
+use crate::ast::{Call, CallSyntax, Expr, IsTest, LikeKind, Literal, Span};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use crate::limits::{DEPTH_MAX, too_deep};
@@ -132,6 +132,8 @@ impl<'a> Item<'a> {
                 IN_KW | NOT_IN | LIKE_KW | NOT_LIKE | ILIKE_KW | NOT_ILIKE | SIMILAR_TO | NOT_SIMILAR_TO => {
                     precedence::LIKE
                 }
+                IS_NORMALIZED | IS_NOT_NORMALIZED => precedence::IS,
+                OVERLAPS_KW => precedence::CAST,
                 AT_TIME_ZONE => precedence::AT_TIME_ZONE,
                 OPERATOR_CALL => precedence::qualified(dialect),
                 _ => precedence::infix(spelling(node.text()), dialect),
@@ -148,13 +150,13 @@ fn spelling(operator: &str) -> &str {
     }
 }
 
-/// Returns the characters of an operator. All operators are in `pg_catalog`.
+/// Returns the characters of an operator. All operators are built in; dumps name those of extensions in `public`.
 pub(super) fn operator_name(node: Node<'_>) -> Result<String> {
     let mut operator = node;
     if matches!(node.kind(), OPERATOR_CALL | OP) {
         let parts = node.child(OP).unwrap_or(node);
         let schema = parts.child(PATH_REF).map(|path| words(path).replace('"', ""));
-        if schema.is_some_and(|schema| schema != "pg_catalog .") {
+        if schema.is_some_and(|schema| !matches!(&*schema, "pg_catalog ." | "public .")) {
             let message = format!("operator does not exist: {}", parts.text());
             return Err(ParseError::new("42883", message, parts.offset()));
         }
@@ -275,6 +277,8 @@ impl Lowering<'_> {
             AT_TIME_ZONE => {
                 return Ok(Expr::AtTimeZone { operand, zone: self.right(sequence, level, depth)? });
             }
+            IS_NORMALIZED | IS_NOT_NORMALIZED => return Ok(is_normalized(*operand, node, negated)),
+            OVERLAPS_KW => return overlaps(*operand, *self.right(sequence, level, depth)?, node),
             IN_KW | NOT_IN => return self.membership(operand, sequence.operand()?, negated),
             LIKE_KW | NOT_LIKE => Some((LikeKind::Like, "~~")),
             ILIKE_KW | NOT_ILIKE => Some((LikeKind::ILike, "~~*")),
@@ -307,6 +311,26 @@ impl Lowering<'_> {
             return Ok(Expr::InSubquery { operand, query: self.query(list.single()?)?, negated });
         }
         Ok(Expr::InList { operand, list: self.exprs(list)?, negated })
+    }
+}
+
+fn call(name: &str, args: Vec<Expr>, operator: Node<'_>) -> Expr {
+    Expr::Call(Box::new(Call::new(implied(name, operator.span()), CallSyntax::Plain, args)))
+}
+
+fn is_normalized(operand: Expr, node: Node<'_>, negated: bool) -> Expr {
+    let form = node.tokens().map(|word| word.text().to_uppercase()).find(|word| word.starts_with("NF"));
+    let form = Expr::Literal(Literal::String(form.unwrap_or_else(|| "NFC".to_owned())), Span::default());
+    let test = call("is_normalized", vec![operand, form], node);
+    if negated { Expr::Not(Box::new(test)) } else { test }
+}
+
+fn overlaps(left: Expr, right: Expr, node: Node<'_>) -> Result<Expr> {
+    match (left, right) {
+        (Expr::Row(left), Expr::Row(right)) if left.len() == 2 && right.len() == 2 => {
+            Ok(call("overlaps", left.into_iter().chain(right).collect(), node))
+        }
+        _ => Err(ParseError::syntax("OVERLAPS needs a row of two values on each side", node.offset())),
     }
 }
 

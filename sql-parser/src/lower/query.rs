@@ -2,8 +2,8 @@
 
 use super::{Lowering, above};
 use crate::ast::{
-    Alias, Cte, CteBody, Distinct, Expr, GroupBy, Ident, Literal, LockStrength, LockWait, LockingClause,
-    Query, QueryBody, Select, SelectItem, SetOperator, Span, With,
+    Alias, Cte, CteBody, Cycle, Distinct, Expr, GroupBy, Ident, Literal, LockStrength, LockWait,
+    LockingClause, Query, QueryBody, Search, Select, SelectItem, SetOperator, Span, With,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
@@ -25,6 +25,14 @@ fn leftmost(node: Node<'_>) -> Option<Node<'_>> {
 
 pub(super) fn into_clause(query: Node<'_>) -> Option<Node<'_>> {
     leftmost(query)?.child(INTO_CLAUSE)
+}
+
+/// Returns the unqualified names of the relations that a query reads.
+pub(super) fn references(query: Node<'_>) -> Vec<String> {
+    let relations =
+        query.descendants().filter(|inner| inner.kind() == RELATION_NAME_REF && inner.tokens().count() == 1);
+    let names = relations.filter_map(|relation| crate::literal::name(relation.text(), None).ok());
+    names.map(|name| crate::truncated(&name).to_owned()).collect()
 }
 
 /// Whether a clause belongs to a whole query and not to its body.
@@ -67,7 +75,10 @@ impl Lowering<'_> {
                 let rows = node.required(parts.next())?.nodes();
                 QueryBody::Values(rows.map(|row| self.exprs(row)).collect::<Result<_>>()?)
             }
-            TABLE => Query::of_table(self.name(node.required(parts.next())?)?, &[]).body,
+            TABLE => {
+                let table = node.required(parts.next())?;
+                Query::of_relation(self.name(table)?, &[], table.has(ONLY_KW)).body
+            }
             PAREN_SELECT | PAREN_EXPR => QueryBody::Paren(self.query(node.required(parts.next())?)?),
             COMPOUND_SELECT => self.set_operations(node)?,
             _ => return Err(node.syntax_error()),
@@ -126,10 +137,14 @@ impl Lowering<'_> {
                 LIMIT_CLAUSE if clause.has(ALL) => {}
                 LIMIT_CLAUSE => query.limit = Some(self.inner_expr(clause)?),
                 FETCH_CLAUSE => {
-                    if let Some(ties) = clause.child(WITH_TIES) {
-                        return Err(super::unsupported_in("FETCH FIRST", ties));
+                    query.with_ties = clause.has(WITH_TIES);
+                    if query.with_ties && query.order_by.is_empty() {
+                        return Err(ParseError::syntax(
+                            "WITH TIES cannot be specified without ORDER BY clause",
+                            clause.offset(),
+                        ));
                     }
-                    let count = clause.nodes().find(|part| part.kind() != FETCH_ONLY);
+                    let count = clause.nodes().find(|part| !matches!(part.kind(), FETCH_ONLY | WITH_TIES));
                     let one = Expr::Literal(Literal::Number("1".to_owned()), Span::default());
                     query.limit = Some(count.map_or(Ok(one), |count| self.expr(count))?);
                 }
@@ -185,8 +200,9 @@ impl Lowering<'_> {
     fn cte(&mut self, node: Node<'_>, is_recursive: bool) -> Result<Cte> {
         let mut parts = node.nodes();
         let name = self.ident(node.required(parts.next())?)?;
-        let mut alias = Alias { span: name.span, name, columns: Vec::new() };
-        let (mut is_materialized, mut body, mut names_itself) = (None, None, false);
+        let mut alias = Alias { span: name.span, name, columns: Vec::new(), types: Vec::new() };
+        let (mut search, mut cycle) = (None, None);
+        let (mut is_materialized, mut body) = (None, None);
         for part in parts {
             match part.kind() {
                 COLUMN_LIST => alias.columns = self.idents(part)?,
@@ -197,17 +213,47 @@ impl Lowering<'_> {
                 }
                 _ if is_query(part) => {
                     body = Some(CteBody::Query(self.query(part)?));
-                    let relations =
-                        part.descendants().filter(|inner| is_recursive && inner.kind() == RELATION_NAME_REF);
-                    let mut names =
-                        relations.filter_map(|relation| crate::literal::name(relation.text(), None).ok());
-                    names_itself =
-                        names.any(|name| crate::truncated(&name) == crate::truncated(&alias.name.name));
                 }
+                SEARCH_CLAUSE => search = Some(self.search(part)?),
+                CYCLE_CLAUSE => cycle = Some(Box::new(self.cycle(part)?)),
                 _ => return Err(super::unsupported_in("WITH", part)),
             }
         }
-        Ok(Cte { alias, is_materialized, names_itself, body: node.required(body)? })
+        let references = if is_recursive { references(node) } else { Vec::new() };
+        let names_itself = matches!(body, Some(CteBody::Query(_)))
+            && references.iter().any(|name| name == crate::truncated(&alias.name.name));
+        Ok(Cte {
+            alias,
+            references,
+            is_materialized,
+            names_itself,
+            body: node.required(body)?,
+            search,
+            cycle,
+        })
+    }
+
+    fn search(&mut self, node: Node<'_>) -> Result<Search> {
+        let [order, columns, sequence] = node.exactly()?;
+        Ok(Search {
+            is_breadth_first: order.kind() == BREADTH_FIRST,
+            columns: self.idents(columns)?,
+            sequence: self.inner_ident(sequence)?,
+        })
+    }
+
+    fn cycle(&mut self, node: Node<'_>) -> Result<Cycle> {
+        let [columns, mark, path] = node.exactly()?;
+        let values = self.optional(mark, CYCLE_COLUMN_TO, |this, values| {
+            let [value, default] = values.exactly()?;
+            Ok((this.expr(value)?, this.inner_expr(default)?))
+        })?;
+        Ok(Cycle {
+            columns: self.idents(columns)?,
+            mark: self.ident(mark.first()?)?,
+            values,
+            path: self.inner_ident(path)?,
+        })
     }
 
     fn select(&mut self, node: Node<'_>) -> Result<Box<Select>> {
@@ -232,7 +278,8 @@ impl Lowering<'_> {
                 FROM_CLAUSE => select.from = self.from(part)?,
                 WHERE_CLAUSE => select.condition = Some(self.inner_expr(part)?),
                 GROUP_BY_CLAUSE => {
-                    for list in part.nodes().filter(|list| list.kind() != ALL) {
+                    select.group_distinct = part.has(DISTINCT);
+                    for list in part.nodes().filter(|list| !matches!(list.kind(), ALL | DISTINCT)) {
                         if list.kind() != GROUP_BY_LIST {
                             return Err(super::unsupported_in("GROUP BY", list));
                         }

@@ -1,21 +1,16 @@
-//! Transaction control, settings, cursors, `COPY` and the other statements that change no definition.
+//! Transaction control, cursors, `COPY` and the other statements that change no definition.
 
 use super::name::{integer, string, words};
 use super::query::is_query;
+use super::setting::setting_name;
 use super::{Lowering, unsupported_in};
 use crate::ast::{
-    CopyKind, CopyStatement, Declare, Discard, FetchDirection, IsolationLevel, NamedOption, Query, SetValue,
-    Statement, Transaction, TransactionModes,
+    CopyKind, CopyStatement, Declare, Discard, FetchDirection, IsolationLevel, LockMode, LockTables,
+    NamedOption, Query, Statement, Transaction, TransactionModes,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use squawk_parser::SyntaxKind::*;
-
-/// Quotes a schema for `search_path`. A string with a whole list is taken as it is.
-fn path_element(name: String) -> String {
-    let is_plain = name.chars().all(|character| matches!(character, 'a'..='z' | '0'..='9' | '_'));
-    if is_plain || name.contains([',', '"']) { name } else { format!("\"{name}\"") }
-}
 
 const VACUUM_OPTIONS: [&str; 11] = [
     "analyse",
@@ -52,6 +47,11 @@ impl Lowering<'_> {
             | SET_TRANSACTION
             | SET_CONSTRAINTS => Statement::Transaction(self.transaction(node)?),
             SET => self.set(node)?,
+            SET_ROLE | SET_SESSION_AUTH => self.set_role(node)?,
+            RESET_ROLE => Statement::Reset(Some("role".to_owned())),
+            RESET_SESSION_AUTH => Statement::Reset(Some("session_authorization".to_owned())),
+            CALL => Statement::Call(self.call(node)?),
+            DO => self.do_block(node)?,
             RESET if node.has(ALL) => Statement::Reset(None),
             RESET => Statement::Reset(Some(setting_name(node.single()?))),
             SHOW => Statement::Show(setting_name(node.single()?)),
@@ -77,26 +77,17 @@ impl Lowering<'_> {
             }
             EXPLAIN => self.explain(node)?,
             COPY => Statement::Copy(Box::new(self.copy(node)?)),
-            LOCK if node.child(LOCK_MODE_CLAUSE).is_some_and(|mode| mode.has(ACCESS_SHARE)) => {
-                Statement::Lock(self.names(node.required(node.child(RELATION_LIST))?)?)
-            }
-            LOCK => {
-                return Err(ParseError::unsupported(
-                    "LOCK TABLE in another mode than ACCESS SHARE",
-                    node.offset(),
-                ));
-            }
+            LOCK => Statement::Lock(self.lock(node)?),
             VACUUM | ANALYZE => self.maintain(node)?,
             _ => return Err(node.unsupported()),
         })
     }
 
     fn transaction(&mut self, node: Node<'_>) -> Result<Transaction> {
-        if node.has(AND_CHAIN) {
-            return Err(node.unsupported());
-        }
         Ok(match node.kind() {
             BEGIN => Transaction::Begin(modes(node)?),
+            COMMIT_TRANSACTION if node.has(AND_CHAIN) => Transaction::CommitAndChain,
+            ROLLBACK_TRANSACTION if node.has(AND_CHAIN) => Transaction::RollbackAndChain,
             COMMIT_TRANSACTION => Transaction::Commit,
             ROLLBACK_TRANSACTION => Transaction::Rollback,
             SAVEPOINT_CREATE => Transaction::Savepoint(self.ident(node.single()?)?),
@@ -122,51 +113,24 @@ impl Lowering<'_> {
         })
     }
 
-    fn set(&mut self, node: Node<'_>) -> Result<Statement> {
-        let target =
-            node.required(node.nodes().find(|part| !matches!(part.kind(), LOCAL_SCOPE | SESSION_SCOPE)))?;
-        let (name, values) = match target.kind() {
-            SET_TIME_ZONE => ("TimeZone".to_owned(), target),
-            SET_SCHEMA_VALUE => ("search_path".to_owned(), target),
-            SET_CONFIG => match target.exactly()? {
-                [_, values] if values.kind() != TO_CONFIG_VALUE => return Err(unsupported_in("SET", values)),
-                [name, values] if values.has(EQ) || values.has(TO_KW) => (setting_name(name), values),
-                [name, values] => match words(name).as_str() {
-                    "names" => ("client_encoding".to_owned(), values),
-                    "timezone" => ("TimeZone".to_owned(), values),
-                    _ => return Err(values.syntax_error()),
-                },
-            },
-            _ => return Err(unsupported_in("SET", target)),
+    fn lock(&mut self, node: Node<'_>) -> Result<LockTables> {
+        let mode = match node.items(LOCK_MODE_CLAUSE).next().map(Node::kind) {
+            Some(ACCESS_SHARE) => LockMode::AccessShare,
+            Some(ROW_SHARE) => LockMode::RowShare,
+            Some(ROW_EXCLUSIVE) => LockMode::RowExclusive,
+            Some(SHARE_UPDATE_EXCLUSIVE) => LockMode::ShareUpdateExclusive,
+            Some(SHARE) => LockMode::Share,
+            Some(SHARE_ROW_EXCLUSIVE) => LockMode::ShareRowExclusive,
+            Some(EXCLUSIVE) => LockMode::Exclusive,
+            _ => LockMode::AccessExclusive,
         };
-        let value = match values.child(CAST_EXPR) {
-            Some(interval) => {
-                let interval = self.typed_literal(interval)?;
-                let unit = interval
-                    .unit
-                    .filter(|unit| !unit.contains(" to ") && interval.text.trim().parse::<f64>().is_ok());
-                Some(SetValue::Interval(
-                    unit.map_or_else(|| interval.text.clone(), |unit| format!("{} {unit}", interval.text)),
-                ))
-            }
-            None if values.has(DEFAULT_KW) || values.has(LOCAL_KW) => None,
-            None => {
-                // A name keeps its case, as the value of `application_name` or a time zone needs.
-                let value = |value: Node<'_>| match value.kind() {
-                    CONFIG_VALUE_NAME if !value.text().ends_with('"') => Ok(value.text().to_owned()),
-                    _ => self.option_value(value),
-                };
-                let texts = match name.eq_ignore_ascii_case("search_path") {
-                    true => values
-                        .nodes()
-                        .map(|schema| self.option_value(schema).map(path_element))
-                        .collect::<Result<Vec<_>>>()?,
-                    false => values.nodes().map(value).collect::<Result<_>>()?,
-                };
-                Some(SetValue::Text(values.required(texts.first()).map(|_| texts.join(", "))?))
-            }
-        };
-        Ok(Statement::Set { name, value, is_local: node.has(LOCAL_SCOPE) })
+        let only = node.items(RELATION_LIST).map(|table| table.has(ONLY_KW)).collect();
+        Ok(LockTables {
+            tables: self.names(node.expect(RELATION_LIST)?)?,
+            only,
+            mode,
+            nowait: node.has(NOWAIT),
+        })
     }
 
     fn prepare(&mut self, node: Node<'_>) -> Result<Statement> {
@@ -226,17 +190,14 @@ impl Lowering<'_> {
                 COPY_LEGACY_OPTION => {
                     options.push(match words(part.required(part.tokens().next())?).as_str() {
                         name @ ("binary" | "csv" | "json") => format(name),
-                        "force" => {
-                            return Err(ParseError::unsupported(
-                                format_args!("the COPY option {}", part.feature()),
-                                part.offset(),
-                            ));
-                        }
+                        "force" => force_option(part),
                         name => {
                             NamedOption { value: part.child(LITERAL).map(string).transpose()?, ..flag(name) }
                         }
                     })
                 }
+                WHERE_CLAUSE if direction.kind() == COPY_FROM => {}
+                WHERE_CLAUSE => return Err(part.syntax_error()),
                 _ => return Err(unsupported_in("COPY", part)),
             }
         }
@@ -247,6 +208,9 @@ impl Lowering<'_> {
             COPY_QUERY if is_from => return Err(direction.syntax_error()),
             COPY_QUERY => match source.single()? {
                 query if is_query(query) => CopyKind::ToStdout(self.query(query)?),
+                dml if matches!(dml.kind(), INSERT | UPDATE | DELETE) => {
+                    CopyKind::DmlToStdout(Box::new(self.dml(dml)?))
+                }
                 other => return Err(unsupported_in("COPY", other)),
             },
             _ => {
@@ -257,8 +221,12 @@ impl Lowering<'_> {
                     .transpose()?
                     .unwrap_or_default();
                 match is_from {
-                    true => CopyKind::FromStdin { table, columns },
-                    false => CopyKind::ToStdout(Box::new(Query::of_table(table, &columns))),
+                    true => CopyKind::FromStdin {
+                        table,
+                        columns,
+                        condition: self.optional(node, WHERE_CLAUSE, Self::inner_expr)?,
+                    },
+                    false => CopyKind::ToStdout(Box::new(Query::of_relation(table, &columns, true))),
                 }
             }
         };
@@ -290,6 +258,16 @@ impl Lowering<'_> {
     }
 }
 
+/// Translates `FORCE NOT NULL a, b` to `force_not_null (a, b)`.
+fn force_option(node: Node<'_>) -> NamedOption {
+    let keywords = node.descendants().take_while(|part| !matches!(part.kind(), STAR | COLUMN_NAME_REF));
+    let keywords: Vec<String> = keywords.filter(|part| part.is_token()).map(words).collect();
+    let columns: Vec<&str> =
+        node.descendants().filter(|part| part.kind() == COLUMN_NAME_REF).map(Node::text).collect();
+    let value = if columns.is_empty() { "*".to_owned() } else { format!("({})", columns.join(", ")) };
+    NamedOption { name: keywords.join("_"), value: Some(value) }
+}
+
 fn flag(name: &str) -> NamedOption {
     NamedOption { name: name.to_owned(), value: None }
 }
@@ -298,17 +276,6 @@ fn format(name: &str) -> NamedOption {
     NamedOption { value: Some(name.to_owned()), ..flag("format") }
 }
 
-/// The name of a setting keeps its case, in which `SHOW` returns it.
-fn setting_name(node: Node<'_>) -> String {
-    match words(node).as_str() {
-        "time zone" => "TimeZone".to_owned(),
-        "transaction isolation level" => "transaction_isolation".to_owned(),
-        "session authorization" => "session_authorization".to_owned(),
-        _ => node.tokens().map(|part| part.text().trim_matches('"')).collect(),
-    }
-}
-
-/// No transaction has to wait before it begins, so `DEFERRABLE` changes nothing.
 fn modes(node: Node<'_>) -> Result<TransactionModes> {
     let mut modes = TransactionModes::default();
     for mode in node.nodes().flat_map(Node::nodes) {
@@ -318,7 +285,7 @@ fn modes(node: Node<'_>) -> Result<TransactionModes> {
             REPEATABLE_READ => modes.isolation = Some(IsolationLevel::RepeatableRead),
             SERIALIZABLE => modes.isolation = Some(IsolationLevel::Serializable),
             READ_ONLY | READ_WRITE => modes.read_only = Some(mode.kind() == READ_ONLY),
-            DEFERRABLE | NOT_DEFERRABLE => {}
+            DEFERRABLE | NOT_DEFERRABLE => modes.deferrable = Some(mode.kind() == DEFERRABLE),
             _ => return Err(mode.syntax_error()),
         }
     }

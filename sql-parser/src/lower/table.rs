@@ -1,13 +1,27 @@
-//! `CREATE TABLE`, with its columns and constraints.
+//! `CREATE TABLE`, with its columns.
 
-use super::{Lowering, unsupported_in};
+use super::name::implied;
+use super::partition::is_bound;
+use super::{Lowering, operands, unsupported_in};
 use crate::ast::{
-    ColumnDef, ColumnValue, Constraint, ConstraintKind, CreateTable, CreateTableAs, Ddl, Ident, Identity,
-    OnCommit, References, ReferentialAction,
+    ColumnDef, ColumnValue, CreateTable, CreateTableAs, Ddl, Identity, Like, LikeOption, OnCommit, Span,
+    TypeName,
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
-use squawk_parser::SyntaxKind::*;
+use squawk_parser::SyntaxKind::{self, *};
+
+const LIKE_OPTIONS: [(SyntaxKind, LikeOption); 9] = [
+    (PROPERTY_COMMENTS, LikeOption::Comments),
+    (PROPERTY_COMPRESSION, LikeOption::Compression),
+    (PROPERTY_CONSTRAINTS, LikeOption::Constraints),
+    (PROPERTY_DEFAULTS, LikeOption::Defaults),
+    (PROPERTY_GENERATED, LikeOption::Generated),
+    (PROPERTY_IDENTITY, LikeOption::Identity),
+    (PROPERTY_INDEXES, LikeOption::Indexes),
+    (PROPERTY_STATISTICS, LikeOption::Statistics),
+    (PROPERTY_STORAGE, LikeOption::Storage),
+];
 
 impl Lowering<'_> {
     /// Also lowers `CREATE TABLE AS` and `CREATE MATERIALIZED VIEW`.
@@ -31,16 +45,25 @@ impl Lowering<'_> {
                         _ => OnCommit::Drop,
                     });
                 }
-                UNLOGGED => return Err(ParseError::unsupported("an unlogged table", part.offset())),
-                PARTITION_BY | PARTITION_OF => {
-                    return Err(ParseError::unsupported("declarative partitioning", part.offset()));
+                UNLOGGED => table.is_unlogged = true,
+                TABLESPACE_CLAUSE => self.tablespace(part)?,
+                USING_METHOD => self.table_method(part)?,
+                INHERITS | OF_TYPE | PARTITION_BY | PARTITION_OF if node.kind() != CREATE_TABLE => {
+                    return Err(part.syntax_error());
                 }
+                INHERITS => table.inherits = self.names(part)?,
+                OF_TYPE => table.of_type = Some(self.name(part.single()?)?),
+                PARTITION_BY => table.partition_by = Some(self.partition_by(part)?),
+                PARTITION_OF => table.partition_of = Some((self.name(part)?, self.partition_bound(node)?)),
+                _ if is_bound(part) && node.has(PARTITION_OF) => {}
                 _ if super::query::is_query(part) => query = Some(self.query(part)?),
                 _ => return Err(unsupported_in("CREATE TABLE", part)),
             }
         }
         if node.kind() == CREATE_TABLE {
-            return node.required(node.child(TABLE_ARG_LIST)).map(|_| Ddl::CreateTable(table));
+            return node
+                .required(node.child(TABLE_ARG_LIST).or(node.child(PARTITION_OF)).or(node.child(OF_TYPE)))
+                .map(|_| Ddl::CreateTable(table));
         }
         let is_materialized_view = node.kind() == CREATE_MATERIALIZED_VIEW;
         let (query, with_data) = (node.required(query)?, !node.has(WITH_NO_DATA));
@@ -48,12 +71,13 @@ impl Lowering<'_> {
     }
 
     pub(super) fn select_into(&mut self, node: Node<'_>, into: Node<'_>) -> Result<Ddl> {
-        if let Some(unlogged) = into.child(UNLOGGED) {
-            return Err(ParseError::unsupported("an unlogged table", unlogged.offset()));
-        }
         let name = self.name(into.required(into.child(TABLE_NAME))?)?;
         Ok(Ddl::CreateTableAs(CreateTableAs {
-            table: CreateTable { is_temporary: into.has(TEMP), ..CreateTable::named(name) },
+            table: CreateTable {
+                is_temporary: into.has(TEMP),
+                is_unlogged: into.has(UNLOGGED),
+                ..CreateTable::named(name)
+            },
             is_materialized_view: false,
             column_names: Vec::new(),
             query: self.query_without_into(node)?,
@@ -64,26 +88,66 @@ impl Lowering<'_> {
     fn table_elements(&mut self, list: Node<'_>, table: &mut CreateTable) -> Result<()> {
         for element in list.nodes() {
             match element.kind() {
+                COLUMN if table.partition_of.is_some() || table.of_type.is_some() => {
+                    let ty = TypeName::named(implied("unknown", Span::default()));
+                    table.column_options.push(self.column_of_type(element, ty, element.nodes().skip(1))?);
+                }
                 COLUMN => table.columns.push(self.column(element)?),
-                LIKE_CLAUSE => return Err(unsupported_in("CREATE TABLE", element)),
+                LIKE_CLAUSE => table.likes.push(self.like(element, table.columns.len())?),
                 _ => table.constraints.push(self.constraint(element, None)?),
             }
         }
         Ok(())
     }
 
-    /// Lowers a column of `CREATE TABLE`, or `ADD COLUMN`.
+    fn like(&mut self, node: Node<'_>, position: usize) -> Result<Like> {
+        let is_included = |property: SyntaxKind| {
+            let last = node.nodes().filter(|option| option.has(property) || option.has(PROPERTY_ALL)).last();
+            last.is_some_and(|option| option.kind() == INCLUDING_PROPERTY)
+        };
+        let including =
+            LIKE_OPTIONS.into_iter().filter_map(|(property, option)| is_included(property).then_some(option));
+        Ok(Like { table: self.name(node.first()?)?, position, including: including.collect() })
+    }
+
+    /// Accepts a clause that names the only tablespace.
+    pub(super) fn tablespace(&mut self, clause: Node<'_>) -> Result<()> {
+        match &*self.inner_ident(clause)?.name {
+            "pg_default" => Ok(()),
+            _ => Err(ParseError::unsupported("a tablespace other than pg_default", clause.offset())),
+        }
+    }
+
+    /// Accepts a clause that names the only table access method.
+    pub(super) fn table_method(&mut self, clause: Node<'_>) -> Result<()> {
+        match &*self.inner_ident(clause)?.name {
+            "heap" => Ok(()),
+            _ => Err(ParseError::unsupported("a table access method other than heap", clause.offset())),
+        }
+    }
+
+    /// Lowers a name, a type and constraints: a column, a field or a domain.
     pub(super) fn column(&mut self, node: Node<'_>) -> Result<ColumnDef> {
-        let mut parts = node.nodes().filter(|part| part.kind() != IF_NOT_EXISTS);
-        let name = self.ident(node.required(parts.next())?)?;
+        let mut parts = operands(node).filter(|part| part.kind() != IF_NOT_EXISTS).skip(1);
         let ty = self.type_name(node.required(parts.next())?)?;
+        self.column_of_type(node, ty, parts)
+    }
+
+    fn column_of_type<'n>(
+        &mut self,
+        node: Node<'_>,
+        ty: TypeName,
+        parts: impl Iterator<Item = Node<'n>>,
+    ) -> Result<ColumnDef> {
+        let name = self.name(node.required(node.nodes().find(|part| part.kind() != IF_NOT_EXISTS))?)?.last;
         let mut column =
             ColumnDef { name, ty, collation: None, not_null: false, value: None, constraints: Vec::new() };
         for part in parts {
             let mut details = part.nodes().filter(|detail| detail.kind() != CONSTRAINT_NAME_CLAUSE);
             match part.kind() {
                 COLLATE => column.collation = Some(self.name(part.single()?)?),
-                NULL_CONSTRAINT => {}
+                NULL_CONSTRAINT | WITH_OPTIONS => {}
+                STORAGE | COMPRESSION_METHOD | ALTER_OPTION_LIST => return Err(part.unsupported()),
                 NOT_NULL_CONSTRAINT => column.not_null = true,
                 DEFAULT_CONSTRAINT => {
                     column.value = Some(ColumnValue::Default(self.expr(part.required(details.next())?)?))
@@ -99,26 +163,13 @@ impl Lowering<'_> {
                 return Err(option.unsupported());
             }
         }
-        let defaults = node.nodes().filter(|part| part.kind() == DEFAULT_CONSTRAINT).count();
-        if defaults > 1 || node.has(NULL_CONSTRAINT) && node.has(NOT_NULL_CONSTRAINT) {
-            let what = if defaults > 1 {
-                "multiple default values"
-            } else {
-                "conflicting NULL/NOT NULL declarations"
-            };
-            return Err(ParseError::syntax(
-                format!("{what} for column \"{}\"", column.name.name),
+        match contradiction(node) {
+            Some(problem) => Err(ParseError::syntax(
+                format!("{problem} for column \"{}\"", column.name.name),
                 node.offset(),
-            ));
+            )),
+            None => Ok(column),
         }
-        if node.has(DEFAULT_CONSTRAINT) && node.has(GENERATED_CONSTRAINT) {
-            let message = format!(
-                "both default and generation expression specified for column \"{}\"",
-                column.name.name
-            );
-            return Err(ParseError::syntax(message, node.offset()));
-        }
-        Ok(column)
     }
 
     fn generated(&mut self, node: Node<'_>) -> Result<ColumnValue> {
@@ -140,107 +191,17 @@ impl Lowering<'_> {
         let options = options.map(|option| self.sequence_option(option)).collect::<Result<_>>()?;
         Ok(Identity { is_always: node.has(GENERATED_ALWAYS), options })
     }
-
-    /// Lowers a constraint of a table, or of `column`.
-    pub(super) fn constraint(&mut self, node: Node<'_>, column: Option<&Ident>) -> Result<Constraint> {
-        let (mut name, mut columns) = (None, Vec::from_iter(column.cloned()));
-        let mut parts = Vec::new();
-        for part in node.nodes().flat_map(|part| {
-            if part.kind() == INDEX_PARAMETERS { part.nodes().collect() } else { vec![part] }
-        }) {
-            match part.kind() {
-                CONSTRAINT_NAME_CLAUSE => name = Some(self.ident(part.single()?)?),
-                CONSTRAINT_COLUMN_REF_LIST | FOREIGN_KEY_COLUMN_LIST if columns.is_empty() => {
-                    columns = self.idents(part)?
-                }
-                NULLS_DISTINCT | ENFORCED | MATCH_SIMPLE | INITIALLY_IMMEDIATE_CONSTRAINT_OPTION => {}
-                _ => parts.push(part),
-            }
-        }
-        let kind = match node.kind() {
-            PRIMARY_KEY_CONSTRAINT => ConstraintKind::PrimaryKey,
-            UNIQUE_CONSTRAINT => ConstraintKind::Unique,
-            CHECK_CONSTRAINT if !parts.is_empty() => ConstraintKind::Check(self.expr(parts.remove(0))?),
-            REFERENCES_CONSTRAINT | FOREIGN_KEY_CONSTRAINT => {
-                ConstraintKind::ForeignKey(Box::new(self.references(node, &std::mem::take(&mut parts))?))
-            }
-            EXCLUDE_CONSTRAINT => {
-                return Err(ParseError::unsupported("an EXCLUDE constraint", node.offset()));
-            }
-            _ => return Err(node.unsupported()),
-        };
-        // No table inherits from another.
-        match parts.iter().find(|part| !matches!(part.kind(), NOT_DEFERRABLE_CONSTRAINT_OPTION | NO_INHERIT))
-        {
-            Some(part)
-                if matches!(
-                    part.kind(),
-                    DEFERRABLE_CONSTRAINT_OPTION | INITIALLY_DEFERRED_CONSTRAINT_OPTION
-                ) =>
-            {
-                Err(ParseError::unsupported(
-                    "a deferrable constraint other than a foreign key",
-                    part.offset(),
-                ))
-            }
-            Some(part) => Err(part.unsupported()),
-            None if columns.is_empty() && !matches!(kind, ConstraintKind::Check(_)) => {
-                Err(node.syntax_error_after())
-            }
-            None => Ok(Constraint { name, columns, kind }),
-        }
-    }
-
-    fn references(&mut self, node: Node<'_>, parts: &[Node<'_>]) -> Result<References> {
-        let (table, parts) = node.required(parts.split_first())?;
-        let is_initially_deferred = node.has(INITIALLY_DEFERRED_CONSTRAINT_OPTION);
-        let mut key = References {
-            table: self.name(*table)?,
-            columns: Vec::new(),
-            on_delete: ReferentialAction::NoAction,
-            on_update: ReferentialAction::NoAction,
-            is_deferrable: is_initially_deferred,
-            is_initially_deferred,
-        };
-        for action in [ON_DELETE_ACTION, ON_UPDATE_ACTION] {
-            if let Some(second) = parts.iter().filter(|part| part.kind() == action).nth(1) {
-                return Err(second.syntax_error());
-            }
-        }
-        for &part in parts {
-            match part.kind() {
-                COLUMN_NAME_REF => key.columns.push(self.ident(part)?),
-                FOREIGN_KEY_COLUMN_LIST => key.columns = self.idents(part)?,
-                ON_DELETE_ACTION => key.on_delete = referential_action(part.single()?)?,
-                ON_UPDATE_ACTION => key.on_update = referential_action(part.single()?)?,
-                DEFERRABLE_CONSTRAINT_OPTION => key.is_deferrable = true,
-                NOT_DEFERRABLE_CONSTRAINT_OPTION if is_initially_deferred => {
-                    return Err(ParseError::syntax(
-                        "constraint declared INITIALLY DEFERRED must be DEFERRABLE",
-                        part.offset(),
-                    ));
-                }
-                NOT_DEFERRABLE_CONSTRAINT_OPTION | INITIALLY_DEFERRED_CONSTRAINT_OPTION => {}
-                _ => return Err(part.unsupported()),
-            }
-        }
-        Ok(key)
-    }
 }
 
-fn referential_action(node: Node<'_>) -> Result<ReferentialAction> {
-    Ok(match node.kind() {
-        _ if node.has(COLUMN_REF_LIST) => {
-            return Err(ParseError::unsupported(
-                "a referential action with a list of columns",
-                node.offset(),
-            ));
-        }
-        NO_ACTION => ReferentialAction::NoAction,
-        RESTRICT => ReferentialAction::Restrict,
-        CASCADE => ReferentialAction::Cascade,
-        SET_NULL_COLUMNS => ReferentialAction::SetNull,
-        SET_DEFAULT_COLUMNS => ReferentialAction::SetDefault,
-        _ => return Err(node.unsupported()),
-    })
+/// Describes the clauses of a column that contradict each other.
+fn contradiction(column: Node<'_>) -> Option<&'static str> {
+    let count = |kind| column.nodes().filter(|part| part.kind() == kind).count();
+    let is_required =
+        column.has(NOT_NULL_CONSTRAINT) || column.nodes().any(|part| part.has(GENERATED_IDENTITY));
+    match (count(DEFAULT_CONSTRAINT), count(GENERATED_CONSTRAINT)) {
+        (2.., _) => Some("multiple default values"),
+        (_, 2..) => Some("multiple identity or generation clauses"),
+        (1, 1) => Some("both default and generation expression specified"),
+        _ => (is_required && column.has(NULL_CONSTRAINT)).then_some("conflicting NULL/NOT NULL declarations"),
+    }
 }

@@ -2,8 +2,8 @@
 
 use super::{clause, list, string, when};
 use crate::ast::{
-    Accessor, Call, CallSyntax, Expr, Frame, FrameBound, FrameUnit, IsTest, LikeKind, Literal, Over, SortBy,
-    TypedLiteral, WindowSpec,
+    Accessor, Call, CallSyntax, Expr, Frame, FrameBound, FrameExclusion, FrameUnit, IsTest, LikeKind,
+    Literal, Over, SortBy, TypedLiteral, WindowSpec,
 };
 use crate::precedence::{self, Dialect, Level};
 use std::fmt::{Display, Formatter, Result};
@@ -186,6 +186,7 @@ impl Display for Accessor {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         match self {
             Self::Field(name) => write!(f, ".{name}"),
+            Self::Star => f.write_str(".*"),
             Self::Subscript(index) => write!(f, "[{index}]"),
             Self::Slice(lower, upper) => write!(f, "[{}:{}]", list(lower.as_slice()), list(upper.as_slice())),
         }
@@ -204,6 +205,11 @@ impl Display for Call {
                 if is_word { f.write_str(field) } else { string(f, field) }?;
                 return write!(f, " FROM {source})");
             }
+            (_, [text, Expr::Literal(Literal::String(form), _)])
+                if name.to_string() == "normalize" && matches!(&**form, "NFC" | "NFD" | "NFKC" | "NFKD") =>
+            {
+                return write!(f, "{name}({text}, {form})");
+            }
             (CallSyntax::Position, [part, whole]) => {
                 let [part, whole] =
                     [part, whole].map(|expr| Operand { expr, is_bare: levels(expr).0 > precedence::LIKE });
@@ -221,7 +227,8 @@ impl Display for Call {
         let positional = self.args.len() - self.arg_names.len();
         for (number, arg) in self.args.iter().enumerate() {
             let name = number.checked_sub(positional).map_or(&[][..], |named| &self.arg_names[named..=named]);
-            write!(f, "{}{}{arg}", when(number > 0, ", "), clause("", name, " => "))?;
+            let variadic = when(self.is_variadic && number + 1 == self.args.len(), "VARIADIC ");
+            write!(f, "{}{variadic}{}{arg}", when(number > 0, ", "), clause("", name, " => "))?;
         }
         write!(f, "{})", clause(" ORDER BY ", &self.order_by, ""))?;
         clause(" WITHIN GROUP (ORDER BY ", &self.within_group, ")").fmt(f)?;
@@ -257,7 +264,13 @@ impl Display for Frame {
             FrameUnit::Range => "RANGE",
             FrameUnit::Groups => "GROUPS",
         };
-        write!(f, "{unit} BETWEEN {} AND {}", self.start, self.end)
+        let exclusion = match self.exclusion {
+            FrameExclusion::NoOthers => "",
+            FrameExclusion::CurrentRow => " EXCLUDE CURRENT ROW",
+            FrameExclusion::Group => " EXCLUDE GROUP",
+            FrameExclusion::Ties => " EXCLUDE TIES",
+        };
+        write!(f, "{unit} BETWEEN {} AND {}{exclusion}", self.start, self.end)
     }
 }
 

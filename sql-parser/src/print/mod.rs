@@ -61,6 +61,7 @@ impl Display for TypeName {
         let modifiers = if modifiers.is_empty() { modifiers } else { format!("({modifiers})") };
         match self.keyword().and_then(|keywords| keywords.split_once(" with")) {
             Some((name, zone)) => write!(f, "{name}{modifiers} with{zone}")?,
+            None if let Some(fields) = &self.interval_fields => write!(f, "interval {fields}{modifiers}")?,
             None => write!(f, "{}{modifiers}", self.name)?,
         }
         f.write_str(when(self.is_array, "[]"))

@@ -2,8 +2,9 @@
 
 use super::{clause, list, when};
 use crate::ast::{
-    Alias, Cte, CteBody, Distinct, Expr, GroupBy, Join, JoinCondition, JoinKind, JoinTree, LockStrength,
-    LockWait, LockingClause, Query, QueryBody, Select, SelectItem, SetOperator, TableRef,
+    Alias, Cte, CteBody, Cycle, Distinct, Expr, GroupBy, Join, JoinCondition, JoinKind, JoinTree,
+    LockStrength, LockWait, LockingClause, Query, QueryBody, Search, Select, SelectItem, SetOperator,
+    TableRef,
 };
 use std::fmt::{Display, Formatter, Result};
 
@@ -13,12 +14,13 @@ impl Display for Query {
             write!(f, "WITH {}{} ", when(with.is_recursive, "RECURSIVE "), list(&with.ctes))?;
         }
         write!(f, "{}{}", self.body, clause(" ORDER BY ", &self.order_by, ""))?;
-        write!(
-            f,
-            "{}{}",
-            clause(" LIMIT ", self.limit.as_slice(), ""),
-            clause(" OFFSET ", self.offset.as_slice(), "")
-        )?;
+        let offset = clause(" OFFSET ", self.offset.as_slice(), "");
+        match &self.limit {
+            Some(count) if self.with_ties => {
+                write!(f, "{offset} FETCH FIRST ({}) ROWS WITH TIES", count.without_parens())?
+            }
+            count => write!(f, "{}{offset}", clause(" LIMIT ", count.as_slice(), ""))?,
+        }
         self.locks.iter().try_for_each(|lock| write!(f, " {lock}"))
     }
 }
@@ -32,7 +34,15 @@ impl Display for Cte {
             CteBody::Query(query) => write!(f, "({query})"),
             // No stored definition changes rows.
             CteBody::Dml(dml) => write!(f, "({} …)", dml.command()),
+        }?;
+        if let Some(Search { is_breadth_first, columns, sequence }) = &self.search {
+            let order = if *is_breadth_first { "BREADTH" } else { "DEPTH" };
+            write!(f, " SEARCH {order} FIRST BY {} SET {sequence}", list(columns))?;
         }
+        let Some(Cycle { columns, mark, values, path }) = self.cycle.as_deref() else { return Ok(()) };
+        write!(f, " CYCLE {} SET {mark}", list(columns))?;
+        values.iter().try_for_each(|(value, default)| write!(f, " TO {value} DEFAULT {default}"))?;
+        write!(f, " USING {path}")
     }
 }
 
@@ -87,7 +97,11 @@ impl Display for Select {
         write!(
             f,
             "{}{}",
-            clause(" GROUP BY ", &self.group_by, ""),
+            clause(
+                if self.group_distinct { " GROUP BY DISTINCT " } else { " GROUP BY " },
+                &self.group_by,
+                ""
+            ),
             clause(" HAVING ", self.having.as_slice(), "")
         )?;
         let windows: Vec<String> =
@@ -126,7 +140,7 @@ impl Display for JoinTree {
 
 impl Display for Join {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let Self { kind, right, condition } = self;
+        let Self { kind, right, condition, using_alias } = self;
         let join = match kind {
             JoinKind::Inner => "JOIN",
             JoinKind::Left => "LEFT JOIN",
@@ -138,7 +152,12 @@ impl Display for Join {
             JoinCondition::None => write!(f, "{join} {right} ON true"),
             JoinCondition::Natural => write!(f, "NATURAL {join} {right}"),
             JoinCondition::On(on) => write!(f, "{join} {right} ON {on}"),
-            JoinCondition::Using(columns) => write!(f, "{join} {right} USING ({})", list(columns)),
+            JoinCondition::Using(columns) => write!(
+                f,
+                "{join} {right} USING ({}){}",
+                list(columns),
+                clause(" AS ", using_alias.as_slice(), "")
+            ),
         }
     }
 }
@@ -147,10 +166,24 @@ impl Display for TableRef {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         let (Self::Table { alias, .. }
         | Self::Function { alias, .. }
+        | Self::RowsFrom { alias, .. }
         | Self::Subquery { alias, .. }
         | Self::Nested { alias, .. }) = self;
         match self {
-            Self::Table { name, .. } => name.fmt(f)?,
+            Self::Table { name, only, .. } => write!(f, "{}{name}", when(*only, "ONLY "))?,
+            Self::RowsFrom { calls, with_ordinality, .. } => {
+                let calls = calls.iter().map(|(call, columns)| {
+                    let columns: Vec<String> =
+                        columns.iter().map(|(name, ty)| format!("{name} {ty}")).collect();
+                    format!("{call}{}", clause(" AS (", &columns, ")"))
+                });
+                write!(
+                    f,
+                    "ROWS FROM ({}){}",
+                    list(&calls.collect::<Vec<_>>()),
+                    when(*with_ordinality, " WITH ORDINALITY")
+                )?
+            }
             Self::Function { call, with_ordinality, .. } => {
                 write!(f, "{call}{}", when(*with_ordinality, " WITH ORDINALITY"))?
             }
@@ -159,12 +192,20 @@ impl Display for TableRef {
             }
             Self::Nested { tree, .. } => write!(f, "({tree})")?,
         }
-        clause(" AS ", alias.as_slice(), "").fmt(f)
+        clause(" AS ", alias.as_slice(), "").fmt(f)?;
+        let Self::Table { sample: Some(sample), .. } = self else { return Ok(()) };
+        let seed = clause(" REPEATABLE (", sample.seed.as_slice(), ")");
+        write!(f, " TABLESAMPLE {} ({}){seed}", sample.method, list(&sample.args))
     }
 }
 
 impl Display for Alias {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        if !self.types.is_empty() {
+            let columns: Vec<String> =
+                self.columns.iter().zip(&self.types).map(|(name, ty)| format!("{name} {ty}")).collect();
+            return write!(f, "{} ({})", self.name, list(&columns));
+        }
         write!(f, "{}{}", self.name, clause(" (", &self.columns, ")"))
     }
 }

@@ -28,18 +28,12 @@ fn syntax_errors_name_the_offending_token() {
 #[test]
 fn valid_statements_that_are_not_implemented_are_refused_by_name() {
     for (text, feature) in [
-        ("CREATE FUNCTION f() RETURNS int RETURN 1", "a function body that is not a string"),
-        ("DO $$ BEGIN END $$", "DO"),
-        ("SELECT * FROM t TABLESAMPLE system (1)", "TABLESAMPLE"),
-        ("SELECT sum(a) OVER (ROWS 1 PRECEDING EXCLUDE TIES)", "EXCLUDE TIES"),
-        ("SELECT f(VARIADIC a)", "VARIADIC"),
-        ("SELECT 1 FETCH FIRST 1 ROW WITH TIES", "FETCH FIRST … WITH TIES"),
         ("SELECT a IS JSON", "IS JSON"),
-        ("ALTER TABLE t ADD CHECK (a) NOT VALID", "NOT VALID"),
-        ("ALTER TABLE t ALTER a SET STATISTICS 1", "ALTER TABLE … SET STATISTICS"),
-        ("CREATE VIEW v AS SELECT 1 WITH CHECK OPTION", "CREATE VIEW … WITH CHECK OPTION"),
-        ("COPY t FROM STDIN WHERE a", "COPY … WHERE"),
-        ("COMMIT AND CHAIN", "COMMIT AND CHAIN"),
+        ("CREATE TYPE t", "a user-defined base type"),
+        ("ALTER TABLE t ENABLE RULE r", "ALTER TABLE … ENABLE RULE"),
+        ("CREATE TABLE t (a int) TABLESPACE s", "a tablespace other than pg_default"),
+        ("CREATE TABLE t (a int REFERENCES u MATCH PARTIAL)", "MATCH PARTIAL"),
+        ("CREATE FUNCTION f() RETURNS int WINDOW AS ''", "a function with WINDOW"),
     ] {
         let error = statement(text).expect_err(text);
         assert_eq!((error.state, error.message), ("0A000", format!("{feature} is not supported")));
@@ -90,4 +84,34 @@ fn constants_are_decoded() {
         assert_eq!(statement(&format!("SELECT {text}")).expect_err(text).state, state);
     }
     assert_eq!(expression("0x1F + 1_000").to_string(), "31 + 1000");
+}
+
+#[test]
+fn gaps_of_the_grammar_are_repaired() {
+    for (text, same) in [
+        ("SET LOCAL role = a", "SET LOCAL ROLE a"),
+        ("SELECT 1 FOR READ ONLY", "SELECT 1"),
+        ("ALTER ROLE a SET TIME ZONE 'UTC'", "ALTER ROLE a SET TimeZone = 'UTC'"),
+        ("CREATE EXTENSION e CASCADE SCHEMA s", "CREATE EXTENSION e SCHEMA s"),
+        (
+            "ALTER DEFAULT PRIVILEGES IN SCHEMA s, t /* and */ FOR ROLE a, b GRANT ALL ON TYPES TO c",
+            "ALTER DEFAULT PRIVILEGES FOR ROLE a, b IN SCHEMA s, t GRANT ALL ON TYPES TO c",
+        ),
+    ] {
+        assert_eq!(shape(&statement(text).expect(text)), shape(&statement(same).expect(same)));
+    }
+}
+
+#[test]
+fn printed_queries_keep_every_clause() {
+    for text in [
+        "SELECT (a).*, f(1, VARIADIC b), c::interval day to second(2) FROM ONLY t AS u TABLESAMPLE system (1) REPEATABLE (2)",
+        "SELECT sum(a) OVER (ROWS BETWEEN 1 PRECEDING AND CURRENT ROW EXCLUDE TIES) GROUP BY DISTINCT a",
+        "SELECT 1 FROM ROWS FROM (f() AS (a int), g()) WITH ORDINALITY JOIN h() AS i (a text) USING (a) AS j",
+        "SELECT 1 ORDER BY 1 OFFSET 2 FETCH FIRST (3) ROWS WITH TIES",
+        "WITH RECURSIVE r AS (SELECT 1) SEARCH DEPTH FIRST BY a SET s CYCLE a SET m TO 1 DEFAULT 0 USING p SELECT 1",
+        "SELECT overlaps(a, b, c, d), normalize(a, NFD)",
+    ] {
+        assert_eq!(crate::query(text).to_string(), text);
+    }
 }

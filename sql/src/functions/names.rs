@@ -2,19 +2,19 @@
 
 use super::Environment;
 use super::text::quote_name;
-use crate::catalog::{Catalog, Name, Object, ObjectId, PG_CATALOG, TEMPORARY};
+use crate::catalog::{
+    Catalog, Index, Name, OBJECT_ID_END, Object, ObjectId, PG_CATALOG, TEMPORARY, Table, TypeKind,
+};
 use crate::error::{Result, SqlError, state};
 use crate::parse::truncated;
 use crate::types::{Modifier, Type};
+use crate::value::text_search;
 
 /// The function that reads arrays, with its number.
 pub(crate) const ARRAY_IN: (&str, i64) = ("array_in", 750);
 
 /// Its signature, as `regprocedure` shows it.
 const ARRAY_IN_SIGNATURE: &str = "array_in(cstring,oid,integer)";
-
-/// The result type of trigger functions, which tools compare `pg_proc.prorettype` with.
-const TRIGGER: (&str, i64) = ("trigger", 2279);
 
 /// Takes a name apart as a statement would: lower case unless it is quoted.
 ///
@@ -47,6 +47,11 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
     if text == "-" {
         return Ok(0);
     }
+    match ty {
+        Type::Regconfig => return text_search::configuration_oid(text).map(i64::from),
+        Type::Regdictionary => return text_search::dictionary_oid(text).map(i64::from),
+        _ => {}
+    }
     let environment =
         environment.ok_or_else(|| SqlError::internal("a name was looked up without a catalog"))?;
     let catalog = &environment.catalog;
@@ -60,20 +65,16 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
             }
             let index = || {
                 let schemas = catalog.schemas_of(&name, &environment.path);
-                schemas.into_iter().find_map(|schema| catalog.index_named(schema, &name.name))
+                schemas.into_iter().find_map(|schema| other_class(schema, &name.name, catalog))
             };
             match catalog.find_relation(&name, &environment.path)? {
                 Some(relation) => Ok(relation.id().into()),
-                None => index().map(|(_, index)| index.id.into()).ok_or_else(|| {
+                None => index().map(i64::from).ok_or_else(|| {
                     SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{text}\" does not exist"))
                 }),
             }
         }
-        Type::Regtype if parse_name(text)?.name == TRIGGER.0 => Ok(TRIGGER.1),
-        Type::Regtype => {
-            let found = catalog.type_named(&parse_name(text)?, &environment.path);
-            found.map(|ty| ty.oid().into()).ok_or_else(|| missing("type"))
-        }
+        Type::Regtype => type_number(text, environment).map(i64::from).ok_or_else(|| missing("type")),
         Type::Regnamespace => {
             catalog.schema(&parse_name(text)?.name).map(i64::from).ok_or_else(|| missing("schema"))
         }
@@ -88,6 +89,31 @@ pub(crate) fn number_of(text: &str, ty: Type, environment: Option<&Environment>)
             Ok(routine.id.into())
         }
         _ => Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))),
+    }
+}
+
+/// Finds a type by a text such as `varchar(3)[]`.
+fn type_number(text: &str, environment: &Environment) -> Option<u32> {
+    let (catalog, path) = (&environment.catalog, &environment.path);
+    let Ok(written) = crate::parse::type_name(text) else {
+        return catalog.type_oid_named(&parse_name(text).ok()?, path);
+    };
+    let name = match (written.keyword(), &written.modifiers[..]) {
+        (Some("float"), [..=24]) => "real",
+        (Some("float"), _) => "float8",
+        (None, _) if written.name.name() == "char" => "\"char\"",
+        (Some("dec"), _) => "numeric",
+        _ => written.name.name(),
+    };
+    let name = if written.is_array { format!("{name}[]") } else { name.to_owned() };
+    catalog.type_oid_named(&Name { schema: written.name.qualifier().map(str::to_owned), name }, path)
+}
+
+/// Finds an index or a composite type, which `pg_class` lists beside the relations.
+fn other_class(schema: ObjectId, name: &str, catalog: &Catalog) -> Option<ObjectId> {
+    match catalog.named(schema, name) {
+        Some(Object::Type(own)) if let TypeKind::Composite { relation, .. } = own.kind => Some(relation),
+        _ => catalog.index_named(schema, name).map(|(_, index)| index.id),
     }
 }
 
@@ -107,14 +133,19 @@ fn routine_with_signature(text: &str, environment: &Environment) -> Option<Objec
 /// The name of the object of that number, with its schema where that is not looked through.
 pub(crate) fn name_of(number: i64, ty: Type, environment: Option<&Environment>) -> String {
     let plain = || if number == 0 { "-".to_owned() } else { number.to_string() };
+    match ty {
+        Type::Regconfig => return text_search::configuration_name(number as u32).unwrap_or_else(plain),
+        Type::Regdictionary => return text_search::dictionary_name(number as u32).unwrap_or_else(plain),
+        _ => {}
+    }
     let (Some(environment), Ok(id)) = (environment, u32::try_from(number)) else { return plain() };
     let (catalog, path) = (&environment.catalog, &environment.path[..]);
     match ty {
         Type::Regclass => relation_name(id, catalog, path).unwrap_or_else(plain),
-        Type::Regtype if number == TRIGGER.1 => TRIGGER.0.to_owned(),
-        Type::Regtype => {
-            catalog.type_of(id).map_or_else(plain, |ty| type_name(ty, Modifier::NONE, catalog, path))
-        }
+        Type::Regtype => catalog
+            .declared_type(id)
+            .map_or_else(plain, |(ty, modifier)| type_name(ty, modifier, catalog, path)),
+
         Type::Regnamespace => match catalog.schema_name(id) {
             name if name.is_empty() => plain(),
             name => quote_name(&name),
@@ -126,9 +157,9 @@ pub(crate) fn name_of(number: i64, ty: Type, environment: Option<&Environment>) 
         }
         Type::Regprocedure if let Some(routine) = catalog.routine(id) => {
             let types = routine
-                .parameter_types(catalog)
-                .into_iter()
-                .map(|ty| type_name(ty, Modifier::NONE, catalog, path));
+                .parameters
+                .iter()
+                .map(|(_, ty)| name_of((*ty).into(), Type::Regtype, Some(environment)));
             format!(
                 "{}({})",
                 name_in(routine.schema, &routine.name, catalog, path),
@@ -141,43 +172,70 @@ pub(crate) fn name_of(number: i64, ty: Type, environment: Option<&Environment>) 
 }
 
 /// A name in a schema, for somebody who looks through the schemas of `path`.
-fn name_in(schema: ObjectId, name: &str, catalog: &Catalog, path: &[String]) -> String {
+pub(crate) fn name_in(schema: ObjectId, name: &str, catalog: &Catalog, path: &[String]) -> String {
     let is_implicit = matches!(schema, PG_CATALOG | TEMPORARY);
     let schema = catalog.schema_name(schema);
     let is_seen = is_implicit || path.contains(&schema);
     if is_seen { quote_name(name) } else { format!("{}.{}", quote_name(&schema), quote_name(name)) }
 }
 
+/// Returns all objects, first those that probably contain the index or constraint with this OID: most are created with their table.
+pub(super) fn likely_owners(part: ObjectId, catalog: &Catalog) -> impl Iterator<Item = &Object> {
+    const NEAR: ObjectId = 32;
+    let id = part % OBJECT_ID_END;
+    (id.saturating_sub(NEAR)..id)
+        .rev()
+        .filter_map(|id| catalog.object(id))
+        .filter(|object| !catalog.schema_name(object.schema()).is_empty())
+        .chain(catalog.objects())
+}
+
+pub(super) fn find_index(id: ObjectId, catalog: &Catalog) -> Option<(&Table, &Index)> {
+    likely_owners(id, catalog).find_map(|object| match object {
+        Object::Table(table) => Some((&**table, table.all_indexes().find(|index| index.id == id)?)),
+        _ => None,
+    })
+}
+
 /// The name of a table, a view, a sequence or an index.
 pub(crate) fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option<String> {
-    let of_index = || {
-        catalog.tables().find_map(|table| {
-            let index = table.all_indexes().find(|index| index.id == id)?;
-            Some((table.schema, index.name.clone()))
-        })
-    };
+    let of_index = || find_index(id, catalog).map(|(table, index)| (table.schema, index.name.clone()));
     let of_system = || {
         let table = catalog.system_tables().find(|table| table.id == id)?;
         Some((table.schema, table.name.to_owned()))
     };
     let named = match catalog.object(id) {
         Some(object) => object.qualified_name(),
-        None => of_index(),
+        None => of_system().or_else(of_index),
     };
-    let (schema, name) = named.or_else(of_system)?;
-    Some(name_in(schema, &name, catalog, path))
+    let of_type = || {
+        let own = catalog
+            .user_types()
+            .find(|own| matches!(own.kind, TypeKind::Composite { relation, .. } if relation == id))?;
+        Some((own.schema, own.name.clone()))
+    };
+    let (schema, name) = named.or_else(of_type)?;
+    let searched = catalog.schemas_of(&Name { schema: None, name: name.clone() }, path);
+    let is_hidden = searched
+        .into_iter()
+        .take_while(|earlier| *earlier != schema)
+        .any(|earlier| catalog.named(earlier, &name).is_some());
+    Some(name_in(schema, &name, catalog, if is_hidden { &[] } else { path }))
 }
 
 /// The name of a type, as a statement can write it.
 pub(crate) fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
-    match ty {
-        Type::Enum(own) => match catalog.type_named(&Name { schema: None, name: own.name.clone() }, path) {
-            Some(found) if found == ty => quote_name(&own.name),
-            _ => name_in(own.schema, &own.name, catalog, &[]),
-        },
-        Type::Array(element @ Type::Enum(_)) => type_name(*element, modifier, catalog, path) + "[]",
-        ty => modifier.describe(ty),
-    }
+    let domain = modifier.domain().and_then(|oid| catalog.user_type(oid));
+    let element = if let Type::Array(element) = ty { *element } else { ty };
+    let (id, schema, name) = match (domain, element.identity()) {
+        (Some(own), _) => (own.id, own.schema, &*own.name),
+        (_, Some(own)) if own.schema != PG_CATALOG => (own.id, own.schema, &*own.name),
+        _ if element == Type::Citext => (element.oid(), catalog.extension_schema("citext"), "citext"),
+        _ => return modifier.describe(ty),
+    };
+    let is_found = catalog.type_oid_named(&Name { schema: None, name: name.to_owned() }, path) == Some(id);
+    name_in(schema, name, catalog, if is_found { path } else { &[] })
+        + if modifier.type_oid(ty) == id { "" } else { "[]" }
 }
 
 /// The object of that number, if it can stand in `FROM`.

@@ -1,9 +1,9 @@
 //! The session and the catalog, as PostgreSQL's tools ask about them.
 
-use super::names::{name_of, number_of, object, type_name};
+use super::names::{name_of, number_of, object, parse_name, type_name};
 use super::text::quote_name;
 use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic, volatile};
-use crate::catalog::{Column, Index, Object, Table};
+use crate::catalog::{Column, Index, Object, TEMPORARY};
 use crate::error::Result;
 use crate::store::check_notification;
 use crate::types::Modifier;
@@ -14,8 +14,8 @@ use std::sync::{Arc, PoisonError};
 /// The number of the role that owns everything, as far as clients ask.
 pub(crate) const OWNER: u32 = 10;
 
-/// The number of the role that owns the schema `public`: whoever owns the database belongs to it.
-pub(crate) const PUBLIC_OWNER: u32 = 6171;
+/// The OID of the database that always exists.
+pub(crate) const DATABASE_ID: u32 = 16_000;
 
 /// What `version()` says.
 pub(crate) const VERSION: &str = concat!("PostgreSQL 15.18 (TranDB ", env!("CARGO_PKG_VERSION"), ")");
@@ -58,6 +58,11 @@ pub(crate) fn default_of(column: &Column) -> Option<String> {
 /// [`default_of`], but a string literal is followed by its type. ORMs recognize a constant default by that.
 pub(crate) fn typed_default_of(column: &Column, environment: &Environment) -> Option<String> {
     let (default, ty) = (default_of(column)?, column.ty());
+    if let Some(digits) =
+        default.strip_prefix("\"bit\" 'b").filter(|rest| rest.trim_start_matches(['0', '1']) == "'")
+    {
+        return Some(format!("'{digits}::\"bit\""));
+    }
     let inner = default.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
     if ty.is_number() || ty == Bool || inner.is_none_or(|inner| inner.replace("''", "").contains('\'')) {
         return Some(default);
@@ -65,38 +70,39 @@ pub(crate) fn typed_default_of(column: &Column, environment: &Environment) -> Op
     Some(match ty {
         // A cast to `character` would keep one character.
         Type::Char => format!("{default}::bpchar"),
+        Type::Bit => format!("{default}::\"bit\""),
         Type::Array(Type::Char) => format!("{default}::bpchar[]"),
         _ => format!("{default}::{}", type_name(ty, Modifier::NONE, &environment.catalog, &[])),
     })
 }
 
-fn comment(args: &[Value], environment: &Environment, column: u32) -> Option<String> {
-    let number = int_at(args, 0);
-    let about = |about: u32, table: &Table| {
-        table.comments.iter().find(|(other, _)| *other == about).map(|(_, comment)| comment.clone())
-    };
-    match object(number, environment) {
-        Some(Object::Table(table)) => about(column, table),
-        Some(_) => None,
-        // It may be an index or a constraint of a table.
-        None => environment.catalog.tables().find_map(|table| about(u32::try_from(number).ok()?, table)),
-    }
-}
-
 fn type_called(args: &[Value], environment: &Environment) -> Option<String> {
-    let modifier =
-        args.get(1).and_then(Value::as_int).map_or(Modifier::NONE, |modifier| Modifier(modifier as i32));
-    let ty = u32::try_from(args[0].as_int()?).ok().and_then(|oid| environment.catalog.type_of(oid));
-    let name = |ty| match ty {
+    let modifier = args
+        .get(1)
+        .and_then(Value::as_int)
+        .map_or(Modifier::NONE, |modifier| Modifier(modifier.max(-1) as i32));
+    let ty = environment.catalog.declared_type(args[0].as_int()? as u32);
+    let name = |(ty, domain): (Type, Modifier)| match ty {
+        _ if domain.domain().is_some() => type_name(ty, domain, &environment.catalog, &environment.path),
+        Type::Bit if args.get(1) == Some(&Value::Int(-1)) => "\"bit\"".to_owned(),
         // As the type of a column, `character` would have one character.
         Type::Char if args.get(1) == Some(&Value::Int(-1)) => "bpchar".to_owned(),
         ty => type_name(ty, modifier, &environment.catalog, &environment.path),
     };
-    Some(ty.map_or_else(|| "???".to_owned(), name))
+    Some(ty.map_or_else(|| if int_at(args, 0) == 0 { "-" } else { "???" }.to_owned(), name))
 }
 
-fn is_visible(args: &[Value], environment: &Environment) -> Result<Value> {
-    Ok(Value::Bool(!name_of(int_at(args, 0), Regclass, Some(environment)).contains('.')))
+fn is_visible(args: &[Value], ty: Type, environment: &Environment) -> Result<Value> {
+    let name = name_of(int_at(args, 0), ty, Some(environment));
+    Ok(if name.parse::<u32>().is_ok() {
+        Value::Null
+    } else {
+        Value::Bool(parse_name(&name)?.schema.is_none())
+    })
+}
+
+fn find(args: &[Value], ty: Type, environment: &Environment) -> Result<Value> {
+    Ok(number_of(text_at(args, 0), ty, Some(environment)).map_or(Value::Null, Value::Int))
 }
 
 fn schemas(environment: &Environment, with_implicit: bool) -> Result<Value> {
@@ -131,6 +137,17 @@ fn size(args: &[Value], environment: &Environment, of_itself: bool, of_indexes: 
     Ok(Value::Int(bytes))
 }
 
+fn pretty_size(args: &[Value], _: &Environment) -> Result<Value> {
+    let bytes = if let Value::Numeric(number) = &args[0] { number.to_i64() } else { args[0].as_int() };
+    let bytes = bytes.ok_or_else(|| super::invalid("size out of range"))?;
+    let (mut size, mut unit) = (i128::from(bytes), 0);
+    while size.abs() >= 10 * 1024 && unit < 5 {
+        size = (size + 512 * size.signum()) / 1024;
+        unit += 1;
+    }
+    Ok(Value::text(format!("{size} {}", ["bytes", "kB", "MB", "GB", "TB", "PB"][unit])))
+}
+
 pub(super) fn nothing(_: &[Value], _: &Environment) -> Result<Value> {
     Ok(Value::Null)
 }
@@ -141,10 +158,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("version", &[], Text, |_, _| Ok(Value::text(VERSION))),
     f("current_database", &[], Name, |_, environment| Ok(Value::text(environment.catalog.database_name()))),
     f("current_catalog", &[], Name, |_, environment| Ok(Value::text(environment.catalog.database_name()))),
-    f("current_user", &[], Name, |_, environment| Ok(Value::text(environment.user.clone()))),
-    f("session_user", &[], Name, |_, environment| Ok(Value::text(environment.user.clone()))),
-    f("user", &[], Name, |_, environment| Ok(Value::text(environment.user.clone()))),
-    f("current_role", &[], Name, |_, environment| Ok(Value::text(environment.user.clone()))),
     f("current_schema", &[], Name, |_, environment| {
         Ok(environment
             .path
@@ -153,12 +166,20 @@ pub(super) const FUNCTIONS: &[Function] = &[
             .map_or(Value::Null, |schema| Value::text(schema.clone())))
     }),
     f("current_schemas", &[Bool], NAMES, |args, environment| schemas(environment, args[0].is_true())),
+    f("pg_my_temp_schema", &[], Oid, |_, environment| {
+        Ok(Value::Int(if environment.catalog.objects().any(Object::is_temporary) {
+            TEMPORARY.into()
+        } else {
+            0
+        }))
+    }),
+    // A session sees only its own temporary objects.
+    f("pg_is_other_temp_schema", &[Oid], Bool, |_, _| Ok(Value::Bool(false))),
     f("pg_backend_pid", &[], Int4, |_, environment| Ok(Value::Int(environment.connection.into()))),
     f("pg_is_in_recovery", &[], Bool, |_, _| Ok(Value::Bool(false))),
     f("pg_postmaster_start_time", &[], Type::Timestamptz, |_, environment| {
         Ok(Value::Timestamp(environment.now))
     }),
-    f("txid_current", &[], Int8, |_, environment| Ok(Value::Int(environment.now))),
     f("inet_server_addr", &[], Text, nothing),
     f("inet_server_port", &[], Int4, nothing),
     f("inet_client_addr", &[], Text, nothing),
@@ -194,9 +215,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("getdatabaseencoding", &[], Name, |_, _| Ok(Value::text("UTF8"))),
     lax("pg_typeof", &[ANY], Regtype, |args, _| Ok(Value::Int(natural_type(&args[0]).oid().into()))),
     lax("format_type", &[Oid, Int4], Text, |args, environment| optional(type_called(args, environment))),
-    f("pg_table_is_visible", &[Oid], Bool, is_visible),
-    f("pg_type_is_visible", &[Oid], Bool, yes),
-    f("pg_function_is_visible", &[Oid], Bool, super::routines::is_visible),
+    f("pg_table_is_visible", &[Oid], Bool, |args, environment| is_visible(args, Regclass, environment)),
+    f("pg_type_is_visible", &[Oid], Bool, |args, environment| is_visible(args, Regtype, environment)),
     f("pg_collation_is_visible", &[Oid], Bool, yes),
     f("pg_conversion_is_visible", &[Oid], Bool, yes),
     f("pg_opclass_is_visible", &[Oid], Bool, yes),
@@ -230,18 +250,16 @@ pub(super) const FUNCTIONS: &[Function] = &[
         };
         optional(owned.map(name))
     }),
-    f("to_regclass", &[Text], Regclass, |args, environment| {
-        Ok(number_of(text_at(args, 0), Regclass, Some(environment)).map_or(Value::Null, Value::Int))
+    f("to_regclass", &[Text], Regclass, |args, environment| find(args, Regclass, environment)),
+    f("to_regtype", &[Text], Regtype, |args, environment| find(args, Regtype, environment)),
+    f("to_regproc", &[Text], Type::Regproc, |args, environment| find(args, Type::Regproc, environment)),
+    f("to_regprocedure", &[Text], Type::Regprocedure, |args, environment| {
+        find(args, Type::Regprocedure, environment)
     }),
-    f("to_regtype", &[Text], Regtype, |args, environment| {
-        Ok(number_of(text_at(args, 0), Regtype, Some(environment)).map_or(Value::Null, Value::Int))
+    f("to_regnamespace", &[Text], Type::Regnamespace, |args, environment| {
+        find(args, Type::Regnamespace, environment)
     }),
-    f("obj_description", &[Oid, Name], Text, |args, environment| optional(comment(args, environment, 0))),
-    f("obj_description", &[Oid], Text, |args, environment| optional(comment(args, environment, 0))),
-    f("col_description", &[Oid, Int4], Text, |args, environment| {
-        optional(comment(args, environment, int_at(args, 1) as u32))
-    }),
-    f("shobj_description", &[Oid, Name], Text, nothing),
+    f("to_regrole", &[Text], Type::Regrole, |args, environment| find(args, Type::Regrole, environment)),
     f("pg_encoding_to_char", &[Int4], Name, |_, _| Ok(Value::text("UTF8"))),
     f("pg_client_encoding", &[], Name, |_, environment| optional(environment.setting("client_encoding"))),
     f("pg_char_to_encoding", &[Name], Int4, |args, _| {
@@ -254,14 +272,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_total_relation_size", &[Regclass], Int8, |args, environment| size(args, environment, true, true)),
     f("pg_database_size", &[Name], Int8, nothing),
     f("pg_database_size", &[Oid], Int8, nothing),
-    f("pg_size_pretty", &[Int8], Text, |args, _| {
-        let (mut size, mut unit) = (i128::from(int_at(args, 0)), 0);
-        while size.abs() >= 10 * 1024 && unit < 5 {
-            size = (size + 512 * size.signum()) / 1024;
-            unit += 1;
-        }
-        Ok(Value::text(format!("{size} {}", ["bytes", "kB", "MB", "GB", "TB", "PB"][unit])))
-    }),
+    f("pg_size_pretty", &[Int8], Text, pretty_size),
+    f("pg_size_pretty", &[Type::Numeric], Text, pretty_size),
     variadic("num_nulls", &[ANY], Int4, |args, _| {
         Ok(Value::Int(args.iter().filter(|arg| arg.is_null()).count() as i64))
     }),

@@ -2,45 +2,11 @@
 
 use super::Definition;
 use super::pg::{TEXTS, none, table};
-use crate::types::Type::{self, Bool, Int2, Int2Vector, Int4, Name, Oid, OidVector, OneChar, Regproc, Text};
+use crate::types::Type::{self, Bool, Int2Vector, Int4, Name, Oid, OneChar, Regproc, Text};
 
-const NUMBERS: Type = Type::Array(&Oid);
 const LETTERS: Type = Type::Array(&OneChar);
 
 pub(super) const TABLES: &[Definition] = &[
-    table(
-        2600,
-        "pg_aggregate",
-        &[("aggfnoid", Regproc), ("aggkind", OneChar), ("aggtransfn", Regproc)],
-        none,
-    ),
-    table(
-        12_033,
-        "pg_available_extensions",
-        &[("name", Name), ("default_version", Text), ("installed_version", Text), ("comment", Text)],
-        none,
-    ),
-    table(
-        12_034,
-        "pg_policies",
-        &[
-            ("schemaname", Name),
-            ("tablename", Name),
-            ("policyname", Name),
-            ("permissive", Text),
-            ("roles", Type::Array(&Name)),
-            ("cmd", Text),
-            ("qual", Text),
-            ("with_check", Text),
-        ],
-        none,
-    ),
-    table(
-        1261,
-        "pg_auth_members",
-        &[("roleid", Oid), ("member", Oid), ("grantor", Oid), ("admin_option", Bool)],
-        super::roles::members,
-    ),
     table(
         2607,
         "pg_conversion",
@@ -53,34 +19,6 @@ pub(super) const TABLES: &[Definition] = &[
             ("contoencoding", Int4),
             ("conproc", Regproc),
             ("condefault", Bool),
-        ],
-        none,
-    ),
-    table(2964, "pg_db_role_setting", &[("setdatabase", Oid), ("setrole", Oid), ("setconfig", TEXTS)], none),
-    table(
-        826,
-        "pg_default_acl",
-        &[
-            ("oid", Oid),
-            ("defaclrole", Oid),
-            ("defaclnamespace", Oid),
-            ("defaclobjtype", OneChar),
-            ("defaclacl", TEXTS),
-        ],
-        none,
-    ),
-    table(
-        3079,
-        "pg_extension",
-        &[
-            ("oid", Oid),
-            ("extname", Name),
-            ("extowner", Oid),
-            ("extnamespace", Oid),
-            ("extrelocatable", Bool),
-            ("extversion", Text),
-            ("extconfig", NUMBERS),
-            ("extcondition", TEXTS),
         ],
         none,
     ),
@@ -114,41 +52,8 @@ pub(super) const TABLES: &[Definition] = &[
         none,
     ),
     table(3118, "pg_foreign_table", &[("ftrelid", Oid), ("ftserver", Oid), ("ftoptions", TEXTS)], none),
-    table(
-        2611,
-        "pg_inherits",
-        &[("inhrelid", Oid), ("inhparent", Oid), ("inhseqno", Int4), ("inhdetachpending", Bool)],
-        none,
-    ),
-    table(
-        3394,
-        "pg_init_privs",
-        &[
-            ("objoid", Oid),
-            ("classoid", Oid),
-            ("objsubid", Int4),
-            ("privtype", OneChar),
-            ("initprivs", TEXTS),
-        ],
-        none,
-    ),
     table(2995, "pg_largeobject_metadata", &[("oid", Oid), ("lomowner", Oid), ("lomacl", TEXTS)], none),
     table(6243, "pg_parameter_acl", &[("oid", Oid), ("parname", Text), ("paracl", TEXTS)], none),
-    table(
-        3350,
-        "pg_partitioned_table",
-        &[
-            ("partrelid", Oid),
-            ("partstrat", OneChar),
-            ("partnatts", Int2),
-            ("partdefid", Oid),
-            ("partattrs", Int2Vector),
-            ("partclass", OidVector),
-            ("partcollation", OidVector),
-            ("partexprs", Text),
-        ],
-        none,
-    ),
     table(
         6104,
         "pg_publication",
@@ -173,20 +78,6 @@ pub(super) const TABLES: &[Definition] = &[
         none,
     ),
     table(
-        3541,
-        "pg_range",
-        &[
-            ("rngtypid", Oid),
-            ("rngsubtype", Oid),
-            ("rngmultitypid", Oid),
-            ("rngcollation", Oid),
-            ("rngsubopc", Oid),
-            ("rngcanonical", Regproc),
-            ("rngsubdiff", Regproc),
-        ],
-        none,
-    ),
-    table(
         3596,
         "pg_seclabel",
         &[("objoid", Oid), ("classoid", Oid), ("objsubid", Int4), ("provider", Text), ("label", Text)],
@@ -207,21 +98,6 @@ pub(super) const TABLES: &[Definition] = &[
         ],
         none,
     ),
-    table(
-        1214,
-        "pg_shdepend",
-        &[
-            ("dbid", Oid),
-            ("classid", Oid),
-            ("objid", Oid),
-            ("objsubid", Int4),
-            ("refclassid", Oid),
-            ("refobjid", Oid),
-            ("deptype", OneChar),
-        ],
-        none,
-    ),
-    table(2396, "pg_shdescription", &[("objoid", Oid), ("classoid", Oid), ("description", Text)], none),
     table(
         3592,
         "pg_shseclabel",
@@ -266,61 +142,28 @@ pub(super) const TABLES: &[Definition] = &[
         none,
     ),
     table(
-        3602,
-        "pg_ts_config",
-        &[("oid", Oid), ("cfgname", Name), ("cfgnamespace", Oid), ("cfgowner", Oid), ("cfgparser", Oid)],
-        none,
-    ),
-    table(
         3603,
         "pg_ts_config_map",
         &[("mapcfg", Oid), ("maptokentype", Int4), ("mapseqno", Int4), ("mapdict", Oid)],
         none,
     ),
     table(
-        3600,
-        "pg_ts_dict",
-        &[
-            ("oid", Oid),
-            ("dictname", Name),
-            ("dictnamespace", Oid),
-            ("dictowner", Oid),
-            ("dicttemplate", Oid),
-            ("dictinitoption", Text),
-        ],
-        none,
-    ),
-    table(
-        3601,
-        "pg_ts_parser",
-        &[
-            ("oid", Oid),
-            ("prsname", Name),
-            ("prsnamespace", Oid),
-            ("prsstart", Regproc),
-            ("prstoken", Regproc),
-            ("prsend", Regproc),
-            ("prsheadline", Regproc),
-            ("prslextype", Regproc),
-        ],
-        none,
-    ),
-    table(
-        3764,
-        "pg_ts_template",
-        &[
-            ("oid", Oid),
-            ("tmplname", Name),
-            ("tmplnamespace", Oid),
-            ("tmplinit", Regproc),
-            ("tmpllexize", Regproc),
-        ],
-        none,
-    ),
-    table(
         1418,
         "pg_user_mapping",
         &[("oid", Oid), ("umuser", Oid), ("umserver", Oid), ("umoptions", TEXTS)],
+        none,
+    ),
+    table(
+        12_202,
+        "pg_user_mappings",
+        &[
+            ("umid", Oid),
+            ("srvid", Oid),
+            ("srvname", Name),
+            ("umuser", Oid),
+            ("usename", Name),
+            ("umoptions", TEXTS),
+        ],
         none,
     ),
 ];

@@ -1,10 +1,9 @@
-//! PostgreSQL's tables about code in the database: functions, operators, triggers, policies. Built-in ones are not listed, so most of these
-//! tables are empty.
+//! The columns of the system tables about functions, operators and triggers. Operators are not listed.
 
-use super::Definition;
 use super::pg::{TEXTS, none, table};
+use super::{Definition, standard};
 use crate::types::Type::{
-    self, Bool, Float4, Int2, Int2Vector, Name, Oid, OidVector, OneChar, Regproc, Text,
+    self, Bool, Float4, Int2, Int2Vector, Int4, Name, Oid, OidVector, OneChar, Regproc, Text, Timestamptz,
 };
 
 const NUMBERS: Type = Type::Array(&Oid);
@@ -41,19 +40,6 @@ pub(super) const TABLES: &[Definition] = &[
         none,
     ),
     table(
-        2605,
-        "pg_cast",
-        &[
-            ("oid", Oid),
-            ("castsource", Oid),
-            ("casttarget", Oid),
-            ("castfunc", Oid),
-            ("castcontext", OneChar),
-            ("castmethod", OneChar),
-        ],
-        none,
-    ),
-    table(
         3466,
         "pg_event_trigger",
         &[
@@ -84,22 +70,6 @@ pub(super) const TABLES: &[Definition] = &[
         super::routines::languages,
     ),
     table(
-        2616,
-        "pg_opclass",
-        &[
-            ("oid", Oid),
-            ("opcmethod", Oid),
-            ("opcname", Name),
-            ("opcnamespace", Oid),
-            ("opcowner", Oid),
-            ("opcfamily", Oid),
-            ("opcintype", Oid),
-            ("opcdefault", Bool),
-            ("opckeytype", Oid),
-        ],
-        super::views::operator_classes,
-    ),
-    table(
         2617,
         "pg_operator",
         &[
@@ -125,21 +95,6 @@ pub(super) const TABLES: &[Definition] = &[
         2753,
         "pg_opfamily",
         &[("oid", Oid), ("opfmethod", Oid), ("opfname", Name), ("opfnamespace", Oid), ("opfowner", Oid)],
-        none,
-    ),
-    table(
-        3256,
-        "pg_policy",
-        &[
-            ("oid", Oid),
-            ("polname", Name),
-            ("polrelid", Oid),
-            ("polcmd", OneChar),
-            ("polpermissive", Bool),
-            ("polroles", NUMBERS),
-            ("polqual", Text),
-            ("polwithcheck", Text),
-        ],
         none,
     ),
     table(
@@ -209,6 +164,44 @@ pub(super) const TABLES: &[Definition] = &[
             ("tgoldtable", Name),
             ("tgnewtable", Name),
         ],
-        none,
+        super::triggers::pg_trigger,
+    ),
+    standard::table(
+        13_207,
+        "triggers",
+        &[
+            ("trigger_catalog", Name),
+            ("trigger_schema", Name),
+            ("trigger_name", Name),
+            ("event_manipulation", Text),
+            ("event_object_catalog", Name),
+            ("event_object_schema", Name),
+            ("event_object_table", Name),
+            ("action_order", Int4),
+            ("action_condition", Text),
+            ("action_statement", Text),
+            ("action_orientation", Text),
+            ("action_timing", Text),
+            ("action_reference_old_table", Name),
+            ("action_reference_new_table", Name),
+            ("action_reference_old_row", Name),
+            ("action_reference_new_row", Name),
+            ("created", Timestamptz),
+        ],
+        super::triggers::triggers,
+    ),
+    standard::table(
+        13_208,
+        "triggered_update_columns",
+        &[
+            ("trigger_catalog", Name),
+            ("trigger_schema", Name),
+            ("trigger_name", Name),
+            ("event_object_catalog", Name),
+            ("event_object_schema", Name),
+            ("event_object_table", Name),
+            ("event_object_column", Name),
+        ],
+        super::triggers::triggered_update_columns,
     ),
 ];

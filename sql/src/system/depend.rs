@@ -1,22 +1,16 @@
-//! `pg_depend` and `pg_rewrite`: what cannot be there without what. `pg_dump` writes objects down in an order that follows from it.
+//! `pg_depend` and `pg_rewrite`. `pg_dump` orders objects by their dependencies.
 
-use super::rows::{default_number, flag};
-use super::{id, text};
-use crate::catalog::{Column, Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, Table};
+use super::attributes::default_number;
+use super::definition::{Definition, computed};
+use crate::catalog::{Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, Table, UserType};
 use crate::functions::Environment;
+use crate::functions::definitions::classes::{
+    CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, RULE, SCHEMA, TRIGGER, TYPE, class_of, relation_of,
+};
+use crate::functions::definitions::{Constraint, Rule};
 use crate::functions::system::{constraint_of, default_of};
-use crate::types::Type;
-use crate::value::Value;
+use crate::types::Type::{self, Bool, Int4, Name, Oid, OneChar, Text};
 use std::collections::BTreeSet;
-
-/// PostgreSQL's numbers of the tables that hold objects.
-const CLASS: u32 = 1259;
-const TYPE: u32 = 1247;
-const CONSTRAINT: u32 = 2606;
-const DEFAULT: u32 = 2604;
-const RULE: u32 = 2618;
-const SCHEMA: u32 = 2615;
-const FUNCTION: u32 = 1255;
 
 /// Numbers of constraints that belong to indexes begin here.
 const FIRST_OF_INDEX: ObjectId = 1 << 31;
@@ -25,13 +19,18 @@ const FIRST_OF_INDEX: ObjectId = 1 << 31;
 type Place = (u32, ObjectId, u32);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
 enum Kind {
-    /// The other object can only be dropped together with this one.
-    Normal,
-    /// This object goes with the other one.
-    Automatic,
+    /// Dropping the other object needs `CASCADE`.
+    Normal = b'n',
+    /// This object is dropped with the other one.
+    Automatic = b'a',
     /// This object is a part of the other one.
-    Internal,
+    Internal = b'i',
+    /// This object was cloned from the other one for a partition.
+    Partition = b'P',
+    /// This object belongs to an extension.
+    Extension = b'e',
 }
 
 struct Dependencies<'a> {
@@ -57,8 +56,7 @@ impl Dependencies<'_> {
         recorded.retain(|dependency| dependency.dependent == dependent);
         for &Dependency { object, column, .. } in &recorded {
             let class = match self.environment.catalog.object(object) {
-                Some(Object::Type(_)) => TYPE,
-                Some(_) => CLASS,
+                Some(other) => class_of(other),
                 None if object >= FIRST_OF_INDEX => CONSTRAINT,
                 // PostgreSQL's own objects are always there.
                 None => continue,
@@ -73,31 +71,37 @@ impl Dependencies<'_> {
         }
     }
 
-    fn column(&mut self, table: &Table, column: &Column) {
-        let place = (CLASS, table.id, column.id);
-        if let ty @ (Type::Enum(_) | Type::Array(Type::Enum(_))) = column.ty() {
-            self.add(place, (TYPE, ty.oid(), 0), Kind::Normal);
+    /// Built-in objects always exist, so no dependency on them is listed.
+    fn add_type(&mut self, from: Place, ty: u32) {
+        if ty >= FIRST_ID {
+            self.add(from, (TYPE, ty, 0), Kind::Normal);
         }
-        if default_of(column).is_some() {
-            let default = (DEFAULT, default_number(table, column), 0);
-            self.add(
-                default,
-                place,
-                if column.generated.is_some() { Kind::Internal } else { Kind::Automatic },
-            );
-            self.add_recorded(default, Dependent::Default(column.id), &[]);
-            self.add_recorded(default, Dependent::Generated(column.id), &[Kind::Normal]);
+    }
+
+    fn add_object(&mut self, from: Place, id: ObjectId) {
+        if let Some(object) = self.environment.catalog.object(id) {
+            self.add(from, (class_of(object), id, 0), Kind::Normal);
         }
+    }
+
+    fn default(&mut self, relation: ObjectId, column: u32, kind: Kind) {
+        let default = (DEFAULT, default_number(relation, column), 0);
+        self.add(default, (CLASS, relation, column), kind);
+        self.add_recorded(default, Dependent::Default(column), &[]);
+        self.add_recorded(default, Dependent::Generated(column), &[Kind::Normal]);
     }
 
     fn index(&mut self, table: &Table, index: &Index) {
         let mut place = (CLASS, index.id, 0);
+        if let Some(parent) = index.parent {
+            self.add(place, (CLASS, parent, 0), Kind::Partition);
+        }
         if index.is_constraint {
             let constraint = (CONSTRAINT, constraint_of(index), 0);
             self.add(place, constraint, Kind::Internal);
             place = constraint;
         }
-        for column in index.columns.iter().map(|part| part.column).chain(index.only_if) {
+        for column in index.needs() {
             let computed = table.column(column).filter(|column| column.is_computed());
             self.add(place, (CLASS, table.id, if computed.is_some() { 0 } else { column }), Kind::Automatic);
             self.add_recorded(
@@ -108,112 +112,176 @@ impl Dependencies<'_> {
         }
     }
 
-    fn table(&mut self, table: &Table) {
-        for column in table.columns.iter().filter(|column| column.is_visible()) {
-            self.column(table, column);
+    fn constraint(&mut self, constraint: Constraint<'_>) {
+        let (catalog, owner) = (&self.environment.catalog, constraint.owner.id());
+        let (place, dependent) = ((CONSTRAINT, constraint.id, 0), Dependent::Check(constraint.id));
+        if let Some(parent) = constraint.parent(catalog) {
+            self.add(place, (CONSTRAINT, parent, 0), Kind::Partition);
         }
-        for index in table.all_indexes() {
-            self.index(table, index);
-        }
-        for check in &table.checks {
-            let place = (CONSTRAINT, check.id, 0);
-            let dependent = Dependent::Check(check.id);
-            if !self
-                .recorded
-                .iter()
-                .any(|dependency| dependency.dependent == dependent && dependency.column.is_some())
-            {
-                self.add(place, (CLASS, table.id, 0), Kind::Automatic);
+        match constraint.rule {
+            Rule::Key(..) => {}
+            Rule::Trigger(trigger) => self.add(place, (TRIGGER, trigger.id, 0), Kind::Internal),
+            Rule::Domain(..) => {
+                self.add(place, (TYPE, owner, 0), Kind::Automatic);
+                self.add_recorded(place, dependent, &[]);
             }
-            self.add_recorded(place, dependent, &[Kind::Automatic, Kind::Normal]);
-        }
-        for key in &table.foreign_keys {
-            let place = (CONSTRAINT, key.id, 0);
-            for column in &key.columns {
-                self.add(place, (CLASS, table.id, *column), Kind::Automatic);
+            Rule::Check(..) => {
+                if !self
+                    .recorded
+                    .iter()
+                    .any(|dependency| dependency.dependent == dependent && dependency.column.is_some())
+                {
+                    self.add(place, (CLASS, owner, 0), Kind::Automatic);
+                }
+                self.add_recorded(place, dependent, &[Kind::Automatic, Kind::Normal]);
             }
-            for column in &key.to_columns {
-                self.add(place, (CLASS, key.to, *column), Kind::Normal);
-            }
-            if let Some(index) = self.environment.catalog.table(key.to).and_then(|to| key.index_of(to)) {
-                self.add(place, (CLASS, index.id, 0), Kind::Normal);
+            Rule::ForeignKey(_, key) => {
+                key.columns
+                    .iter()
+                    .for_each(|column| self.add(place, (CLASS, owner, *column), Kind::Automatic));
+                key.to_columns
+                    .iter()
+                    .for_each(|column| self.add(place, (CLASS, key.to, *column), Kind::Normal));
+                if let Some(index) = constraint.index(catalog) {
+                    self.add(place, (CLASS, index.id, 0), Kind::Normal);
+                }
             }
         }
     }
 
-    /// The query of a view is a rule to PostgreSQL.
-    fn query(&mut self, view: ObjectId) {
-        let rule = (RULE, rule_of(view), 0);
-        self.add(rule, (CLASS, view, 0), Kind::Internal);
-        self.add_recorded(rule, Dependent::Query, &[Kind::Normal]);
+    fn table(&mut self, table: &Table) {
+        let place = (CLASS, table.id, 0);
+        for column in table.visible_columns().filter(|column| default_of(column).is_some()) {
+            self.default(
+                table.id,
+                column.id,
+                if column.generated.is_some() { Kind::Internal } else { Kind::Automatic },
+            );
+        }
+        table.all_indexes().for_each(|index| self.index(table, index));
+        for parent in &table.parents {
+            self.add(
+                place,
+                (CLASS, *parent, 0),
+                if table.is_partition() { Kind::Automatic } else { Kind::Normal },
+            );
+        }
+        for column in table.partition_columns() {
+            self.add_recorded(place, Dependent::Generated(*column), &[]);
+        }
+        for policy in &table.security.policies {
+            self.add((POLICY, policy.id, 0), place, Kind::Automatic);
+            self.add_recorded((POLICY, policy.id, 0), Dependent::Policy(policy.id), &[Kind::Normal]);
+        }
+        self.add_type(place, table.of_type.unwrap_or(0));
+    }
+
+    fn user_type(&mut self, own: &UserType) {
+        let place = (TYPE, own.id, 0);
+        self.add_recorded(place, Dependent::Default(0), &[]);
+        if let Some(multirange) = own.multirange() {
+            self.add((TYPE, multirange.id, 0), place, Kind::Internal);
+            self.add((TYPE, multirange.array_id, 0), (TYPE, multirange.id, 0), Kind::Internal);
+        }
+    }
+
+    /// Adds the types that an object defines, and those of its columns.
+    fn types(&mut self, object: &Object) {
+        let [id, array_id, ..] = object.defined_types()[..] else { return };
+        let (place, relation) = ((TYPE, id, 0), relation_of(object));
+        self.add((TYPE, array_id, 0), place, Kind::Internal);
+        if id != object.id() {
+            self.add(place, (CLASS, relation, 0), Kind::Internal);
+        } else if id != relation {
+            self.add((CLASS, relation, 0), place, Kind::Internal);
+        }
+        for (number, _, ty) in object.type_members() {
+            self.add_type(if number == 0 { place } else { (CLASS, relation, number) }, ty.oid());
+        }
     }
 
     fn object(&mut self, object: &Object) {
         self.recorded = crate::bind::dependencies(object, self.environment).into_owned();
-        let class = match object {
-            Object::Type(_) => TYPE,
-            Object::Function(_) => FUNCTION,
-            _ => CLASS,
-        };
+        let place = (class_of(object), object.id(), 0);
         if let Some((schema, _)) = object.qualified_name().filter(|(schema, _)| *schema >= FIRST_ID) {
-            self.add((class, object.id(), 0), (SCHEMA, schema, 0), Kind::Normal);
+            self.add(place, (SCHEMA, schema, 0), Kind::Normal);
         }
+        self.types(object);
+        Constraint::of(object).into_iter().for_each(|constraint| self.constraint(constraint));
+        for trigger in object.triggers() {
+            let from = (TRIGGER, trigger.id, 0);
+            self.add(from, place, Kind::Automatic);
+            self.add_object(from, trigger.function);
+            self.add_recorded(from, Dependent::Trigger(trigger.id), &[Kind::Normal]);
+            if let Some(parent) = trigger.parent {
+                self.add(from, (TRIGGER, parent, 0), Kind::Partition);
+            }
+        }
+        if object.query().is_some() {
+            let rule = (RULE, rule_of(object.id()), 0);
+            self.add(rule, place, Kind::Internal);
+            self.add_recorded(rule, Dependent::Query, &[Kind::Normal]);
+        }
+
         match object {
-            Object::Table(table) => {
-                self.table(table);
-                if table.holds.is_some() {
-                    self.query(table.id);
-                }
+            Object::Table(table) => self.table(table),
+            Object::View(view) => {
+                view.defaults.iter().for_each(|(column, _)| self.default(view.id, *column, Kind::Automatic))
             }
-            Object::View(view) => self.query(view.id),
-            Object::Sequence(sequence) => {
-                if let Some((table, column)) = sequence.owner {
-                    let owner = self.environment.catalog.table(table).and_then(|table| table.column(column));
-                    let is_part = owner.is_some_and(|column| column.identity.is_some());
-                    let kind = if is_part { Kind::Internal } else { Kind::Automatic };
-                    self.add((CLASS, sequence.id, 0), (CLASS, table, column), kind);
-                }
+            Object::Sequence(sequence) if let Some((table, column)) = sequence.owner => {
+                let identity =
+                    self.environment.catalog.table(table).and_then(|table| table.column(column)?.identity);
+                self.add(place, (CLASS, table, column), identity.map_or(Kind::Automatic, |_| Kind::Internal));
             }
-            Object::Type(own) => self.add((TYPE, own.array_id, 0), (TYPE, own.id, 0), Kind::Internal),
+            Object::Type(own) => self.user_type(own),
             Object::Function(routine) => {
-                for ty in routine.type_ids().filter(|ty| *ty >= FIRST_ID) {
-                    self.add((FUNCTION, routine.id, 0), (TYPE, ty, 0), Kind::Normal);
-                }
+                routine.type_ids().for_each(|ty| self.add_type(place, ty));
+                routine.needs.iter().for_each(|id| self.add_object(place, *id));
             }
-            Object::Schema(_) => {}
+            _ => {}
+        }
+    }
+
+    fn extensions(&mut self) {
+        for (extension, installed) in self.environment.catalog.extensions() {
+            let place = (EXTENSION, extension.id, 0);
+            self.add_object(place, installed.schema);
+            if extension.name == "citext" {
+                self.add((TYPE, Type::Citext.oid(), 0), place, Kind::Extension);
+            }
         }
     }
 }
 
-pub(super) fn dependencies(environment: &Environment) -> Vec<Vec<Value>> {
+fn dependencies(environment: &Environment) -> BTreeSet<(Place, Place, Kind)> {
     let mut found = Dependencies { environment, all: BTreeSet::new(), recorded: Vec::new() };
     environment.catalog.objects().for_each(|object| found.object(object));
-    let row = |(from, to, kind): (Place, Place, Kind)| {
-        let kind = match kind {
-            Kind::Normal => "n",
-            Kind::Automatic => "a",
-            Kind::Internal => "i",
-        };
-        vec![id(from.0), id(from.1), id(from.2), id(to.0), id(to.1), id(to.2), text(kind)]
-    };
-    found.all.into_iter().map(row).collect()
+    found.extensions();
+    found.all
 }
 
-pub(super) fn rules(environment: &Environment) -> Vec<Vec<Value>> {
-    let row = |object: &Object| {
-        let query = object.query()?;
-        // On SELECT.
-        let event = text("1");
-        Some(vec![
-            id(rule_of(object.id())),
-            text("_RETURN"),
-            id(object.id()),
-            event,
-            text("O"),
-            flag(true),
-            Value::Null,
-            text(query),
-        ])
-    };
-    environment.catalog.objects().filter_map(row).collect()
-}
+pub(super) const TABLES: &[Definition] = &[
+    computed! {
+        2608 PG_CATALOG.pg_depend(environment, _)
+        for (from, to, kind) in dependencies(environment);
+        classid: Oid = from.0,
+        objid: Oid = from.1,
+        objsubid: Int4 = from.2,
+        refclassid: Oid = to.0,
+        refobjid: Oid = to.1,
+        refobjsubid: Int4 = to.2,
+        deptype: OneChar = char::from(kind as u8),
+    },
+    computed! {
+        2618 PG_CATALOG.pg_rewrite(_, catalog)
+        for view in catalog.objects().filter(|object| object.query().is_some());
+        oid: Oid = rule_of(view.id()),
+        rulename: Name = "_RETURN",
+        ev_class: Oid = view.id(),
+        ev_type: OneChar = '1',
+        ev_enabled: OneChar = 'O',
+        is_instead: Bool = true,
+        ev_qual: Text,
+        ev_action: Text = view.query(),
+    },
+];

@@ -1,49 +1,73 @@
-//! Tables about tables: `pg_catalog`, and the SQL standard's `information_schema`. They are made from the catalog when somebody asks, as
-//! far as PostgreSQL's tools and drivers look at them. Those that are always empty here are there so that nobody stumbles.
+//! `pg_catalog` and `information_schema`. Their rows are computed from the catalog when a query reads them.
 
 mod absent;
 mod activity;
+mod aggregates;
+mod attributes;
 mod code;
+mod constraints;
+mod data_types;
+mod databases;
+mod definition;
 mod depend;
+mod extensions;
+mod indexes;
+mod partition;
 mod pg;
+mod policies;
+mod privileges;
+mod relations;
 mod roles;
 mod routines;
 mod rows;
+mod shared_dependencies;
 mod standard;
 mod statements;
 mod statistics;
+mod triggers;
 mod views;
 
 pub(crate) use activity::{rows_of, signal};
-pub(crate) use views::operator_class;
+pub(crate) use indexes::operator_class;
 
-use crate::bind::{shown_expression, shown_query};
-use crate::catalog::{Catalog, ObjectId, SystemTable, Table};
+use crate::bind::{check_domain, shown_expression, shown_query};
+use crate::catalog::{Catalog, ObjectId, SystemTable, Table, UserType};
+use crate::error::Result;
 use crate::functions::{Environment, Introspection};
 use crate::value::{Row, Value};
+use definition::Definition;
 use std::sync::LazyLock;
-
-/// A system table, and the function that computes its rows.
-struct Definition {
-    table: SystemTable,
-    rows: fn(&Environment) -> Vec<Row>,
-}
 
 fn all() -> impl Iterator<Item = &'static SystemTable> {
     definitions().map(|definition| &definition.table)
 }
 
 fn definitions() -> impl Iterator<Item = &'static Definition> {
-    pg::TABLES
-        .iter()
-        .chain(standard::TABLES)
-        .chain(absent::TABLES)
-        .chain(activity::TABLES)
-        .chain(roles::TABLES)
-        .chain(code::TABLES)
-        .chain(statements::TABLES)
-        .chain(statistics::TABLES)
-        .chain(views::TABLES)
+    [
+        relations::TABLES,
+        attributes::TABLES,
+        indexes::TABLES,
+        constraints::TABLES,
+        data_types::TABLES,
+        aggregates::TABLES,
+        partition::TABLES,
+        privileges::TABLES,
+        policies::TABLES,
+        databases::TABLES,
+        pg::TABLES,
+        depend::TABLES,
+        shared_dependencies::TABLES,
+        standard::TABLES,
+        absent::TABLES,
+        activity::TABLES,
+        roles::TABLES,
+        code::TABLES,
+        statements::TABLES,
+        statistics::TABLES,
+        views::TABLES,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 /// Returns a catalog that has only the system tables.
@@ -58,11 +82,15 @@ pub(crate) struct Describer;
 
 impl Introspection for Describer {
     fn shown_query(&self, text: &str, environment: &Environment) -> String {
-        shown_query(text, environment)
+        extensions::qualified(&shown_query(text, environment), environment)
     }
 
     fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String {
-        shown_expression(text, table, environment)
+        extensions::qualified(&shown_expression(text, table, environment), environment)
+    }
+
+    fn check_domain(&self, domain: &UserType, value: &Value, environment: &Environment) -> Result<()> {
+        check_domain(domain, value, environment)
     }
 
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row> {
@@ -83,4 +111,19 @@ fn optional(value: Option<impl Into<String>>) -> Value {
 
 fn id(id: ObjectId) -> Value {
     Value::Int(id.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn tables_and_schemas_have_distinct_oids_and_names() {
+        let mut ids: BTreeSet<_> = empty_catalog().schemas().into_iter().map(|(id, _)| id).collect();
+        let mut names = BTreeSet::new();
+        for table in all() {
+            assert!(ids.insert(table.id) && names.insert(table.name), "{}", table.name);
+        }
+    }
 }

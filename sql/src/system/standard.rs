@@ -1,437 +1,359 @@
-//! `information_schema`, as far as it is asked for.
+//! The views of `information_schema` about schemas, relations, columns, domains and routines.
 
-use super::{Definition, id, optional, text};
-use crate::bind::{of_row, shown_expression, shown_query};
-use crate::catalog::{Column, Deferral, INFORMATION_SCHEMA, Identity, Object, OnChange, TEMPORARY, Table};
+use super::attributes::attributes;
+use super::definition::{Definition, computed};
+use super::relations::{Class, classes, sequences, views};
+use crate::bind::updatability;
+use crate::catalog::routines::Parameter;
+use crate::catalog::{
+    Catalog, Column, Domain, INFORMATION_SCHEMA, Identity, Object, Routine, Sequence, SystemTable, TEMPORARY,
+    TriggerEvent, UserType, Volatility,
+};
 use crate::functions::Environment;
+use crate::functions::access::{is_accessible, owner_name_of};
 use crate::functions::system::typed_default_of;
-use crate::types::Type::{self, Int4, Name, Text};
-use crate::value::Value;
-use std::sync::Arc;
+use crate::types::Type::{Int4, Name, Text};
+use crate::types::{Modifier, Type};
+use crate::value::Row;
 
-fn yes(value: bool) -> Value {
-    text(if value { "YES" } else { "NO" })
-}
+use std::borrow::Cow;
 
-fn tables(environment: &Environment) -> Vec<Vec<Value>> {
-    let row = |schema: u32, name: &str, kind: &str| {
-        vec![
-            text(environment.catalog.database_name()),
-            text(environment.catalog.schema_name(schema)),
-            text(name),
-            text(kind),
-            yes(kind != "VIEW"),
-            yes(false),
-        ]
-    };
-    let made = environment.catalog.objects().filter_map(|object| match object {
-        Object::Table(table) if table.schema == TEMPORARY => {
-            Some(row(table.schema, &table.name, "LOCAL TEMPORARY"))
-        }
-        Object::Table(table) if table.holds.is_none() => Some(row(table.schema, &table.name, "BASE TABLE")),
-        Object::View(view) => Some(row(view.schema, &view.name, "VIEW")),
-        _ => None,
-    });
-    super::all().map(|table| row(table.schema, table.name, "VIEW")).chain(made).collect()
-}
-
-fn column(
-    environment: &Environment,
-    place: (String, &str),
-    number: u32,
-    name: &str,
-    ty: Type,
-    modifier: i32,
-    of_table: Option<(&Table, &Column)>,
-) -> Vec<Value> {
-    let column = of_table.map(|(_, column)| column);
-    let sequence = of_table.filter(|(_, column)| column.identity.is_some()).and_then(|(table, column)| {
-        environment.catalog.objects().find_map(|object| match object {
-            Object::Sequence(sequence) if sequence.owner == Some((table.id, column.id)) => Some(sequence),
-            _ => None,
-        })
-    });
-    let length =
-        crate::types::Modifier(modifier).characters().filter(|_| matches!(ty, Type::Varchar | Type::Char));
-    let digits = crate::types::Modifier(modifier).precision_and_scale().filter(|_| ty == Type::Numeric);
-    let precision = match ty {
-        Type::Int2 => Some(16),
-        Int4 => Some(32),
-        Type::Int8 => Some(64),
-        Type::Float4 => Some(24),
-        Type::Float8 => Some(53),
-        _ => digits.map(|(precision, _)| i64::from(precision)),
-    };
-    let scale = if ty.is_integer() { Some(0) } else { digits.map(|(_, scale)| i64::from(scale)) };
-    let number_or_null = |number: Option<i64>| number.map_or(Value::Null, Value::Int);
-    let identity = column.and_then(|column| column.identity);
-    let generated = column.and_then(|column| column.generated.clone());
-    vec![
-        text(environment.catalog.database_name()),
-        text(place.0),
-        text(place.1),
-        text(name),
-        id(number),
-        // The default: see below.
-        Value::Null,
-        yes(!column.is_some_and(|column| column.not_null)),
-        text(match ty {
-            Type::Array(_) => "ARRAY".to_owned(),
-            Type::Enum(_) => "USER-DEFINED".to_owned(),
-            ty => ty.to_string(),
-        }),
-        number_or_null(length.map(|length| length as i64)),
-        number_or_null(precision),
-        number_or_null(scale),
-        Value::Null,
-        text(match ty.element().unwrap_or(ty) {
-            Type::Enum(own) => environment.catalog.schema_name(own.schema),
-            _ => "pg_catalog".to_owned(),
-        }),
-        text(ty.catalog_name()),
-        yes(identity.is_some()),
-        optional(identity.map(|identity| if identity == Identity::Always { "ALWAYS" } else { "BY DEFAULT" })),
-        text(if generated.is_some() { "ALWAYS" } else { "NEVER" }),
-        optional(generated),
-        yes(true),
-        number_or_null(match ty {
-            Type::Date => Some(0),
-            Type::Time | Type::Timestamp | Type::Timestamptz | Type::Interval => {
-                Some(if (0..6).contains(&modifier) { modifier.into() } else { 6 })
-            }
-            _ => None,
-        }),
-        optional(sequence.map(|sequence| sequence.start.to_string())),
-        optional(sequence.map(|sequence| sequence.increment.to_string())),
-        optional(sequence.map(|sequence| sequence.max.to_string())),
-        optional(sequence.map(|sequence| sequence.min.to_string())),
-        yes(sequence.is_some_and(|sequence| sequence.cycles)),
-    ]
-}
-
-fn columns(environment: &Environment) -> Vec<Vec<Value>> {
-    let mut rows = Vec::new();
-    for object in environment.catalog.objects() {
-        match object {
-            Object::Table(table) => {
-                for (number, found) in (1..).zip(table.columns.iter().filter(|column| column.is_visible())) {
-                    let place = (environment.catalog.schema_name(table.schema), &*table.name);
-                    let mut row = column(
-                        environment,
-                        place,
-                        number,
-                        &found.name,
-                        found.ty(),
-                        found.modifier,
-                        Some((table, found)),
-                    );
-                    if let Some(default) =
-                        typed_default_of(found, environment).filter(|_| found.generated.is_none())
-                    {
-                        row[5] = text(shown_expression(&default, Some(table), environment));
-                    }
-                    rows.push(row);
-                }
-            }
-            Object::View(view) => {
-                for (number, (name, ty, modifier)) in (1..).zip(&view.columns) {
-                    let place = (environment.catalog.schema_name(view.schema), &*view.name);
-                    rows.push(column(
-                        environment,
-                        place,
-                        number,
-                        name,
-                        environment.catalog.type_of(*ty).unwrap_or(Text),
-                        *modifier,
-                        None,
-                    ));
-                }
-            }
-            Object::Schema(_) | Object::Sequence(_) | Object::Type(_) | Object::Function(_) => {}
-        }
-    }
-    rows
-}
-
-/// A constraint: its table, name, kind, columns, and the foreign key that it is.
-type Constraint<'a> =
-    (&'a Arc<Table>, String, &'static str, Vec<u32>, Option<&'a crate::catalog::ForeignKey>);
-
-fn each_constraint(environment: &Environment) -> Vec<Constraint<'_>> {
-    let mut all = Vec::new();
-    for table in environment.catalog.tables() {
-        for index in table.all_indexes().filter(|index| index.is_constraint) {
-            let kind =
-                if table.has_primary_key() && index.id == table.rows.id { "PRIMARY KEY" } else { "UNIQUE" };
-            all.push((
-                table,
-                index.name.clone(),
-                kind,
-                index.columns.iter().map(|part| part.column).collect(),
-                None,
-            ));
-        }
-        all.extend(table.checks.iter().map(|check| (table, check.name.clone(), "CHECK", Vec::new(), None)));
-        all.extend(
-            table
-                .foreign_keys
-                .iter()
-                .map(|key| (table, key.name.clone(), "FOREIGN KEY", key.columns.clone(), Some(key))),
-        );
-    }
-    all
-}
-
-fn constraints(environment: &Environment) -> Vec<Vec<Value>> {
-    let all = each_constraint(environment).into_iter();
-    all.map(|(table, name, kind, _, key)| {
-        let schema = text(environment.catalog.schema_name(table.schema));
-        vec![
-            text(environment.catalog.database_name()),
-            schema.clone(),
-            text(name),
-            text(environment.catalog.database_name()),
-            schema,
-            text(table.name.clone()),
-            text(kind),
-            yes(key.is_some_and(|key| key.deferral != Deferral::Never)),
-            yes(key.is_some_and(|key| key.deferral == Deferral::Always)),
-        ]
-    })
-    .collect()
-}
-
-fn key_columns(environment: &Environment) -> Vec<Vec<Value>> {
-    let mut rows = Vec::new();
-    for (table, name, _, columns, key) in each_constraint(environment) {
-        for (number, column) in (1..).zip(columns) {
-            let schema = text(environment.catalog.schema_name(table.schema));
-            let column = table.column(column).map(|column| column.name.clone());
-            let position = if key.is_some() { id(number) } else { Value::Null };
-            rows.push(vec![
-                text(environment.catalog.database_name()),
-                schema.clone(),
-                text(name.clone()),
-                text(environment.catalog.database_name()),
-                schema,
-                text(table.name.clone()),
-                optional(column),
-                id(number),
-                position,
-            ]);
-        }
-    }
-    rows
-}
-
-/// The columns that constraints rely on: of a foreign key, those of its parent.
-fn constraint_columns(environment: &Environment) -> Vec<Vec<Value>> {
-    let catalog = &environment.catalog;
-    let mut rows = Vec::new();
-    for (table, name, _, mut columns, key) in each_constraint(environment) {
-        let check = table.checks.iter().find(|check| check.name == name);
-        if let Some(Ok(condition)) = check.map(|check| of_row(table, &check.expression, None, environment)) {
-            condition.columns(0, &mut |place| columns.push(table.columns[place].id));
-        }
-        let (used, columns) =
-            key.and_then(|key| Some((catalog.table(key.to)?, &key.to_columns))).unwrap_or((table, &columns));
-        let [database, of_used, schema] = [
-            catalog.database_name().to_owned(),
-            catalog.schema_name(used.schema),
-            catalog.schema_name(table.schema),
-        ];
-        for column in used.columns.iter().filter(|column| columns.contains(&column.id)) {
-            rows.push(
-                [&database, &of_used, &used.name, &column.name, &database, &schema, &name].map(text).to_vec(),
-            );
-        }
-    }
-    rows
-}
-
-fn references(environment: &Environment) -> Vec<Vec<Value>> {
-    let rule = |action: OnChange| {
-        text(match action {
-            OnChange::NoAction => "NO ACTION",
-            OnChange::Restrict => "RESTRICT",
-            OnChange::Cascade => "CASCADE",
-            OnChange::SetNull => "SET NULL",
-            OnChange::SetDefault => "SET DEFAULT",
-        })
-    };
-    let all = each_constraint(environment).into_iter();
-    all.filter_map(|(table, name, _, _, key)| {
-        let key = key?;
-        let to = environment.catalog.table(key.to)?;
-        let target = to.all_indexes().find(|index| {
-            index.is_unique && index.columns.iter().map(|part| part.column).eq(key.to_columns.iter().copied())
-        });
-        let schema = |table: &Table| text(environment.catalog.schema_name(table.schema));
-        Some(vec![
-            text(environment.catalog.database_name()),
-            schema(table),
-            text(name),
-            text(environment.catalog.database_name()),
-            schema(to),
-            optional(target.map(|index| index.name.clone())),
-            text("NONE"),
-            rule(key.on_update),
-            rule(key.on_delete),
-        ])
-    })
-    .collect()
-}
-
-const fn table(
-    number: u32,
+pub(super) const fn table(
+    id: u32,
     name: &'static str,
     columns: &'static [(&'static str, Type)],
-    rows: fn(&Environment) -> Vec<Vec<Value>>,
+    rows: fn(&Environment) -> Vec<Row>,
 ) -> Definition {
-    Definition {
-        table: crate::catalog::SystemTable { id: number, schema: INFORMATION_SCHEMA, name, columns },
-        rows,
+    Definition { table: SystemTable { id, schema: INFORMATION_SCHEMA, name, columns }, rows }
+}
+
+pub(super) fn yes(value: bool) -> &'static str {
+    if value { "YES" } else { "NO" }
+}
+
+/// A type as the standard describes it.
+struct Described<'a> {
+    base: Type,
+    modifier: Modifier,
+    domain: Option<&'a UserType>,
+    schema: String,
+}
+
+impl<'a> Described<'a> {
+    fn new(id: u32, modifier: Modifier, catalog: &'a Catalog) -> Self {
+        let base = catalog.type_of(id).unwrap_or(Type::Unknown);
+        let schema = catalog.schema_name(if base == Type::Citext {
+            catalog.extension_schema("citext")
+        } else {
+            base.schema()
+        });
+        Self {
+            base,
+            modifier: catalog.base_modifier(modifier),
+            domain: catalog.domain_of(modifier).map(|(own, _)| own),
+            schema,
+        }
+    }
+
+    fn name(&self) -> String {
+        match self.base {
+            Type::Array(_) => "ARRAY".to_owned(),
+            _ if self.schema != "pg_catalog" => "USER-DEFINED".to_owned(),
+            ty => ty.to_string(),
+        }
+    }
+
+    fn length(&self) -> Option<usize> {
+        match self.base {
+            Type::Varchar | Type::Char => self.modifier.characters(),
+            Type::Bit | Type::Varbit => self.modifier.0.try_into().ok(),
+            _ => None,
+        }
+    }
+
+    fn octets(&self) -> Option<usize> {
+        matches!(self.base, Text | Type::Varchar | Type::Char)
+            .then(|| self.length().map_or(1 << 30, |length| length * 4))
+    }
+
+    fn precision(&self) -> Option<u32> {
+        match self.base {
+            Type::Float4 => Some(24),
+            Type::Float8 => Some(53),
+            Type::Numeric => Some(self.modifier.precision_and_scale()?.0),
+            ty => ty.is_integer().then(|| ty.size() as u32 * 8),
+        }
+    }
+
+    fn radix(&self) -> Option<u32> {
+        if self.base == Type::Numeric { Some(10) } else { self.precision().map(|_| 2) }
+    }
+
+    fn scale(&self) -> Option<i32> {
+        if self.base == Type::Numeric {
+            Some(self.modifier.precision_and_scale()?.1)
+        } else {
+            self.base.is_integer().then_some(0)
+        }
+    }
+
+    fn time_precision(&self) -> Option<i32> {
+        let digits = if self.base == Type::Date { 0 } else { (self.modifier.0 & 0xffff).min(6) };
+        matches!(self.base.category(), 'D' | 'T').then_some(digits)
+    }
+
+    fn interval_fields(&self) -> Option<String> {
+        Some(
+            self.modifier
+                .describe(self.base)
+                .strip_prefix("interval ")
+                .filter(|_| self.base == Type::Interval)?
+                .to_uppercase(),
+        )
+    }
+}
+
+/// Returns the tables and views that the user has a privilege on.
+fn relations(environment: &Environment) -> impl Iterator<Item = Class<'_>> {
+    classes(&environment.catalog).filter(|class| {
+        class.object.is_none() || "rpvm".contains(class.kind) && is_accessible(class.id, environment)
+    })
+}
+
+fn table_type(class: Class<'_>) -> &'static str {
+    match class.table {
+        _ if class.schema == TEMPORARY => "LOCAL TEMPORARY",
+        Some(_) => "BASE TABLE",
+        None => "VIEW",
+    }
+}
+
+/// Whether a relation, or the column with this number, can be written without a trigger.
+fn is_writable(class: Class<'_>, column: Option<u32>, environment: &Environment) -> bool {
+    let Some(Object::View(view)) = class.object else { return class.table.is_some() };
+    let found = updatability(view, environment);
+    found.can_update && column.is_none_or(|number| found.columns.get(number as usize - 1) == Some(&true))
+}
+
+fn columns(
+    environment: &Environment,
+) -> impl Iterator<Item = (Class<'_>, Described<'_>, Option<&Sequence>, Cow<'_, Column>)> {
+    let catalog = &environment.catalog;
+    let all = attributes(relations(environment).filter(|class| class.object.is_some()), catalog);
+    all.filter(|(_, column)| !column.is_dropped).map(|(class, column)| {
+        let identity = column
+            .identity
+            .and_then(|_| sequences(catalog).find(|sequence| sequence.owner == Some((class.id, column.id))));
+        (class, Described::new(column.type_id, column.modifier(), catalog), identity, column)
+    })
+}
+
+fn column_default(class: Class<'_>, column: &Column, environment: &Environment) -> Option<String> {
+    let default = typed_default_of(column, environment).filter(|_| column.generated.is_none())?;
+    Some(environment.shown_expression(&default, class.table))
+}
+
+fn is_nullable(column: &Column, catalog: &Catalog) -> bool {
+    !column.not_null && !catalog.domain_of(column.modifier()).is_some_and(|(_, domain)| domain.not_null)
+}
+
+fn domains(catalog: &Catalog) -> impl Iterator<Item = (&UserType, &Domain, Described<'_>)> {
+    catalog.user_types().filter_map(|own| {
+        own.domain().map(|domain| {
+            (&**own, domain, Described::new(domain.base.type_id, domain.base.modifier, catalog))
+        })
+    })
+}
+
+/// Returns the sequences other than those of identity columns.
+fn plain_sequences(environment: &Environment) -> impl Iterator<Item = (&Sequence, Described<'_>)> {
+    let catalog = &environment.catalog;
+    let identity = |(table, column)| catalog.table(table)?.column(column)?.identity;
+    let plain = sequences(catalog).filter(move |sequence| {
+        sequence.owner.and_then(identity).is_none() && is_accessible(sequence.id, environment)
+    });
+    plain.map(|sequence| (sequence, Described::new(sequence.type_id, Modifier::NONE, catalog)))
+}
+
+fn routines(environment: &Environment) -> impl Iterator<Item = (&Routine, Described<'_>)> {
+    let catalog = &environment.catalog;
+    let all = catalog
+        .objects()
+        .filter_map(|object| catalog.routine(object.id()))
+        .filter(|routine| is_accessible(routine.id, environment));
+    all.map(|routine| (&**routine, Described::new(routine.returns, Modifier::NONE, catalog)))
+}
+
+fn parameters(environment: &Environment) -> impl Iterator<Item = (&Routine, u32, Described<'_>, Parameter)> {
+    routines(environment).flat_map(move |(routine, _)| {
+        (1..).zip(routine.all_parameters()).map(move |(position, parameter)| {
+            (routine, position, Described::new(parameter.ty, Modifier::NONE, &environment.catalog), parameter)
+        })
+    })
+}
+
+fn mode(parameter: &Parameter) -> &'static str {
+    match (parameter.mode.is_input(), parameter.mode.is_output()) {
+        (true, true) => "INOUT",
+        (true, false) => "IN",
+        (false, _) => "OUT",
     }
 }
 
 pub(super) const TABLES: &[Definition] = &[
-    table(
-        13_001,
-        "tables",
-        &[
-            ("table_catalog", Name),
-            ("table_schema", Name),
-            ("table_name", Name),
-            ("table_type", Text),
-            ("is_insertable_into", Text),
-            ("is_typed", Text),
-        ],
-        tables,
-    ),
-    table(
-        13_002,
-        "columns",
-        &[
-            ("table_catalog", Name),
-            ("table_schema", Name),
-            ("table_name", Name),
-            ("column_name", Name),
-            ("ordinal_position", Int4),
-            ("column_default", Text),
-            ("is_nullable", Text),
-            ("data_type", Text),
-            ("character_maximum_length", Int4),
-            ("numeric_precision", Int4),
-            ("numeric_scale", Int4),
-            ("collation_name", Name),
-            ("udt_schema", Name),
-            ("udt_name", Name),
-            ("is_identity", Text),
-            ("identity_generation", Text),
-            ("is_generated", Text),
-            ("generation_expression", Text),
-            ("is_updatable", Text),
-            ("datetime_precision", Int4),
-            ("identity_start", Text),
-            ("identity_increment", Text),
-            ("identity_maximum", Text),
-            ("identity_minimum", Text),
-            ("identity_cycle", Text),
-        ],
-        columns,
-    ),
-    table(
-        13_003,
-        "schemata",
-        &[("catalog_name", Name), ("schema_name", Name), ("schema_owner", Name)],
-        |environment| {
-            let row = |(_, name): (u32, String)| {
-                vec![
-                    text(environment.catalog.database_name()),
-                    text(name),
-                    text(crate::functions::access::owner_name(environment)),
-                ]
-            };
-            environment.catalog.schemas().into_iter().map(row).collect()
-        },
-    ),
-    table(
-        13_004,
-        "table_constraints",
-        &[
-            ("constraint_catalog", Name),
-            ("constraint_schema", Name),
-            ("constraint_name", Name),
-            ("table_catalog", Name),
-            ("table_schema", Name),
-            ("table_name", Name),
-            ("constraint_type", Text),
-            ("is_deferrable", Text),
-            ("initially_deferred", Text),
-        ],
-        constraints,
-    ),
-    table(
-        13_005,
-        "key_column_usage",
-        &[
-            ("constraint_catalog", Name),
-            ("constraint_schema", Name),
-            ("constraint_name", Name),
-            ("table_catalog", Name),
-            ("table_schema", Name),
-            ("table_name", Name),
-            ("column_name", Name),
-            ("ordinal_position", Int4),
-            ("position_in_unique_constraint", Int4),
-        ],
-        key_columns,
-    ),
-    table(
-        13_008,
-        "constraint_column_usage",
-        &[
-            ("table_catalog", Name),
-            ("table_schema", Name),
-            ("table_name", Name),
-            ("column_name", Name),
-            ("constraint_catalog", Name),
-            ("constraint_schema", Name),
-            ("constraint_name", Name),
-        ],
-        constraint_columns,
-    ),
-    table(
-        13_006,
-        "referential_constraints",
-        &[
-            ("constraint_catalog", Name),
-            ("constraint_schema", Name),
-            ("constraint_name", Name),
-            ("unique_constraint_catalog", Name),
-            ("unique_constraint_schema", Name),
-            ("unique_constraint_name", Name),
-            ("match_option", Text),
-            ("update_rule", Text),
-            ("delete_rule", Text),
-        ],
-        references,
-    ),
-    table(
-        13_007,
-        "views",
-        &[("table_catalog", Name), ("table_schema", Name), ("table_name", Name), ("view_definition", Text)],
-        |environment| {
-            let row = |object: &Object| match object {
-                Object::View(view) => Some(vec![
-                    text(environment.catalog.database_name()),
-                    text(environment.catalog.schema_name(view.schema)),
-                    text(view.name.clone()),
-                    text(shown_query(&view.query, environment)),
-                ]),
-                _ => None,
-            };
-            environment.catalog.objects().filter_map(row).collect()
-        },
-    ),
+    computed! {
+        13_003 INFORMATION_SCHEMA.schemata(environment, catalog)
+        for (id, name) in catalog.schemas();
+        catalog_name: Name = catalog.database_name(),
+        schema_name: Name = name,
+        schema_owner: Name = owner_name_of(id, environment),
+    },
+    computed! {
+        13_200 INFORMATION_SCHEMA.tables(environment, catalog)
+        for class in relations(environment).filter(|class| class.kind != 'm');
+        table_catalog: Name = catalog.database_name(),
+        table_schema: Name = catalog.schema_name(class.schema),
+        table_name: Name = class.name,
+        table_type: Text = table_type(class),
+        is_insertable_into: Text = yes(is_writable(class, None, environment)),
+        is_typed: Text = yes(class.table.is_some_and(|table| table.of_type.is_some())),
+    },
+    computed! {
+        13_002 INFORMATION_SCHEMA.columns(environment, catalog)
+        for (class, ty, identity, column) in columns(environment);
+        table_catalog: Name = catalog.database_name(),
+        table_schema: Name = catalog.schema_name(class.schema),
+        table_name: Name = class.name,
+        column_name: Name = column.name,
+        ordinal_position: Int4 = column.id,
+        column_default: Text = column_default(class, &column, environment),
+        is_nullable: Text = yes(is_nullable(&column, catalog)),
+        data_type: Text = ty.name(),
+        character_maximum_length: Int4 = ty.length(),
+        character_octet_length: Int4 = ty.octets(),
+        numeric_precision: Int4 = ty.precision(),
+        numeric_precision_radix: Int4 = ty.radix(),
+        numeric_scale: Int4 = ty.scale(),
+        datetime_precision: Int4 = ty.time_precision(),
+        interval_type: Text = ty.interval_fields(),
+        interval_precision: Int4,
+        character_set_catalog: Name,
+        character_set_schema: Name,
+        character_set_name: Name,
+        collation_catalog: Name = column.collation.as_ref().map(|_| catalog.database_name()),
+        collation_schema: Name = column.collation.as_ref().map(|_| "pg_catalog"),
+        collation_name: Name = column.collation,
+        domain_catalog: Name = ty.domain.map(|_| catalog.database_name()),
+        domain_schema: Name = ty.domain.map(|own| catalog.schema_name(own.schema)),
+        domain_name: Name = ty.domain.map(|own| &own.name),
+        udt_catalog: Name = catalog.database_name(),
+        udt_schema: Name = ty.schema,
+        udt_name: Name = ty.base.catalog_name(),
+        scope_catalog: Name,
+        scope_schema: Name,
+        scope_name: Name,
+        maximum_cardinality: Int4,
+        dtd_identifier: Name = column.id.to_string(),
+        is_self_referencing: Text = "NO",
+        is_identity: Text = yes(column.identity.is_some()),
+        identity_generation: Text =
+            column.identity.map(|kind| if kind == Identity::Always { "ALWAYS" } else { "BY DEFAULT" }),
+        identity_start: Text = identity.map(|sequence| sequence.start.to_string()),
+        identity_increment: Text = identity.map(|sequence| sequence.increment.to_string()),
+        identity_maximum: Text = identity.map(|sequence| sequence.max.to_string()),
+        identity_minimum: Text = identity.map(|sequence| sequence.min.to_string()),
+        identity_cycle: Text = yes(identity.is_some_and(|sequence| sequence.cycles)),
+        is_generated: Text = if column.generated.is_some() { "ALWAYS" } else { "NEVER" },
+        generation_expression: Text = column.generated,
+        is_updatable: Text = yes(is_writable(class, Some(column.id), environment)),
+    },
+    computed! {
+        13_007 INFORMATION_SCHEMA.views(environment, catalog)
+        for view in views(catalog).filter(|view| is_accessible(view.id, environment));
+        table_catalog: Name = catalog.database_name(),
+        table_schema: Name = catalog.schema_name(view.schema),
+        table_name: Name = view.name,
+        view_definition: Text = environment.shown_query(&view.query),
+        check_option: Text = view.option("check_option").unwrap_or("none").to_uppercase(),
+        is_updatable: Text = yes(updatability(view, environment).can_update),
+        is_insertable_into: Text = yes(updatability(view, environment).can_update),
+        is_trigger_updatable: Text = yes(view.has_instead_trigger(TriggerEvent::Update)),
+        is_trigger_deletable: Text = yes(view.has_instead_trigger(TriggerEvent::Delete)),
+        is_trigger_insertable_into: Text = yes(view.has_instead_trigger(TriggerEvent::Insert)),
+    },
+    computed! {
+        13_203 INFORMATION_SCHEMA.sequences(environment, catalog)
+        for (sequence, ty) in plain_sequences(environment);
+        sequence_catalog: Name = catalog.database_name(),
+        sequence_schema: Name = catalog.schema_name(sequence.schema),
+        sequence_name: Name = sequence.name,
+        data_type: Text = ty.name(),
+        numeric_precision: Int4 = ty.precision(),
+        numeric_precision_radix: Int4 = ty.radix(),
+        numeric_scale: Int4 = ty.scale(),
+        start_value: Text = sequence.start.to_string(),
+        minimum_value: Text = sequence.min.to_string(),
+        maximum_value: Text = sequence.max.to_string(),
+        increment: Text = sequence.increment.to_string(),
+        cycle_option: Text = yes(sequence.cycles),
+    },
+    computed! {
+        13_204 INFORMATION_SCHEMA.domains(environment, catalog)
+        for (own, domain, ty) in domains(catalog);
+        domain_catalog: Name = catalog.database_name(),
+        domain_schema: Name = catalog.schema_name(own.schema),
+        domain_name: Name = own.name,
+        data_type: Text = ty.name(),
+        character_maximum_length: Int4 = ty.length(),
+        character_octet_length: Int4 = ty.octets(),
+        numeric_precision: Int4 = ty.precision(),
+        numeric_precision_radix: Int4 = ty.radix(),
+        numeric_scale: Int4 = ty.scale(),
+        datetime_precision: Int4 = ty.time_precision(),
+        interval_type: Text = ty.interval_fields(),
+        interval_precision: Int4,
+        character_set_catalog: Name,
+        character_set_schema: Name,
+        character_set_name: Name,
+        collation_name: Name,
+        domain_default: Text = domain.default.as_ref().map(|text| environment.shown_expression(text, None)),
+        udt_catalog: Name = catalog.database_name(),
+        udt_schema: Name = ty.schema,
+        udt_name: Name = ty.base.catalog_name(),
+    },
+    computed! {
+        13_205 INFORMATION_SCHEMA.routines(environment, catalog)
+        for (routine, ty) in routines(environment);
+        specific_catalog: Name = catalog.database_name(),
+        specific_schema: Name = catalog.schema_name(routine.schema),
+        specific_name: Name = format!("{}_{}", routine.name, routine.id),
+        routine_catalog: Name = catalog.database_name(),
+        routine_schema: Name = catalog.schema_name(routine.schema),
+        routine_name: Name = routine.name,
+        routine_type: Text = routine.aggregate.is_none().then(|| routine.kind_name().to_uppercase()),
+        data_type: Text = (!routine.is_procedure).then(|| ty.name()),
+        type_udt_schema: Name = (!routine.is_procedure).then_some(&ty.schema),
+        type_udt_name: Name = (!routine.is_procedure).then(|| ty.base.catalog_name()),
+        routine_body: Text = if routine.language_name() == "sql" { "SQL" } else { "EXTERNAL" },
+        routine_definition: Text = routine.body,
+        external_language: Text = routine.language_name().to_uppercase(),
+        is_deterministic: Text = yes(routine.volatility == Volatility::Immutable),
+        is_null_call: Text = (!routine.is_procedure).then(|| yes(routine.is_strict)),
+        security_type: Text = if routine.is_security_definer { "DEFINER" } else { "INVOKER" },
+    },
+    computed! {
+        13_206 INFORMATION_SCHEMA.parameters(environment, catalog)
+        for (routine, position, ty, parameter) in parameters(environment);
+        specific_catalog: Name = catalog.database_name(),
+        specific_schema: Name = catalog.schema_name(routine.schema),
+        specific_name: Name = format!("{}_{}", routine.name, routine.id),
+        ordinal_position: Int4 = position,
+        parameter_mode: Text = mode(&parameter),
+        parameter_name: Name = Some(&parameter.name).filter(|name| !name.is_empty()),
+        data_type: Text = ty.name(),
+        udt_catalog: Name = catalog.database_name(),
+        udt_schema: Name = ty.schema,
+        udt_name: Name = ty.base.catalog_name(),
+        parameter_default: Text = parameter.default,
+    },
 ];

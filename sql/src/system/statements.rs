@@ -16,7 +16,8 @@ fn rows(environment: &Environment) -> Vec<Vec<Value>> {
     let int = |number: u64| Value::Int(number as i64);
     let all = environment.statements.list().into_iter();
     all.map(|Counted { text: query, user, cost }| {
-        let is_visible = environment.authority.rights().is_owner || *user == *environment.user;
+        let is_visible =
+            environment.authority.rights(&environment.catalog).owns_everything || *user == *environment.user;
         let mut hasher = DefaultHasher::new();
         query.hash(&mut hasher);
         vec![

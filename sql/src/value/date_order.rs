@@ -1,7 +1,7 @@
 //! The field order of `DateStyle`, for the running statement. Like the [time zone](super::zone), it is set around each poll.
 //!
-//! Defaults, checks and views are stored as text and parsed by every session. A date in them must not change its meaning
-//! with the session, so under another order than `MDY` an ambiguous date is refused.
+//! Defaults, checks and views are stored as text and parsed by every session. Their dates are normalized when they are
+//! defined, and always read as `MDY`.
 
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
@@ -22,25 +22,65 @@ thread_local! {
     static CURRENT: Cell<DateOrder> = const { Cell::new(DateOrder::Mdy) };
 }
 
-impl DateOrder {
-    /// Parses a value of `DateStyle`. An order that it leaves out is `self`. None for output formats other than `ISO`.
-    pub(crate) fn of_style(self, style: &str) -> Option<Self> {
-        style.split(',').try_fold(self, |order, word| match &*word.trim().to_lowercase() {
-            "iso" => Some(order),
-            "mdy" | "us" | "noneuro" | "noneuropean" => Some(Self::Mdy),
-            "dmy" | "euro" | "european" => Some(Self::Dmy),
-            "ymd" => Some(Self::Ymd),
-            _ => None,
-        })
+/// The output format of `DateStyle`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum DateFormat {
+    #[default]
+    Iso,
+    Sql {
+        is_day_first: bool,
+    },
+    Postgres {
+        is_day_first: bool,
+    },
+    German,
+}
+
+impl DateFormat {
+    /// Parses a value of `DateStyle`. The parts that it leaves out are `self` and `order`.
+    pub(super) fn of_style(self, order: DateOrder, style: &str) -> Option<(Self, DateOrder)> {
+        let (mut format, mut given) = (None, None);
+        for word in style.split(',') {
+            match &*word.trim().to_lowercase() {
+                "iso" => format = Some(Self::Iso),
+                "sql" => format = Some(Self::Sql { is_day_first: false }),
+                "postgres" => format = Some(Self::Postgres { is_day_first: false }),
+                "german" => format = Some(Self::German),
+                "mdy" | "us" | "noneuro" | "noneuropean" => given = Some(DateOrder::Mdy),
+                "dmy" | "euro" | "european" => given = Some(DateOrder::Dmy),
+                "ymd" => given = Some(DateOrder::Ymd),
+                _ => return None,
+            }
+        }
+        let order = given.unwrap_or(if format == Some(Self::German) { DateOrder::Dmy } else { order });
+        let mut format = format.unwrap_or(self);
+        if let Self::Sql { is_day_first } | Self::Postgres { is_day_first } = &mut format {
+            *is_day_first = order == DateOrder::Dmy;
+        }
+        Some((format, order))
     }
 
-    /// The value of `DateStyle`.
-    pub(crate) fn style(self) -> &'static str {
-        match self {
-            Self::Mdy => "ISO, MDY",
-            Self::Dmy => "ISO, DMY",
-            Self::Ymd => "ISO, YMD",
-        }
+    /// Returns the value of `DateStyle`.
+    pub(super) fn style(self, order: DateOrder) -> String {
+        let format = match self {
+            Self::Iso => "ISO",
+            Self::Sql { .. } => "SQL",
+            Self::Postgres { .. } => "Postgres",
+            Self::German => "German",
+        };
+        let order = match order {
+            DateOrder::Mdy => "MDY",
+            DateOrder::Dmy => "DMY",
+            DateOrder::Ymd => "YMD",
+        };
+        format!("{format}, {order}")
+    }
+}
+
+impl DateOrder {
+    /// Returns the order in a value of `DateStyle`, or `self` if it has none.
+    pub(crate) fn of_style(self, style: &str) -> Option<Self> {
+        DateFormat::Iso.of_style(self, style).map(|(_, order)| order)
     }
 
     /// That of the running statement.
@@ -59,33 +99,5 @@ impl DateOrder {
         let result = inner();
         CURRENT.set(before);
         result
-    }
-
-    /// The month and day among the first two numbers of a date; none if they are ambiguous.
-    pub(super) fn month_and_day(self, first: u32, second: u32) -> Option<(u32, u32)> {
-        match self {
-            Self::Mdy => Some((first, second)),
-            Self::Dmy if first > 12 || first == second => Some((second, first)),
-            Self::Dmy | Self::Ymd => None,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::types::Type;
-    use crate::value::{from_text, to_text};
-
-    #[test]
-    fn ambiguous_dates_are_refused_under_other_orders() {
-        let parse = |order: DateOrder, text| {
-            order.within(|| from_text(text, Type::Date).map(|date| to_text(&date, Type::Date)).ok())
-        };
-        assert_eq!(parse(DateOrder::Mdy, "01/02/2020").as_deref(), Some("2020-01-02"));
-        assert_eq!(parse(DateOrder::Dmy, "31.12.2020").as_deref(), Some("2020-12-31"));
-        assert_eq!(parse(DateOrder::Dmy, "01/02/2020"), None);
-        assert_eq!(parse(DateOrder::Ymd, "01-Feb-03"), None);
-        assert_eq!(parse(DateOrder::Ymd, "2020-01-02").as_deref(), Some("2020-01-02"));
     }
 }

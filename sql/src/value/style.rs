@@ -1,18 +1,32 @@
-//! The output formats that a session can choose: `IntervalStyle`, `bytea_output` and `extra_float_digits`.
+//! The output formats that a session can choose: `DateStyle`, `IntervalStyle`, `bytea_output` and `extra_float_digits`.
 //!
 //! They apply to results and to casts in statements. Stored text and index entries always use the defaults.
 
-use super::{Array, Interval, Value, natural_type, to_text};
+use super::date_order::{DateFormat, DateOrder};
+use super::datetime::{styled_date, styled_timestamp};
+use super::zone::present;
+use super::{Array, Value, natural_type, to_text};
 use crate::types::Type;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 
+/// The values of `IntervalStyle`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum IntervalStyle {
+    #[default]
+    Postgres,
+    Verbose,
+    SqlStandard,
+    Iso8601,
+}
+
 /// A session's output formats.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct OutputStyle {
-    iso_intervals: bool,
+    dates: DateFormat,
+    pub(super) intervals: IntervalStyle,
     escaped_bytes: bool,
     /// `extra_float_digits` unless it is positive, which selects the shortest exact text.
     float_digits: Option<i8>,
@@ -27,10 +41,29 @@ impl OutputStyle {
     pub(crate) fn of_settings(settings: &BTreeMap<String, String>) -> Self {
         let text = |name: &str| settings.get(name).map_or("", String::as_str);
         Self {
-            iso_intervals: text("intervalstyle") == "iso_8601",
+            dates: DateFormat::Iso.of_style(DateOrder::Mdy, text("datestyle")).unwrap_or_default().0,
+            intervals: match text("intervalstyle") {
+                "postgres_verbose" => IntervalStyle::Verbose,
+                "sql_standard" => IntervalStyle::SqlStandard,
+                "iso_8601" => IntervalStyle::Iso8601,
+                _ => IntervalStyle::Postgres,
+            },
             escaped_bytes: text("bytea_output") == "escape",
             float_digits: text("extra_float_digits").parse().ok().filter(|digits| *digits <= 0),
         }
+    }
+
+    /// Completes a new value of `DateStyle` from this style and `order`. None if it is invalid.
+    pub(crate) fn date_style(self, order: DateOrder, value: &str) -> Option<String> {
+        self.dates.of_style(order, value).map(|(format, order)| format.style(order))
+    }
+
+    /// Runs `inner` with the default style and date order.
+    pub(crate) fn with_defaults<T>(inner: impl FnOnce() -> T) -> T {
+        let before = Self::default().make_current();
+        let result = DateOrder::Mdy.within(inner);
+        before.make_current();
+        result
     }
 
     /// That of the running statement.
@@ -46,10 +79,11 @@ impl OutputStyle {
     /// Whether values of a type may have another text than by default.
     pub(crate) fn affects(self, ty: Type) -> bool {
         match ty.element().unwrap_or(ty) {
-            Type::Interval => self.iso_intervals,
+            Type::Interval => self.intervals != IntervalStyle::Postgres,
+            Type::Date | Type::Timestamp | Type::Timestamptz => self.dates != DateFormat::Iso,
             Type::Bytea => self.escaped_bytes,
             Type::Float4 | Type::Float8 => self.float_digits.is_some(),
-            Type::Record => self != Self::default(),
+            ty if ty.is_record() => self != Self::default(),
             _ => false,
         }
     }
@@ -62,7 +96,13 @@ impl OutputStyle {
     /// Replaces each affected value, also in arrays and records, by its text.
     fn formatted(self, value: &Value, ty: Type) -> Value {
         match (value, self.float_digits) {
-            (Value::Interval(interval), _) if self.iso_intervals => Value::text(iso_8601(*interval)),
+            (Value::Interval(interval), _) => Value::text(interval.styled(self.intervals)),
+            (Value::Date(days), _) => Value::text(styled_date(*days, self.dates)),
+            (Value::Timestamp(at), _) => Value::text(styled_timestamp(
+                *at,
+                (ty == Type::Timestamptz).then(present).as_ref(),
+                self.dates,
+            )),
             (Value::Bytes(bytes), _) if self.escaped_bytes => Value::text(escaped(bytes)),
             (Value::Float(number), Some(extra)) if number.is_finite() => {
                 let digits = if ty == Type::Float4 { 6 } else { 15 } + i32::from(extra);
@@ -74,7 +114,14 @@ impl OutputStyle {
                 Value::Array(Arc::new(Array { dimensions: array.dimensions.clone(), elements }))
             }
             (Value::Record(fields), _) => {
-                Value::Record(fields.iter().map(|field| self.formatted(field, natural_type(field))).collect())
+                let formatted = fields.iter().enumerate().map(|(at, field)| {
+                    let declared = ty.attributes().and_then(|all| all.get(at));
+                    self.formatted(
+                        field,
+                        declared.map_or_else(|| natural_type(field), |attribute| attribute.ty),
+                    )
+                });
+                Value::Record(formatted.collect())
             }
             _ => value.clone(),
         }
@@ -106,20 +153,4 @@ fn escaped(bytes: &[u8]) -> String {
         }
     }
     text
-}
-
-fn iso_8601(Interval { months, days, micros }: Interval) -> String {
-    let part = |number: i64, unit: char| if number == 0 { String::new() } else { format!("{number}{unit}") };
-    let date = part((months / 12).into(), 'Y') + &part((months % 12).into(), 'M') + &part(days.into(), 'D');
-    if micros == 0 {
-        return if date.is_empty() { "PT0S".to_owned() } else { format!("P{date}") };
-    }
-
-    let mut time = part(micros / 3_600_000_000, 'H') + &part(micros / 60_000_000 % 60, 'M');
-    let fraction = (micros % 60_000_000).unsigned_abs();
-    if fraction != 0 {
-        let seconds = format!("{}.{:06}", fraction / 1_000_000, fraction % 1_000_000);
-        time += &format!("{}{}S", if micros < 0 { "-" } else { "" }, without_trailing_zeros(&seconds));
-    }
-    format!("P{date}T{time}")
 }

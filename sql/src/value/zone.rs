@@ -6,7 +6,7 @@
 use super::{DateOrder, OutputStyle};
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,8 +15,11 @@ use std::task::{Context, Poll};
 /// Microseconds from 1970 to 2000.
 const TO_2000: i64 = 946_684_800_000_000;
 
-/// Microseconds from 1970 up to which zones are known, in both directions; beyond it their offsets stay as they are there.
+/// Microseconds from 1970 up to which zones are known, in both directions; later years repeat the last 400.
 const KNOWN_MAX: i64 = 250_000_000_000_000_000;
+
+/// The period of the Gregorian calendar, in microseconds.
+const CYCLE: i64 = 146_097 * super::DAY;
 
 /// A zone.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,8 +38,9 @@ impl Default for Zone {
 
 /// A moment in microseconds since 2000, as the time zone database counts it.
 pub(crate) fn at(micros: i64) -> Timestamp {
-    let micros = micros.saturating_add(TO_2000).clamp(-KNOWN_MAX, KNOWN_MAX);
-    Timestamp::from_microsecond(micros).unwrap_or(Timestamp::UNIX_EPOCH)
+    let micros = if micros > KNOWN_MAX - TO_2000 { 10 * CYCLE + micros % CYCLE } else { micros };
+    Timestamp::from_second((micros + TO_2000).max(-KNOWN_MAX).div_euclid(1_000_000))
+        .unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
 impl Zone {
@@ -54,7 +58,7 @@ impl Zone {
             b'+' => 1,
             b'-' => -1,
             _ => {
-                let zone = TimeZone::get(name).ok()?;
+                let Ok(zone) = TimeZone::get(name) else { return Self::posix(name) };
                 let known = Arc::from(zone.iana_name()?);
                 return Some(Self::Named(known, zone));
             }
@@ -73,6 +77,31 @@ impl Zone {
             && (0..60).contains(&minutes)
             && (0..60).contains(&seconds);
         is_zone.then_some(Self::Fixed(sign * (hours * 3600 + minutes * 60 + seconds)))
+    }
+
+    /// Reads a POSIX specification such as `CET-1CEST,M3.5.0,M10.5.0/3`. The default rules are those of the United States.
+    fn posix(name: &str) -> Option<Self> {
+        let name = name.to_ascii_uppercase();
+        let zone =
+            TimeZone::posix(&name).or_else(|_| TimeZone::posix(&format!("{name},M3.2.0,M11.1.0"))).ok()?;
+        Some(Self::Named(name.into(), zone))
+    }
+
+    /// Whether its offset has never changed.
+    pub(super) fn is_constant(&self) -> bool {
+        match self {
+            Self::Fixed(_) => true,
+            Self::Named(_, zone) => zone.preceding(at(KNOWN_MAX)).next().is_none(),
+        }
+    }
+
+    /// Returns its abbreviation at a moment.
+    pub(super) fn abbreviation(&self, utc: i64) -> String {
+        match self {
+            Self::Fixed(0) => "UTC".to_owned(),
+            Self::Fixed(ahead) => offset_text(*ahead),
+            Self::Named(_, zone) => zone.to_offset_info(at(utc)).abbreviation().to_owned(),
+        }
     }
 
     /// Reads the name of a zone where it stands alone. An offset counts to the west here, as in POSIX.
@@ -118,6 +147,20 @@ impl Zone {
     }
 }
 
+/// Formats an offset from UTC as hours, with minutes and seconds where it has some.
+pub(crate) fn offset_text(ahead: i32) -> String {
+    let mut out = String::from(if ahead < 0 { '-' } else { '+' });
+    let ahead = ahead.unsigned_abs();
+    out += &format!("{:02}", ahead / 3600);
+    if !ahead.is_multiple_of(3600) {
+        out += &format!(":{:02}", ahead / 60 % 60);
+    }
+    if !ahead.is_multiple_of(60) {
+        out += &format!(":{:02}", ahead % 60);
+    }
+    out
+}
+
 /// Names of all zones, with their abbreviations, seconds ahead of UTC, and whether it is summer time, at a moment.
 pub fn all(utc: i64) -> Vec<(String, String, i32, bool)> {
     let known = jiff::tz::db().available().filter_map(|name| {
@@ -135,6 +178,39 @@ fn is_endless(moment: i64) -> bool {
 
 thread_local! {
     static PRESENT: RefCell<Zone> = const { RefCell::new(Zone::Fixed(0)) };
+    static NOW: Cell<Option<i64>> = const { Cell::new(None) };
+}
+
+/// Defines the inputs `now` and `today` until it is dropped. It must not be held across an `await`.
+pub(crate) struct Clock {
+    before: Option<i64>,
+}
+
+impl Clock {
+    pub(crate) fn set(now: i64) -> Self {
+        Self { before: NOW.replace(Some(now)) }
+    }
+
+    /// Refuses `now`, `today`, and dates whose meaning depends on `DateStyle`. Generated columns and index keys are computed like this.
+    pub(crate) async fn without<F: Future>(inner: F) -> F::Output {
+        let mut inner = std::pin::pin!(inner);
+        std::future::poll_fn(|context| {
+            let _clock = Self { before: NOW.take() };
+            inner.as_mut().poll(context)
+        })
+        .await
+    }
+
+    /// Returns the start of the running transaction.
+    pub(crate) fn now() -> Option<i64> {
+        NOW.get()
+    }
+}
+
+impl Drop for Clock {
+    fn drop(&mut self) {
+        NOW.set(self.before);
+    }
 }
 
 /// The zone of the running statement.
@@ -150,9 +226,11 @@ pub(crate) fn within<T>(zone: &Zone, inner: impl FnOnce() -> T) -> T {
     result
 }
 
-/// A session's zone, date order and output style, which its statements can change.
+type SessionState = (Zone, DateOrder, OutputStyle, Option<i64>);
+
+/// A session's zone, date order, output style and transaction time, which its statements can change.
 #[derive(Debug, Clone, Default)]
-pub struct OwnZone(Arc<Mutex<(Zone, DateOrder, OutputStyle)>>);
+pub struct OwnZone(Arc<Mutex<SessionState>>);
 
 impl OwnZone {
     /// It is this one from now on, also for the rest of the running statement.
@@ -160,10 +238,17 @@ impl OwnZone {
         style.make_current();
         date_order.make_current();
         PRESENT.set(zone.clone());
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (zone, date_order, style);
+        let mut own = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *own = (zone, date_order, style, own.3);
     }
 
-    fn get(&self) -> (Zone, DateOrder, OutputStyle) {
+    /// Sets the start of the running transaction.
+    pub(crate) fn set_now(&self, now: i64) {
+        NOW.set(Some(now));
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).3 = Some(now);
+    }
+
+    fn get(&self) -> SessionState {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -183,7 +268,8 @@ impl<F: Future> Future for Within<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let (zone, date_order, style) = self.zone.get();
+        let (zone, date_order, style, now) = self.zone.get();
+        let _clock = Clock { before: NOW.replace(now) };
         let before = style.make_current();
         let polled = within(&zone, || date_order.within(|| self.inner.as_mut().poll(context)));
         before.make_current();

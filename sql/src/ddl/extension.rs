@@ -1,0 +1,111 @@
+//! `CREATE EXTENSION`, `ALTER EXTENSION … UPDATE` and `DROP EXTENSION`.
+
+use super::Schema;
+use super::errors::fail;
+use crate::catalog::extensions::{AVAILABLE, Extension, Installed, PLPGSQL, extension_of};
+use crate::catalog::{Name, Object, OperatorClass, PG_CATALOG, Privileges, TEMPORARY};
+use crate::error::{Result, SqlError, state};
+use crate::parse::ast::Ident;
+use crate::parse::token::significant;
+use crate::types::Type;
+
+fn check_version(extension: &Extension, version: Option<&str>) -> Result<()> {
+    match version.filter(|version| *version != extension.version) {
+        Some(other) => {
+            Err(SqlError::unsupported(format!("version \"{other}\" of extension \"{}\"", extension.name)))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Whether an object names a type, an operator class or a function of an extension.
+fn uses(object: &Object, extension: &str) -> bool {
+    let is_citext = |id| Type::of_oid(id).is_some_and(|ty| ty.contains(&|ty| ty == Type::Citext));
+    let calls = |text: &str| {
+        significant(text)
+            .zip(significant(text).skip(1))
+            .any(|(name, next)| next.text == "(" && extension_of(name.text) == Some(extension))
+    };
+    let declares = match (extension, object) {
+        ("citext", Object::Function(routine)) => routine.type_ids().any(is_citext),
+        ("citext", _) => object.type_members().iter().any(|(.., ty)| is_citext(ty.type_id)),
+        ("pg_trgm", Object::Table(table)) => {
+            table.indexes.iter().any(|index| index.options.classes.contains(&OperatorClass::Trigram))
+        }
+        _ => false,
+    };
+    declares || object.clone().definitions_mut().iter().any(|(_, text)| calls(text))
+}
+
+impl Schema<'_> {
+    pub(crate) fn create_extension(
+        &mut self,
+        name: &Ident,
+        if_not_exists: bool,
+        schema: Option<&Ident>,
+        version: Option<&str>,
+    ) -> Result<()> {
+        let name = &name.name;
+        if self.catalog.extension(name).is_some() {
+            return self.skip_if(
+                if_not_exists,
+                SqlError::new(state::DUPLICATE_OBJECT, format!("extension \"{name}\" already exists")),
+            );
+        }
+        let Some(extension) = AVAILABLE.iter().find(|extension| extension.name == name) else {
+            let error =
+                SqlError::new(state::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"));
+            return Err(error.hint("pg_available_extensions lists the built-in extensions."));
+        };
+        check_version(extension, version)?;
+
+        let schema = match schema.map(|schema| schema.name.clone()) {
+            Some(schema) if schema == "pg_catalog" => PG_CATALOG,
+            schema => self.catalog.place(&Name { schema, name: name.clone() }, &self.environment.path)?.0,
+        };
+        if schema == TEMPORARY {
+            return Err(SqlError::unsupported("an extension in a temporary schema"));
+        }
+        self.put_extension(name, Some(Installed { schema, comment: Some(extension.description.to_owned()) }))
+    }
+
+    /// Each extension has one version.
+    pub(crate) fn update_extension(&mut self, name: &Ident, version: Option<&str>) -> Result<()> {
+        check_version(self.installed(name)?.0, version)
+    }
+
+    pub(crate) fn drop_extensions(&mut self, names: &[Ident], if_exists: bool) -> Result<()> {
+        for ident @ Ident { name, .. } in names {
+            if let Err(error) = self.installed(ident) {
+                self.skip_if(if_exists, error)?;
+            } else if name == PLPGSQL.name {
+                return Err(SqlError::unsupported("dropping the extension plpgsql"));
+            } else if let Some(object) = self.catalog.objects().find(|object| uses(object, name)) {
+                let message = format!(
+                    "cannot drop extension {name}, even with CASCADE, because {} depends on it",
+                    object.description()
+                );
+                return fail(state::DEPENDENT_OBJECTS_STILL_EXIST, message);
+            } else {
+                self.put_extension(name, None)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn installed(&self, Ident { name, .. }: &Ident) -> Result<(&'static Extension, Installed)> {
+        self.catalog
+            .extension(name)
+            .map_or_else(|| fail(state::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist")), Ok)
+    }
+
+    pub(super) fn put_extension(&mut self, name: &str, installed: Option<Installed>) -> Result<()> {
+        self.environment.authority.require_on_database(Privileges::CREATE, &self.catalog)?;
+        let key = self.catalog.own_database_key();
+        let mut database = self.editor().database_access(key);
+        database.extensions.remove(name);
+        database.extensions.extend(installed.map(|installed| (name.to_owned(), installed)));
+        self.editor().put_database(key, database);
+        Ok(())
+    }
+}

@@ -1,0 +1,37 @@
+-- Input formats, output styles and templates of dates, times and intervals.
+SET TimeZone = 'Europe/Berlin';
+SELECT t, t::timestamptz FROM unnest(ARRAY['Tuesday, March 5, 2024 at 7:08 PM', '2024.065', '240305 190807', '20240305T190807.5-0330', 'J2460375.25', '5-mar-24 1:2 Asia/Tokyo', '2012-07-01 12:00 MSK', '2005-07-01 12:00 MSK', '0044-03-15 BC', '12024-07-01', '2024-07-01 1:00 AAA3BBB', '2024-03-31 02:30', 'Tue Mar 05 2024 19:08:07 GMT+1']) t;
+SELECT '2024-03-05 25:00'::timestamp;
+SELECT '2024-03-05 12:00+17'::timestamptz;
+SELECT '2024-03-05 12:00 Europe/Atlantis'::timestamptz;
+SELECT 'March 2024'::date;
+SELECT '12:00 Europe/Paris'::timetz;
+BEGIN;
+SELECT 'now'::timestamptz = now() AS a, 'tomorrow'::date - current_date AS b, 'yesterday 10:00'::timestamp::time AS c;
+COMMIT;
+SELECT pg_typeof(current_time), pg_typeof(localtime(0)), extract(microsecond FROM current_timestamp(0))::int % 1000000 AS fraction;
+-- A stored definition means the same in every session.
+SET DateStyle = 'German';
+SET IntervalStyle = sql_standard;
+CREATE TABLE shifts (day date DEFAULT '03.04.2024' CHECK (day < '01.05.2024'), pause interval DEFAULT '-1 2:00', starts timetz(0) PRIMARY KEY, length interval hour to minute, note text DEFAULT 'today');
+CREATE VIEW spring AS SELECT date '02.03.2024' AS first, interval '5' day AS days, interval '1:30' minute to second AS lap, interval '-1 2' day to hour AS back;
+INSERT INTO shifts (starts, length) VALUES ('8:00:00.6+02', '7:30:59');
+SELECT day, pause, ARRAY[day]::text, ROW(day::timestamptz), to_json(day) FROM shifts;
+SET DateStyle = 'Postgres, MDY';
+SET IntervalStyle = postgres_verbose;
+INSERT INTO shifts (starts, length) VALUES ('7:00 am UTC', '90');
+SELECT *, day + starts AS moment, starts AT TIME ZONE 'JST' AS tokyo FROM shifts ORDER BY starts;
+SELECT * FROM spring;
+SELECT count(*) FROM shifts WHERE note::date = current_date;
+SET DateStyle = 'ISO, YMD';
+RESET IntervalStyle;
+SELECT date '03/04/05', t::interval FROM unnest(ARRAY['1.5 weeks ago', 'P0001-02-03T04:05', '1h30m', '-1-6 +3 4:5', '9007199254740993 us', '2 decades 0.5 mon', '1d2h', '1day2hours 5min']) t;
+SELECT interval '3000000000 days';
+SELECT to_timestamp(t, f) FROM (VALUES ('5th March 24, 7pm', 'DDth Month YY, HHam'), ('2024102', 'IYYYIWID'), ('2024-065 1.25 -03', 'YYYY-DDD SS.MS TZH'), ('20240305190807', 'YYYYMMDDHH24MISS'), ('2024-03-05T19:08', 'YYYY-MM-DD"T"HH24:MI:SS'), ('44 BC III', 'YYYY BC RM')) v (t, f);
+SELECT to_date('2023-02-29', 'YYYY-MM-DD');
+SELECT to_date('2023 x', 'YYYY Mon');
+SELECT to_char(timestamptz '2024-03-05 19:08Z', 'TMDay, FMDDth "of" Month IW/Q TZ OF'), to_char(interval '14 mon -30:05', 'YY MM HH24 MI');
+SELECT (date '2024-01-01', interval '1 day') OVERLAPS (date '2024-01-02', date '2024-01-03'), (time '1:00', time '3:00') OVERLAPS (time '2:00', NULL::time);
+SELECT extract(year FROM date 'infinity'), extract(day FROM timestamp '-infinity'), date 'infinity' - 1 AS later, date_trunc('hour', interval '1 day 2:03');
+SELECT extract(hour FROM date '2024-01-01');
+SELECT make_timestamptz(2024, 3, 5, 1, 2, 3.5, '+05:30'), make_time(1, 2, 3), timestamp '2024-03-05' AT TIME ZONE interval '-2:00';
