@@ -7,7 +7,7 @@
 //! `setval` raises the sequence's generation and expires the catalog copies of all nodes. A node checks the generation of its block once in each
 //! [`Database::catalog_epoch`].
 
-use crate::catalog::{Object, ObjectId, Sequence};
+use crate::catalog::{Catalog, Object, ObjectId, Sequence};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::kv::Database;
@@ -293,17 +293,17 @@ impl Given {
         })
     }
 
-    /// The last number of all.
+    /// The sequence of `lastval`.
     ///
     /// # Errors
-    /// `55000` before there is one.
-    pub fn last(&self) -> Result<i64> {
-        let last = self.last.and_then(|id| self.by_sequence.get(&id)).copied();
-        last.ok_or_else(|| {
+    /// `55000` if there is none, or it was dropped.
+    pub fn last_sequence(&self, catalog: &Catalog) -> Result<ObjectId> {
+        let undefined = || {
             SqlError::new(
                 state::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 "lastval is not yet defined in this session",
             )
-        })
+        };
+        self.last.filter(|id| catalog.sequence(*id).is_some()).ok_or_else(undefined)
     }
 }

@@ -1,28 +1,49 @@
 //! Derives the dependencies of stored definitions by binding their text.
 
 use super::stored::Stored;
-use crate::catalog::{Catalog, Dependency, Dependent, Object, ObjectId, Table};
-use crate::functions::Environment;
+use super::{Binder, of_row};
+use crate::catalog::{Catalog, Column, Dependency, Dependent, FIRST_ID, Object, ObjectId, Table};
+use crate::functions::{Environment, is_legacy_name};
+use crate::parse::stored_query;
+use crate::plan::{Kind, Plan};
+use crate::types::Type;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-fn definitions(object: &Object) -> Vec<(Dependent, &str, Stored<'_>)> {
-    let mut all: Vec<_> =
-        object.query().map(|query| (Dependent::Query, query, Stored::Query)).into_iter().collect();
-    if let Object::Table(table) = object {
-        for column in table.columns.iter().filter(|column| !column.is_dropped) {
-            let (default, generated) = (column.default.as_deref(), column.generated.as_deref());
-            all.extend(
-                default.map(|text| (Dependent::Default(column.id), text, Stored::Default(column.ty()))),
-            );
-            all.extend(generated.map(|text| (Dependent::Generated(column.id), text, Stored::OfRow(table))));
+/// Returns an object with each stored definition replaced for which `map` returns a text.
+pub(crate) fn map_definitions(
+    object: &Object,
+    catalog: &Catalog,
+    mut map: impl FnMut(Dependent, &str, Stored<'_>) -> Option<String>,
+) -> Object {
+    let values = if let Object::Type(own) = object {
+        own.domain().map(|domain| domain.value_table(catalog))
+    } else {
+        None
+    };
+    let table = if let Object::Table(table) = object { Some(&**table) } else { values.as_ref() };
+    let type_of = |id: u32| {
+        let of_member =
+            || catalog.type_of(object.type_members().iter().find(|member| member.0 == id)?.2.type_id);
+        table.and_then(|table| table.column(id)).map(Column::ty).or_else(of_member).unwrap_or(Type::Unknown)
+    };
+
+    let mut mapped = object.clone();
+    for (dependent, text) in mapped.definitions_mut() {
+        let kind = match (dependent, table) {
+            (Dependent::Query, _) if let Object::Function(routine) = object => Stored::Body(routine),
+            (Dependent::Query | Dependent::Policy(_), _) => Stored::Query,
+            (Dependent::Default(id), _) => Stored::Default(type_of(id)),
+            (Dependent::Generated(id), Some(table)) => Stored::Generated(table, type_of(id)),
+            (Dependent::Check(_), Some(table)) => Stored::OfRow(table),
+            (Dependent::Trigger(_), Some(table)) => Stored::Trigger(table),
+            (_, None) => Stored::Default(Type::Bool),
+        };
+        if let Some(new) = map(dependent, text, kind) {
+            *text = new;
         }
-        let checks = table.checks.iter();
-        all.extend(
-            checks.map(|check| (Dependent::Check(check.id), &*check.expression, Stored::OfRow(table))),
-        );
     }
-    all
+    mapped
 }
 
 /// Returns the objects and columns that a definition refers to. None if it does not bind.
@@ -47,14 +68,25 @@ pub(crate) fn columns_in(expression: &str, table: &Table, environment: &Environm
 /// Derives an object's dependencies. A query that does not bind depends on every column of the tables that it was created with.
 pub(crate) fn derive_dependencies(object: &Object, environment: &Environment) -> Vec<Dependency> {
     let mut all = BTreeSet::new();
-    for (dependent, text, kind) in definitions(object) {
+    map_definitions(object, &environment.catalog, |dependent, text, kind| {
         let needs = if dependent == Dependent::Query { object.needs() } else { &[] };
         let found = references(text, kind, environment).unwrap_or_else(|| {
             let tables = needs.iter().filter_map(|id| environment.catalog.table(*id));
             tables.flat_map(|table| table.columns.iter().map(|column| (table.id, Some(column.id)))).collect()
         });
-        let found = needs.iter().map(|id| (*id, None)).chain(found);
+        let found = needs.iter().map(|id| (*id, None)).chain(found).filter(|(id, _)| *id != 0);
         all.extend(found.map(|(object, column)| Dependency { dependent, object, column }));
+        None
+    });
+    for trigger in object.triggers() {
+        let objects = [trigger.function].into_iter().chain(trigger.referenced).filter(|id| *id >= FIRST_ID);
+        let found =
+            objects.map(|id| (id, None)).chain(trigger.columns.iter().map(|id| (object.id(), Some(*id))));
+        all.extend(found.map(|(object, column)| Dependency {
+            dependent: Dependent::Trigger(trigger.id),
+            object,
+            column,
+        }));
     }
     all.into_iter().collect()
 }
@@ -71,4 +103,35 @@ pub(crate) fn migrate_dependencies(environment: &Environment) -> Catalog {
 /// Returns an object's recorded dependencies, or derives them.
 pub(crate) fn dependencies<'a>(object: &'a Object, environment: &Environment) -> Cow<'a, [Dependency]> {
     object.dependencies().map_or_else(|| derive_dependencies(object, environment).into(), Cow::from)
+}
+
+impl Object {
+    /// Returns a built-in function, operator or type of cluster version 6 that one of its stored definitions uses.
+    pub(crate) fn later_built_in(&self, environment: &Environment) -> Option<String> {
+        let mut found = None;
+        map_definitions(self, &environment.catalog, |_, text, kind| {
+            let mut plan = match kind {
+                Stored::Query => {
+                    Binder::stored(environment).query(&stored_query(text).ok()?, None).ok()?.plan
+                }
+                Stored::OfRow(table) | Stored::Generated(table, _) => {
+                    Plan::Values(vec![vec![of_row(table, text, None, environment).ok()?]])
+                }
+                _ => Plan::Values(vec![vec![of_row(&Table::default(), text, None, environment).ok()?]]),
+            };
+            // The binder also uses new functions for old syntax, so only those count that the text names.
+            let text = text.to_lowercase();
+            plan.replace(0, &mut |expr, _| {
+                let name = match &expr.kind {
+                    Kind::Call { function, .. } if !is_legacy_name(function.name) => function.name.to_owned(),
+                    _ if expr.ty.is_extended() && !expr.ty.is_record() => expr.ty.to_string(),
+                    _ => return None,
+                };
+                found = found.take().or(text.contains(&name).then_some(name));
+                None
+            });
+            None
+        });
+        found
+    }
 }

@@ -5,9 +5,9 @@
 //! Likewise, a `timestamptz` literal is stored with its offset.
 
 use super::from::table_fields;
-use super::references::References;
+use super::references::{ColumnId, References};
 use super::{Binder, Field, Scope, settle};
-use crate::catalog::{Catalog, ObjectId, Table};
+use crate::catalog::{Catalog, Name, ObjectId, Routine, Table};
 use crate::error::{Result, SqlError, state};
 use crate::functions::names::{relation_name, type_name};
 use crate::functions::text::{quote_name, quote_text};
@@ -56,6 +56,8 @@ enum Mentioned {
     Relation,
     /// A type that somebody has made.
     Type,
+    /// A user-defined function.
+    Function,
     /// The name of a relation within quotes. Either `::regclass` stands behind it, or a function takes it as that.
     Value { has_type: bool },
     /// A primary key, which no word stands for.
@@ -132,15 +134,47 @@ pub(crate) enum Stored<'a> {
     Generated(&'a Table, Type),
     /// The default of a column of this type.
     Default(Type),
+    /// The condition of a trigger of this table, on its rows `old` and `new`.
+    Trigger(&'a Table),
+    /// The SQL-standard body of this function.
+    Body(&'a Routine),
 }
 
-impl Stored<'_> {
+impl<'s> Stored<'s> {
+    /// The same kind, for another version of its table.
+    pub(crate) fn on_table(self, table: &'s Table) -> Self {
+        match self {
+            Self::OfRow(_) => Self::OfRow(table),
+            Self::Generated(_, ty) => Self::Generated(table, ty),
+            Self::Trigger(_) => Self::Trigger(table),
+            other => other,
+        }
+    }
+
+    /// Returns the column references of a definition, in order. None if it does not bind.
+    pub(crate) fn columns(
+        self,
+        text: &str,
+        environment: &Environment,
+    ) -> Option<Vec<(usize, Option<ColumnId>)>> {
+        Some(self.bind(text, environment).ok()?.record.take()?.references.columns)
+    }
+
     pub(super) fn bind<'a>(self, text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
         match self {
+            Self::Body(routine) => super::routines::read_body(text, routine, environment),
             Self::Query => reading(text, environment),
             Self::OfRow(table) => reading_expression(text, Some(table), environment),
-            Self::Generated(table, ty) => reading_value(text, Some(table), Some(ty), environment),
-            Self::Default(ty) => reading_value(text, None, Some(ty), environment),
+            Self::Generated(table, ty) => {
+                reading_value(text, table_fields(table, &table.name), Some(ty), environment)
+            }
+            Self::Default(ty) => reading_value(text, Vec::new(), Some(ty), environment),
+            Self::Trigger(table) => reading_value(
+                text,
+                ["old", "new"].map(|row| table_fields(table, row)).concat(),
+                None,
+                environment,
+            ),
         }
     }
 }
@@ -159,11 +193,46 @@ pub(crate) fn with_new_names(
     later: &Catalog,
 ) -> String {
     let Ok(binder) = kind.bind(text, environment) else { return text.to_owned() };
+    // A query follows a renamed relation in `ddl::dependent_views`, because it may need an alias.
+    let is_left = |id: ObjectId| {
+        let [old, new] = [&*environment.catalog, later].map(|catalog| catalog.object(id)?.qualified_name());
+        matches!(kind, Stored::Query) && old != new && later.user_type(id).is_none()
+    };
     binder.replace_mentions(text, |mention| match mention.what {
-        Mentioned::Type => later.type_of(mention.id).map(|ty| type_name(ty, Modifier::NONE, later, &[])),
-        Mentioned::Relation => relation_name(mention.id, later, &[]),
+        Mentioned::Type if !later.type_definer(mention.id).is_some_and(is_left) => {
+            declared_type_name(mention.id, later, &[])
+        }
+        Mentioned::Function => function_name(mention.id, later, &[]),
+        Mentioned::Relation if !is_left(mention.id) => relation_name(mention.id, later, &[]),
         Mentioned::Value { .. } => Some(binder.name(mention, Reader::Catalog)),
         _ => None,
+    })
+}
+
+impl References {
+    /// Returns the edits that give the types in a query their names in `later`.
+    pub(crate) fn type_edits(query: &str, environment: &Environment, later: &Catalog) -> Result<Vec<Edit>> {
+        let mentions = reading(query, environment)?.record.take().unwrap_or_default().mentions;
+        let types = mentions.iter().filter(|mention| mention.what == Mentioned::Type);
+        Ok(types
+            .filter_map(|mention| Some((mention.span, declared_type_name(mention.id, later, &[])?)))
+            .collect())
+    }
+}
+
+fn declared_type_name(oid: u32, catalog: &Catalog, path: &[String]) -> Option<String> {
+    catalog.declared_type(oid).map(|(ty, modifier)| type_name(ty, modifier, catalog, path))
+}
+
+/// Returns the name of a function, with its schema unless the path finds it.
+fn function_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option<String> {
+    let routine = catalog.routine(id)?;
+    let visible = catalog.routines(&Name { schema: None, name: routine.name.clone() }, path);
+    Some(match visible.iter().any(|found| found.id == id) {
+        true => quote_name(&routine.name),
+        false => {
+            format!("{}.{}", quote_name(&catalog.schema_name(routine.schema)), quote_name(&routine.name))
+        }
     })
 }
 
@@ -209,21 +278,25 @@ fn reading_expression<'a>(
     table: Option<&Table>,
     environment: &'a Environment,
 ) -> Result<Binder<'a>> {
-    reading_value(text, table, None, environment)
+    reading_value(
+        text,
+        table.map(|table| table_fields(table, &table.name)).unwrap_or_default(),
+        None,
+        environment,
+    )
 }
 
 /// The same for an expression that may be assigned to a column of type `ty`.
 fn reading_value<'a>(
     text: &str,
-    table: Option<&Table>,
+    fields: Vec<Field>,
     ty: Option<Type>,
     environment: &'a Environment,
 ) -> Result<Binder<'a>> {
     let binder = Binder::stored(environment);
     binder.record.replace(Some(Record::default()));
-    let fields = table.map(|table| table_fields(table, &table.name)).unwrap_or_default();
     let expr = binder.expr(&stored_expression(text)?, &Scope { fields, ..Scope::default() })?;
-    if let Some(ty) = ty {
+    if let Some(ty) = ty.filter(|ty| *ty != Type::Unknown) {
         binder.coerce(expr, ty, Modifier::NONE, CastKind::Assignment)?;
     }
     Ok(binder)
@@ -236,11 +309,15 @@ impl Binder<'_> {
 
     pub(super) fn mention_type(&self, written: &TypeName) {
         if self.record.borrow().is_some()
-            && let Ok((ty @ Type::Enum(_), _)) =
-                self.data_type(&TypeName { is_array: false, ..written.clone() })
+            && let Ok((ty, modifier)) = self.data_type(&TypeName { is_array: false, ..written.clone() })
+            && self.environment.catalog.type_definer(modifier.type_oid(ty)).is_some()
         {
-            self.mention(written.name.span(), ty.oid(), Mentioned::Type);
+            self.mention(written.name.span(), modifier.type_oid(ty), Mentioned::Type);
         }
+    }
+
+    pub(super) fn mention_function(&self, name: &QualifiedName, id: ObjectId) {
+        self.mention(name.span(), id, Mentioned::Function);
     }
 
     /// A literal, if its value stands for a relation.
@@ -278,7 +355,7 @@ impl Binder<'_> {
         let Value::Text(text) = literal else { return };
         self.record(|record| {
             if let Some(literal) = record.literals.iter_mut().rfind(|other| Arc::ptr_eq(&other.text, text)) {
-                literal.absolute.push(ty.has_time_zone().then(|| to_text(value, ty)));
+                literal.absolute.push(super::literals::depends_on_session(ty).then(|| to_text(value, ty)));
             }
         });
     }
@@ -315,7 +392,10 @@ impl Binder<'_> {
         let named: BTreeSet<ObjectId> = record
             .iter()
             .flat_map(|record| &record.mentions)
-            .map(|mention| mention.id)
+            .filter_map(|mention| match mention.what {
+                Mentioned::Type => self.environment.catalog.type_definer(mention.id),
+                _ => Some(mention.id),
+            })
             .filter(|id| *id > 0)
             .collect();
         named.into_iter().collect()
@@ -353,9 +433,8 @@ impl Binder<'_> {
         match &mention.what {
             Mentioned::Columns(columns) => columns.clone(),
             Mentioned::Relation => relation(),
-            Mentioned::Type => catalog
-                .type_of(mention.id)
-                .map_or_else(String::new, |ty| type_name(ty, Modifier::NONE, catalog, path)),
+            Mentioned::Type => declared_type_name(mention.id, catalog, path).unwrap_or_default(),
+            Mentioned::Function => function_name(mention.id, catalog, path).unwrap_or_default(),
             Mentioned::Value { has_type: true } | Mentioned::Key => value,
             Mentioned::Value { has_type: false } => format!("{value}::regclass"),
         }

@@ -1,6 +1,6 @@
 //! The objects and names that a schema change depends on. Two changes commute unless their footprints conflict.
 
-use super::{Catalog, Object, ObjectId};
+use super::{Catalog, Object, ObjectId, PUBLIC};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -52,6 +52,12 @@ impl Footprint {
         let (mut footprint, mut pending) = (Self::default(), Vec::new());
         for &id in changed {
             footprint.writes.insert(Resource::Object(id));
+            // A table that gains or loses a child counts as changed: the bounds of partitions must be checked against each other.
+            let [old, new] =
+                [before, after].map(|catalog| catalog.object(id).map_or(&[][..], Object::parents));
+            if old != new {
+                footprint.writes.extend(old.iter().chain(new).map(|parent| Resource::Object(*parent)));
+            }
             let Some(object) = after.object(id) else { continue };
             let old_names = before.object(id).map(names).unwrap_or_default();
             footprint.writes.extend(names(object).into_iter().filter(|name| !old_names.contains(name)));
@@ -62,6 +68,8 @@ impl Footprint {
             let keys = after.table(id).into_iter().flat_map(|table| &table.foreign_keys);
             pending.extend(keys.filter(|key| !old_keys.contains(key)).map(|key| key.to));
         }
+        // It has no record until it is first dropped.
+        footprint.reads.extend(pending.contains(&PUBLIC).then_some(Resource::Object(PUBLIC)));
         while let Some(id) = pending.pop() {
             if let Some(object) =
                 after.object(id).filter(|object| !changed.contains(&id) && !object.is_temporary())

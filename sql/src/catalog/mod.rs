@@ -3,30 +3,50 @@
 //!
 //! A node keeps a copy of all records, and reads one number to learn whether it is still right ([`crate::kv::catalog::VERSION`]).
 
+mod access;
+pub(crate) mod aggregates;
+mod constraints;
 mod dependencies;
+pub(crate) mod extensions;
 mod footprint;
+mod index_options;
+mod inherit;
 mod objects;
+mod partition;
+mod partition_hash;
+mod policies;
+mod privileges;
 mod records;
-mod routines;
+mod roles;
+pub(crate) mod routines;
 mod statistics;
 mod system;
+mod table;
+mod triggers;
 mod types;
+mod version_gate;
 
 pub use crate::types::ObjectId;
+pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, OnChange};
 pub use dependencies::{Dependency, Dependent};
 pub(crate) use footprint::{Footprint, Resource};
-pub use objects::{
-    AtCommit, Check, Column, Deferral, ForeignKey, Held, Identity, Index, IndexColumn, OnChange, Schema,
-    Sequence, SequenceFunction, Table, View,
-};
+pub use index_options::{IndexMethod, IndexOptions, OperatorClass};
+pub use objects::{Column, Identity, Schema, Sequence, SequenceFunction, View};
+pub use partition::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
+pub(crate) use partition::{Partitions, compare_limits};
+pub(crate) use partition_hash::{is_hashable, lookup3, partition_hash};
 pub use records::Object;
 pub use routines::{Routine, Volatility};
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
 pub use system::SystemTable;
+pub use table::{AtCommit, Held, ReplicaIdentity, Table};
+pub use triggers::Trigger;
+pub(crate) use triggers::{BuiltInTrigger, TriggerEvent, TriggerMode, TriggerTiming};
+pub use types::{Domain, DomainCheck, TypeKind, TypeReference, UserType, row_type_oid};
+pub use {access::*, policies::*, privileges::*, roles::*};
 
 use crate::error::{Result, SqlError, state};
 use crate::parse::truncated;
-use crate::types::Type;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -42,6 +62,11 @@ pub const INFORMATION_SCHEMA: ObjectId = 13_000;
 /// The schema of temporary tables: each session has its own ones there.
 pub const TEMPORARY: ObjectId = 13_001;
 
+/// Whether a field is left out of its record. So a record that uses no newer feature is one that earlier releases can read.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 /// All objects, as of one version.
 #[derive(Debug, Default, Clone)]
 pub struct Catalog {
@@ -53,9 +78,13 @@ pub struct Catalog {
     pub database: Option<String>,
     objects: BTreeMap<ObjectId, Object>,
     names: BTreeMap<(ObjectId, String), ObjectId>,
-    /// User-defined types and their array types, by OID.
-    types: BTreeMap<u32, Type>,
-    definitions: types::Definitions,
+    /// The schemas among `objects`.
+    schema_records: BTreeMap<ObjectId, Arc<Schema>>,
+    types: types::Types,
+    pub(crate) access: AccessIndex,
+    /// Each parent table with each of its children.
+    inheritance: BTreeSet<(ObjectId, ObjectId)>,
+    partition_cache: partition::Cache,
     /// The number of user-defined functions.
     routine_count: usize,
     system: &'static [&'static SystemTable],
@@ -110,9 +139,9 @@ impl Catalog {
         Self { system, ..Self::default() }
     }
 
-    /// Returns another version without objects, which shares the definitions of types.
+    /// Returns another version without objects.
     pub(crate) fn emptied(&self, version: i64) -> Self {
-        Self { version, definitions: self.definitions.clone(), ..Self::new(self.system) }
+        Self { version, ..Self::new(self.system) }
     }
 
     pub(crate) fn system_tables(&self) -> impl Iterator<Item = &'static SystemTable> {
@@ -146,47 +175,49 @@ impl Catalog {
 
     /// Databases beside the one that is always there: number and name.
     pub fn databases(&self) -> Vec<(ObjectId, String)> {
-        let of_schema = |object: &Object| match object {
-            Object::Schema(schema) if schema.name == "public" => Some((schema.id, schema.database.clone()?)),
-            _ => None,
-        };
-        self.objects.values().filter_map(of_schema).collect()
+        let public = self.schema_records.values().filter(|schema| schema.name == "public");
+        public.filter_map(|schema| Some((schema.id, schema.database.clone()?))).collect()
     }
 
     /// Whether a schema belongs to the database whose objects are seen.
     fn is_own(&self, schema: ObjectId) -> bool {
-        match self.objects.get(&schema) {
-            Some(Object::Schema(schema)) => schema.database == self.database,
+        match self.schema_records.get(&schema) {
+            Some(schema) => schema.database == self.database,
             _ => schema != PUBLIC || self.database.is_none(),
         }
     }
 
     /// Adds or replaces an object.
-    pub fn put(&mut self, mut object: Object) {
+    pub fn put(&mut self, object: Object) {
         self.remove(object.id());
         if let Some(name) = object.qualified_name() {
             self.names.insert(name, object.id());
         }
-        match &mut object {
-            Object::Type(definition) => self.define_type(definition),
-            Object::Function(_) => self.routine_count += 1,
-            Object::Table(table) => types::resolve_columns(table, &self.types),
-            _ => {}
+        self.inheritance.extend(object.parents().iter().map(|parent| (*parent, object.id())));
+        self.routine_count += usize::from(matches!(object, Object::Function(_)));
+        if let Object::Schema(schema) = &object {
+            self.schema_records.insert(schema.id, schema.clone());
         }
-        self.objects.insert(object.id(), object);
+        self.access.put(&object);
+        let id = object.id();
+        self.objects.insert(id, object);
+        self.define_types(id);
     }
 
     /// Removes an object.
     pub fn remove(&mut self, id: ObjectId) {
+        self.partition_cache = partition::Cache::default();
         let Some(object) = self.objects.remove(&id) else { return };
+        for parent in object.parents() {
+            self.inheritance.remove(&(*parent, id));
+        }
         if let Some(name) = object.qualified_name().filter(|name| self.names.get(name) == Some(&id)) {
             self.names.remove(&name);
         }
         self.routine_count -= usize::from(matches!(object, Object::Function(_)));
-        if let Object::Type(definition) = object {
-            self.types.remove(&definition.id);
-            self.types.remove(&definition.array_id);
-        }
+        self.schema_records.remove(&id);
+        self.access.remove(&object);
+        self.forget_types(&object);
     }
 
     /// The object of that number.
@@ -194,9 +225,9 @@ impl Catalog {
         self.objects.get(&id)
     }
 
-    /// All objects.
+    /// The objects of its database, without permanent access records.
     pub fn objects(&self) -> impl Iterator<Item = &Object> {
-        self.objects.values().filter(|object| self.is_own(object.schema()))
+        self.objects.values().filter(|object| object.schema() != 0 && self.is_own(object.schema()))
     }
 
     /// All tables.
@@ -234,31 +265,36 @@ impl Catalog {
         }
     }
 
-    /// All schemas: number and name.
-    pub fn schemas(&self) -> Vec<(ObjectId, String)> {
+    fn schema_names(&self) -> impl Iterator<Item = (ObjectId, &str)> {
         let fixed = [
             (PG_CATALOG, "pg_catalog"),
             (PUBLIC, "public"),
             (INFORMATION_SCHEMA, "information_schema"),
             (TEMPORARY, "pg_temp_1"),
         ];
-        let made = self.objects().filter_map(|object| match object {
-            Object::Schema(schema) => Some((schema.id, schema.name.clone())),
-            _ => None,
-        });
-        let fixed = fixed.into_iter().filter(|(id, _)| self.is_own(*id));
-        fixed.map(|(id, name)| (id, name.to_owned())).chain(made).collect()
+        let made = self
+            .schema_records
+            .values()
+            .filter(|schema| schema.database == self.database && !schema.is_dropped);
+        let fixed =
+            fixed.into_iter().filter(|(id, _)| self.is_own(*id) && !self.schema_records.contains_key(id));
+        fixed.chain(made.map(|schema| (schema.id, &*schema.name)))
+    }
+
+    /// All schemas: number and name.
+    pub fn schemas(&self) -> Vec<(ObjectId, String)> {
+        self.schema_names().map(|(id, name)| (id, name.to_owned())).collect()
     }
 
     /// The schema of that name.
     pub fn schema(&self, name: &str) -> Option<ObjectId> {
         let name = if name == "pg_temp" { "pg_temp_1" } else { name };
-        self.schemas().into_iter().find(|(_, known)| known == name).map(|(id, _)| id)
+        self.schema_names().find(|(_, known)| *known == name).map(|(id, _)| id)
     }
 
     /// The name of a schema.
     pub fn schema_name(&self, id: ObjectId) -> String {
-        self.schemas().into_iter().find(|(known, _)| *known == id).map_or_else(String::new, |(_, name)| name)
+        self.schema_names().find(|(known, _)| *known == id).map_or("", |(_, name)| name).to_owned()
     }
 
     /// What a name in a schema stands for: a table, a view, a sequence or an index.
@@ -279,7 +315,7 @@ impl Catalog {
                     names.extend(table.foreign_keys.iter().map(|key| &key.name));
                 }
                 Object::View(view) => names.extend(view.columns.iter().map(|(name, ..)| name)),
-                Object::Sequence(_) | Object::Type(_) | Object::Function(_) => {}
+                _ => {}
             }
         }
         names.extend(self.names.keys().map(|(_, name)| name));
@@ -304,8 +340,13 @@ impl Catalog {
         match &name.schema {
             Some(schema) => self.schema(schema).into_iter().collect(),
             None => {
-                let path = path.iter().filter_map(|schema| self.schema(schema));
-                [TEMPORARY, PG_CATALOG].into_iter().chain(path).collect()
+                let mut schemas = vec![TEMPORARY, PG_CATALOG];
+                for schema in path.iter().filter_map(|schema| self.schema(schema)) {
+                    // A path that ends with `pg_temp` keeps temporary tables from hiding others.
+                    schemas.retain(|implicit| schema != TEMPORARY || *implicit != TEMPORARY);
+                    schemas.push(schema);
+                }
+                schemas
             }
         }
     }
@@ -340,7 +381,7 @@ impl Catalog {
                 Object::Table(table) => Some(Relation::Table(table.clone())),
                 Object::View(view) => Some(Relation::View(view.clone())),
                 Object::Sequence(sequence) => Some(Relation::Sequence(sequence.clone())),
-                Object::Schema(_) | Object::Type(_) | Object::Function(_) => None,
+                _ => None,
             }
         }))
     }
@@ -359,7 +400,7 @@ impl Catalog {
             })?,
         };
         if schema == TEMPORARY {
-            return Err(SqlError::unsupported("a temporary object other than a table or view"));
+            return Err(SqlError::unsupported("this kind of temporary object"));
         }
         if matches!(schema, PG_CATALOG | INFORMATION_SCHEMA) {
             let schema = self.schema_name(schema);

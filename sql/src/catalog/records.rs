@@ -1,8 +1,6 @@
 //! An object of the catalog, as it is stored.
 
-use super::objects::{Schema, Sequence, Table, View};
-use super::{ObjectId, Routine, TEMPORARY};
-use crate::types::Enum;
+use super::{AccessRecord, ObjectId, Routine, Schema, Sequence, TEMPORARY, Table, UserType, View};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -18,9 +16,11 @@ pub enum Object {
     /// A sequence.
     Sequence(Arc<Sequence>),
     /// A type.
-    Type(Arc<Enum>),
+    Type(Arc<UserType>),
     /// A function.
     Function(Arc<Routine>),
+    /// Privileges, or a role.
+    Access(Arc<AccessRecord>),
 }
 
 impl Object {
@@ -33,6 +33,7 @@ impl Object {
             Self::Sequence(sequence) => sequence.id,
             Self::Type(own) => own.id,
             Self::Function(routine) => routine.id,
+            Self::Access(record) => record.id,
         }
     }
 
@@ -45,6 +46,7 @@ impl Object {
             Self::Sequence(sequence) => Some((sequence.schema, sequence.name.clone())),
             Self::Type(own) => Some((own.schema, own.name.clone())),
             Self::Function(routine) => Some((routine.schema, routine.unique_name())),
+            Self::Access(record) => record.qualified_name(),
         }
     }
 
@@ -57,6 +59,7 @@ impl Object {
             Self::Sequence(sequence) => sequence.schema,
             Self::Type(own) => own.schema,
             Self::Function(routine) => routine.schema,
+            Self::Access(record) => record.schema(),
         }
     }
 
@@ -104,6 +107,7 @@ impl Object {
             Self::Sequence(_) => "sequence",
             Self::Type(_) => "type",
             Self::Function(_) => "function",
+            Self::Access(_) => "access record",
         }
     }
 }

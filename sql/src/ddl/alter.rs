@@ -1,363 +1,239 @@
-//! `ALTER TABLE`.
+//! `ALTER TABLE`, and the actions that views, indexes and sequences share with it.
+//!
+//! Each action reads the table from the statement's catalog and stores it there, because it may also change other tables.
 
 use super::Schema;
 use super::column_types::TypeChange;
-use super::constraint::Wanted;
-use crate::bind::{Binder, object_name};
-use crate::catalog::{Identity, Object, Relation, Table};
-use crate::error::{Result, SqlError, state};
-use crate::eval::eval;
-use crate::parse::ast::{self, AlterColumn, AlterTableAction};
-use crate::plan::Kind;
-use crate::store::{Placement, Range, Reading};
-use crate::value::to_text;
-use bytes::Bytes;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use super::constraint::deferral;
+use super::errors::{missing_constraint, place_of, wrong_object};
+use super::index::index_parameters;
+use super::names::Target;
+use super::storage::{cluster_on, of_table, reset_parameters, set_parameters, set_replica_identity};
+use crate::catalog::{Index, Object, ObjectId, Table};
+use crate::error::Result;
+use crate::parse::ast::{self, AlterColumn, AlterTableAction as Action, ConstraintKind};
+use crate::store::Placement;
 
-/// The order of the clauses around type changes, which run together: restrictions are lifted before them, and the rest follows.
-fn pass(action: &AlterTableAction) -> u8 {
+/// The phases of a statement, in order. Within a phase, the actions run as written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Pass {
+    Drop,
+    /// These actions share one rewrite.
+    Types,
+    /// Drops the columns that a `USING` clause has read.
+    LateDrop,
+    AddColumn,
+    NotNull,
+    Keys,
+    Rest,
+}
+
+fn pass(table: &Table, action: &Action, all: &[Action]) -> Pass {
+    use AlterColumn::{DropDefault, DropExpression, DropIdentity, DropNotNull, SetNotNull, SetType};
     match action {
-        AlterTableAction::DropConstraint { .. }
-        | AlterTableAction::AlterColumn {
-            action: AlterColumn::DropDefault | AlterColumn::DropNotNull, ..
-        } => 0,
-        AlterTableAction::AlterColumn { action: AlterColumn::SetType { .. }, .. } => 1,
-        _ => 2,
+        Action::DropConstraint { name, if_exists, .. } if *if_exists || table.has_constraint(&name.name) => {
+            Pass::Drop
+        }
+        Action::DropColumn { name, .. }
+            if all.iter().filter_map(TypeChange::of).any(|change| change.names(&name.name)) =>
+        {
+            Pass::LateDrop
+        }
+        Action::DropColumn { name, if_exists, .. }
+            if *if_exists || table.column_named(&name.name).is_some() =>
+        {
+            Pass::Drop
+        }
+        Action::AlterColumn { action: SetNotNull, .. } => Pass::NotNull,
+        Action::AlterColumn { name, action }
+            if table.column_named(&name.name).is_some()
+                || !all.iter().any(|other| matches!(other, Action::AddColumn { .. })) =>
+        {
+            match action {
+                DropDefault | DropNotNull | DropIdentity { .. } | DropExpression { .. } => Pass::Drop,
+                SetType { .. } => Pass::Types,
+                _ => Pass::Rest,
+            }
+        }
+        Action::AddColumn { .. } => Pass::AddColumn,
+        Action::AddConstraint(new)
+            if matches!(new.kind, ConstraintKind::PrimaryKey | ConstraintKind::Unique) =>
+        {
+            Pass::Keys
+        }
+        _ => Pass::Rest,
     }
 }
 
+fn wrong_action<T>(relation: &str) -> Result<T> {
+    wrong_object(format!("this ALTER action cannot be performed on {relation}"))
+}
+
+/// Refuses the actions that do not apply to a materialized view or a typed table.
+fn check_action(table: &Table, action: &Action) -> Result<()> {
+    let changes_columns = matches!(action, Action::AddColumn { .. } | Action::DropColumn { .. })
+        || TypeChange::of(action).is_some();
+    if table.of_type.is_some() && (changes_columns || matches!(action, Action::RenameColumn { .. })) {
+        return wrong_action(&format!("typed table {}", table.name));
+    }
+    let needs_table = matches!(
+        action,
+        Action::Inherit(_) | Action::OfType(_) | Action::SetRowSecurity(_) | Action::ForceRowSecurity(_)
+    );
+    if table.holds.is_some() && (changes_columns || needs_table) {
+        return wrong_action(&format!("materialized view {}", table.name));
+    }
+    Ok(())
+}
+
 impl Schema<'_> {
-    /// Changes a table.
-    ///
-    /// # Errors
-    /// Those of names and types, of rows that do not keep to a new rule, and `0A000` by name for what is not supported.
-    pub async fn alter_table(&mut self, alter: &ast::AlterTable) -> Result<()> {
-        let name = object_name(&alter.name)?;
-        let found = self.catalog.find_relation(&name, &self.environment.path)?;
-        let mut table = match found {
-            Some(Relation::Table(table)) => (*table).clone(),
-            Some(other) if self.alter_other(&other, &alter.actions).await? => return Ok(()),
-            None if alter.if_exists => {
-                self.notices.push(format!("relation \"{name}\" does not exist, skipping"));
-                return Ok(());
-            }
-            None => {
-                return Err(SqlError::new(
-                    state::UNDEFINED_TABLE,
-                    format!("relation \"{name}\" does not exist"),
-                ));
-            }
-            Some(_) => {
-                return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table")));
-            }
-        };
-        table.paused_until = None;
-        let before = table.clone();
-        let changes: Vec<TypeChange<'_>> = alter.actions.iter().filter_map(TypeChange::of).collect();
-        let mut operations: Vec<&AlterTableAction> = alter.actions.iter().collect();
-        if changes.len() > 1 {
-            operations.sort_by_key(|operation| pass(operation));
+    /// `ALTER TABLE`.
+    pub(crate) async fn alter_table(&mut self, alter: &ast::AlterTable) -> Result<()> {
+        let Some(target) = self.target(alter.kind, &alter.name, alter.if_exists)? else { return Ok(()) };
+        if let Target::Relation(Object::Table(table)) = &target {
+            alter.actions.iter().try_for_each(|action| check_action(table, action))?;
+            return self.alter_family(table, &alter.actions, alter.only).await;
         }
-        let mut changes = Some(changes);
-        for operation in operations {
-            if TypeChange::of(operation).is_none() {
-                self.alter(&mut table, operation).await?;
-            } else if let Some(changes) = changes.take() {
-                self.change_types(&mut table, &changes).await?;
+        for action in &alter.actions {
+            match &target {
+                Target::Relation(other) => self.alter_other(other.id(), action).await?,
+                Target::Index(table, index) => {
+                    self.alter_index(&self.table_copy(table.id)?, index, action)?
+                }
             }
         }
-        self.convert_defaults(&before, &mut table)?;
-        crate::bind::rules(&table, self.environment)?;
-        self.put(Object::Table(Arc::new(table)));
         Ok(())
     }
 
-    async fn is_empty(&mut self, table: &Table) -> Result<bool> {
-        let range = Range {
-            keyspace: table.rows.keyspace.clone(),
-            start: Bytes::new(),
-            end: None,
-            limit: 1,
-            how: Reading::Checked,
-        };
-        Ok(self.store.scan(range).await?.entries.is_empty())
-    }
+    /// Applies actions to a table, and unless `only` to its descendants.
+    pub(super) async fn alter_family(&mut self, table: &Table, actions: &[Action], only: bool) -> Result<()> {
+        let before: Vec<_> = self.catalog.descendants(table.id).into_iter().cloned().collect();
+        before
+            .iter()
+            .try_for_each(|table| self.environment.deferred.require_no_triggers(table, "ALTER TABLE"))?;
+        self.edit_table(table.id, |table| table.paused_until = None)?;
 
-    async fn alter(&mut self, table: &mut Table, operation: &AlterTableAction) -> Result<()> {
-        let missing = |name: &str, table: &Table| {
-            SqlError::new(
-                state::UNDEFINED_COLUMN,
-                format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
-            )
-        };
-        match operation {
-            AlterTableAction::AddColumn { column: column_def, if_not_exists } => {
-                let name = column_def.name.name.clone();
-                if table.column_named(&name).is_some() {
-                    if *if_not_exists {
-                        self.notices.push(format!(
-                            "column \"{name}\" of relation \"{}\" already exists, skipping",
-                            table.name
-                        ));
-                        return Ok(());
+        let (mut pending, mut changes) = (actions.to_vec(), Vec::new());
+        for now in
+            [Pass::Drop, Pass::Types, Pass::LateDrop, Pass::AddColumn, Pass::NotNull, Pass::Keys, Pass::Rest]
+        {
+            for action in
+                pending.extract_if(.., |action| pass(table, action, actions) == now).collect::<Vec<_>>()
+            {
+                match action {
+                    _ if now == Pass::Types => changes.push(action),
+                    Action::AddColumn { column, if_not_exists } => {
+                        if self.add_column(table.id, &column, if_not_exists, only).await? {
+                            pending.extend(column.constraints.into_iter().map(Action::AddConstraint));
+                        }
                     }
-                    let message = format!("column \"{name}\" of relation \"{}\" already exists", table.name);
-                    return Err(SqlError::new(state::DUPLICATE_COLUMN, message));
-                }
-                let mut wanted = Vec::new();
-                let mut column = self.column(table, column_def, &mut wanted).await?;
-                let before = table.clone();
-                // Also for a table that looks empty: an open transaction may have rows in it.
-                let source = match self.value_for_old_rows(&mut column) {
-                    Err(_) if self.is_empty(table).await? => None,
-                    source => source?,
-                };
-                table.columns.push(column);
-                if let Some(source) = source {
-                    let source = self.source_of(table, table.columns.len() - 1, source)?;
-                    self.write_anew(&before, table, &[(table.columns.len() - 1, source)]).await?;
-                }
-                let indexes = table.indexes.len();
-                let checks = table.checks.len() + table.foreign_keys.len();
-                for wanted in wanted {
-                    self.constraint(table, wanted, Placement::Column).await?;
-                }
-                if table.checks.len() + table.foreign_keys.len() > checks {
-                    // Writers need not conflict with this: rows that they add meanwhile are checked after the commit.
-                    self.check_rows(table, Reading::Snapshot).await?;
-                }
-                self.fill_own(table, indexes).await?;
-            }
-            AlterTableAction::DropColumn { name: ast::Ident { name, .. }, if_exists, cascade } => {
-                match table.column_named(name).map(|column| column.id) {
-                    Some(id) => self.drop_column(table, id, *cascade).await?,
-                    None if *if_exists => {
-                        self.notices.push(format!("{}, skipping", missing(name, table).fields().message))
-                    }
-                    None => return Err(missing(name, table)),
+                    _ => Box::pin(self.alter(table.id, &action, only)).await?,
                 }
             }
-            AlterTableAction::RenameColumn { from, to } => {
-                let (old, new) = (from.name.clone(), to.name.clone());
-                let id = table.column_named(&old).ok_or_else(|| missing(&old, table))?.id;
-                if table.column_named(&new).is_some() {
-                    let message = format!("column \"{new}\" of relation \"{}\" already exists", table.name);
-                    return Err(SqlError::new(state::DUPLICATE_COLUMN, message));
-                }
-                self.rename_column(table, id, new)?;
-            }
-            AlterTableAction::Rename(name) => {
-                let name = name.name.clone();
-                if self.catalog.is_taken(table.schema, &name) {
-                    return Err(self.already_there(&name));
-                }
-                table.name = name;
-            }
-            AlterTableAction::AlterColumn { name, action } => {
-                let name = name.name.clone();
-                let place = table
-                    .columns
-                    .iter()
-                    .position(|column| column.is_visible() && column.name == name)
-                    .ok_or_else(|| missing(&name, table))?;
-                self.alter_column(table, place, action).await?;
-            }
-            AlterTableAction::AddConstraint(constraint) => {
-                let wanted = Wanted::of(constraint);
-                if wanted.is_primary() {
-                    return self.add_primary_key(table, wanted).await;
-                }
-                let checks = table.checks.len() + table.foreign_keys.len();
-                let indexes = table.indexes.len();
-                self.constraint(table, wanted, Placement::Column).await?;
-                self.fill_own(table, indexes).await?;
-                // What is added must hold of the rows that are there.
-                if table.checks.len() + table.foreign_keys.len() > checks && !self.is_empty(table).await? {
-                    self.check_rows(table, Reading::Checked).await?;
-                }
-            }
-            AlterTableAction::DropConstraint { name, if_exists, cascade } => {
-                let name = name.name.clone();
-                if table.has_primary_key() && table.rows.name == name {
-                    return self.drop_primary_key(table, *cascade).await;
-                }
-                let before = (table.checks.len(), table.foreign_keys.len(), table.indexes.len());
-                table.checks.retain(|check| check.name != name);
-                table.foreign_keys.retain(|key| key.name != name);
-                let index =
-                    table.indexes.iter().find(|index| index.is_constraint && index.name == name).cloned();
-                if let Some(index) = index {
-                    self.keyspaces.dropped.push(index.keyspace.to_string());
-                    table.remove_indexes(|other| other.id == index.id);
-                    self.release_index(table, &index, *cascade).await?;
-                }
-                if before == (table.checks.len(), table.foreign_keys.len(), table.indexes.len()) {
-                    if !if_exists {
-                        let message =
-                            format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name);
-                        return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
-                    }
-                    self.notices.push(format!(
-                        "constraint \"{name}\" of relation \"{}\" does not exist, skipping",
-                        table.name
-                    ));
-                }
-            }
-            AlterTableAction::RenameConstraint { from, to } => {
-                self.rename_constraint(table, &from.name, to.name.clone())?;
-            }
-            // The new owner is a superuser (`session/authorize.rs`), and those own everything already.
-            AlterTableAction::SetOwner(_) => {}
+            self.change_types(table.id, &std::mem::take(&mut changes), only).await?;
         }
-        Ok(())
-    }
 
-    /// Rows that are there get the column's default without being written, unless it differs from row to row: then its text is answered.
-    fn value_for_old_rows(&self, column: &mut crate::catalog::Column) -> Result<Option<String>> {
-        let is_missing = column.default.is_none() && column.generated.is_none();
-        if column.not_null && is_missing {
-            let message = format!("column \"{}\" contains null values", column.name);
-            return Err(SqlError::new(state::NOT_NULL_VIOLATION, message).column(&column.name));
-        }
-        if column.generated.is_some() {
-            return Ok(column.generated.clone());
-        }
-        let Some(default) = &column.default else { return Ok(None) };
-        let binder = Binder::new(self.environment, Vec::new());
-        let expr = binder.default(default, column.ty(), column.modifier())?;
-        let differs = expr.any(&mut |expr| match &expr.kind {
-            Kind::Ahead(_) => true,
-            Kind::Call { function, .. } => function.is_volatile(),
-            _ => false,
-        });
-        if differs {
-            return Ok(column.default.clone());
-        }
-        let context = crate::eval::Context {
-            params: &[],
-            outer: &[],
-            slots: &BTreeMap::new(),
-            environment: self.environment,
-        };
-        let value = eval(&expr, &[], context)?;
-        column.missing = (!value.is_null()).then(|| to_text(&value, column.ty()));
-        Ok(None)
-    }
-
-    async fn alter_column(&mut self, table: &mut Table, place: usize, operation: &AlterColumn) -> Result<()> {
-        let column = &mut table.columns[place];
-        match operation {
-            AlterColumn::SetDefault(value) => {
-                let text = self.default_text(value, &table.columns[place])?;
-                table.columns[place].default = Some(text);
-            }
-            AlterColumn::DropDefault => column.default = None,
-            AlterColumn::DropNotNull => {
-                if table.rows.columns.iter().any(|part| part.column == table.columns[place].id) {
-                    let message = format!("column \"{}\" is in a primary key", table.columns[place].name);
-                    return Err(SqlError::new(state::INVALID_TABLE_DEFINITION, message));
-                }
-                table.columns[place].not_null = false;
-            }
-            AlterColumn::SetNotNull => {
-                column.not_null = true;
-                self.check_rows(table, Reading::Checked).await?;
-            }
-            AlterColumn::SetType { .. } => unreachable!("types are changed together"),
-            AlterColumn::AddIdentity(identity) => {
-                let mut column = column.clone();
-                let fault = if !column.not_null {
-                    Some("must be declared NOT NULL before identity can be added")
-                } else if column.identity.is_some() {
-                    Some("is already an identity column")
-                } else {
-                    column.default.as_ref().map(|_| "already has a default value")
-                };
-                if let Some(fault) = fault {
-                    let message =
-                        format!("column \"{}\" of relation \"{}\" {fault}", column.name, table.name);
-                    return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-                }
-
-                column.identity =
-                    Some(if identity.is_always { Identity::Always } else { Identity::ByDefault });
-                self.number(table, &mut column, &identity.options).await?;
-                table.columns[place] = column;
+        for before in before {
+            if self.changed.contains(&before.id) {
+                let mut table = self.table_copy(before.id)?;
+                self.convert_defaults(&before, &mut table)?;
+                self.check_expressions(&table)?;
+                self.put_table(table);
             }
         }
         Ok(())
     }
 
-    /// Makes sure that all rows that are there keep to the table's rules.
-    pub(crate) async fn check_rows(&mut self, table: &Table, how: Reading) -> Result<()> {
-        self.check_converted_rows(table, how, &[]).await
+    async fn alter(&mut self, id: ObjectId, action: &Action, only: bool) -> Result<()> {
+        let table = self.table_copy(id)?;
+        match action {
+            Action::DropColumn { name, if_exists, cascade } => match place_of(&table, &name.name) {
+                Ok(_) => self.drop_column_tree(table, &name.name, only, *cascade).await,
+                Err(error) => self.skip_if(*if_exists, error),
+            },
+            Action::RenameColumn { from, to } => {
+                self.rename_column_tree(&table, (&from.name, &to.name), only)
+            }
+            Action::AlterColumn { action: AlterColumn::SetType { .. }, .. } => {
+                self.change_types(id, std::slice::from_ref(action), only).await
+            }
+            Action::AlterColumn { name, action } => self.alter_column(table, &name.name, action, only).await,
+            Action::AddConstraint(constraint) => {
+                self.add_constraint(id, constraint, only, Placement::Column).await
+            }
+            Action::DropConstraint { name, cascade, .. } if table.has_constraint(&name.name) => {
+                self.drop_constraint(&table, &name.name, only, *cascade).await
+            }
+            Action::DropConstraint { name, if_exists, .. } => {
+                self.skip_if(*if_exists, missing_constraint(&table, &name.name))
+            }
+            Action::RenameConstraint { from, to } => self.rename_constraint(id, (&from.name, &to.name), only),
+            Action::ValidateConstraint(name) => self.validate_constraint(id, &name.name, only).await,
+            Action::AlterConstraint { name, is_deferrable, is_initially_deferred } => {
+                self.set_deferral(&table, &name.name, deferral(*is_deferrable, *is_initially_deferred))
+            }
+            Action::AttachPartition { name, bound: Some(bound) } => {
+                self.attach_partition(&table, name, bound).await
+            }
+            Action::DetachPartition(name) => self.detach_partition(&table, name).await,
+            Action::Rename(_) | Action::SetOwner(_) => self.alter_other(id, action).await,
+            _ => self.set_property(table, action, only),
+        }
     }
 
-    /// The same after the values of these columns were converted. A foreign key of other columns is skipped if a check of it is deferred:
-    /// it need not hold before the commit.
-    pub(super) async fn check_converted_rows(
-        &mut self,
-        table: &Table,
-        how: Reading,
-        converted: &[u32],
-    ) -> Result<()> {
-        let rules = crate::bind::rules(table, self.environment)?;
-        let mut start = Some(Bytes::new());
-        while let Some(next) = start {
-            let range =
-                Range { keyspace: table.rows.keyspace.clone(), start: next, end: None, limit: 1000, how };
-            let page = self.store.scan(range).await?;
-            for (key, value) in page.entries {
-                let row = crate::stored::read_row(table, key, value)?;
-                self.check_row(table, &rules, &row.values)?;
+    fn set_property(&mut self, mut table: Table, action: &Action, only: bool) -> Result<()> {
+        match action {
+            Action::SetTriggerState { triggers, state } => {
+                self.enable_triggers(&mut table, triggers, *state, only)?
             }
-            start = page.next;
+            Action::SetRowSecurity(is_enabled) => table.security.is_enabled = *is_enabled,
+            Action::ForceRowSecurity(is_forced) => table.security.is_forced = *is_forced,
+            Action::Inherit(parent) => self.inherit(&mut table, parent)?,
+            Action::NoInherit(parent) => self.disinherit(&mut table, parent)?,
+            Action::OfType(name) => self.set_table_type(&mut table, name.as_ref())?,
+            Action::SetOptions(options) => set_parameters(&mut table.options, options, of_table)?,
+            Action::ResetOptions(options) => reset_parameters(&mut table.options, options)?,
+            Action::SetLogged(is_logged) => self.set_logged(&mut table, *is_logged)?,
+            Action::ClusterOn(index) => cluster_on(&mut table, index.as_ref())?,
+            Action::ReplicaIdentity(identity) => set_replica_identity(&mut table, identity)?,
+            _ => return wrong_action(&format!("table {}", table.name)),
         }
-        for key in &table.foreign_keys {
-            let own_targets = if key.to == table.id { &key.to_columns[..] } else { &[] };
-            let is_converted = key.columns.iter().chain(own_targets).any(|column| converted.contains(column));
-            if is_converted || !self.environment.deferred.has_waiting(key) {
-                self.check_foreign_key(table, key, how).await?;
-            }
-        }
+        self.put_table(table);
         Ok(())
     }
 
-    fn check_row(
-        &self,
-        table: &Table,
-        rules: &crate::plan::Rules,
-        row: &[crate::value::Value],
-    ) -> Result<()> {
-        for (column, value) in table.columns.iter().zip(row) {
-            if column.not_null && value.is_null() && !column.is_dropped {
-                let message =
-                    format!("column \"{}\" of relation \"{}\" contains null values", column.name, table.name);
-                return Err(SqlError::new(state::NOT_NULL_VIOLATION, message)
-                    .table(&table.name)
-                    .in_schema(table.schema)
-                    .column(&column.name));
+    async fn alter_other(&mut self, id: ObjectId, action: &Action) -> Result<()> {
+        let Some(object) = self.catalog.object(id).cloned() else { return Ok(()) };
+        match (&object, action) {
+            (_, Action::Rename(name)) => self.move_relation(&object, object.schema(), &name.name),
+            (_, Action::SetOwner(owner)) => self.change_owner(id, owner).await,
+            (Object::View(view), _) => self.alter_view(view, action),
+            (Object::Sequence(sequence), Action::SetLogged(is_logged)) => {
+                self.edit_sequence(sequence, |sequence| sequence.is_unlogged = !is_logged);
+                Ok(())
             }
+            _ => wrong_action(&object.description()),
         }
-        let context = crate::eval::Context {
-            params: &[],
-            outer: &[],
-            slots: &BTreeMap::new(),
-            environment: self.environment,
-        };
-        for (name, check) in &rules.checks {
-            if eval(check, row, context)? == crate::value::Value::Bool(false) {
-                let message = format!(
-                    "check constraint \"{name}\" of relation \"{}\" is violated by some row",
-                    table.name
-                );
-                return Err(SqlError::new(state::CHECK_VIOLATION, message)
-                    .table(&table.name)
-                    .in_schema(table.schema)
-                    .constraint(name));
+    }
+
+    fn alter_index(&mut self, table: &Table, index: &Index, action: &Action) -> Result<()> {
+        let index = table.all_indexes().find(|current| current.id == index.id).unwrap_or(index);
+        let mut parameters = index.options.parameters.clone();
+        match action {
+            Action::Rename(name) => return self.rename_index(table, index, &name.name),
+            Action::AttachPartition { name, bound: None } if table.is_partitioned() => {
+                return self.attach_index(table, index, name);
             }
+            Action::SetOptions(options) => {
+                parameters.retain(|(name, _)| options.iter().all(|option| option.name != *name));
+                parameters.extend(index_parameters(index.options.method, options)?);
+            }
+            Action::ResetOptions(options) => reset_parameters(&mut parameters, options)?,
+            Action::SetOwner(_) => {
+                self.notices.push(format!("WARNING: cannot change owner of index \"{}\"", index.name))
+            }
+            _ => return wrong_action(&format!("index {}", index.name)),
         }
-        Ok(())
+        self.edit_index(table.id, index.id, |index| index.options.parameters = parameters)
     }
 }

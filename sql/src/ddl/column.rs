@@ -1,110 +1,149 @@
 //! Renaming and dropping a column, with the checks, indexes and other columns that depend on it.
 
 use super::Schema;
-use crate::bind::of_row;
-use crate::catalog::{Index, Object, Table};
+use super::cascade::Part;
+use super::errors::{column_error, invalid_table, place_of};
+use super::renames::with_column_renamed;
+use crate::bind::{Stored, columns_in, map_definitions};
+use crate::catalog::{Dependent, Object, ObjectId, Table};
 use crate::error::{Result, SqlError, state};
-use crate::functions::text::quote_name;
-use crate::parse::token::{Token, tokens};
 use std::sync::Arc;
 
-/// Renames a column in an expression. Names of functions, tables and types stay. It goes by tokens alone, so the caller checks the result.
-fn with_column_renamed(text: &str, old: &str, new: &str) -> String {
-    let tokens: Vec<Token<'_>> = tokens(text).collect();
-    let is = |at: Option<usize>, symbols: &[&str]| {
-        at.and_then(|at| tokens.get(at)).is_some_and(|token| symbols.contains(&token.text))
-    };
-    let is_column = |at: usize| {
-        let is_type = is(at.checked_sub(1), &[":"]) && is(at.checked_sub(2), &[":"]);
-        tokens[at].name().as_deref() == Some(old) && !is_type && !is(Some(at + 1), &["(", "."])
-    };
-    (0..tokens.len()).map(|at| if is_column(at) { new } else { tokens[at].text }).collect()
-}
-
 impl Schema<'_> {
-    /// Whether an expression about a table's rows reads the column at a place.
-    fn reads(&self, table: &Table, text: &str, place: usize) -> bool {
-        let mut is_read = false;
-        if let Ok(bound) = of_row(table, text, None, self.environment) {
-            bound.columns(0, &mut |read| is_read |= read == place);
+    /// Returns the tables in which a column is renamed or gets another type.
+    pub(super) fn column_family(
+        &self,
+        table: &Table,
+        name: &str,
+        only: bool,
+        verb: &str,
+    ) -> Result<Vec<ObjectId>> {
+        place_of(table, name)?;
+        let family = self.family(table.id, false);
+        if self.inherits_from_outside(&family, |parent| parent.column_named(name).is_some()) {
+            return invalid_table(format!("cannot {verb} inherited column \"{name}\""));
         }
-        is_read
+        if only && family.len() > 1 {
+            return invalid_table(format!("cannot {verb} column \"{name}\" without the child tables"));
+        }
+        Ok(family)
     }
 
-    pub(super) fn rename_column(&self, table: &mut Table, id: u32, new: String) -> Result<()> {
-        let Some(place) = table.place(id) else { return Ok(()) };
-        let (before, quoted) = (table.clone(), quote_name(&new));
-        let old = std::mem::replace(&mut table.columns[place].name, new);
-        let after = table.clone();
-        let generated = table.columns.iter_mut().filter_map(|column| column.generated.as_mut());
-        let texts = table.checks.iter_mut().map(|check| &mut check.expression).chain(generated);
-        for text in texts.filter(|text| self.reads(&before, text, place)) {
-            let renamed = with_column_renamed(text, &old, &quoted);
-            if of_row(&after, &renamed, None, self.environment)
-                != of_row(&before, text, None, self.environment)
+    pub(super) fn rename_column_tree(
+        &mut self,
+        table: &Table,
+        (old, new): (&str, &str),
+        only: bool,
+    ) -> Result<()> {
+        for id in self.column_family(table, old, only, "rename")? {
+            self.rename_column(self.table_copy(id)?, old, new)?;
+        }
+        Ok(())
+    }
+
+    fn rename_column(&mut self, before: Table, old: &str, new: &str) -> Result<()> {
+        if before.column_named(new).is_some() {
+            return Err(column_error(state::DUPLICATE_COLUMN, &before, new, "already exists"));
+        }
+        let (mut after, mut outcome) = (before.clone(), Ok(()));
+        new.clone_into(&mut after.columns[place_of(&before, old)?].name);
+        let renamed = map_definitions(&Object::Table(Arc::new(after)), &self.catalog, |_, text, kind| {
+            if matches!(kind, Stored::Query | Stored::Default(_)) {
+                return None;
+            }
+            let columns = kind.on_table(&before).columns(text, self.environment);
+            let is_same = |text: &String| kind.columns(text, self.environment) == columns;
+            let found = [text.to_owned(), with_column_renamed(text, old, new)].into_iter().find(is_same);
+            if found.is_none() {
+                outcome = Err(SqlError::unsupported(format!("renaming the column {old} within {text}")));
+            }
+            found
+        });
+        self.put(renamed);
+        outcome
+    }
+
+    /// Drops a column, also from the descendants that have it from no other source.
+    pub(super) async fn drop_column_tree(
+        &mut self,
+        table: Table,
+        name: &str,
+        only: bool,
+        cascade: bool,
+    ) -> Result<()> {
+        let place = place_of(&table, name)?;
+        if self.catalog.column_parents(&table, name) > 0 {
+            return invalid_table(format!("cannot drop inherited column \"{name}\""));
+        }
+        self.refuse_only_partitioned(&table, only, "drop column from")?;
+        self.drop_column(table.id, table.columns[place].id, cascade).await?;
+
+        for id in self.child_ids(table.id) {
+            let child = self.table_copy(id)?;
+            let Ok(place) = place_of(&child, name) else { continue };
+            if only {
+                self.edit_table(id, |child| child.columns[place].is_only_inherited = false)?;
+            } else if child.columns[place].is_only_inherited && self.catalog.column_parents(&child, name) == 0
             {
-                return Err(SqlError::unsupported(format!("renaming the column {old} within {text}")));
+                Box::pin(self.drop_column_tree(child, name, false, cascade)).await?;
             }
-            *text = renamed;
         }
         Ok(())
     }
 
-    pub(super) async fn drop_column(&mut self, table: &mut Table, id: u32, cascade: bool) -> Result<()> {
-        let Some(place) = table.place(id) else { return Ok(()) };
-        if table.rows.columns.iter().any(|part| part.column == id) {
-            return Err(SqlError::unsupported("dropping a column of the primary key"));
-        }
-        let before = table.clone();
-        let in_use = |by: String| {
-            let (column, table) = (&before.columns[place].name, &before.name);
-            let message =
-                format!("cannot drop column {column} of table {table} because other objects depend on it");
-            SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(format!("{by} depends on it"))
-        };
-        if let Some(view) = self.drop_views_using((table.id, id), cascade).await? {
-            return Err(in_use(view));
-        }
-        for (from, key) in
-            self.catalog.references_to(table.id).into_iter().filter(|(_, key)| key.to_columns.contains(&id))
+    /// Drops a column of one table.
+    pub(super) async fn drop_column(&mut self, table: ObjectId, id: u32, cascade: bool) -> Result<()> {
+        let before = self.table_copy(table)?;
+        let Some(place) = before.place(id) else { return Ok(()) };
+        self.refuse_partition_column(&before, place, "drop")?;
+
+        let reads = |text: &String| columns_in(text, &before, self.environment).contains(&id);
+        let readers = before
+            .columns
+            .iter()
+            .filter(|other| !other.is_dropped && other.generated.as_ref().is_some_and(reads));
+        let readers: Vec<u32> = readers.map(|other| other.id).collect();
+        let checks = before.checks.iter().filter(|check| !reads(&check.expression)).cloned().collect();
+        self.edit_table(table, |table| {
+            table.checks = checks;
+            table.foreign_keys.retain(|key| !key.columns.contains(&id));
+        })?;
+
+        let description = format!("column {} of table {}", before.columns[place].name, before.name);
+        self.drop_parts(&description, self.parts_using_column(&before, id, &readers), cascade).await?;
+        let current = self.table_copy(table)?;
+        for index in current
+            .all_indexes()
+            .filter(|index| index.needs().any(|needed| needed == id || readers.contains(&needed)))
         {
-            if !cascade {
-                return Err(in_use(format!("constraint {} on table {}", key.name, from.name)));
-            }
-            let mut from = Table::clone(self.catalog.table(from.id).unwrap_or(&from));
-            for side in [&mut from, &mut *table] {
-                side.foreign_keys.retain(|other| other.id != key.id);
-            }
-            self.put(Object::Table(Arc::new(from)));
+            Box::pin(self.drop_index_tree(table, index, cascade)).await?;
         }
-        // The expressions of indexes are hidden columns, which go without being asked for.
-        for other in before.columns.iter().filter(|other| !other.is_dropped) {
-            if other.generated.as_ref().is_some_and(|text| self.reads(&before, text, place)) {
-                if other.is_visible() && !cascade {
-                    return Err(in_use(format!("column {}", other.name)));
-                }
-                Box::pin(self.drop_column(table, other.id, cascade)).await?;
-            }
-        }
-        let goes = |index: &Index| index.needs().any(|needed| needed == id);
-        self.keyspaces
-            .dropped
-            .extend(table.indexes.iter().filter(|index| goes(index)).map(|index| index.keyspace.to_string()));
-        table.remove_indexes(goes);
-        table.foreign_keys.retain(|key| !key.columns.contains(&id));
-        table.checks.retain(|check| !self.reads(&before, &check.expression, place));
+
+        self.edit_table(table, |table| {
+            let column = &mut table.columns[place];
+            (column.is_dropped, column.not_null, column.default, column.generated) =
+                (true, false, None, None);
+            column.name = format!("........pg.dropped.{id}........");
+        })?;
         let owned =
-            self.sequences_of(table.id).into_iter().filter(|sequence| sequence.owner == Some((table.id, id)));
-        let owned: Vec<Object> = owned.map(Object::Sequence).collect();
-        let column = &mut table.columns[place];
-        (column.is_dropped, column.not_null, column.default, column.generated) = (true, false, None, None);
-        column.name = format!("........pg.dropped.{id}........");
-        if !owned.is_empty() {
-            // The cascade may reach the defaults of the table's other columns.
-            self.put(Object::Table(Arc::new(table.clone())));
-            Box::pin(self.drop_together(owned, cascade)).await?;
-            table.clone_from(self.catalog.table(table.id).map_or(&before, |stored| stored));
-        }
-        Ok(())
+            self.sequences_of(table).into_iter().filter(|sequence| sequence.owner == Some((table, id)));
+        Box::pin(self.drop_together(owned.map(Object::Sequence).collect(), cascade)).await
+    }
+
+    /// Returns the dependents of a column that only `CASCADE` drops. `readers` are the columns that are computed from it.
+    fn parts_using_column(&self, table: &Table, id: u32, readers: &[u32]) -> Vec<(ObjectId, Part)> {
+        let mut definitions = self.catalog.dependents(table.id, Some(id));
+        definitions
+            .retain(|(_, dependent)| !matches!(dependent, Dependent::Check(_) | Dependent::Generated(_)));
+        let keys =
+            self.catalog.references_to(table.id).into_iter().filter(|(_, key)| key.to_columns.contains(&id));
+        let generated =
+            table.visible_columns().filter(|column| readers.contains(&column.id) && column.id != id);
+
+        let mut parts: Vec<_> =
+            definitions.into_iter().map(|(owner, dependent)| (owner, Part::of(dependent))).collect();
+        parts.extend(keys.map(|(from, key)| (from.id, Part::ForeignKey(key.id))));
+        parts.extend(generated.map(|column| (table.id, Part::Column(column.id))));
+        parts
     }
 }

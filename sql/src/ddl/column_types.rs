@@ -1,16 +1,22 @@
 //! `ALTER COLUMN … TYPE`. All type changes of a statement share one table rewrite.
 
 use super::Schema;
-use super::index::not_immutable;
+use super::cascade::Part;
+use super::column_definition::{check_column_type, refuse_set_functions};
+use super::errors::{fail, place_of};
+use super::index::{check_index, not_immutable};
+use super::references::check_key_types;
 use super::rewrite::Source;
-use crate::bind::{Binder, Stored, check_collation, of_row, with_absolute_times};
-use crate::catalog::{Column, Table};
+use crate::bind::{Binder, ColumnId, Stored, of_row, with_absolute_times};
+use crate::catalog::{Column, Dependent, ObjectId, Table};
 use crate::error::{Result, SqlError, state};
 use crate::functions::names::type_name;
 use crate::functions::{CastKind, can_cast};
 use crate::parse::ast::{self, AlterColumn, AlterTableAction};
-use crate::store::{Reading, check_type};
+use crate::parse::token::tokens;
+use crate::store::Reading;
 use crate::types::{Modifier, Type};
+use std::collections::BTreeSet;
 
 /// One `ALTER COLUMN … TYPE` clause.
 pub(super) struct TypeChange<'a> {
@@ -21,6 +27,13 @@ pub(super) struct TypeChange<'a> {
 }
 
 impl<'a> TypeChange<'a> {
+    /// Whether its `USING` clause contains a name.
+    pub(super) fn names(&self, name: &str) -> bool {
+        self.using.is_some_and(|using| {
+            tokens(&using.to_string()).any(|token| token.name().as_deref() == Some(name))
+        })
+    }
+
     pub(super) fn of(action: &'a AlterTableAction) -> Option<Self> {
         let AlterTableAction::AlterColumn { name, action: AlterColumn::SetType { ty, collation, using } } =
             action
@@ -34,57 +47,110 @@ impl<'a> TypeChange<'a> {
 /// Whether the stored values of a column are also the right values of the new type.
 fn is_wider(column: &Column, ty: Type, modifier: Modifier) -> bool {
     let from = column.ty();
+    // The constraints of a domain must be checked.
+    if modifier.domain().is_some() {
+        return (from, column.modifier()) == (ty, modifier);
+    }
     // Numbers get other digits, and a `character` gets more blanks.
-    let is_shown_alike = !matches!(ty.element().unwrap_or(ty), Type::Numeric | Type::Char);
+    let is_shown_alike =
+        !matches!(ty.element().unwrap_or(ty), Type::Numeric | Type::Char | Type::Bit | Type::Interval);
     from == ty && (modifier.0 < 0 || column.modifier >= 0 && modifier.0 >= column.modifier && is_shown_alike)
         || from.is_integer() && ty.is_integer() && ty.size() >= from.size()
         || matches!((from, ty), (Type::Varchar, Type::Text))
 }
 
 impl Schema<'_> {
-    /// Changes the types of columns, and converts their values. Every `USING` clause reads the old row.
-    pub(super) async fn change_types(&mut self, table: &mut Table, changes: &[TypeChange<'_>]) -> Result<()> {
-        let before = table.clone();
-        let (mut changed, mut sources) = (Vec::new(), Vec::new());
-        for change in changes {
-            let name = &change.column;
-            let place =
-                before.column_named(name).and_then(|column| before.place(column.id)).ok_or_else(|| {
-                    let message = format!("column \"{name}\" of relation \"{}\" does not exist", before.name);
-                    SqlError::new(state::UNDEFINED_COLUMN, message)
-                })?;
-            if changed.contains(&place) {
-                let message = format!("cannot alter type of column \"{name}\" twice");
-                return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
-            }
-            changed.push(place);
-            change.collation.map(check_collation).transpose()?;
+    /// Changes the types of columns in a table and its descendants.
+    pub(super) async fn change_types(
+        &mut self,
+        id: ObjectId,
+        actions: &[AlterTableAction],
+        only: bool,
+    ) -> Result<()> {
+        let changes: Vec<TypeChange<'_>> = actions.iter().filter_map(TypeChange::of).collect();
+        let (mut family, mut converted) = (Vec::new(), BTreeSet::new());
+        for change in &changes {
+            family = self.column_family(&self.table_copy(id)?, &change.column, only, "alter")?;
+        }
+        for id in family {
+            converted.extend(
+                self.convert_columns(self.table_copy(id)?, &changes)
+                    .await?
+                    .into_iter()
+                    .map(|column| (id, column)),
+            );
+        }
+        if converted.is_empty() { Ok(()) } else { self.check_converted_keys(&converted).await }
+    }
 
-            let (column, (ty, modifier)) = (&before.columns[place], self.data_type(change.ty)?);
-            let mut keys =
-                std::iter::once(&before.rows).chain(&before.indexes).flat_map(|index| &index.columns);
-            if keys.any(|part| part.column == column.id) {
-                check_type(ty)?;
+    /// Changes one table, and returns the columns whose values were converted. Every `USING` clause reads the old row.
+    async fn convert_columns(&mut self, before: Table, changes: &[TypeChange<'_>]) -> Result<Vec<u32>> {
+        let (mut table, mut changed, mut sources) = (before.clone(), BTreeSet::new(), Vec::new());
+        for change in changes {
+            let (name, place) = (&change.column, place_of(&before, &change.column)?);
+            if !changed.insert(place) {
+                return fail(
+                    state::FEATURE_NOT_SUPPORTED,
+                    format!("cannot alter type of column \"{name}\" twice"),
+                );
             }
-            if column.identity.is_some() {
-                self.change_identity_type(before.id, column.id, ty).await?;
-            }
-            table.columns[place].set_type(ty, modifier);
+            self.refuse_partition_column(&before, place, "alter")?;
+            let (old, new, (ty, modifier)) =
+                (&before.columns[place], &mut table.columns[place], self.data_type(change.ty)?);
+            check_column_type(name, ty)?;
+            new.set_type(ty, modifier);
+            (new.collation, new.storage, new.compression) =
+                (self.collation(change.collation, ty)?, None, None);
+            self.change_identity_type(before.id, new).await?;
 
             // Also without any rows: another transaction may be about to write one in the old form.
-            if change.using.is_some() || !is_wider(column, ty, modifier) {
-                sources.push((place, self.conversion(&before, column, (ty, modifier), change.using)?));
-                table.columns[place].missing = None;
+            let converts = !self.is_plain_cast(change, (ty, modifier)) || !is_wider(old, ty, modifier);
+            if converts {
+                sources.push((place, self.conversion(&before, old, (ty, modifier), change.using)?));
+                new.missing = None;
             }
+            self.refuse_type_change(before.id, old, converts)?;
         }
 
-        self.change_index_expression_types(&before, table, !sources.is_empty())?;
-        if sources.is_empty() {
-            return Ok(());
+        self.change_index_expression_types(&before, &mut table, !sources.is_empty())?;
+        table.all_indexes().try_for_each(|index| check_index(&table, index))?;
+        if !sources.is_empty() {
+            self.write_anew(&before, &mut table, &sources).await?;
+            let unchecked = Table { checks: Vec::new(), indexes: Vec::new(), ..table.clone() };
+            self.check_new_rules(&unchecked, &table, Reading::Checked).await?;
         }
-        self.write_anew(&before, table, &sources).await?;
-        let converted: Vec<u32> = changed.iter().map(|&place| table.columns[place].id).collect();
-        self.check_converted_rows(table, Reading::Checked, &converted).await
+        self.put_table(table);
+        Ok(sources.iter().map(|(place, _)| before.columns[*place].id).collect())
+    }
+
+    /// Whether `USING` is absent, or only casts the column to its new type, as migration tools write it.
+    fn is_plain_cast(&self, change: &TypeChange<'_>, wanted: (Type, Modifier)) -> bool {
+        change.using.map(ast::Expr::without_parens).is_none_or(|using| {
+            matches!(using, ast::Expr::Cast { operand, ty, .. } if operand.as_name() == Some(&change.column) && self.data_type(ty) == Ok(wanted))
+        })
+    }
+
+    /// Views tolerate a type that needs no conversion.
+    fn refuse_type_change(&self, table: ObjectId, column: &Column, converts: bool) -> Result<()> {
+        for (id, dependent) in self.catalog.dependents(table, Some(column.id)) {
+            let user = match dependent {
+                Dependent::Query if converts => "by a view or rule",
+                Dependent::Trigger(_) => "in a trigger definition",
+                Dependent::Policy(_) => "in a policy definition",
+                _ => continue,
+            };
+            let part = self
+                .catalog
+                .object(id)
+                .and_then(|object| Part::of(dependent).describe(object))
+                .unwrap_or_default();
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                format!("cannot alter type of a column used {user}"),
+            )
+            .detail(format!("{part} depends on column \"{}\"", column.name)));
+        }
+        Ok(())
     }
 
     /// The expression that computes a column's new value from the old row.
@@ -95,9 +161,6 @@ impl Schema<'_> {
         wanted @ (ty, _): (Type, Modifier),
         using: Option<&ast::Expr>,
     ) -> Result<Source> {
-        self.refuse_type_change((table.id, column.id), &column.name)?;
-        self.refuse_referred(table, column.id)?;
-
         let (name, to_type) = (&column.name, format!("cannot be cast automatically to type {ty}"));
         if using.is_none()
             && !matches!(can_cast(column.ty(), ty), Some(CastKind::Implicit | CastKind::Assignment))
@@ -115,6 +178,10 @@ impl Schema<'_> {
             let message = format!("result of USING clause for column \"{name}\" {to_type}");
             SqlError::new(state::DATATYPE_MISMATCH, message).hint("You might need to add an explicit cast.")
         })?;
+        refuse_set_functions(&expr, "transform expressions")?;
+        if expr.any(&mut |part| part.subplan().is_some()) {
+            return fail(state::FEATURE_NOT_SUPPORTED, "cannot use subquery in transform expression");
+        }
         Ok(Source::Expr(Box::new(expr)))
     }
 
@@ -167,12 +234,30 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// A foreign key and what it refers to have values of one type.
-    fn refuse_referred(&self, table: &Table, column: u32) -> Result<()> {
-        let refers = table.foreign_keys.iter().any(|key| key.columns.contains(&column));
-        let referred = self.catalog.references_to(table.id);
-        if refers || referred.iter().any(|(_, key)| key.to_columns.contains(&column)) {
-            return Err(SqlError::unsupported("changing the type of a column of a foreign key"));
+    /// Checks the foreign keys from or to converted columns again.
+    async fn check_converted_keys(&mut self, converted: &BTreeSet<ColumnId>) -> Result<()> {
+        let has_any = |table: ObjectId, columns: &[u32]| {
+            columns.iter().any(|column| converted.contains(&(table, *column)))
+        };
+        for table in self.catalog.tables().cloned().collect::<Vec<_>>() {
+            for key in &table.foreign_keys {
+                if !has_any(table.id, &key.columns) && !has_any(key.to, &key.to_columns) {
+                    continue;
+                }
+                if self.environment.deferred.has_waiting(key) {
+                    return fail(
+                        state::OBJECT_IN_USE,
+                        format!(
+                            "cannot alter a column of constraint \"{}\" because it has pending checks",
+                            key.name
+                        ),
+                    );
+                }
+                check_key_types(&table, key, &self.table_copy(key.to)?)?;
+                if !key.is_not_valid {
+                    self.check_foreign_key(&table, key, Reading::Checked).await?;
+                }
+            }
         }
         Ok(())
     }

@@ -1,15 +1,16 @@
-//! Preserves the meaning of views when the relations that they read change.
+//! Preserves the meaning of views and policies when the relations that they read change.
 //!
 //! A view is stored as text. When a relation or its columns get other names, or a new column would capture a name in the text, the view
 //! keeps the old names as an alias: `FROM t` becomes `FROM u AS t (a, b, x_1)`.
 
-use super::Schema;
-use crate::bind::{ColumnId, FromItem, References, edited};
+use crate::bind::{ColumnId, FromItem, References, edited, is_valid, map_definitions};
 use crate::catalog::{Catalog, Dependent, Object, ObjectId};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::functions::names::relation_name;
 use crate::functions::text::quote_name;
+use crate::parse::ast::Span;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The number and name of each visible column.
@@ -26,20 +27,6 @@ fn columns_of(object: &Object) -> Vec<(u32, &str)> {
     }
 }
 
-fn with_query(view: &Object, query: String) -> Object {
-    let mut view = view.clone();
-    match &mut view {
-        Object::View(view) => Arc::make_mut(view).query = query,
-        Object::Table(table) => {
-            if let Some(held) = &mut Arc::make_mut(table).holds {
-                held.query = query;
-            }
-        }
-        _ => {}
-    }
-    view
-}
-
 /// How much of its old naming a `FROM` item keeps. The first that preserves the view's meaning is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Alias {
@@ -52,6 +39,8 @@ enum Alias {
 struct Rewrite<'a> {
     query: &'a str,
     before: References,
+    /// The new names of row types.
+    types: Vec<(Span, String)>,
     changed: &'a [ObjectId],
     after: &'a Environment,
 }
@@ -63,9 +52,21 @@ impl Rewrite<'_> {
             let mut new_names = Vec::new();
             let items = self.before.items.iter().filter(|item| self.changed.contains(&item.relation));
             let edits = items.map(|item| Some(item.replace_with(self.item(item, alias, &mut new_names)?)));
-            let query = edited(self.query, edits.collect::<Option<_>>()?);
-            (References::of(&query, self.after).ok()?.columns == self.before.columns).then_some(query)
+            let query =
+                edited(self.query, edits.chain(self.types.iter().cloned().map(Some)).collect::<Option<_>>()?);
+            let columns = References::of(&query, self.after).ok()?.columns;
+            columns
+                .iter()
+                .filter(|(_, column)| !column.is_some_and(|column| self.joins_whole_row(column)))
+                .eq(&self.before.columns)
+                .then_some(query)
         })
+    }
+
+    /// Whether a column is new in a relation whose whole row the query uses.
+    fn joins_whole_row(&self, (relation, column): ColumnId) -> bool {
+        self.before.whole_rows.contains(&relation)
+            && self.before.columns.iter().all(|(_, known)| *known != Some((relation, column)))
     }
 
     fn item(&self, item: &FromItem, alias: Alias, new_names: &mut Vec<String>) -> Option<String> {
@@ -127,17 +128,17 @@ impl Rewrite<'_> {
 /// `0A000` if the meaning of a view cannot be preserved.
 pub(crate) fn follow_relations(
     before: &Environment,
-    after: &Arc<Catalog>,
+    after: &Catalog,
     environment_of: impl Fn(Arc<Catalog>) -> Environment,
 ) -> Result<Vec<Object>> {
     let has_changed = |id: &ObjectId| {
         before.catalog.object(*id).zip(after.object(*id)).is_some_and(|(old, new)| {
-            matches!(old, Object::Table(_) | Object::View(_))
+            matches!(old, Object::Table(_) | Object::View(_) | Object::Sequence(_))
                 && (old.qualified_name() != new.qualified_name() || columns_of(old) != columns_of(new))
         })
     };
-    let mut views: Vec<&Object> = after.objects().filter(|object| object.query().is_some()).collect();
-    let mut changed: Vec<ObjectId> = views.iter().flat_map(|view| view.needs()).copied().collect();
+    let mut views: Vec<&Object> = after.objects().filter(|object| !queried(object).is_empty()).collect();
+    let mut changed: Vec<ObjectId> = views.iter().flat_map(|view| queried(view)).collect();
     changed.sort_unstable();
     changed.dedup();
     changed.retain(has_changed);
@@ -145,32 +146,63 @@ pub(crate) fn follow_relations(
         return Ok(Vec::new());
     }
 
-    let (mut environment, mut rewritten) = (environment_of(after.clone()), Vec::new());
+    let (mut environment, mut rewritten) = (environment_of(Arc::new(after.clone())), Vec::new());
     while !views.is_empty() {
         // A view binds only after those that it reads are rewritten.
-        let is_ready = |view: &&Object| !views.iter().any(|other| view.reads(other.id()));
-        let view = views.remove(views.iter().position(is_ready).unwrap_or(0));
-        let Some(query) = view.query().filter(|_| changed.iter().any(|&id| view.reads(id))) else { continue };
-        let is_renamed = |id: &ObjectId| view.reads(*id) && loses_names(*id, &before.catalog, after);
-        let new_query = match References::of(query, before) {
-            Ok(references) => {
-                Rewrite { query, before: references, changed: &changed, after: &environment }.query()
-            }
-            Err(_) if !changed.iter().any(is_renamed) => continue,
-            Err(_) => None,
+        let is_ready = |view: &&Object| {
+            let needs = queried(view);
+            !views.iter().any(|other| other.query().is_some() && needs.contains(&other.id()))
         };
-        let new_query = new_query.ok_or_else(|| {
-            SqlError::unsupported(format!("this change of a relation that {} reads", view.description()))
-        })?;
-
-        if new_query != query {
-            let (view, mut catalog) = (with_query(view, new_query), (*environment.catalog).clone());
-            catalog.put(view.clone());
+        let view = views.remove(views.iter().position(is_ready).unwrap_or(0));
+        let changed: Vec<ObjectId> = queried(view).into_iter().filter(|id| changed.contains(id)).collect();
+        if changed.is_empty() {
+            continue;
+        }
+        let new = follow_queries(view, &changed, before, &environment)?;
+        if new != *view {
+            let mut catalog = (*environment.catalog).clone();
+            catalog.put(new.clone());
             environment = environment_of(Arc::new(catalog));
-            rewritten.push(view);
+            rewritten.push(new);
         }
     }
     Ok(rewritten)
+}
+
+/// Returns the objects that the query of a view, or the policies of a table, name.
+fn queried(object: &Object) -> Vec<ObjectId> {
+    let of_policies = object
+        .dependencies()
+        .unwrap_or_default()
+        .iter()
+        .filter(|one| matches!(one.dependent, Dependent::Policy(_)));
+    of_policies.map(|one| one.object).chain(object.needs().iter().copied()).collect()
+}
+
+fn follow_queries(
+    object: &Object,
+    changed: &[ObjectId],
+    before: &Environment,
+    after: &Environment,
+) -> Result<Object> {
+    let mut new = object.clone();
+    let definitions = new.definitions_mut().into_iter();
+    for (_, query) in
+        definitions.filter(|(dependent, _)| matches!(dependent, Dependent::Query | Dependent::Policy(_)))
+    {
+        let new_query = match References::of(query, before) {
+            Ok(references) => {
+                let types = References::type_edits(query, before, &after.catalog)?;
+                Rewrite { query, before: references, types, changed, after }.query()
+            }
+            Err(_) if !changed.iter().any(|id| loses_names(*id, &before.catalog, &after.catalog)) => continue,
+            Err(_) => None,
+        };
+        *query = new_query.ok_or_else(|| {
+            SqlError::unsupported(format!("this change of a relation that {} reads", object.description()))
+        })?;
+    }
+    Ok(new)
 }
 
 /// Whether a change does more to a relation than add columns.
@@ -180,35 +212,39 @@ fn loses_names(id: ObjectId, before: &Catalog, after: &Catalog) -> bool {
     })
 }
 
-impl Schema<'_> {
-    fn views_using(&self, (table, column): ColumnId) -> Vec<Object> {
-        let dependents = self.catalog.dependents(table, Some(column)).into_iter();
-        let views = dependents.filter(|(_, dependent)| *dependent == Dependent::Query);
-        views.filter_map(|(id, _)| self.catalog.object(id).cloned()).collect()
+/// Refuses a change of a composite type that breaks a stored definition. References to fields, and literals of the type, are not recorded.
+pub(crate) fn check_field_references(
+    before: &Environment,
+    after: &Environment,
+    changed: &BTreeSet<ObjectId>,
+) -> Result<()> {
+    let (mut lost, mut checks_all) = (Vec::new(), false);
+    for (old, new) in
+        changed.iter().filter_map(|id| before.catalog.object(*id).zip(after.catalog.object(*id)))
+    {
+        let kept: BTreeSet<&str> = new.type_members().iter().map(|member| member.1).collect();
+        checks_all |= new.type_members() != old.type_members()
+            && (matches!(new, Object::Type(_)) || !after.catalog.columns_containing(new.id()).is_empty());
+        let gone = old.type_members().into_iter().filter(|member| !kept.contains(member.1));
+        lost.extend(gone.map(|member| member.1.to_lowercase()));
     }
-
-    /// Drops the views that use a column if `cascade` allows it. Otherwise returns the description of one.
-    pub(super) async fn drop_views_using(
-        &mut self,
-        column: ColumnId,
-        cascade: bool,
-    ) -> Result<Option<String>> {
-        for view in self.views_using(column) {
-            if !cascade {
-                return Ok(Some(view.description()));
-            }
-            if self.catalog.object(view.id()).is_some() {
-                self.notices.push(format!("drop cascades to {}", view.description()));
-                Box::pin(self.drop_object(view, true)).await?;
-            }
+    let invalid = |object: &Object, environment: &Environment| {
+        let mut found = BTreeSet::new();
+        map_definitions(object, &environment.catalog, |dependent, text, kind| {
+            let may_break = checks_all || lost.iter().any(|name| text.to_lowercase().contains(name));
+            found.extend((may_break && !is_valid(text, kind, environment)).then_some(dependent));
+            None
+        });
+        found
+    };
+    for object in after.catalog.objects().filter(|_| checks_all || !lost.is_empty()) {
+        let broken = invalid(object, after);
+        if !broken.is_empty()
+            && before.catalog.object(object.id()).is_some_and(|old| !broken.is_subset(&invalid(old, before)))
+        {
+            let message = format!("cannot change the fields that {} depends on", object.description());
+            return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message));
         }
-        Ok(None)
     }
-
-    pub(super) fn refuse_type_change(&self, column: ColumnId, name: &str) -> Result<()> {
-        let Some(view) = self.views_using(column).pop() else { return Ok(()) };
-        let message = "cannot alter type of a column used by a view or rule";
-        Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message)
-            .detail(format!("{} depends on column \"{name}\"", view.description())))
-    }
+    Ok(())
 }

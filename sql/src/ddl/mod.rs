@@ -3,39 +3,63 @@
 //! They change the transaction's copy of the catalog, whose records the session writes at commit. Keyspaces are not
 //! part of transactions: new ones are made before the commit, and dropped again if it does not come; old ones are dropped after it.
 
+pub(crate) mod access;
+mod aggregate;
 mod alter;
+mod alter_column;
 mod analyze;
 mod cascade;
 mod column;
+mod column_definition;
 mod column_types;
 mod comment;
 mod constraint;
 mod database;
 mod dependent_views;
 mod drop;
+mod errors;
+mod extension;
 mod foreign_keys;
 mod function;
+mod function_signature;
+mod host;
+mod identity;
 mod index;
+mod inherit;
+mod keys;
+mod like;
 mod names;
+mod partition;
+mod partition_bounds;
+mod partition_indexes;
+mod references;
 mod renames;
 mod rewrite;
 mod sequence;
+mod statement;
+mod storage;
 mod table;
+mod trigger_definition;
+mod triggers;
+mod truncate;
 mod types;
+mod validation;
 mod view;
 
 pub use analyze::look_at;
-pub(crate) use dependent_views::follow_relations;
-pub(crate) use function::check_body;
+pub(crate) use dependent_views::{check_field_references, follow_relations};
+pub(crate) use host::{SchemaHost, Transaction};
 pub(crate) use index::{ROWS_AT_ONCE, duplicate, fill_next};
 pub(crate) use renames::follow_renames;
+pub(crate) use statement::Fill;
+pub(crate) use truncate::truncated_tables;
 
 use crate::bind::Binder;
-use crate::catalog::{Catalog, FIRST_ID, Name, Object, ObjectId, TEMPORARY, Table};
+use crate::catalog::{Catalog, FIRST_ID, Index, Name, Object, ObjectId, TEMPORARY, Table};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 
-use crate::kv::{Database, Store};
+use crate::kv::Database;
 use crate::parse::ast::TypeName;
 use crate::sequences::Sequences;
 use crate::store::{Amendment, Placement, temporary_keyspace};
@@ -46,6 +70,9 @@ use std::sync::Arc;
 
 /// The key of the number that the next object gets.
 pub(crate) const NEXT_ID: &[u8] = b"next-id";
+
+/// The length of an identifier.
+const NAME_BYTES_MAX: usize = 63;
 
 /// What a statement does to keyspaces.
 #[derive(Debug, Default, Clone)]
@@ -66,7 +93,7 @@ impl Keyspaces {
 /// Changes what there is, within a transaction.
 pub struct Schema<'a> {
     /// The transaction.
-    pub store: &'a mut dyn Store,
+    pub store: Transaction<'a>,
     /// The cluster.
     pub database: &'a dyn Database,
     /// The node's sequences.
@@ -96,17 +123,25 @@ impl Schema<'_> {
     /// A number for a new object.
     async fn next_id(&self) -> Result<ObjectId> {
         let number = self.database.allocate(Bytes::from_static(NEXT_ID), 1).await?;
-        // The highest bit is kept free: the constraints of indexes are known by it.
+        // The three highest bits mark derived OIDs: those of constraints, row types and access records.
         u32::try_from(number)
             .ok()
             .and_then(|number| number.checked_add(FIRST_ID))
-            .filter(|id| id >> 31 == 0)
+            .filter(|id| id >> 29 == 0)
             .ok_or_else(|| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects"))
     }
 
     /// The schema of a new table or view, and its name.
     fn place(&self, name: &Name, is_temporary: bool) -> Result<(ObjectId, String)> {
-        let schema = name.schema.as_ref().and_then(|schema| self.catalog.schema(schema));
+        let schema = match &name.schema {
+            Some(schema) => Some(self.catalog.schema(schema).ok_or_else(|| errors::missing_schema(schema))?),
+            None => self
+                .environment
+                .path
+                .iter()
+                .find_map(|schema| self.catalog.schema(schema))
+                .filter(|_| !is_temporary),
+        };
         match (is_temporary, schema) {
             (_, Some(TEMPORARY)) | (true, None) => Ok((TEMPORARY, name.name.clone())),
             (true, _) => {
@@ -123,13 +158,44 @@ impl Schema<'_> {
 
     /// Adds or replaces an object. Its new dependencies are recorded at the end of the statement.
     pub(crate) fn put(&mut self, object: Object) {
-        let object = renames::with_fixed_literals(object, &self.catalog, self.environment);
-        let mut object = renames::with_qualified_types(object, &self.catalog, self.environment);
+        let mut object = renames::normalized(&object, &self.catalog, self.environment);
         if let Object::Table(table) = &mut object {
             Arc::make_mut(table).prune_dependencies();
         }
         self.changed.insert(object.id());
         self.catalog.put(object);
+    }
+
+    fn table_copy(&self, id: ObjectId) -> Result<Table> {
+        self.catalog.table(id).map(|table| Table::clone(table)).ok_or_else(|| errors::missing_relation(id))
+    }
+
+    fn put_table(&mut self, table: Table) {
+        self.put(Object::Table(Arc::new(table)));
+    }
+
+    fn edit_table(&mut self, id: ObjectId, edit: impl FnOnce(&mut Table)) -> Result<()> {
+        let mut table = self.table_copy(id)?;
+        edit(&mut table);
+        self.put_table(table);
+        Ok(())
+    }
+
+    fn edit_index(&mut self, table: ObjectId, id: ObjectId, edit: impl FnOnce(&mut Index)) -> Result<()> {
+        self.edit_table(table, |table| table.indexes_mut().find(|index| index.id == id).map_or((), edit))
+    }
+
+    /// Turns an error into a notice if the statement has `IF EXISTS` or `IF NOT EXISTS`.
+    fn skip_if(&mut self, may_skip: bool, error: SqlError) -> Result<()> {
+        if !may_skip {
+            return Err(error);
+        }
+        self.notices.push(format!("{}, skipping", error.fields().message));
+        Ok(())
+    }
+
+    fn placement(&self, table: &Table, keyspace: &str) -> Result<Placement> {
+        if table.schema == TEMPORARY { Ok(Placement::default()) } else { self.database.placement(keyspace) }
     }
 
     fn remove(&mut self, id: ObjectId) {
@@ -159,8 +225,7 @@ impl Schema<'_> {
 
     /// Creates an empty keyspace with the placement of `old`, which is dropped after the commit.
     async fn replace_keyspace(&mut self, table: &Table, old: &str) -> Result<Arc<str>> {
-        let placement =
-            if table.schema == TEMPORARY { Placement::default() } else { self.database.placement(old)? };
+        let placement = self.placement(table, old)?;
         self.keyspaces.dropped.push(old.to_owned());
 
         let id = self.next_id().await?;
@@ -174,10 +239,17 @@ impl Schema<'_> {
 
     /// A name that is not taken yet, made of these parts.
     fn free_name(&self, schema: ObjectId, parts: &[&str], ending: &str, taken: &[String]) -> String {
-        let mut base = parts.join("_");
-        base.truncate(base.floor_char_boundary(63 - ending.len() - 4));
+        let (table, columns) = (parts[0], parts[1..].join("_"));
         let name = |number: usize| {
-            if number == 0 { format!("{base}_{ending}") } else { format!("{base}_{ending}{number}") }
+            let ending = if number == 0 { ending.to_owned() } else { format!("{ending}{number}") };
+            // The longer part is shortened first.
+            let room = NAME_BYTES_MAX - ending.len() - parts.len().min(2);
+            let for_columns = columns.len().min((room / 2).max(room.saturating_sub(table.len())));
+            let kept = [
+                &table[..table.floor_char_boundary(room - for_columns)],
+                &columns[..columns.floor_char_boundary(for_columns)],
+            ];
+            format!("{}_{ending}", kept[..parts.len().min(2)].join("_"))
         };
         let is_free = |name: &String| !self.catalog.is_taken(schema, name) && !taken.contains(name);
         (0..).map(name).find(is_free).unwrap_or_else(|| unreachable!("there are more numbers than names"))

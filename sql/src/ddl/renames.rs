@@ -1,97 +1,116 @@
-//! Keeps stored definitions valid when a schema, a type or one of its labels is renamed.
+//! Keeps stored definitions valid when a schema, a function, a type, a label or a column is renamed.
 //!
-//! Defaults, checks, generated columns, index expressions and views are stored as SQL text, so the text is rewritten.
+//! Defaults, checks, generated columns, index expressions, trigger conditions, policies and views are stored as SQL text, so the text is rewritten.
 
-use crate::bind::{Stored, is_valid, with_absolute_times, with_new_names};
-use crate::catalog::{Catalog, Object};
+use crate::bind::{Stored, is_valid, map_definitions, with_absolute_times, with_new_names};
+use crate::catalog::{Catalog, Object, ObjectId, Table, UserType};
 use crate::functions::Environment;
+use crate::functions::text::quote_name;
 use crate::parse::token::{Token, tokens};
-use crate::types::{Enum, Type};
+use crate::types::Type;
 use crate::value::{Array, Value};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// An object with each stored definition replaced.
-fn map_definitions(object: &Object, map: impl Fn(&str, Stored<'_>) -> String) -> Object {
-    let mut mapped = object.clone();
-    match (&mut mapped, object) {
-        (Object::View(view), _) => {
-            let query = map(&view.query, Stored::Query);
-            Arc::make_mut(view).query = query;
-        }
-        (Object::Table(table), Object::Table(before)) => {
-            let table = Arc::make_mut(table);
-            for column in table.columns.iter_mut().filter(|column| !column.is_dropped) {
-                column.default = column.default.as_ref().map(|text| map(text, Stored::Default(column.ty())));
-                column.generated =
-                    column.generated.as_ref().map(|text| map(text, Stored::Generated(before, column.ty())));
-            }
-            for check in &mut table.checks {
-                check.expression = map(&check.expression, Stored::OfRow(before));
-            }
-            if let Some(held) = &mut table.holds {
-                held.query = map(&held.query, Stored::Query);
-            }
-        }
-        _ => {}
-    }
-    mapped
+fn is_symbol(tokens: &[Token<'_>], at: Option<usize>, symbols: &[&str]) -> bool {
+    at.and_then(|at| tokens.get(at)).is_some_and(|token| symbols.contains(&token.text))
 }
 
-/// A table whose row expressions name their types with the schema and their sequences by OID, so that they mean the same under every search path.
-pub(super) fn with_qualified_types(object: Object, catalog: &Catalog, environment: &Environment) -> Object {
-    map_definitions(&object, |text, kind| match kind {
-        Stored::OfRow(_) | Stored::Generated(..) => with_new_names(text, kind, environment, catalog),
-        Stored::Query | Stored::Default(_) => text.to_owned(),
+/// Renames a column in an expression. Names of functions, tables and types stay. It goes by tokens alone, so the caller checks the result.
+pub(super) fn with_column_renamed(text: &str, old: &str, new: &str) -> String {
+    let (tokens, new): (Vec<Token<'_>>, _) = (tokens(text).collect(), quote_name(new));
+    let follows = |at: usize, symbols: [&str; 2]| {
+        is_symbol(&tokens, at.checked_sub(2), &symbols[..1])
+            && is_symbol(&tokens, at.checked_sub(1), &symbols[1..])
+    };
+    let is_column = |at: usize| {
+        let is_type =
+            follows(at, [":", ":"]) || at >= 2 && tokens[at - 1].text == "." && follows(at - 2, [":", ":"]);
+        let is_other = is_type || follows(at, [")", "."]) || is_symbol(&tokens, Some(at + 1), &["(", "."]);
+        tokens[at].name().as_deref() == Some(old) && !is_other
+    };
+    (0..tokens.len()).map(|at| if is_column(at) { &*new } else { tokens[at].text }).collect()
+}
+
+/// Removes the table's name from the column references of an expression, which then also fits its children, and survives a rename.
+pub(super) fn without_qualifier(text: &str, table: &Table, environment: &Environment) -> String {
+    let tokens: Vec<Token<'_>> = tokens(text).collect();
+    let is_qualifier = |at: usize| {
+        tokens[at].name().as_deref() == Some(&table.name)
+            && is_symbol(&tokens, Some(at + 1), &["."])
+            && tokens
+                .get(at + 2)
+                .and_then(Token::name)
+                .is_some_and(|name| table.column_named(&name).is_some())
+            && !is_symbol(&tokens, Some(at + 3), &["("])
+    };
+    let kept =
+        (0..tokens.len()).filter(|&at| !is_qualifier(at) && !at.checked_sub(1).is_some_and(is_qualifier));
+    let shorter: String = kept.map(|at| tokens[at].text).collect();
+    let columns = |text| Stored::OfRow(table).columns(text, environment);
+    if shorter == text || columns(&shorter) != columns(text) { text.to_owned() } else { shorter }
+}
+
+/// Returns an object whose expressions mean the same under every search path, and the new ones also in every time zone. Older literals
+/// stay: indexes were built from them.
+pub(super) fn normalized(object: &Object, catalog: &Catalog, environment: &Environment) -> Object {
+    let mut old = catalog.object(object.id()).cloned();
+    let known: BTreeSet<_> =
+        old.iter_mut().flat_map(Object::definitions_mut).map(|(dependent, _)| dependent).collect();
+    map_definitions(object, catalog, |dependent, text, kind| {
+        let text = match (kind, object) {
+            (Stored::Query, _) | (Stored::Default(_), Object::Table(_)) => return None,
+            (Stored::OfRow(table) | Stored::Generated(table, _), _) => {
+                without_qualifier(text, table, environment)
+            }
+            _ => text.to_owned(),
+        };
+        let text =
+            if known.contains(&dependent) { text } else { with_absolute_times(&text, kind, environment) };
+        Some(with_new_names(&text, kind, environment, &environment.catalog))
     })
-}
-
-/// A table whose new row expressions mean the same in every time zone. Older ones stay: their indexes were built from them.
-pub(super) fn with_fixed_literals(
-    mut object: Object,
-    catalog: &Catalog,
-    environment: &Environment,
-) -> Object {
-    let Object::Table(table) = &mut object else { return object };
-    let (old, new) = (catalog.table(table.id), table.clone());
-    let table = Arc::make_mut(table);
-    for column in &mut table.columns {
-        if old.is_none_or(|old| old.column(column.id).is_none()) {
-            let kind = Stored::Generated(&new, column.ty());
-            column.generated =
-                column.generated.as_ref().map(|text| with_absolute_times(text, kind, environment));
-        }
-    }
-    for check in &mut table.checks {
-        if old.is_none_or(|old| old.checks.iter().all(|known| known.id != check.id)) {
-            check.expression = with_absolute_times(&check.expression, Stored::OfRow(&new), environment);
-        }
-    }
-    object
 }
 
 /// The objects that must be stored again after a statement has changed the catalog of `before` into `after`.
 pub(crate) fn follow_renames(
     before: &Environment,
     after: &Catalog,
+    changed: &BTreeSet<ObjectId>,
     environment_of: impl Fn(Catalog) -> Environment,
 ) -> Vec<Object> {
-    let mut has_new_names = before.catalog.schemas() != after.schemas();
-    let mut label = None;
-    for object in before.catalog.objects() {
-        if let (Object::Type(old), Some(Object::Type(new))) = (object, after.object(object.id())) {
-            has_new_names |= old.name != new.name;
-            label = label.or_else(|| RenamedLabel::find(old, new, before, &environment_of));
+    let (mut renamed, mut affects_all, mut label) = (BTreeSet::new(), false, None);
+    for pair in changed.iter().filter_map(|id| before.catalog.object(*id).zip(after.object(*id))) {
+        match pair {
+            (Object::Schema(old), Object::Schema(new)) => affects_all |= old.name != new.name,
+            (old, new) if old.qualified_name() != new.qualified_name() => drop(renamed.insert(old.id())),
+            (Object::Type(old), Object::Type(new)) => {
+                label = label.or_else(|| RenamedLabel::find(old, new, before, &environment_of))
+            }
+            _ => {}
         }
+    }
+    if renamed.is_empty() && !affects_all && label.is_none() {
+        return Vec::new();
     }
 
     let rewrite = |object: &Object| match &label {
-        Some(label) => label.follow(object),
-        None if has_new_names => {
-            map_definitions(object, |text, kind| with_new_names(text, kind, before, after))
+        Some(label) => before
+            .catalog
+            .object(object.id())
+            .and_then(|old| Some(label.follow(old)).filter(|new| new != old)),
+        None if affects_all
+            || object
+                .dependencies()
+                .is_none_or(|all| all.iter().any(|one| renamed.contains(&one.object))) =>
+        {
+            Some(map_definitions(object, &before.catalog, |_, text, kind| {
+                let kind = before.catalog.table(object.id()).map_or(kind, |table| kind.on_table(table));
+                Some(with_new_names(text, kind, before, after))
+            }))
         }
-        None => object.clone(),
+        None => None,
     };
-    before.catalog.objects().filter_map(|object| Some(rewrite(object)).filter(|new| new != object)).collect()
+    after.objects().filter_map(|object| rewrite(object).filter(|new| new != object)).collect()
 }
 
 /// A label that `ALTER TYPE … RENAME VALUE` has changed.
@@ -107,8 +126,8 @@ struct RenamedLabel<'a> {
 
 impl<'a> RenamedLabel<'a> {
     fn find(
-        old: &Enum,
-        new: &Enum,
+        old: &UserType,
+        new: &UserType,
         before: &'a Environment,
         environment_of: &impl Fn(Catalog) -> Environment,
     ) -> Option<Self> {
@@ -125,9 +144,18 @@ impl<'a> RenamedLabel<'a> {
     }
 
     fn follow(&self, object: &Object) -> Object {
-        let mut object = map_definitions(object, |text, kind| self.in_definition(text, kind));
+        let mut object = map_definitions(object, &self.before.catalog, |_, text, kind| {
+            Some(self.in_definition(object, text, kind))
+        });
         if let Object::Table(table) = &mut object {
             let table = Arc::make_mut(table);
+            if let Some(parent) = table.partition_parent().and_then(|id| self.before.catalog.table(id)) {
+                let has_type = |at| self.types.contains(&parent.partition_type(at).oid());
+                let renamed = |at, text: &String| {
+                    Ok(self.in_value(text).filter(|_| has_type(at)).unwrap_or_else(|| text.clone()))
+                };
+                table.bound = table.bound.as_ref().and_then(|bound| bound.try_map(renamed).ok());
+            }
             for column in table.columns.iter_mut().filter(|column| self.types.contains(&column.type_id)) {
                 if let Some(renamed) = column.missing.as_deref().and_then(|text| self.in_value(text)) {
                     column.missing = Some(renamed);
@@ -142,7 +170,7 @@ impl<'a> RenamedLabel<'a> {
     }
 
     /// Renames the label in the literals of this type. Only there does the new label bind with `both` and fail to bind with `before`.
-    fn in_definition(&self, text: &str, kind: Stored<'_>) -> String {
+    fn in_definition(&self, object: &Object, text: &str, kind: Stored<'_>) -> String {
         let tokens: Vec<Token<'_>> = tokens(text).collect();
         // From the end, so that the offsets of earlier tokens stay valid.
         let mut rewritten = text.to_owned();
@@ -151,24 +179,24 @@ impl<'a> RenamedLabel<'a> {
             let literal = format!("'{}'", renamed.replace('\'', "''"));
             let std::ops::Range { start, end } = token.range();
             let probe = format!("{}{literal}{}", &text[..start], &text[end..]);
-            if !is_valid(&probe, kind, self.before) && self.binds_with_both(&probe, kind) {
+            if !is_valid(&probe, kind, self.before) && self.binds_with_both(object, &probe, kind) {
                 rewritten.replace_range(start..end, &literal);
             }
         }
         rewritten
     }
 
-    fn binds_with_both(&self, text: &str, kind: Stored<'_>) -> bool {
+    fn binds_with_both(&self, object: &Object, text: &str, kind: Stored<'_>) -> bool {
         let catalog = &self.both.catalog;
         let type_of = |ty: Type| catalog.type_of(ty.oid()).unwrap_or(ty);
-        let kind = match kind {
-            Stored::Query => kind,
-            Stored::OfRow(table) => catalog.table(table.id).map_or(kind, |table| Stored::OfRow(table)),
-            Stored::Generated(table, ty) => {
-                Stored::Generated(catalog.table(table.id).map_or(table, |table| table), type_of(ty))
-            }
-            Stored::Default(ty) => Stored::Default(type_of(ty)),
-        };
+        let values =
+            catalog.user_type(object.id()).and_then(|own| Some(Arc::new(own.domain()?.value_table(catalog))));
+        let kind =
+            match catalog.table(object.id()).or(values.as_ref()).map_or(kind, |table| kind.on_table(table)) {
+                Stored::Generated(table, ty) => Stored::Generated(table, type_of(ty)),
+                Stored::Default(ty) => Stored::Default(type_of(ty)),
+                other => other,
+            };
         is_valid(text, kind, &self.both)
     }
 

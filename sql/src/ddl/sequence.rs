@@ -1,10 +1,11 @@
 //! Sequences, and the columns that take their numbers from them.
 
 use super::Schema;
+use super::names::Target;
 use crate::bind::object_name;
 use crate::catalog::{Column, Object, ObjectId, Relation, Sequence, Table};
 use crate::error::{Result, SqlError, state};
-use crate::parse::ast::{self, SequenceOption};
+use crate::parse::ast::{self, ObjectKind, SequenceOption};
 use crate::sequences::key_of;
 use crate::types::Type;
 use crate::value::bounds;
@@ -12,35 +13,36 @@ use crate::value::bounds;
 use std::sync::Arc;
 
 impl Schema<'_> {
-    /// Makes a sequence.
-    ///
-    /// # Errors
-    /// `42P07` and `22023`.
-    pub async fn create_sequence(
+    pub(super) async fn create_sequence(
         &mut self,
         name: &ast::QualifiedName,
         if_not_exists: bool,
+        (is_temporary, is_unlogged): (bool, bool),
         options: &[SequenceOption],
     ) -> Result<()> {
-        let (schema, name) = self.catalog.place(&object_name(name)?, &self.environment.path)?;
+        let (schema, name) = self.place(&object_name(name)?, is_temporary)?;
         if self.catalog.is_taken(schema, &name) {
-            if if_not_exists {
-                self.notices.push(format!("relation \"{name}\" already exists, skipping"));
-                return Ok(());
-            }
-            return Err(self.already_there(&name));
+            return self.skip_if(if_not_exists, self.already_there(&name));
         }
         let ty = self.sequence_type(options, Type::Int8)?;
-        let new = new_sequence(self.next_id().await?, schema, name, ty);
+        let new = Sequence { is_unlogged, ..new_sequence(self.next_id().await?, schema, name, ty) };
         let mut sequence = with_options(new, options, ty, true)?;
         self.set_owning_column(&mut sequence, options)?;
+        self.put_new_sequence(sequence, options).await
+    }
+
+    async fn put_new_sequence(&mut self, sequence: Sequence, options: &[SequenceOption]) -> Result<()> {
         match restart(options) {
-            Some(number) => self.restart_sequence(sequence, number).await,
-            None => {
-                self.put(Object::Sequence(Arc::new(sequence)));
-                Ok(())
-            }
+            Some(number) => self.restart_sequence(sequence, number).await?,
+            None => self.put(Object::Sequence(Arc::new(sequence))),
         }
+        Ok(())
+    }
+
+    pub(super) fn edit_sequence(&mut self, sequence: &Sequence, edit: impl FnOnce(&mut Sequence)) {
+        let mut sequence = sequence.clone();
+        edit(&mut sequence);
+        self.put(Object::Sequence(Arc::new(sequence)));
     }
 
     fn sequence_type(&self, options: &[SequenceOption], default: Type) -> Result<Type> {
@@ -56,6 +58,12 @@ impl Schema<'_> {
     fn set_owning_column(&self, sequence: &mut Sequence, options: &[SequenceOption]) -> Result<()> {
         for option in options {
             match option {
+                SequenceOption::OwnedBy(_) if self.identity_column(sequence).is_some() => {
+                    return Err(SqlError::new(
+                        state::FEATURE_NOT_SUPPORTED,
+                        "cannot change ownership of identity sequence",
+                    ));
+                }
                 SequenceOption::OwnedBy(column) => {
                     sequence.owner =
                         column.as_ref().map(|column| self.owner(column, sequence.schema)).transpose()?
@@ -79,27 +87,26 @@ impl Schema<'_> {
         if_exists: bool,
         options: &[SequenceOption],
     ) -> Result<()> {
-        let name = object_name(name)?;
-        let before = match self.catalog.find_relation(&name, &self.environment.path)? {
-            Some(Relation::Sequence(sequence)) => sequence,
-            Some(_) => {
-                return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence")));
-            }
-            None if if_exists => {
-                self.notices.push(format!("relation \"{name}\" does not exist, skipping"));
-                return Ok(());
-            }
-            None => {
-                let message = format!("relation \"{name}\" does not exist");
-                return Err(SqlError::new(state::UNDEFINED_TABLE, message));
-            }
+        let Some(Target::Relation(Object::Sequence(before))) =
+            self.target(ObjectKind::Sequence, name, if_exists)?
+        else {
+            return Ok(());
         };
         let ty = self.sequence_type(options, Type::of_oid(before.type_id).unwrap_or(Type::Int8))?;
-        let mut sequence = with_options((*before).clone(), options, ty, false)?;
+        self.apply_sequence_options(&before, options, ty).await
+    }
+
+    pub(super) async fn apply_sequence_options(
+        &mut self,
+        before: &Sequence,
+        options: &[SequenceOption],
+        ty: Type,
+    ) -> Result<()> {
+        let mut sequence = with_options(before.clone(), options, ty, false)?;
         self.set_owning_column(&mut sequence, options)?;
         match restart(options) {
             Some(number) => self.restart_sequence(sequence, number).await,
-            None => self.change_sequence(&before, sequence).await,
+            None => self.change_sequence(before, sequence).await,
         }
     }
 
@@ -150,25 +157,6 @@ impl Schema<'_> {
         Ok(())
     }
 
-    /// Gives the sequence of an identity column the column's new type.
-    pub(super) async fn change_identity_type(
-        &mut self,
-        table: ObjectId,
-        column: u32,
-        ty: Type,
-    ) -> Result<()> {
-        if !ty.is_integer() {
-            let message = "identity column type must be smallint, integer, or bigint";
-            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
-        }
-        for before in self.sequences_of(table) {
-            if before.owner == Some((table, column)) {
-                self.change_sequence(&before, with_options((*before).clone(), &[], ty, false)?).await?;
-            }
-        }
-        Ok(())
-    }
-
     /// The sequences that a table's columns own.
     pub(super) fn sequences_of(&self, table: ObjectId) -> Vec<Arc<Sequence>> {
         let owned = |object: &Object| match object {
@@ -212,11 +200,6 @@ impl Schema<'_> {
         let named = options
             .iter()
             .find_map(|option| if let SequenceOption::Name(name) = option { Some(name) } else { None });
-        if options.iter().any(|option| {
-            matches!(option, SequenceOption::As(_) | SequenceOption::OwnedBy(_) | SequenceOption::Restart(_))
-        }) {
-            return Err(SqlError::unsupported("AS, OWNED BY or RESTART for an identity column"));
-        }
         let name = match named.map(|name| name.name().to_owned()) {
             Some(name) if self.catalog.is_taken(table.schema, &name) => return Err(self.already_there(&name)),
             Some(name) => name,
@@ -224,12 +207,12 @@ impl Schema<'_> {
         };
         let sequence = Sequence {
             owner: Some((table.id, column.id)),
+            is_unlogged: table.is_unlogged,
             ..new_sequence(self.next_id().await?, table.schema, name, column.ty())
         };
         let sequence = with_options(sequence, options, column.ty(), true)?;
-        column.default = Some(format!("nextval({}::regclass)", sequence.id));
-        self.put(Object::Sequence(Arc::new(sequence)));
-        Ok(())
+        (column.default, column.not_null) = (Some(sequence.call()), true);
+        self.put_new_sequence(sequence, options).await
     }
 }
 
@@ -264,13 +247,9 @@ fn new_sequence(id: ObjectId, schema: ObjectId, name: String, ty: Type) -> Seque
         start: 1,
         min: 1,
         max: bounds(ty).1,
-        cycles: false,
         type_id: ty.oid(),
-        owner: None,
-        changed: 0,
         cache: 1,
-        counter: 0,
-        origin: None,
+        ..Sequence::default()
     }
 }
 

@@ -1,16 +1,18 @@
 //! `CREATE TABLE`.
 
 use super::Schema;
-use super::constraint::Wanted;
-use crate::bind::{Binder, Scope, check_collation, kept_default, object_name};
-use crate::catalog::{AtCommit, Column, Identity, Index, IndexColumn, Object, TEMPORARY, Table};
+use super::column_definition::{check_column_type, refuse_set_functions};
+use super::errors::{fail, invalid_table, place_of, repeated_column};
+use super::inherit::check_same_type;
+use super::keys::multiple_primary_keys;
+use crate::bind::object_name;
+use crate::catalog::{AtCommit, Column, Index, IndexColumn, ObjectId, TEMPORARY, Table};
 use crate::error::{Result, SqlError, state};
-use crate::functions::CastKind;
-use crate::parse::ast::{self, ColumnDef, ColumnValue, NamedOption, OnCommit, TypeName};
+use crate::parse::ast::{self, ColumnDef, ColumnValue, Constraint, ConstraintKind, LikeOption, OnCommit};
+use crate::plan::Kind;
 use crate::store::Placement;
 use crate::types::{Modifier, Type};
-
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 /// Columns of one table at the most, as in PostgreSQL.
 const COLUMNS_MAX: usize = 1600;
@@ -18,280 +20,253 @@ const COLUMNS_MAX: usize = 1600;
 /// The name of the hidden column in tables without a primary key.
 const ROW_ID: &str = "row id";
 
-fn placement(options: &[NamedOption]) -> Result<Placement> {
-    let mut placement = Placement::default();
-    for NamedOption { name, value } in options {
-        placement = match (name.as_str(), value.as_deref().unwrap_or("true").to_lowercase().as_str()) {
-            ("placement", "column") => Placement::Column,
-            ("placement", "range") => Placement::Range,
-            ("placement", other) => {
-                let message = format!("invalid value for option \"placement\": \"{other}\"");
-                return Err(
-                    SqlError::new(state::INVALID_PARAMETER_VALUE, message).hint("It can be column or range.")
-                );
-            }
-            // How full PostgreSQL fills its pages means nothing here.
-            ("fillfactor", percent)
-                if percent.parse().is_ok_and(|percent: u8| (10..=100).contains(&percent)) =>
-            {
-                placement
-            }
-            ("fillfactor", _) => {
-                return Err(SqlError::new(
-                    state::INVALID_PARAMETER_VALUE,
-                    "fillfactor must be between 10 and 100",
-                ));
-            }
-            (other, _) => {
-                return Err(SqlError::new(
-                    state::INVALID_PARAMETER_VALUE,
-                    format!("unrecognized parameter \"{other}\""),
-                ));
-            }
+/// Returns the constraints of a new table, with foreign keys last. An unnamed unique constraint that repeats a key is left out.
+fn constraints_of(create: &ast::CreateTable) -> Vec<&Constraint> {
+    let at_columns =
+        create.columns.iter().chain(&create.column_options).flat_map(|column| &column.constraints);
+    let mut all: Vec<&Constraint> = at_columns.chain(&create.constraints).collect();
+    all.sort_by_key(|constraint| {
+        (
+            constraint.kind != ConstraintKind::PrimaryKey,
+            matches!(constraint.kind, ConstraintKind::ForeignKey(_)),
+        )
+    });
+
+    let mut kept: Vec<&Constraint> = Vec::new();
+    for new in all {
+        let is_repeated = |old: &&Constraint| {
+            matches!(old.kind, ConstraintKind::PrimaryKey | ConstraintKind::Unique)
+                && old.options == new.options
+                && old
+                    .columns
+                    .iter()
+                    .map(|column| &column.name)
+                    .eq(new.columns.iter().map(|column| &column.name))
         };
+        if new.kind != ConstraintKind::Unique || new.name.is_some() || !kept.iter().any(is_repeated) {
+            kept.push(new);
+        }
     }
-    Ok(placement)
+    kept
 }
 
-/// The type behind `serial` and its kin.
-fn serial(ty: &TypeName) -> Option<Type> {
-    match ty.name.name() {
-        _ if !ty.modifiers.is_empty() || ty.is_array => None,
-        "serial" | "serial4" => Some(Type::Int4),
-        "bigserial" | "serial8" => Some(Type::Int8),
-        "smallserial" | "serial2" => Some(Type::Int2),
-        _ => None,
+pub(super) fn check_column_count(table: &Table) -> Result<()> {
+    if table.visible_columns().count() > COLUMNS_MAX {
+        return fail(state::TOO_MANY_COLUMNS, format!("tables can have at most {COLUMNS_MAX} columns"));
     }
+    Ok(())
 }
 
 impl Schema<'_> {
-    /// Makes a table; none where there is one and that is no fault.
-    ///
-    /// # Errors
-    /// Those of names and types, and `0A000` by name for what is not supported.
-    pub async fn create_table(&mut self, create: &ast::CreateTable) -> Result<Option<Arc<Table>>> {
-        let (schema, name) = self.place(&object_name(&create.name)?, create.is_temporary)?;
-        if create.on_commit.is_some() && schema != TEMPORARY {
-            let message = "ON COMMIT can only be used on temporary tables";
-            return Err(SqlError::new(state::INVALID_TABLE_DEFINITION, message));
+    /// `CREATE TABLE`.
+    pub(crate) async fn create_table(&mut self, create: &ast::CreateTable) -> Result<()> {
+        let Some(mut table) = self.new_table(create).await? else { return Ok(()) };
+        if let Some(name) = &create.of_type {
+            self.take_type_columns(&mut table, name)?;
         }
-        if self.catalog.is_taken(schema, &name) {
-            if create.if_not_exists {
-                self.notices.push(format!("relation \"{name}\" already exists, skipping"));
-                return Ok(None);
-            }
-            return Err(self.already_there(&name));
+        self.inherit_definitions(&mut table, create).await?;
+        self.declare_columns(&mut table, create).await?;
+        if let Some(by) = &create.partition_by {
+            self.set_partition_key(&mut table, by)?;
         }
-        let placement = placement(&create.options)?;
-        let id = self.next_id().await?;
-        let rows = Index {
-            id,
-            name: String::new(),
-            keyspace: "".into(),
-            columns: Vec::new(),
-            is_unique: true,
-            is_constraint: false,
-            is_building: false,
-            only_deletes: false,
-            only_if: None,
-        };
-        let mut table = Table {
-            statistics: None,
-            id,
-            schema,
-            name,
-            columns: Vec::new(),
-            rows,
-            indexes: Vec::new(),
-            checks: Vec::new(),
-            foreign_keys: Vec::new(),
-            comments: Vec::new(),
-            holds: None,
-            paused_until: None,
-            is_ingested: false,
-            dependencies: None,
-            at_commit: match create.on_commit {
-                None | Some(OnCommit::PreserveRows) => AtCommit::Keep,
-                Some(OnCommit::DeleteRows) => AtCommit::Empty,
-                Some(OnCommit::Drop) => AtCommit::Drop,
-            },
-        };
-        let mut wanted = Vec::new();
-        for definition in &create.columns {
-            let column = self.column(&mut table, definition, &mut wanted).await?;
-            table.columns.push(column);
+
+        let (primary, others): (Vec<_>, Vec<_>) = constraints_of(create)
+            .into_iter()
+            .partition(|constraint| constraint.kind == ConstraintKind::PrimaryKey);
+        self.choose_primary_key(&mut table, create, &primary).await?;
+        let id = table.id;
+        let placement = self.store_new_table(table, create).await?;
+        for like in &create.likes {
+            self.copy_like_constraints(id, like).await?;
         }
-        wanted.extend(create.constraints.iter().map(Wanted::of));
-        self.finish_table(table, wanted, placement).await.map(Some)
+        if create.partition_of.is_some() {
+            self.join_partitioned_table(id).await?;
+        }
+        for constraint in others {
+            // A new table has no rows, so its constraints are valid.
+            let mut constraint = constraint.clone();
+            constraint.options.not_valid = false;
+            self.add_constraint(id, &constraint, false, placement).await?;
+        }
+        Ok(())
     }
 
-    /// Makes a table for what a query answers.
-    ///
-    /// # Errors
-    /// As of any table.
-    pub async fn table_for(
+    /// Creates a table for the columns of a query, and returns its schema. None if `IF NOT EXISTS` has skipped it.
+    pub(crate) async fn table_for(
         &mut self,
         create: &ast::CreateTable,
         columns: &[(String, Type, Modifier)],
-    ) -> Result<Option<Arc<Table>>> {
-        let Some(empty) = self.create_table(create).await? else { return Ok(None) };
-        let mut table = (*empty).clone();
-        let row_id = table.columns.pop();
-        for (number, (name, ty, modifier)) in (1..).zip(columns) {
-            if table.column_named(name).is_some() {
-                return Err(SqlError::new(
-                    state::DUPLICATE_COLUMN,
-                    format!("column \"{name}\" specified more than once"),
-                ));
-            }
-            table.columns.push(Column { id: number + 1, ..plain_column(name.clone(), *ty, *modifier) });
+    ) -> Result<Option<ObjectId>> {
+        let Some(mut table) = self.new_table(create).await? else { return Ok(None) };
+        for (name, ty, modifier) in columns {
+            check_column_type(name, *ty)?;
+            let column = Column { id: table.next_column_id(), ..plain_column(name.clone(), *ty, *modifier) };
+            self.declare_column(&mut table, column)?;
         }
-        table.columns.extend(row_id);
-        self.put(Object::Table(Arc::new(table.clone())));
-        Ok(Some(Arc::new(table)))
+        let schema = table.schema;
+        self.store_new_table(table, create).await.map(|_| Some(schema))
     }
 
-    async fn finish_table(
-        &mut self,
-        mut table: Table,
-        wanted: Vec<Wanted>,
-        placement: Placement,
-    ) -> Result<Arc<Table>> {
-        if table.columns.len() > COLUMNS_MAX {
-            return Err(SqlError::new("54011", format!("tables can have at most {COLUMNS_MAX} columns")));
+    /// Returns a table without columns. None if `IF NOT EXISTS` skips it.
+    async fn new_table(&mut self, create: &ast::CreateTable) -> Result<Option<Table>> {
+        let (schema, name) = self.place(&object_name(&create.name)?, create.is_temporary)?;
+        if create.on_commit.is_some() && schema != TEMPORARY {
+            return invalid_table("ON COMMIT can only be used on temporary tables");
         }
-        // The primary key first: other constraints may refer to it.
-        let (primary, others): (Vec<Wanted>, Vec<Wanted>) = wanted.into_iter().partition(Wanted::is_primary);
-        if primary.len() > 1 {
-            let message = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
-            return Err(SqlError::new(state::INVALID_TABLE_DEFINITION, message));
+        if create.is_unlogged && schema == TEMPORARY {
+            return invalid_table("only temporary relations may be created in temporary schemas");
         }
-        match primary.into_iter().next() {
-            Some(primary) => self.primary_key(&mut table, primary).await?,
-            None => {
-                let column = row_id(&table);
-                table.rows.columns =
-                    vec![IndexColumn { column: column.id, descending: false, moves_nulls: false }];
-                table.columns.push(column);
+        if self.catalog.is_taken(schema, &name) {
+            return self.skip_if(create.if_not_exists, self.already_there(&name)).map(|()| None);
+        }
+
+        let id = self.next_id().await?;
+        let at_commit = match create.on_commit {
+            None | Some(OnCommit::PreserveRows) => AtCommit::Keep,
+            Some(OnCommit::DeleteRows) => AtCommit::Empty,
+            Some(OnCommit::Drop) => AtCommit::Drop,
+        };
+        let rows = Index { id, is_unique: true, ..Index::default() };
+        Ok(Some(Table {
+            id,
+            schema,
+            name,
+            rows,
+            at_commit,
+            is_unlogged: create.is_unlogged,
+            ..Table::default()
+        }))
+    }
+
+    async fn declare_columns(&mut self, table: &mut Table, create: &ast::CreateTable) -> Result<()> {
+        for position in 0..=create.columns.len() {
+            for like in create.likes.iter().filter(|like| like.position == position) {
+                self.copy_like_columns(table, like).await?;
+            }
+            if let Some(definition) = create.columns.get(position) {
+                let place = self.declare_column(table, self.typed_column(table, definition)?)?;
+                self.apply_definition(table, place, definition).await?;
             }
         }
+
+        let mut seen = BTreeSet::new();
+        for definition in &create.column_options {
+            if !seen.insert(&definition.name.name) {
+                return Err(repeated_column(&definition.name.name));
+            }
+            if matches!(definition.value, Some(ColumnValue::Identity(_) | ColumnValue::Generated(_))) {
+                return Err(SqlError::unsupported(
+                    "an identity or generated column of a partition or typed table",
+                ));
+            }
+            self.apply_definition(table, place_of(table, &definition.name.name)?, definition).await?;
+        }
+        Ok(())
+    }
+
+    async fn apply_definition(
+        &mut self,
+        table: &mut Table,
+        place: usize,
+        definition: &ColumnDef,
+    ) -> Result<()> {
+        let mut column = table.columns[place].clone();
+        if column.generated.is_some() && definition.value.is_some() {
+            let message =
+                format!("column \"{}\" inherits from a generated column but specifies a value", column.name);
+            return fail(state::INVALID_COLUMN_DEFINITION, message);
+        }
+        self.complete_column(table, &mut column, definition).await?;
+        table.columns[place] = column;
+        Ok(())
+    }
+
+    /// Adds a column to a new table, or merges it with an inherited one. Returns its position.
+    pub(super) fn declare_column(&mut self, table: &mut Table, column: Column) -> Result<usize> {
+        let Ok(place) = place_of(table, &column.name) else {
+            table.columns.push(column);
+            return check_column_count(table).map(|()| table.columns.len() - 1);
+        };
+        let inherited = &mut table.columns[place];
+        if !inherited.is_only_inherited {
+            return Err(repeated_column(&column.name));
+        }
+        self.notices.push(format!("merging column \"{}\" with inherited definition", column.name));
+        check_same_type(inherited, &column, &table.name)?;
+        inherited.is_only_inherited = false;
+        inherited.not_null |= column.not_null;
+        inherited.default = column.default.or(inherited.default.take());
+        Ok(place)
+    }
+
+    /// The primary key is the key of the rows, so a new table gets it first: its own, its parent's, or that of a `LIKE`.
+    async fn choose_primary_key(
+        &mut self,
+        table: &mut Table,
+        create: &ast::CreateTable,
+        declared: &[&Constraint],
+    ) -> Result<()> {
+        let mut sources = Vec::from_iter(table.partition_parent().map(|id| self.table_copy(id)).transpose()?);
+        for like in create.likes.iter().filter(|like| like.including.contains(&LikeOption::Indexes)) {
+            sources.push(self.like_source(like)?);
+        }
+        sources.retain(Table::has_primary_key);
+
+        let key = match (declared, &sources[..]) {
+            ([], []) => return Ok(()),
+            ([constraint], []) => self.key_index(table, constraint).await?,
+            ([], [source]) => self.copy_index(source, &source.rows, table).await?,
+            _ => return multiple_primary_keys(table),
+        };
+        self.set_primary_key(table, key)
+    }
+
+    /// Creates the keyspace of a table's rows, and returns its placement.
+    async fn store_new_table(&mut self, mut table: Table, create: &ast::CreateTable) -> Result<Placement> {
+        if !table.has_primary_key() {
+            self.add_row_id(&mut table);
+        }
+        self.check_expressions(&table)?;
+        let placement = self.table_options(&mut table, &create.options)?;
         table.rows.keyspace = self.keyspace(&table, table.rows.id, placement).await?;
         self.make_private(&table, &table.rows.keyspace).await?;
         self.own.push(table.id);
-        for wanted in others {
-            self.constraint(&mut table, wanted, placement).await?;
-        }
-        crate::bind::rules(&table, self.environment)?;
-        let table = Arc::new(table);
-        self.put(Object::Table(table.clone()));
-        Ok(table)
+        self.put_table(table);
+        Ok(placement)
     }
 
-    /// A column as a statement defines it. Constraints that stand at it are added to `wanted`.
-    pub(super) async fn column(
-        &mut self,
-        table: &mut Table,
-        definition: &ColumnDef,
-        wanted: &mut Vec<Wanted>,
-    ) -> Result<Column> {
-        let name = definition.name.name.clone();
-        if table.column_named(&name).is_some() {
-            return Err(SqlError::new(
-                state::DUPLICATE_COLUMN,
-                format!("column \"{name}\" specified more than once"),
-            ));
-        }
-        let serial = serial(&definition.ty);
-        let (ty, modifier) = match serial {
-            Some(ty) => (ty, Modifier::NONE),
-            None => self.data_type(&definition.ty)?,
-        };
-        if matches!(ty, Type::Unknown | Type::Record | Type::Void) {
-            return Err(SqlError::new(
-                state::INVALID_TABLE_DEFINITION,
-                format!("column \"{name}\" has pseudo-type {ty}"),
-            ));
-        }
-        let id = table.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1;
-        let mut column = Column { id, ..plain_column(name.clone(), ty, modifier) };
-        column.not_null = definition.not_null;
-        definition.collation.as_ref().map(check_collation).transpose()?;
-        wanted.extend(definition.constraints.iter().map(Wanted::of));
-        let mut sequence = serial.map(|_| &[][..]);
-        match &definition.value {
-            None => {}
-            Some(ColumnValue::Default(expr)) => column.default = Some(self.default_text(expr, &column)?),
-            Some(ColumnValue::Generated(expr)) => column.generated = Some(expr.to_string()),
-            Some(ColumnValue::Identity(_)) if !ty.is_integer() => {
-                let message = "identity column type must be smallint, integer, or bigint";
-                return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
-            }
-            Some(ColumnValue::Identity(identity)) => {
-                column.identity =
-                    Some(if identity.is_always { Identity::Always } else { Identity::ByDefault });
-                sequence = Some(&identity.options);
-            }
-        }
-        if let Some(options) = sequence {
-            column.not_null = true;
-            self.number(table, &mut column, options).await?;
-        }
-        Ok(column)
+    /// Makes a new hidden column the key of a table's rows.
+    pub(super) fn add_row_id(&self, table: &mut Table) {
+        // The number zero leaves no gap before a column that is added later.
+        let id = if self.database.has_extended_catalog() { 0 } else { table.next_column_id() };
+        let default = Some("row_id()".to_owned());
+        table.columns.push(Column {
+            id,
+            not_null: true,
+            default,
+            is_hidden: true,
+            ..plain_column(ROW_ID.to_owned(), Type::Uuid, Modifier::NONE)
+        });
+        let (columns, keyspace) = (vec![IndexColumn::ascending(id)], table.rows.keyspace.clone());
+        table.rows = Index { id: table.id, keyspace, columns, is_unique: true, ..Index::default() };
     }
 
-    /// The text of a default after making sure that it can be one.
-    pub(super) fn default_text(&self, expr: &ast::Expr, column: &Column) -> Result<String> {
-        let binder = Binder::new(self.environment, Vec::new());
-        let bound = binder.expr(expr, &Scope::default()).map_err(|error| match error.state() {
-            state::UNDEFINED_COLUMN => SqlError::new(
-                state::FEATURE_NOT_SUPPORTED,
-                "cannot use column reference in DEFAULT expression",
-            ),
-            _ => error,
-        })?;
-        let from = bound.ty;
-        binder.coerce(bound, column.ty(), column.modifier(), CastKind::Assignment).map_err(|error| {
-            match error.state() {
-                state::DATATYPE_MISMATCH => {
-                    let message = format!(
-                        "column \"{}\" is of type {} but default expression is of type {from}",
-                        column.name,
-                        column.ty()
-                    );
-                    SqlError::new(state::DATATYPE_MISMATCH, message)
-                }
-                _ => error,
+    /// Checks that the checks and generation expressions of a table bind.
+    pub(super) fn check_expressions(&self, table: &Table) -> Result<()> {
+        let rules = crate::bind::rules(table, self.environment)?;
+        for (_, expr) in &rules.generated {
+            refuse_set_functions(expr, "column generation expressions")?;
+            if expr.any(&mut |part| matches!(part.kind, Kind::Ahead(_)) && !part.is_immutable()) {
+                return fail(state::INVALID_OBJECT_DEFINITION, "generation expression is not immutable");
             }
-        })?;
-        kept_default(expr, column.ty(), self.environment)
-    }
-}
-
-/// The column that the rows of a table without a primary key are known by.
-pub(super) fn row_id(table: &Table) -> Column {
-    Column {
-        id: table.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1,
-        not_null: true,
-        default: Some("row_id()".to_owned()),
-        is_hidden: true,
-        ..plain_column(ROW_ID.to_owned(), Type::Uuid, Modifier::NONE)
+        }
+        Ok(())
     }
 }
 
 /// A column without any options.
 pub(super) fn plain_column(name: String, ty: Type, modifier: Modifier) -> Column {
-    Column {
-        id: 1,
-        name,
-        type_id: ty.oid(),
-        user_type: ty.is_user_defined().then_some(ty),
-        modifier: modifier.0,
-        not_null: false,
-        default: None,
-        generated: None,
-        identity: None,
-        missing: None,
-        is_dropped: false,
-        is_hidden: false,
-    }
+    let mut column = Column { id: 1, name, ..Column::default() };
+    column.set_type(ty, modifier);
+    column
 }

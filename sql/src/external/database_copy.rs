@@ -1,17 +1,19 @@
 //! Copies the catalog of one database under a new name. Every object gets a new OID. Rows contain none, so they are copied as they are.
 
 use super::CatalogSnapshot;
-use crate::catalog::{Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, PUBLIC, Schema, Table};
+use super::access_copy::AccessCopy;
+use crate::catalog::{
+    Dependency, Dependent, FIRST_ID, Index, OBJECT_ID_END, Object, ObjectId, PUBLIC, ReplicaIdentity, Schema,
+    Table, Trigger, TypeKind, TypeReference, UserType,
+};
 use crate::error::{Result, SqlError, state};
 use crate::kv::catalog::{corrupt, key_of};
 use crate::parse::truncated;
 use crate::sequences;
+use crate::types::Modifier;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Set in the OID of a constraint that an index enforces.
-const CONSTRAINT_BIT: ObjectId = 1 << 31;
 
 /// Follows the OID of a sequence in the text of a default.
 const REGCLASS: &str = "::regclass";
@@ -29,7 +31,7 @@ pub struct DatabaseCopy {
 }
 
 impl CatalogSnapshot {
-    /// Copies a database. `entries` are those that this snapshot was parsed from. The new OIDs follow the value `counter` of
+    /// Copies a database into `target`. `entries` are those that this snapshot was parsed from. The new OIDs follow the value `counter` of
     /// [`OID_COUNTER`](super::OID_COUNTER); their number does not depend on it.
     ///
     /// # Errors
@@ -38,6 +40,7 @@ impl CatalogSnapshot {
         &self,
         entries: &BTreeMap<Bytes, Bytes>,
         (name, new_name): (&str, &str),
+        target: &Self,
         counter: i64,
     ) -> Result<DatabaseCopy> {
         let catalog = self.database(name).ok_or_else(|| {
@@ -49,7 +52,7 @@ impl CatalogSnapshot {
         if new_name.is_empty() || new_name.contains('\0') || truncated(new_name) != new_name {
             return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "a database name has 1 to 63 bytes"));
         }
-        let first = u32::try_from(counter).ok().filter(|counter| *counter < CONSTRAINT_BIT / 2);
+        let first = u32::try_from(counter).ok().filter(|counter| *counter < OBJECT_ID_END / 2);
         let first = first.ok_or_else(|| {
             SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects")
         })?;
@@ -57,20 +60,35 @@ impl CatalogSnapshot {
 
         let mut objects: Vec<Object> =
             catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();
-        if catalog.database.is_none() {
+        if catalog.database.is_none() && catalog.object(PUBLIC).is_none() {
             objects.push(Object::Schema(Arc::new(Schema {
                 id: PUBLIC,
                 name: "public".to_owned(),
-                database: None,
+                ..Schema::default()
             })));
         }
-        // Text refers only to sequences by number, and must find them numbered.
-        objects.sort_by_key(|object| !matches!(object, Object::Sequence(_)));
-        for mut object in objects {
-            if let Object::Sequence(sequence) = &object {
-                copy.copy_counters(sequence.id, entries);
+        // Text refers to relations by number, and must find them numbered.
+        let indexes = catalog.tables().flat_map(|table| table.all_indexes()).map(|index| index.id);
+        objects.iter().map(Object::id).chain(indexes).for_each(|mut id| copy.map(&mut id));
+        let mut access = AccessCopy::new(&catalog, &target.0);
+        for object in &mut objects {
+            access.object(object.id(), &mut copy);
+            match object {
+                Object::Sequence(sequence) => copy.copy_counters(sequence.id, entries),
+                Object::Table(table) => {
+                    let roles = Arc::make_mut(table)
+                        .security
+                        .policies
+                        .iter_mut()
+                        .flat_map(|policy| &mut policy.roles);
+                    roles.for_each(|role| *role = access.role(*role, &mut copy));
+                }
+                _ => {}
             }
-            copy.renumber(&mut object, new_name);
+            copy.renumber(object, new_name);
+        }
+        objects.extend(access.finish(catalog.find_database(name)?, &mut copy));
+        for object in objects {
             copy.entries
                 .push((key_of(object.id()), rmp_serde::to_vec_named(&object).map_err(corrupt)?.into()));
         }
@@ -79,19 +97,34 @@ impl CatalogSnapshot {
 }
 
 impl DatabaseCopy {
-    /// Replaces an OID, unless it is built in.
-    fn map(&mut self, id: &mut ObjectId) {
-        let old = *id & !CONSTRAINT_BIT;
+    /// Replaces an OID, unless it is built in. One that is derived from another, as for a row type, keeps its highest bits.
+    pub(super) fn map(&mut self, id: &mut ObjectId) {
+        let old = *id % OBJECT_ID_END;
         if old >= FIRST_ID {
-            *id = self.new_id(old) | *id & CONSTRAINT_BIT;
+            *id = *id - old + self.new_id(old);
         }
     }
 
-    fn map_schema(&mut self, id: &mut ObjectId) {
-        *id = self.new_id(*id);
+    pub(super) fn map_schema(&mut self, id: &mut ObjectId) {
+        if *id == PUBLIC { *id = self.new_id(*id) } else { self.map(id) }
     }
 
-    fn new_id(&mut self, old: ObjectId) -> ObjectId {
+    /// The modifier of a domain is its OID.
+    fn map_type(&mut self, id: &mut ObjectId, modifier: &mut i32) {
+        self.map(id);
+        if let Some(mut domain) = Modifier(*modifier).domain() {
+            self.map(&mut domain);
+            *modifier = Modifier::of_domain(domain).0;
+        }
+    }
+
+    fn map_triggers(&mut self, triggers: &mut [Trigger]) {
+        for Trigger { id, function, referenced, parent, .. } in triggers {
+            [id, function].into_iter().chain(referenced).chain(parent).for_each(|id| self.map(id));
+        }
+    }
+
+    pub(super) fn new_id(&mut self, old: ObjectId) -> ObjectId {
         let next = self.first + self.ids.len() as ObjectId;
         *self.ids.entry(old).or_insert(next)
     }
@@ -125,17 +158,19 @@ impl DatabaseCopy {
         *text = parts.collect();
     }
 
-    fn map_dependencies(&mut self, dependencies: &mut Option<Vec<Dependency>>) {
-        for Dependency { dependent, object, .. } in dependencies.iter_mut().flatten() {
+    fn map_dependencies(&mut self, dependencies: Option<&mut Vec<Dependency>>) {
+        for Dependency { dependent, object, .. } in dependencies.into_iter().flatten() {
             self.map(object);
-            if let Dependent::Check(id) = dependent {
+            if let Dependent::Check(id) | Dependent::Trigger(id) | Dependent::Policy(id) = dependent {
                 self.map(id);
             }
         }
     }
 
     fn renumber(&mut self, object: &mut Object, database: &str) {
+        object.definitions_mut().into_iter().for_each(|(_, text)| self.map_expression(text));
         match object {
+            Object::Access(_) => {}
             Object::Schema(schema) => {
                 let schema = Arc::make_mut(schema);
                 self.map_schema(&mut schema.id);
@@ -145,10 +180,10 @@ impl DatabaseCopy {
             Object::View(view) => {
                 let view = Arc::make_mut(view);
                 self.map_schema(&mut view.schema);
-                let types = view.columns.iter_mut().map(|(_, ty, _)| ty);
-                types.chain(&mut view.needs).chain([&mut view.id]).for_each(|id| self.map(id));
-                self.map_dependencies(&mut view.dependencies);
-                self.map_expression(&mut view.query);
+                view.columns.iter_mut().for_each(|(_, ty, modifier)| self.map_type(ty, modifier));
+                self.map_triggers(&mut view.triggers);
+                view.needs.iter_mut().chain([&mut view.id]).for_each(|id| self.map(id));
+                self.map_dependencies(view.dependencies.as_mut());
             }
             Object::Sequence(sequence) => {
                 let sequence = Arc::make_mut(sequence);
@@ -157,49 +192,71 @@ impl DatabaseCopy {
                 let ids = [&mut sequence.id, &mut sequence.changed, &mut sequence.counter];
                 ids.into_iter().chain(owner).for_each(|id| self.map(id));
             }
-            Object::Type(definition) => {
-                let definition = Arc::make_mut(definition);
-                self.map_schema(&mut definition.schema);
-                [&mut definition.id, &mut definition.array_id].into_iter().for_each(|id| self.map(id));
-            }
+            Object::Type(definition) => self.renumber_type(Arc::make_mut(definition)),
             Object::Function(routine) => {
                 let routine = Arc::make_mut(routine);
                 self.map_schema(&mut routine.schema);
-                let types = routine.parameters.iter_mut().map(|(_, ty)| ty);
-                types.chain([&mut routine.id, &mut routine.returns]).for_each(|id| self.map(id));
+                self.map_dependencies(Some(&mut routine.dependencies));
+                routine.ids_mut().for_each(|id| self.map(id));
             }
         }
     }
 
+    fn renumber_type(&mut self, definition: &mut UserType) {
+        self.map_schema(&mut definition.schema);
+        self.map_dependencies(Some(&mut definition.dependencies));
+        let (ids, types): (Vec<&mut ObjectId>, Vec<&mut TypeReference>) = match &mut definition.kind {
+            TypeKind::Enum => (Vec::new(), Vec::new()),
+            TypeKind::Domain(domain) => {
+                (domain.checks.iter_mut().map(|check| &mut check.id).collect(), vec![&mut domain.base])
+            }
+            TypeKind::Composite { relation, attributes } => {
+                (vec![relation], attributes.iter_mut().flatten().map(|(_, ty)| ty).collect())
+            }
+            TypeKind::Range { subtype, multirange, .. } => {
+                self.map_schema(&mut multirange.schema);
+                (vec![&mut multirange.id, &mut multirange.array_id], vec![subtype])
+            }
+        };
+        ids.into_iter().chain([&mut definition.id, &mut definition.array_id]).for_each(|id| self.map(id));
+        types.into_iter().for_each(|ty| self.map_type(&mut ty.type_id, &mut ty.modifier.0));
+    }
+
     fn renumber_table(&mut self, table: &mut Table) {
+        let related = table.parents.iter_mut().chain(&mut table.of_type).chain(&mut table.clustered_on);
+        let policies = table.security.policies.iter_mut().map(|policy| &mut policy.id);
+        related.chain(policies).chain(&mut table.disabled_foreign_keys).for_each(|id| self.map(id));
+        if let ReplicaIdentity::Index(id) = &mut table.replica_identity {
+            self.map(id);
+        }
+        self.map_triggers(&mut table.triggers);
         self.map(&mut table.id);
         self.map_schema(&mut table.schema);
-        self.map_dependencies(&mut table.dependencies);
+        self.map_dependencies(table.dependencies.as_mut());
         for column in &mut table.columns {
-            self.map(&mut column.type_id);
-            column.default.iter_mut().chain(&mut column.generated).for_each(|text| self.map_expression(text));
+            self.map_type(&mut column.type_id, &mut column.modifier);
         }
         for index in std::iter::once(&mut table.rows).chain(&mut table.indexes) {
             self.renumber_index(index);
         }
         for check in &mut table.checks {
             self.map(&mut check.id);
-            self.map_expression(&mut check.expression);
         }
         for key in &mut table.foreign_keys {
             self.map(&mut key.id);
             self.map(&mut key.to);
+            key.parent.iter_mut().for_each(|id| self.map(id));
         }
         table.comments.iter_mut().for_each(|(about, _)| self.map(about));
         if let Some(held) = &mut table.holds {
             held.needs.iter_mut().for_each(|id| self.map(id));
-            self.map_expression(&mut held.query);
         }
     }
 
     /// A keyspace is named `sql-TABLE.NUMBER`, where both are OIDs.
     fn renumber_index(&mut self, index: &mut Index) {
         self.map(&mut index.id);
+        index.parent.iter_mut().for_each(|id| self.map(id));
         let old = index.keyspace.to_string();
         let numbers: Vec<String> =
             old.trim_start_matches("sql-").split('.').map(|id| self.map_text_id(id)).collect();

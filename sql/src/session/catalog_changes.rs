@@ -101,6 +101,7 @@ impl Session {
 
     /// Writes the changed records and the next version. The version is locked.
     pub(super) async fn write_catalog(&mut self) -> Result<()> {
+        self.apply_role_changes().await?;
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         if bump_version(&mut *open.store).await? != open.catalog.version {
             return Err(concurrent_change());

@@ -1,27 +1,26 @@
-//! Statements that change what there is, and what is found out about tables.
+//! Runs schema changes.
 
 use super::catalog_changes::concurrent_change;
-use super::{Answer, Session, without_transaction};
-use crate::bind::{
-    Binder, Field, derive_dependencies, kept_query, migrate_dependencies, object_name, settle,
+use super::{Answer, Session, Shared, without_transaction};
+use crate::bind::{derive_dependencies, migrate_dependencies, object_name};
+use crate::catalog::{Catalog, Footprint, Held, ObjectId, Resource, Table, TableStatistics, TriggerTiming};
+use crate::ddl::access::authorize;
+use crate::ddl::{
+    Fill, Keyspaces, Schema, Transaction, check_field_references, follow_relations, follow_renames,
+    truncated_tables,
 };
-use crate::catalog::{
-    Catalog, Footprint, Held, Object, ObjectId, Relation, Resource, Table, TableStatistics,
-};
-use crate::ddl::{Keyspaces, Schema, check_body, follow_relations, follow_renames, look_at};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::kv::Store;
 use crate::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
 use crate::privileges::Authority;
 use crate::store::{Amendment, LockMode};
-use crate::types::{Modifier, Type};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The outcome of a statement, before it has locked its footprint.
 struct Attempt {
-    defined: Defined,
+    fill: Option<Fill>,
     catalog: Arc<Catalog>,
     /// The permanent objects that it has changed.
     changed: BTreeSet<ObjectId>,
@@ -29,8 +28,59 @@ struct Attempt {
 }
 
 impl Session {
-    /// Runs a schema change. If another transaction commits a conflicting one meanwhile, it runs again on the new catalog.
+    /// Runs a schema change, with its triggers and the statements that it contains.
     pub(super) async fn define(&mut self, what: Definition<'_>) -> Result<Answer> {
+        let mut truncated = Vec::new();
+        if let Definition::Statement(ddl) = what {
+            // An unauthorized user takes no lock and fires no trigger.
+            let environment = self.environment(self.open_catalog()?);
+            authorize(ddl, &environment)?;
+            if let Ddl::Truncate(truncate) = ddl {
+                truncated.extend(truncated_tables(truncate, &environment)?.iter().map(|(table, _)| table.id));
+                Box::pin(self.fire_truncate_triggers(&truncated, TriggerTiming::Before)).await?;
+            }
+        }
+
+        match (self.change_catalog(&what).await?, &what) {
+            (Some(fill), _) => return self.fill(what.tag(), fill).await,
+            (_, Definition::Statement(Ddl::Truncate(_))) => {
+                Box::pin(self.fire_truncate_triggers(&truncated, TriggerTiming::After)).await?
+            }
+            (_, Definition::Statement(Ddl::CreateSchema { name, elements, .. })) => {
+                self.create_elements(&name.name, elements).await?
+            }
+            _ => {}
+        }
+        Ok(Answer::Done(what.tag()))
+    }
+
+    fn open_catalog(&self) -> Result<Arc<Catalog>> {
+        Ok(self.open.as_ref().ok_or_else(without_transaction)?.catalog.clone())
+    }
+
+    /// Creates the objects that `CREATE SCHEMA` lists, as the schema's owner.
+    async fn create_elements(&mut self, schema: &str, elements: &[Ddl]) -> Result<()> {
+        let (catalog, mut elements) = (self.open_catalog()?, Vec::from_iter(elements));
+        elements.sort_by_key(|element| element_order(element).0);
+        for element in elements {
+            if let Some(other) =
+                element_order(element).1.and_then(|name| name.qualifier()).filter(|other| *other != schema)
+            {
+                let message = format!(
+                    "CREATE specifies a schema ({other}) different from the one being created ({schema})"
+                );
+                return Err(SqlError::new(state::INVALID_SCHEMA_DEFINITION, message));
+            }
+            let outer = self.act_as_owner_of(catalog.schema(schema).ok_or_else(concurrent_change)?, &catalog);
+            let created = self.change_catalog(&Definition::Element(element, schema)).await;
+            self.acting = outer;
+            created?;
+        }
+        Ok(())
+    }
+
+    /// Changes the transaction's catalog. If another transaction commits a conflicting change meanwhile, it runs again on the new catalog.
+    async fn change_catalog(&mut self, what: &Definition<'_>) -> Result<Option<Fill>> {
         // Nodes of cluster version 1 lock only the version, and record no dependencies.
         if !self.shared.database.is_upgraded()
             && !matches!(what, Definition::Statement(ddl) if creates_temporary(ddl))
@@ -39,10 +89,10 @@ impl Session {
             self.renew_snapshot().await?;
         }
         let attempt = loop {
-            self.lock_targets(&what).await?;
+            self.lock_targets(what).await?;
             let open = self.open.as_ref().ok_or_else(without_transaction)?;
             let (keyspaces, unfilled) = (open.keyspaces.clone(), open.unfilled.clone());
-            let attempt = Box::pin(self.attempt(&what)).await?;
+            let attempt = Box::pin(self.attempt(what)).await?;
             match self.lock_footprint(&attempt).await? {
                 None => break attempt,
                 // Its query was bound by an earlier statement.
@@ -51,16 +101,16 @@ impl Session {
             }
         };
 
-        let Attempt { defined: Defined { tag, fill }, catalog, changed, notices } = attempt;
+        let Attempt { fill, catalog, changed, notices } = attempt;
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         Arc::make_mut(&mut open.changed).extend(changed);
         (open.catalog, open.has_new_catalog) = (catalog, true);
         Arc::make_mut(&mut open.catalog).version = open.written_by.version + i64::from(open.changes_schema());
-        self.notices.extend(notices.into_iter().map(|notice| ("NOTICE", notice)));
-        match fill {
-            Some(fill) => self.fill(tag, fill).await,
-            None => Ok(Answer::Done(tag)),
-        }
+        self.notices.extend(notices.into_iter().map(|notice| match notice.strip_prefix("WARNING: ") {
+            Some(warning) => ("WARNING", warning.to_owned()),
+            None => ("NOTICE", notice),
+        }));
+        Ok(fill)
     }
 
     /// After a wait: the statement must see the rows that go with its new catalog.
@@ -123,63 +173,65 @@ impl Session {
 
     /// Runs a statement on a copy of the transaction's catalog.
     async fn attempt(&mut self, what: &Definition<'_>) -> Result<Attempt> {
-        let before = self.environment(self.open.as_ref().ok_or_else(without_transaction)?.catalog.clone());
+        let mut before = self.environment(self.open_catalog()?);
+        if let Definition::Element(_, schema) = *what {
+            before.path = [schema.to_owned()].into_iter().chain(before.path.iter().cloned()).collect();
+        }
+        if let Definition::Statement(ddl) | Definition::Element(ddl, _) = what {
+            before.authority = authorize(ddl, &before)?;
+        }
         let catalog = match what {
-            Definition::Statement(Ddl::Drop(_) | Ddl::AlterTable(_)) => {
+            Definition::Statement(Ddl::Drop(_) | Ddl::AlterTable(_)) | Definition::Access(_) => {
                 migrate_dependencies(&self.unrestricted(before.catalog.clone()))
             }
             _ => Catalog::clone(&before.catalog),
         };
+        let shared = self.shared.clone();
+        let mut schema = self.schema(&shared, &before, catalog)?;
+        let result = what.apply(&mut schema).await;
+        let Schema { mut catalog, keyspaces, notices, unfilled, own, mut changed, .. } = schema;
+        // New keyspaces are dropped with the transaction, also after an error.
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
-        let mut schema = Schema {
-            store: &mut *open.store,
-            database: &*self.shared.database,
-            sequences: &self.shared.sequences,
-            environment: &before,
+        (open.keyspaces, open.unfilled, open.own) = (keyspaces, unfilled, own);
+        let fill = result?;
+
+        // An automatic `ANALYZE` changes no definition, and may run in another database.
+        if !matches!(what, Definition::Statistics(_)) {
+            self.update_dependents(&before.catalog, &mut catalog, &mut changed)?;
+        }
+        changed.retain(|&id| {
+            catalog.object(id).or(before.catalog.object(id)).is_some_and(|object| !object.is_temporary())
+        });
+        let catalog = Arc::new(catalog);
+        for object in changed.iter().filter_map(|id| catalog.object(*id)) {
+            catalog.refuse_temporary_requirements(object, &before.catalog)?;
+            if !self.shared.database.has_extended_catalog() {
+                catalog
+                    .require_version_5(object, object.later_built_in(&self.unrestricted(catalog.clone())))?;
+            }
+        }
+        Ok(Attempt { fill, catalog, changed, notices })
+    }
+
+    pub(super) fn schema<'a>(
+        &'a mut self,
+        shared: &'a Shared,
+        environment: &'a Environment,
+        catalog: Catalog,
+    ) -> Result<Schema<'a>> {
+        let open = self.open.as_ref().ok_or_else(without_transaction)?;
+        Ok(Schema {
+            database: &*shared.database,
+            sequences: &shared.sequences,
+            environment,
             catalog,
             keyspaces: open.keyspaces.clone(),
             notices: Vec::new(),
             unfilled: open.unfilled.clone(),
             own: open.own.clone(),
             changed: BTreeSet::new(),
-        };
-        let result = match what {
-            Definition::Statement(statement) => define(statement, &mut schema).await,
-            Definition::Statistics(found) => schema.remember(found.clone()).map(|()| Defined::tag("")),
-            Definition::Rewrite(table) => match schema.rewrite_unchanged(table).await {
-                Ok(false) => Err(concurrent_change()),
-                result => result.map(|_| Defined::tag("")),
-            },
-            Definition::Held(name, held) => schema.hold(name, held.clone()).map(|()| Defined::tag("")),
-        };
-        let Schema { mut catalog, keyspaces, notices, unfilled, own, mut changed, .. } = schema;
-        // New keyspaces are dropped with the transaction, also after an error.
-        (open.keyspaces, open.unfilled, open.own) = (keyspaces, unfilled, own);
-        let defined = result?;
-
-        if let Definition::Statement(ddl) = what {
-            changed.extend(self.rewrite_dependents(ddl, &before, &mut catalog)?);
-        }
-        // An automatic `ANALYZE` changes no definition, and may run in another database.
-        if !matches!(what, Definition::Statistics(_)) {
-            let after = self.unrestricted(Arc::new(catalog.clone()));
-            for object in changed.iter().filter_map(|id| after.catalog.object(*id)) {
-                if let Object::Function(routine) = object {
-                    check_body(routine, &after)?;
-                }
-                catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, &after))));
-            }
-        }
-        changed.retain(|&id| {
-            catalog.object(id).or(before.catalog.object(id)).is_some_and(|object| !object.is_temporary())
-        });
-
-        // `authorize` has checked the objects that the statement names, and not all that it reaches from them.
-        let needs_owner = matches!(what, Definition::Statement(ddl) if !matches!(ddl, Ddl::Truncate(_)));
-        if needs_owner && !changed.is_empty() && !before.authority.rights().is_owner {
-            return Err(before.authority.refusal("must be superuser to change permanent objects"));
-        }
-        Ok(Attempt { defined, catalog: Arc::new(catalog), changed, notices })
+            store: Transaction(self),
+        })
     }
 
     /// An environment in which stored definitions bind whatever the user's privileges are.
@@ -187,70 +239,53 @@ impl Session {
         Environment { authority: Authority::internal(), ..self.environment(catalog) }
     }
 
-    /// Rewrites the stored definitions whose text a statement would invalidate. Returns their objects.
-    fn rewrite_dependents(
+    /// Rewrites the stored definitions whose text a change would invalidate, and records the dependencies of all changed objects.
+    fn update_dependents(
         &self,
-        ddl: &Ddl,
-        before: &Environment,
+        before: &Arc<Catalog>,
         catalog: &mut Catalog,
-    ) -> Result<Vec<ObjectId>> {
-        let objects = match ddl {
-            Ddl::AlterEnum { .. } | Ddl::Rename { kind: ObjectKind::Type | ObjectKind::Schema, .. } => {
-                follow_renames(before, catalog, |catalog| self.environment(Arc::new(catalog)))
-            }
-            Ddl::AlterTable(_) | Ddl::CreateView(_) | Ddl::Rename { .. } => {
-                follow_relations(before, &Arc::new(catalog.clone()), |catalog| self.environment(catalog))?
-            }
-            _ => Vec::new(),
-        };
-        let ids = objects.iter().map(Object::id).collect();
-        objects.into_iter().for_each(|object| catalog.put(object));
-        Ok(ids)
+        changed: &mut BTreeSet<ObjectId>,
+    ) -> Result<()> {
+        changed.iter().try_for_each(|id| catalog.check_type_change(before, *id))?;
+        let before = self.unrestricted(before.clone());
+        for object in
+            follow_renames(&before, catalog, changed, |catalog| self.unrestricted(Arc::new(catalog)))
+        {
+            changed.insert(object.id());
+            catalog.put(object);
+        }
+        for object in follow_relations(&before, catalog, |catalog| self.unrestricted(catalog))? {
+            changed.insert(object.id());
+            catalog.put(object);
+        }
+
+        let after = self.unrestricted(Arc::new(catalog.clone()));
+        check_field_references(&before, &after, changed)?;
+        for object in changed.iter().filter_map(|id| after.catalog.object(*id)) {
+            catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, &after))));
+        }
+        Ok(())
     }
 
     async fn fill(&mut self, tag: String, fill: Fill) -> Result<Answer> {
         let Fill { table, query, holds, is_new } = fill;
         let mut answer = Answer::Done(tag);
-        if let Some(query) = query {
-            let filled = self.insert_query(query, &table).await?;
-            if is_new {
-                answer = filled;
+        match query {
+            Some(query) if is_new => answer = self.insert_query(query, &table).await?,
+            Some(query) => {
+                let Environment { catalog, path, .. } = self.environment(self.open_catalog()?);
+                let outer =
+                    self.act_as_owner_of(catalog.relation(&object_name(&table)?, &path)?.id(), &catalog);
+                let filled = self.insert_query(query, &table).await;
+                self.acting = outer;
+                filled?;
             }
+            None => {}
         }
         if let Some(held) = holds {
-            Box::pin(self.define(Definition::Held(&table, held))).await?;
+            self.change_catalog(&Definition::Held(&table, held)).await?;
         }
         Ok(answer)
-    }
-
-    /// Finds out about the rows of a table, or of all tables.
-    pub(super) async fn analyze(
-        &mut self,
-        names: &[ast::QualifiedName],
-        environment: &Environment,
-    ) -> Result<()> {
-        let catalog = &environment.catalog;
-        let table = |name| match catalog.relation(&object_name(name)?, &environment.path)? {
-            Relation::Table(table) => Ok(table),
-            _ => Err(SqlError::new(
-                state::WRONG_OBJECT_TYPE,
-                format!("\"{}\" is not a table", object_name(name)?),
-            )),
-        };
-        let tables = match names {
-            [] => catalog.tables().cloned().collect(),
-            _ => names.iter().map(table).collect::<Result<_>>()?,
-        };
-        self.analyze_tables(tables, environment).await
-    }
-
-    async fn analyze_tables(&mut self, tables: Vec<Arc<Table>>, environment: &Environment) -> Result<()> {
-        let mut found = Vec::with_capacity(tables.len());
-        for table in tables {
-            let Some(open) = &mut self.open else { return Err(without_transaction()) };
-            found.push((table.id, look_at(&mut *open.store, &table, environment).await?));
-        }
-        self.define(Definition::Statistics(found)).await.map(drop)
     }
 
     /// Fills a table that was made for a query.
@@ -262,32 +297,15 @@ impl Session {
             other => Ok(other),
         }
     }
-
-    /// What is to be done beside: another session looks at a table that has changed much. None while a transaction is open.
-    pub fn looking(&self) -> Option<impl Future<Output = Result<()>> + Send + 'static> {
-        let id = if self.open.is_none() { self.shared.of_node.table_to_look_at() } else { None }?;
-        let mut session = Self::new(self.shared.clone(), &self.user, 0);
-        Some(async move {
-            let done = session.look(id).await;
-            session.roll_back().await;
-            session.shared.of_node.looked();
-            done
-        })
-    }
-
-    async fn look(&mut self, id: ObjectId) -> Result<()> {
-        self.begin(None, None, true, None).await?;
-        let environment = self.environment(self.catalog(false).await?);
-        let Some(table) = environment.catalog.table(id).cloned() else { return Ok(()) };
-        self.analyze_tables(vec![table], &environment).await?;
-        self.commit().await
-    }
 }
 
 /// A change of what there is.
 pub(super) enum Definition<'a> {
     Statement(&'a Ddl),
-
+    /// A statement within `CREATE SCHEMA`, and that schema.
+    Element(&'a Ddl, &'a str),
+    /// A statement about roles or privileges.
+    Access(&'a ast::Access),
     /// What was found out about the rows of tables.
     Statistics(Vec<(ObjectId, TableStatistics)>),
     /// A table has the rows that it is to hold as a materialized view.
@@ -297,6 +315,31 @@ pub(super) enum Definition<'a> {
 }
 
 impl Definition<'_> {
+    fn tag(&self) -> String {
+        match self {
+            Self::Statement(ddl) => ddl.command(),
+            Self::Access(access) => access.command().to_owned(),
+            _ => String::new(),
+        }
+    }
+
+    async fn apply(&self, schema: &mut Schema<'_>) -> Result<Option<Fill>> {
+        match self {
+            Self::Statement(ddl) | Self::Element(ddl, _) => {
+                let fill = Box::pin(schema.run(ddl)).await?;
+                schema.settle_access(ddl).await?;
+                return Ok(fill);
+            }
+            Self::Access(access) => schema.access_statement(access).await?,
+            Self::Statistics(found) => schema.remember(found.clone())?,
+            Self::Held(name, held) => schema.hold(name, held.clone())?,
+            Self::Rewrite(table) => {
+                schema.rewrite_unchanged(table).await?.then_some(()).ok_or_else(concurrent_change)?
+            }
+        }
+        Ok(None)
+    }
+
     /// The existing permanent objects that it names.
     fn targets(&self, catalog: &Catalog, path: &[String]) -> BTreeSet<Resource> {
         let names = match self {
@@ -310,6 +353,7 @@ impl Definition<'_> {
             Self::Statement(
                 Ddl::AlterTable(ast::AlterTable { name, .. })
                 | Ddl::CreateIndex(ast::CreateIndex { table: name, .. })
+                | Ddl::CreateTable(ast::CreateTable { partition_of: Some((name, _)), .. })
                 | Ddl::AlterSequence { name, .. }
                 | Ddl::AlterEnum { name, .. }
                 | Ddl::Refresh { name, .. },
@@ -331,101 +375,22 @@ impl Definition<'_> {
     }
 }
 
-/// What a statement that changes what there is answers, and what it leaves to do.
-struct Defined {
-    tag: String,
-    fill: Option<Fill>,
-}
-
-impl Defined {
-    fn tag(tag: &str) -> Self {
-        Self { tag: tag.to_owned(), fill: None }
-    }
-}
-
-/// A table that gets the rows of a query.
-struct Fill {
-    table: ast::QualifiedName,
-    /// None where it stays empty.
-    query: Option<Box<ast::Query>>,
-    /// It is a materialized view, which others may not write to.
-    holds: Option<Held>,
-    /// The client is told how many rows a new table has.
-    is_new: bool,
-}
-
 fn creates_temporary(ddl: &Ddl) -> bool {
     match ddl {
         Ddl::CreateTable(table) | Ddl::CreateTableAs(CreateTableAs { table, .. }) => table.is_temporary,
         Ddl::CreateView(view) => view.is_temporary,
+        Ddl::CreateSequence { is_temporary, .. } => *is_temporary,
         _ => false,
     }
 }
 
-async fn define(ddl: &Ddl, schema: &mut Schema<'_>) -> Result<Defined> {
-    let mut fill = None;
-    match ddl {
-        Ddl::CreateTable(create) => drop(schema.create_table(create).await?),
-        Ddl::CreateTableAs(create) => fill = create_table_as(create, schema).await?,
-        Ddl::CreateIndex(create) => schema.create_index(create).await?,
-        Ddl::CreateView(create) => schema.create_view(create).await?,
-        Ddl::CreateSequence { name, if_not_exists, options } => {
-            schema.create_sequence(name, *if_not_exists, options).await?
-        }
-        Ddl::CreateSchema { name, if_not_exists, .. } => {
-            schema.create_schema(&name.name, *if_not_exists).await?
-        }
-        Ddl::CreateDatabase { name, if_not_exists, options } => {
-            schema.create_database(&name.name, *if_not_exists, options).await?
-        }
-        Ddl::CreateEnum { name, labels } => schema.create_enum(name, labels).await?,
-        Ddl::CreateFunction(create) => schema.create_function(create).await?,
-        Ddl::DropFunctions { functions, if_exists } => schema.drop_functions(functions, *if_exists)?,
-        Ddl::SetFunctionOwner { function, .. } => drop(schema.find_function(function)?),
-        Ddl::AlterTable(alter) => schema.alter_table(alter).await?,
-        Ddl::AlterSequence { name, if_exists, options } => {
-            schema.alter_sequence(name, *if_exists, options).await?
-        }
-        Ddl::AlterEnum { name, action } => schema.alter_enum(name, action).await?,
-        Ddl::Rename { kind, name, if_exists, to } => schema.rename(*kind, name, *if_exists, to).await?,
-        Ddl::SetOwner { kind, name, if_exists, .. } => schema.set_owner(*kind, name, *if_exists)?,
-        Ddl::Drop(drop) => schema.drop_all(drop).await?,
-        Ddl::Truncate(truncate) => schema.truncate(truncate).await?,
-        Ddl::Comment { object, text } => schema.comment(object, text.as_ref()).await?,
-        Ddl::Refresh { name, with_data } => {
-            let held = schema.refresh(name).await?;
-            let query =
-                with_data.then(|| crate::parse::stored_query(&held.query).map(Box::new)).transpose()?;
-            fill = Some(Fill {
-                table: name.clone(),
-                query,
-                holds: Some(Held { is_there: *with_data, ..held }),
-                is_new: false,
-            });
-        }
+/// Returns when an element of `CREATE SCHEMA` runs, and the relation that it names.
+fn element_order(element: &Ddl) -> (u8, Option<&ast::QualifiedName>) {
+    match element {
+        Ddl::CreateSequence { name, .. } => (0, Some(name)),
+        Ddl::CreateTable(create) => (1, Some(&create.name)),
+        Ddl::CreateView(create) => (2, Some(&create.name)),
+        Ddl::CreateIndex(create) => (3, Some(&create.table)),
+        _ => (4, None),
     }
-    Ok(Defined { tag: ddl.command(), fill })
-}
-
-/// Creates the empty table for a query, or for a materialized view.
-async fn create_table_as(create: &CreateTableAs, schema: &mut Schema<'_>) -> Result<Option<Fill>> {
-    let CreateTableAs { table, is_materialized_view, column_names, query, with_data } = create;
-    let names: Vec<String> = column_names.iter().map(|column| column.name.clone()).collect();
-    let fields = settle(Binder::new(schema.environment, Vec::new()).query(query, None)?).fields;
-    if names.len() > fields.len() {
-        return Err(SqlError::new(state::SYNTAX_ERROR, "too many column names were specified"));
-    }
-    let column = |(at, field): (usize, &Field)| {
-        (names.get(at).unwrap_or(&field.name).clone(), field.ty, field.modifier)
-    };
-    let columns: Vec<(String, Type, Modifier)> = fields.iter().enumerate().map(column).collect();
-    if schema.table_for(table, &columns).await?.is_none() {
-        return Ok(None);
-    }
-
-    let stored = is_materialized_view
-        .then(|| kept_query(query, table.name.name(), names, schema.environment))
-        .transpose()?;
-    let holds = stored.map(|(query, needs)| Held { query, needs, is_there: *with_data });
-    Ok(Some(Fill { table: table.name.clone(), query: with_data.then(|| query.clone()), holds, is_new: true }))
 }

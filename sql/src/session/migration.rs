@@ -25,11 +25,26 @@ fn lacks_column(table: &Table, other: &Table) -> bool {
     table.columns.iter().any(|column| column.is_visible() && other.column(column.id).is_none())
 }
 
-/// Whether rows written to `table` would miss a migration: its rows have moved, its name belongs to another table, or one column has replaced another.
-pub(super) fn is_replaced(table: &Table, later: &Table, catalog: &Catalog) -> bool {
+/// Whether rows written to `table` would miss a migration: its rows have moved, its name belongs to another table, one column has replaced another,
+/// a domain has a new constraint, or a partition was detached.
+pub(super) fn is_replaced(table: &Table, later: &Table, then: &Catalog, catalog: &Catalog) -> bool {
     table.rows.keyspace != later.rows.keyspace
         || catalog.named(table.schema, &table.name).is_some_and(|named| named.id() != table.id)
         || lacks_column(table, later) && lacks_column(later, table)
+        || catalog.has_stricter_domains(then, table)
+        || is_detached(table, then, catalog)
+        || later
+            .foreign_keys
+            .iter()
+            .flat_map(|key| then.members(key.to))
+            .any(|referenced| is_detached(referenced, then, catalog))
+}
+
+/// Whether a partition has left one of its ancestors.
+fn is_detached(table: &Table, then: &Catalog, now: &Catalog) -> bool {
+    let has_left =
+        |old: &Table| old.is_partition() && now.table(old.id).is_none_or(|new| new.parents != old.parents);
+    has_left(table) || then.ancestors(table).iter().any(|ancestor| has_left(ancestor))
 }
 
 /// The tables of `now` that a snapshot taken under `first` must not access.
@@ -56,7 +71,10 @@ impl Session {
         let mut affects_writers = false;
         for table in before.tables().filter(|table| table.schema != TEMPORARY) {
             let kept = after.table(table.id).filter(|later| later.rows.keyspace == table.rows.keyspace);
-            if kept.is_none_or(|later| later.name != table.name || lacks_column(table, later)) {
+            if kept.is_none_or(|later| later.name != table.name || lacks_column(table, later))
+                || is_detached(table, &before, &after)
+                || kept.is_some_and(|later| after.has_new_triggers(later, &before))
+            {
                 let indexes = table.indexes.iter().map(|index| index.keyspace.clone()).collect();
                 let (rows, closes) = (table.rows.keyspace.clone(), kept.is_none());
                 open.store.amend(Amendment::ForbidWrites { rows, indexes, closes }).await?;

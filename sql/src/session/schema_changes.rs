@@ -33,13 +33,19 @@ fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bo
     let agrees = |table: &Arc<Table>| {
         // A table that was dropped refuses the commit by itself.
         let Some(later) = now.table(table.id) else { return true };
-        let known = then.references_to(table.id);
-        !is_replaced(table, later, now)
-            && table.writes_as(later)
-            && now
+        let references = |catalog: &Catalog, table: &Table| -> BTreeSet<_> {
+            catalog
                 .references_to(table.id)
                 .iter()
-                .all(|(_, key)| known.iter().any(|(_, known)| known.id == key.id))
+                .chain(&catalog.references_through_ancestors(table))
+                .map(|(_, key)| key.id)
+                .collect()
+        };
+        !is_replaced(table, later, then, now)
+            && !now.has_new_triggers(later, then)
+            && table.writes_as(later)
+            && then.access.lockers.contains_key(&table.id) == now.access.lockers.contains_key(&table.id)
+            && references(now, later).is_subset(&references(then, table))
     };
     then.version == now.version
         || then.tables().filter(|table| written.contains(&table.rows.keyspace)).all(agrees)
@@ -48,6 +54,10 @@ fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bo
 impl Session {
     /// The catalog for the next statement. The rows that the transaction has written agree with it afterwards.
     pub(super) async fn statement_catalog(&mut self) -> Result<Arc<Catalog>> {
+        // An enclosing statement goes on writing by its catalog.
+        if self.nesting.is_catalog_fixed {
+            return self.catalog(false).await;
+        }
         if self.locks.are_held() {
             Box::pin(self.locks.verify(&*self.shared.database)).await?;
         }
@@ -77,7 +87,7 @@ impl Session {
             .filter_map(|table| Some((table, now.table(table.id)?)))
             .collect();
         for (table, later) in &tables {
-            if is_replaced(table, later, now) {
+            if is_replaced(table, later, &then, now) {
                 return Err(replaced(&table.name));
             }
             for index in dropped(table, later) {

@@ -1,7 +1,7 @@
 //! The steps of a schema change that are transactions of their own, before or after the client's.
 
 use super::Session;
-use crate::catalog::{Object, ObjectId, Resource, Table};
+use crate::catalog::{Catalog, Object, ObjectId, Resource, Table};
 use crate::error::{Result, SqlError, state};
 use crate::kv::Store;
 use crate::kv::catalog::{VERSION, bump_version, lock_key, write_object};
@@ -23,7 +23,7 @@ impl Session {
         id: ObjectId,
         change: impl Fn(&mut Table) + Send + Sync,
     ) -> Result<()> {
-        self.take_step(id, &change, true).await
+        self.change_record(id, |catalog| self.changed_table(catalog, id, &change)).await
     }
 
     /// The same for a change that no other session would make up for. It cannot be cancelled.
@@ -32,7 +32,26 @@ impl Session {
         id: ObjectId,
         change: impl Fn(&mut Table) + Send + Sync,
     ) -> Result<()> {
-        self.take_step(id, &change, false).await
+        self.take_step(id, &|catalog| self.changed_table(catalog, id, &change), false).await
+    }
+
+    /// Stores the record that `change` returns for the newest catalog, if any.
+    pub(super) async fn change_record(
+        &self,
+        id: ObjectId,
+        change: impl Fn(&Catalog) -> Option<Object> + Send + Sync,
+    ) -> Result<()> {
+        self.take_step(id, &change, true).await
+    }
+
+    fn changed_table(&self, catalog: &Catalog, id: ObjectId, change: &impl Fn(&mut Table)) -> Option<Object> {
+        let mut table = Table::clone(catalog.table(id)?);
+        change(&mut table);
+        table.prune_dependencies();
+        if !self.shared.database.is_upgraded() {
+            table.dependencies = None;
+        }
+        Some(Object::Table(Arc::new(table)))
     }
 
     /// Locks the table before the version, as every schema change does.
@@ -50,25 +69,18 @@ impl Session {
     }
 
     /// If another change of the catalog comes first, the step begins again.
-    async fn take_step(
+    pub(super) async fn take_step(
         &self,
         id: ObjectId,
-        change: &(dyn Fn(&mut Table) + Send + Sync),
+        change: &(dyn Fn(&Catalog) -> Option<Object> + Send + Sync),
         may_give_up: bool,
     ) -> Result<()> {
         let database = &self.shared.database;
         loop {
             let catalog = self.shared.catalog(true).await?;
-            let Some(table) = catalog.table(id) else { return Ok(()) };
-            let mut table = (**table).clone();
-            change(&mut table);
-            table.prune_dependencies();
-            if !database.is_upgraded() {
-                table.dependencies = None;
-            }
+            let Some(object) = change(&catalog) else { return Ok(()) };
             let mut store =
                 database.begin(Begin { isolation: Isolation::RepeatableRead, ..Begin::default() }).await?;
-            let object = Object::Table(Arc::new(table));
             let written = match self.next_version(&mut *store, id, may_give_up).await {
                 Ok(version) if version != catalog.version + 1 => {
                     Err(SqlError::new(state::SERIALIZATION_FAILURE, "the catalog has changed"))

@@ -133,6 +133,13 @@ impl Temporary {
                         sequence.owner.is_some_and(|(owner, _)| gone.contains(&owner))
                     }
                     Object::View(view) => view.needs.iter().any(|id| gone.contains(id)),
+                    Object::Table(table) if table.parents.iter().any(|id| gone.contains(id)) => {
+                        std::iter::once(&table.rows)
+                            .chain(&table.indexes)
+                            .for_each(|index| open(&self.rows).clear(&index.keyspace));
+                        true
+                    }
+                    Object::Access(record) => gone.contains(&record.subject()),
                     other => gone.contains(&other.id()),
                 };
                 if goes && !gone.contains(&object.id()) {

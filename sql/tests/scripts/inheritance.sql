@@ -1,0 +1,60 @@
+-- A diamond: columns and checks are merged, and each row is read once.
+CREATE TABLE vehicle (id serial PRIMARY KEY, mass int DEFAULT 1 CONSTRAINT positive CHECK (mass > 0), CONSTRAINT light CHECK (mass < 10) NO INHERIT);
+CREATE TABLE car (wheels int, mass int NOT NULL) INHERITS (vehicle);
+CREATE TABLE boat (draft real) INHERITS (vehicle);
+CREATE TABLE amphibian () INHERITS (car, boat);
+CREATE TABLE bad (mass text) INHERITS (vehicle);
+CREATE TABLE bad () INHERITS (car, car);
+INSERT INTO vehicle DEFAULT VALUES;
+INSERT INTO car (mass, wheels) VALUES (900, 4);
+INSERT INTO amphibian (mass, wheels, draft) VALUES (2000, 6, 0.5);
+INSERT INTO amphibian (mass) VALUES (NULL);
+INSERT INTO boat (mass) VALUES (0);
+SELECT tableoid::regclass, v FROM vehicle v ORDER BY id;
+SELECT * FROM ONLY car;
+SELECT attname, attinhcount, attislocal FROM pg_attribute WHERE attrelid = 'amphibian'::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum;
+ALTER TABLE vehicle ADD colour text DEFAULT 'red', ADD CONSTRAINT small CHECK (mass < 1000) NOT VALID;
+ALTER TABLE vehicle VALIDATE CONSTRAINT small;
+UPDATE vehicle SET mass = mass / 4 WHERE mass > 4;
+ALTER TABLE vehicle VALIDATE CONSTRAINT small;
+ALTER TABLE ONLY vehicle ADD more int;
+ALTER TABLE car RENAME mass TO weight;
+ALTER TABLE vehicle RENAME mass TO weight;
+ALTER TABLE vehicle RENAME CONSTRAINT small TO tiny;
+ALTER TABLE boat DROP CONSTRAINT tiny;
+ALTER TABLE vehicle DROP CONSTRAINT positive, ALTER weight TYPE numeric USING weight * 1.5;
+SELECT conrelid::regclass::text, conname, coninhcount, convalidated FROM pg_constraint WHERE conname IN ('tiny', 'positive', 'light') ORDER BY 1, 2;
+ALTER TABLE vehicle DROP weight;
+SELECT * FROM boat;
+SELECT * FROM amphibian;
+ALTER TABLE vehicle INHERIT amphibian;
+ALTER TABLE amphibian NO INHERIT boat;
+ALTER TABLE boat INHERIT car;
+DROP TABLE boat;
+TRUNCATE ONLY car;
+SELECT id FROM vehicle ORDER BY 1;
+DROP TABLE vehicle;
+DROP TABLE vehicle CASCADE;
+SELECT * FROM amphibian;
+
+-- LIKE copies what it is asked for.
+CREATE TABLE model (id int GENERATED ALWAYS AS IDENTITY (START 7) PRIMARY KEY, a int DEFAULT 3 CHECK (a < 5) UNIQUE, b int GENERATED ALWAYS AS (a * 2) STORED);
+CREATE INDEX ON model (abs(a)) WHERE b > 0;
+CREATE TABLE whole (first text, LIKE model INCLUDING ALL, last text);
+CREATE TABLE bare (LIKE model);
+INSERT INTO whole DEFAULT VALUES RETURNING *;
+INSERT INTO whole DEFAULT VALUES;
+INSERT INTO bare VALUES (1, 9) RETURNING *;
+SELECT indexname FROM pg_indexes WHERE tablename IN ('whole', 'bare') ORDER BY 1;
+
+-- A typed table follows its type.
+CREATE TYPE pair AS (k int, v text);
+CREATE TABLE pairs OF pair (k PRIMARY KEY, v DEFAULT 'x');
+ALTER TABLE pairs ADD w int;
+ALTER TYPE pair ADD ATTRIBUTE w int;
+ALTER TYPE pair ADD ATTRIBUTE w int CASCADE;
+INSERT INTO pairs (k) VALUES (1) RETURNING *;
+ALTER TABLE bare OF pair;
+DROP TYPE pair;
+ALTER TABLE pairs NOT OF;
+DROP TYPE pair;
