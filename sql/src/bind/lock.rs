@@ -2,13 +2,14 @@
 
 use super::scope::Origin;
 use super::{Binder, Field};
-use crate::catalog::Table;
+use crate::catalog::{Object, PolicyCommand, Relation};
 use crate::error::{Result, SqlError, state};
 use crate::parse::ast::{self, LockStrength, LockingClause};
-use crate::plan::{Expr, JoinKind, Kind, LockWait, Plan, SortKey};
+use crate::plan::{
+    Change, ChangeKind, Expr, JoinKind, Kind, LockWait, LockedTable, Plan, SortKey, TargetKind,
+};
 use crate::privileges::Privileges;
 use crate::store::LockMode;
-use std::sync::Arc;
 
 impl Binder<'_> {
     /// Sorts rows and then locks them. In this order a `LIMIT` locks only the rows that it answers.
@@ -25,27 +26,77 @@ impl Binder<'_> {
             Some(ast::LockWait::SkipLocked) => LockWait::Skip,
             _ => LockWait::Wait,
         };
-        Ok(Plan::Lock {
-            input: Box::new(input.sort(keys)),
-            tables: self.locked_tables(locks, fields)?,
-            condition,
-            wait,
-        })
+        check_names(locks, fields)?;
+        if let Some((view, mode)) = self.only_view(&input, fields).zip(locks.iter().map(mode_of).max()) {
+            return self.lock_view(view, fields, (keys, condition), (mode, wait));
+        }
+        let tables = self.locked_tables(locks, fields)?;
+        let updatable = self.locked_policies(&tables, PolicyCommand::Update, fields)?;
+        let visible = self.locked_policies(&tables, PolicyCommand::Select, fields)?;
+        let condition = Expr::all(visible.into_iter().chain(updatable.clone()).chain(condition).collect());
+        Ok(Plan::Lock { input: Box::new(input.filter(updatable).sort(keys)), tables, condition, wait })
     }
 
-    /// The tables that the clauses name, each with the place of its first column and the strongest mode.
-    fn locked_tables(
-        &self,
-        locks: &[LockingClause],
-        fields: &[Field],
-    ) -> Result<Vec<(Arc<Table>, usize, LockMode)>> {
-        let names = || locks.iter().flat_map(|lock| &lock.of).map(|table| &table.name);
-        if let Some(name) =
-            names().find(|&name| fields.iter().all(|field| field.table.as_ref() != Some(name)))
-        {
-            let message = format!("relation \"{name}\" in FOR UPDATE clause not found in FROM clause");
-            return Err(SqlError::new(state::UNDEFINED_TABLE, message));
+    /// Returns the view that is the only item of `FROM`.
+    fn only_view(&self, input: &Plan, fields: &[Field]) -> Option<Relation> {
+        match (input, self.environment.catalog.object(fields.first()?.row_type?)?) {
+            (Plan::Filter { input, .. }, _) => self.only_view(input, fields),
+            (Plan::Join(_), _) => None,
+            (_, Object::View(view)) if view.columns.len() == fields.len() => {
+                Some(Relation::View(view.clone()))
+            }
+            _ => None,
         }
+    }
+
+    /// Sorts and locks the rows of the table under a view, and computes the view's columns from them afterwards.
+    fn lock_view(
+        &self,
+        view: Relation,
+        fields: &[Field],
+        (mut keys, condition): (Vec<SortKey>, Option<Expr>),
+        (mode, wait): (LockMode, LockWait),
+    ) -> Result<Plan> {
+        let exprs = super::scope::columns(fields)
+            .into_iter()
+            .chain(keys.iter().map(|key| key.expr.clone()))
+            .collect();
+        let change = self.empty_update(view, condition, exprs).map_err(|error| {
+            if error.state() == state::OBJECT_NOT_IN_PREREQUISITE_STATE { not_lockable() } else { error }
+        })?;
+        let Change { table, target, kind, returning, .. } = change;
+        let (ChangeKind::Update { found, condition, .. }, Some(mut outputs), false) =
+            (kind, returning, target == TargetKind::View)
+        else {
+            return Err(not_lockable());
+        };
+        keys.iter_mut().zip(outputs.split_off(fields.len())).for_each(|(key, expr)| key.expr = expr);
+        let tables = vec![LockedTable { table, target, place: 0, mode }];
+        Ok(Plan::Lock { input: Box::new(found.sort(keys)), tables, condition, wait }.project(outputs))
+    }
+
+    /// The conditions of the locked tables' policies for a command.
+    fn locked_policies(
+        &self,
+        tables: &[LockedTable],
+        command: PolicyCommand,
+        fields: &[Field],
+    ) -> Result<Vec<Expr>> {
+        let mut conditions = Vec::new();
+        for LockedTable { table, place, .. } in tables {
+            for (_, condition) in self.policies(table, command, false)? {
+                if fields[*place].is_null_extended {
+                    let message = "FOR UPDATE cannot be applied to the nullable side of an outer join";
+                    return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+                }
+                conditions.push(condition.moved(&|column| place + column));
+            }
+        }
+        Ok(conditions)
+    }
+
+    /// The tables that the clauses name, each with its strongest mode.
+    fn locked_tables(&self, locks: &[LockingClause], fields: &[Field]) -> Result<Vec<LockedTable>> {
         let mut tables = Vec::new();
         for (place, field) in fields.iter().enumerate() {
             let names_it =
@@ -56,19 +107,14 @@ impl Binder<'_> {
             else {
                 continue;
             };
-            match (field.origin, field.source) {
-                (Origin::Table, Some((id, column))) => {
-                    self.require(id, Privileges::UPDATE)?;
-                    let table =
-                        self.environment.catalog.table(id).filter(|table| table.place(column) == Some(0));
-                    tables.extend(table.map(|table| (table.clone(), place, mode)));
+            match field.origin {
+                Origin::Table => {
+                    let Some((table, target)) = self.table_at(fields, place) else { continue };
+                    self.require_columns(table.id, Privileges::UPDATE, &[])?;
+                    tables.push(LockedTable { table: table.clone(), target, place, mode });
                 }
-                (Origin::Other, _) if !is_named => {}
-                _ => {
-                    return Err(SqlError::unsupported("FOR UPDATE on anything but tables").hint(
-                        "Name the tables with FOR UPDATE OF, or write FOR UPDATE inside the subquery.",
-                    ));
-                }
+                Origin::Other if !is_named => {}
+                _ => return Err(not_lockable()),
             }
         }
         Ok(tables)
@@ -123,4 +169,18 @@ pub(super) fn join_conditions(plan: &Plan) -> Vec<Expr> {
         }
         _ => Vec::new(),
     }
+}
+
+fn check_names(locks: &[LockingClause], fields: &[Field]) -> Result<()> {
+    let names = || locks.iter().flat_map(|lock| &lock.of).map(|table| &table.name);
+    if let Some(name) = names().find(|&name| fields.iter().all(|field| field.table.as_ref() != Some(name))) {
+        let message = format!("relation \"{name}\" in FOR UPDATE clause not found in FROM clause");
+        return Err(SqlError::new(state::UNDEFINED_TABLE, message));
+    }
+    Ok(())
+}
+
+fn not_lockable() -> SqlError {
+    SqlError::unsupported("FOR UPDATE on anything but tables, or one automatically updatable view,")
+        .hint("Name the tables with FOR UPDATE OF, or write FOR UPDATE inside the subquery.")
 }

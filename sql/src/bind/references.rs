@@ -56,6 +56,9 @@ impl References {
 impl Binder<'_> {
     /// Resolves a column reference.
     pub(super) fn column(&self, scope: &Scope<'_>, table: Option<&str>, name: &str) -> Result<Expr> {
+        if let Some(column) = self.system_column(scope, table, name)? {
+            return Ok(column);
+        }
         let column = scope.column(table, name)?;
         if let Kind::Column { level, index } = column.kind
             && let Some(scope) = std::iter::successors(Some(scope), |scope| scope.parent).nth(level)

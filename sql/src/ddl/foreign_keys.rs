@@ -4,15 +4,22 @@ use super::Schema;
 use crate::catalog::{ForeignKey, Index, Table};
 use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
-use crate::exec::dml::{entry_of, index_of, is_key_of};
-use crate::store::{Range, Reading};
-use crate::stored::read_row;
+use crate::exec::dml::{columns, deferrable_key, entry_of, index_of, is_key_of, missing, to_partition};
+use crate::store::Reading;
 use crate::value::{Row, Value};
 use bytes::Bytes;
 use std::collections::BTreeSet;
+use std::collections::btree_map::{BTreeMap, Entry};
 
-/// Rows that are read together.
-const PAGE_ROWS: usize = 1000;
+/// A table that stores referenced rows, during a validation.
+struct Parents {
+    table: Table,
+    index: Index,
+    /// All entries, if the index is not filled yet.
+    unindexed: BTreeSet<Bytes>,
+    /// The entries to look up next, with their values.
+    wanted: BTreeMap<Bytes, Row>,
+}
 
 impl Schema<'_> {
     /// After an index was removed from a table: refuses that if a foreign key is left without an index, or drops such foreign keys.
@@ -61,59 +68,89 @@ impl Schema<'_> {
         key: &ForeignKey,
         how: Reading,
     ) -> Result<()> {
-        let other = self.catalog.table(key.to).cloned();
-        let to = if key.to == table.id { Some(table) } else { other.as_deref() };
-        let Some((to, index)) = to.and_then(|to| Some((to, index_of(key, to)?))) else { return Ok(()) };
-        let entries =
-            |rows: Vec<Row>| rows.iter().map(|row| entry_of(key, to, index, row)).collect::<BTreeSet<_>>();
-
-        // An index that is not filled yet cannot say which parents exist.
-        let mut unindexed = BTreeSet::new();
-        let mut next = index.is_building.then(Bytes::new);
-        while let Some(rows) = self.next_keys(to, &key.to_columns, &mut next, Reading::Checked).await? {
-            let page = entries(rows);
-            reserve(page.iter().map(|entry| entry.len() + 2 * size_of::<Bytes>()).sum())?;
-            unindexed.extend(page);
-        }
-
-        next = Some(Bytes::new());
-        while let Some(rows) = self.next_keys(table, &key.columns, &mut next, how).await? {
-            let wanted: Vec<Bytes> =
-                entries(rows).into_iter().filter(|entry| !unindexed.contains(entry)).collect();
-            if !wanted.is_empty()
-                && self.store.get_all(&index.keyspace, wanted, Reading::Checked).await?.contains(&None)
+        let mut parents = BTreeMap::new();
+        let mut next = Some(Bytes::new());
+        while let Some(rows) = self.next_rows(table, &mut next, how).await? {
+            for values in rows
+                .iter()
+                .map(|row| columns(table, &key.columns, &row.values))
+                .filter(|values| key.needs_parent(values))
+                .collect::<Vec<_>>()
             {
-                let message = format!(
-                    "insert or update on table \"{}\" violates foreign key constraint \"{}\"",
-                    table.name, key.name
-                );
-                return Err(SqlError::new(state::FOREIGN_KEY_VIOLATION, message)
-                    .table(&table.name)
-                    .constraint(&key.name));
+                let routed =
+                    to_partition(key, &values, &self.catalog)?.filter(|_| !values.iter().any(Value::is_null));
+                let routed = routed.ok_or_else(|| missing(table, key, &values, &self.catalog))?;
+                let parents = match parents.entry(routed.to) {
+                    Entry::Occupied(entry) => entry.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(self.parents_in(table, &routed).await?),
+                };
+                let entry = entry_of(&routed, &parents.table, &parents.index, &values);
+                if !parents.unindexed.contains(&entry) {
+                    parents.wanted.insert(entry, values);
+                }
+            }
+            for parents in parents.values_mut() {
+                if let Some(values) = self.find_missing(parents).await? {
+                    return Err(missing(table, key, &values, &self.catalog));
+                }
             }
         }
         Ok(())
     }
 
-    /// These columns of the next page of rows, without the rows in which one is NULL. None at the end.
-    async fn next_keys(
-        &mut self,
-        table: &Table,
-        columns: &[u32],
-        next: &mut Option<Bytes>,
-        how: Reading,
-    ) -> Result<Option<Vec<Row>>> {
-        let Some(start) = next.take() else { return Ok(None) };
-        let keyspace = table.rows.keyspace.clone();
-        let page = self.store.scan(Range { keyspace, start, end: None, limit: PAGE_ROWS, how }).await?;
-        *next = page.next;
-
-        let mut keys = Vec::with_capacity(page.entries.len());
-        for (key, value) in page.entries {
-            let row = read_row(table, key, value)?.values;
-            let values: Row = columns.iter().filter_map(|id| Some(row[table.place(*id)?].clone())).collect();
-            keys.extend((!values.iter().any(Value::is_null)).then_some(values));
+    /// `from` has the foreign key, and may be newer than the catalog.
+    async fn parents_in(&mut self, from: &Table, key: &ForeignKey) -> Result<Parents> {
+        let to = if key.to == from.id { Some(from) } else { self.catalog.table(key.to).map(|to| &**to) };
+        let (table, index) =
+            to.and_then(|to| Some((to.clone(), index_of(key, to)?.clone()))).ok_or_else(|| {
+                SqlError::new(
+                    state::INVALID_FOREIGN_KEY,
+                    format!("foreign key \"{}\" has no unique index to refer to", key.name),
+                )
+            })?;
+        let (mut unindexed, mut next) = (BTreeSet::new(), index.is_building.then(Bytes::new));
+        while let Some(rows) = self.next_rows(&table, &mut next, Reading::Checked).await? {
+            for row in rows {
+                remember(
+                    &mut unindexed,
+                    entry_of(key, &table, &index, &columns(&table, &key.to_columns, &row.values)),
+                )?;
+            }
         }
-        Ok(Some(keys))
+        Ok(Parents { table, index, unindexed, wanted: BTreeMap::new() })
     }
+
+    /// Looks up the wanted keys, and returns one that has no row.
+    async fn find_missing(&mut self, parents: &mut Parents) -> Result<Option<Row>> {
+        let (entries, keys): (Vec<Bytes>, Vec<Row>) = std::mem::take(&mut parents.wanted).into_iter().unzip();
+        if entries.is_empty() {
+            return Ok(None);
+        }
+        let found = self.store.get_all(&parents.index.keyspace, entries, Reading::Checked).await?;
+        Ok(keys.into_iter().zip(found).find_map(|(key, found)| found.is_none().then_some(key)))
+    }
+
+    /// Checks a table's rows against its deferrable unique constraints, whose indexes allow duplicates.
+    pub(super) async fn check_deferrable_keys(&mut self, table: &Table, how: Reading) -> Result<()> {
+        let (mut seen, mut next) = (vec![BTreeSet::new(); table.indexes.len()], Some(Bytes::new()));
+        while let Some(rows) = self.next_rows(table, &mut next, how).await? {
+            for (index, seen) in table.indexes.iter().zip(&mut seen) {
+                for key in rows.iter().filter_map(|row| deferrable_key(table, index, &row.values)) {
+                    if !remember(seen, key)? {
+                        let message = format!("could not create unique index \"{}\"", index.name);
+                        return Err(SqlError::new(state::UNIQUE_VIOLATION, message)
+                            .table(&table.name)
+                            .constraint(&index.name));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds a key within the statement's memory. Returns whether it is new.
+fn remember(keys: &mut BTreeSet<Bytes>, key: Bytes) -> Result<bool> {
+    reserve(key.len() + 2 * size_of::<Bytes>())?;
+    Ok(keys.insert(key))
 }

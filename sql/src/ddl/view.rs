@@ -1,26 +1,37 @@
 //! Views, also those that hold their rows, and `CREATE SCHEMA`.
 
 use super::Schema;
-use crate::bind::{Binder, kept_query, object_name, settle};
+use crate::bind::{Binder, check_updatable, kept_default, kept_query, object_name, settle, view_as_table};
 use crate::catalog::{Held, Object, Relation, Schema as Named, Table, View};
 use crate::error::{Result, SqlError, state};
-use crate::parse::ast::{self, NamedOption};
+use crate::functions::text::quote_name;
+use crate::parse::ast::{self, AlterColumn, AlterTableAction, NamedOption};
 use std::sync::Arc;
 
-/// Refuses the options of a view that would have an effect in PostgreSQL. Ignoring them would expose rows.
-fn check_options(options: &[NamedOption]) -> Result<()> {
-    options.iter().try_for_each(|option| {
-        let name = &option.name;
-        match (name.as_str(), option.is_on()) {
-            ("security_invoker" | "security_barrier", Some(false)) => Ok(()),
-            ("security_invoker" | "security_barrier" | "check_option", _) => {
-                Err(SqlError::unsupported(format!("the view option {name}")))
-            }
-            _ => Err(SqlError::new(
-                state::INVALID_PARAMETER_VALUE,
-                format!("unrecognized parameter \"{name}\""),
-            )),
+/// Returns the value of an option as it is stored.
+fn option_value(option: &NamedOption) -> Result<String> {
+    let (name, value) = (&option.name, option.value.as_deref().unwrap_or("true").to_lowercase());
+    let message = match (name.as_str(), option.is_on()) {
+        ("security_invoker" | "security_barrier", Some(is_on)) => return Ok(is_on.to_string()),
+        ("check_option", _) if value == "local" || value == "cascaded" => return Ok(value),
+        ("security_invoker" | "security_barrier" | "check_option", _) => {
+            format!("invalid value for option \"{name}\": {value}")
         }
+        _ => format!("unrecognized parameter \"{name}\""),
+    };
+    Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message))
+}
+
+fn duplicate_column(name: &str) -> SqlError {
+    SqlError::new(state::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once"))
+}
+
+fn column_position(view: &View, name: &str) -> Result<usize> {
+    view.columns.iter().position(|(known, ..)| known == name).ok_or_else(|| {
+        SqlError::new(
+            state::UNDEFINED_COLUMN,
+            format!("column \"{name}\" of relation \"{}\" does not exist", view.name),
+        )
     })
 }
 
@@ -30,7 +41,6 @@ impl Schema<'_> {
     /// # Errors
     /// Those of the query, and `42P07`.
     pub async fn create_view(&mut self, create: &ast::CreateView) -> Result<()> {
-        check_options(&create.options)?;
         let name = object_name(&create.name)?;
         let fields = {
             let binder = Binder::new(self.environment, Vec::new());
@@ -50,6 +60,9 @@ impl Schema<'_> {
         let (schema, name) = self.place(&name, create.is_temporary || reads_temporary)?;
         let before = match self.catalog.named(schema, &name) {
             Some(Object::View(view)) if create.or_replace => Some(view.clone()),
+            Some(Object::Table(_) | Object::Sequence(_)) if create.or_replace => {
+                return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view")));
+            }
             _ if self.catalog.is_taken(schema, &name) => {
                 if create.if_not_exists {
                     self.notices.push(format!("relation \"{name}\" already exists, skipping"));
@@ -70,8 +83,7 @@ impl Schema<'_> {
             .enumerate()
             .find(|(at, (name, ..))| columns[..*at].iter().any(|(other, ..)| other == name))
         {
-            let message = format!("column \"{name}\" specified more than once");
-            return Err(SqlError::new(state::DUPLICATE_COLUMN, message));
+            return Err(duplicate_column(name));
         }
         if before.as_ref().is_some_and(|before| before.columns.len() > columns.len()) {
             return Err(SqlError::new(state::INVALID_TABLE_DEFINITION, "cannot drop columns from view"));
@@ -84,19 +96,81 @@ impl Schema<'_> {
                 "cannot change name or type of view columns",
             ));
         }
-        let id = match before {
-            Some(before) => before.id,
-            None => self.next_id().await?,
+        let before = match before {
+            Some(before) => Arc::unwrap_or_clone(before),
+            None => View { id: self.next_id().await?, ..View::default() },
         };
-        self.put(Object::View(Arc::new(View {
-            id,
-            schema,
-            name,
-            query,
-            columns,
-            needs,
-            dependencies: None,
-        })));
+        let mut view =
+            View { schema, name, query, columns, needs, dependencies: None, options: Vec::new(), ..before };
+        self.set_view_options(&mut view, &create.options)?;
+        self.put(Object::View(Arc::new(view)));
+        Ok(())
+    }
+
+    fn set_view_options(&self, view: &mut View, options: &[NamedOption]) -> Result<()> {
+        for option in options {
+            view.options.retain(|(name, _)| *name != option.name);
+            view.options.push((option.name.clone(), option_value(option)?));
+        }
+        // Earlier releases accept an option that is off, without storing it.
+        view.options.retain(|(_, value)| value != "false" || self.database.has_extended_catalog());
+        view.option("check_option").map_or(Ok(()), |_| check_updatable(view, self.environment))
+    }
+
+    /// Changes a view's options, or the name or default of a column.
+    pub(super) fn alter_view(&mut self, view: &View, action: &AlterTableAction) -> Result<()> {
+        let mut view = view.clone();
+        match action {
+            AlterTableAction::SetOptions(options) => self.set_view_options(&mut view, options)?,
+            AlterTableAction::ResetOptions(options) => {
+                view.options.retain(|(name, _)| options.iter().all(|option| option.name != *name))
+            }
+            AlterTableAction::AlterColumn { name, action: AlterColumn::SetDefault(default) } => {
+                self.set_view_default(&mut view, &name.name, Some(default))?
+            }
+            AlterTableAction::AlterColumn { name, action: AlterColumn::DropDefault } => {
+                self.set_view_default(&mut view, &name.name, None)?
+            }
+            AlterTableAction::RenameColumn { from, to } => {
+                let position = column_position(&view, &from.name)?;
+                if column_position(&view, &to.name).is_ok() {
+                    return Err(duplicate_column(&to.name));
+                }
+                view.columns[position].0.clone_from(&to.name);
+                // A dump takes the names from the query.
+                let names: Vec<String> = view.columns.iter().map(|(name, ..)| quote_name(name)).collect();
+                view.query = format!(
+                    "SELECT * FROM ({}) AS {} ({})",
+                    view.query,
+                    quote_name(&view.name),
+                    names.join(", ")
+                );
+            }
+            _ => {
+                return Err(SqlError::new(
+                    state::WRONG_OBJECT_TYPE,
+                    format!("this ALTER action cannot be performed on view \"{}\"", view.name),
+                ));
+            }
+        }
+        self.put(Object::View(Arc::new(view)));
+        Ok(())
+    }
+
+    fn set_view_default(&self, view: &mut View, name: &str, default: Option<&ast::Expr>) -> Result<()> {
+        let column = view_as_table(view, &self.catalog).columns.swap_remove(column_position(view, name)?);
+        view.defaults.retain(|(id, _)| *id != column.id);
+        let Some(default) = default else { return Ok(()) };
+        let text = kept_default(default, column.ty(), self.environment)?;
+        let bound =
+            Binder::new(self.environment, Vec::new()).default(&text, column.ty(), column.modifier())?;
+        if bound.any(&mut |part| part.subplan().is_some()) {
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                "cannot use subquery in DEFAULT expression",
+            ));
+        }
+        view.defaults.push((column.id, text));
         Ok(())
     }
 
@@ -151,7 +225,12 @@ impl Schema<'_> {
             );
         }
         let id = self.next_id().await?;
-        self.put(Object::Schema(Arc::new(Named { id, name, database: self.catalog.database.clone() })));
+        self.put(Object::Schema(Arc::new(Named {
+            id,
+            name,
+            database: self.catalog.database.clone(),
+            ..Named::default()
+        })));
         Ok(())
     }
 }

@@ -1,23 +1,159 @@
 //! Plans of `INSERT`, `UPDATE`, `DELETE` and `MERGE`.
 
 use super::{Expr, Plan};
-use crate::catalog::Table;
+use crate::catalog::{ObjectId, Table, TriggerEvent};
+use crate::error::SqlError;
+use crate::store::LockMode;
 use std::sync::Arc;
 
 /// A statement that changes rows.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Change {
-    /// The table.
+    /// The target. For a view with `INSTEAD OF` triggers, a table with the view's OID, columns and triggers.
     pub table: Arc<Table>,
+    pub(crate) target: TargetKind,
     /// The operation on the table.
     pub kind: ChangeKind,
     /// What must hold of its rows.
-    pub rules: Rules,
+    pub rules: Arc<Rules>,
+    /// The conditions of policies and of `WITH CHECK OPTION`.
+    pub(crate) checks: Vec<RowCheck>,
+    /// See [`has_overlap`].
+    pub(crate) has_overlap: bool,
     /// What is answered of each row: the row as it is now, or was, with those that it was found with behind it.
     pub returning: Option<Vec<Expr>>,
 }
 
+/// The relations whose rows a statement changes or locks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TargetKind {
+    Table,
+    /// A table with its descendants. Each row ends with the OID of its own table, and a record of its key there.
+    Tree,
+    /// A view with an `INSTEAD OF` trigger.
+    View,
+}
+
+impl TargetKind {
+    /// The number of columns in the target's rows.
+    pub(crate) fn width(self, table: &Table) -> usize {
+        table.columns.len() + if self == Self::Tree { 2 } else { 0 }
+    }
+}
+
+/// A table of `FOR UPDATE` or `FOR SHARE`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LockedTable {
+    pub(crate) table: Arc<Table>,
+    pub(crate) target: TargetKind,
+    /// The position of its first column.
+    pub(crate) place: usize,
+    pub(crate) mode: LockMode,
+}
+
+/// A condition that must be true of a row of the target.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct RowCheck {
+    pub(crate) row: CheckedRow,
+    pub(crate) condition: Expr,
+    pub(crate) error: SqlError,
+}
+
+/// The rows that a [`RowCheck`] applies to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CheckedRow {
+    /// The new row of this operation, before the constraints.
+    New(TriggerEvent),
+    /// The row that `ON CONFLICT` or `MERGE` is about to update or delete.
+    Existing(TriggerEvent),
+    /// Any new row, once it is written.
+    Written,
+}
+
+/// Whether a statement reads or writes a table after another of its parts has begun to change it. It must not see these changes.
+/// `plan` is the query, or the source of the `main` change.
+pub(crate) fn has_overlap(plan: &Plan, main: Option<&Change>) -> bool {
+    let mut changes = plan.changes();
+    let is_read_later = |change: &&Change| {
+        change.is_read_by(plan)
+            || main.is_some_and(|main| main.exprs().iter().any(|expr| change.is_read_in(expr)))
+    };
+    if changes.iter().any(is_read_later) {
+        return true;
+    }
+    changes.extend(main);
+    let is_written_twice =
+        |change: &Change| changes.iter().filter(|other| change.may_write(&other.table)).count() > 1;
+    changes.iter().any(|change| change.reads_while_writing() || is_written_twice(change))
+}
+
 impl Change {
+    fn may_write(&self, table: &Table) -> bool {
+        table.id == self.table.id || self.target == TargetKind::Tree && !table.parents.is_empty()
+    }
+
+    /// Whether a plan may scan the target, other than for this change.
+    pub(crate) fn is_read_by(&self, plan: &Plan) -> bool {
+        let (exprs, inputs) = match plan {
+            Plan::Scan(scan) if self.may_write(&scan.table) => return true,
+            Plan::Change(other) if std::ptr::eq(&**other, self) => return false,
+            Plan::Change(other) => (other.exprs(), vec![(other.source(), 0)]),
+            _ => plan.parts(),
+        };
+        exprs.iter().any(|expr| self.is_read_in(expr))
+            || inputs.iter().any(|(input, _)| self.is_read_by(input))
+    }
+
+    fn is_read_in(&self, expr: &Expr) -> bool {
+        expr.any(&mut |part| part.subplan().is_some_and(|plan| self.is_read_by(plan)))
+    }
+
+    /// Whether a subquery reads the target between the writes of two rows.
+    fn reads_while_writing(&self) -> bool {
+        let late = match self.kind {
+            ChangeKind::Insert { .. } => self.exprs(),
+            _ => self
+                .returning
+                .iter()
+                .flatten()
+                .chain(self.checks.iter().map(|check| &check.condition))
+                .collect(),
+        };
+        late.iter().any(|expr| self.is_read_in(expr))
+    }
+
+    /// Whether it has an action of this kind.
+    pub(crate) fn performs(&self, event: TriggerEvent) -> bool {
+        let has_clause = |is: fn(&MergeAction) -> bool| matches!(&self.kind, ChangeKind::Merge { clauses, .. } if clauses.iter().any(|clause| is(&clause.action)));
+        match (event, &self.kind) {
+            (TriggerEvent::Insert, ChangeKind::Insert { .. })
+            | (TriggerEvent::Update, ChangeKind::Update { .. })
+            | (TriggerEvent::Delete, ChangeKind::Delete { .. }) => true,
+            (TriggerEvent::Insert, _) => has_clause(|action| matches!(action, MergeAction::Insert(_))),
+            (TriggerEvent::Delete, _) => has_clause(|action| matches!(action, MergeAction::Delete)),
+            (TriggerEvent::Update, _) => !self.updated_places().is_empty(),
+            (TriggerEvent::Truncate, _) => false,
+        }
+    }
+
+    /// The positions of the columns in its `SET` clauses.
+    pub(crate) fn updated_places(&self) -> Vec<usize> {
+        let lists: Vec<&Assignments> = match &self.kind {
+            ChangeKind::Insert { conflict, .. } => {
+                conflict.iter().flat_map(|conflict| &conflict.update).collect()
+            }
+            ChangeKind::Update { assignments, .. } => vec![assignments],
+            ChangeKind::Delete { .. } => Vec::new(),
+            ChangeKind::Merge { clauses, .. } => clauses
+                .iter()
+                .filter_map(
+                    |clause| if let MergeAction::Update(list) = &clause.action { Some(list) } else { None },
+                )
+                .collect(),
+        };
+        lists.into_iter().flatten().flat_map(|(places, _)| places).copied().collect()
+    }
+
     /// Where its rows come from.
     pub fn source(&self) -> &Plan {
         match &self.kind {
@@ -41,6 +177,7 @@ impl Change {
     /// What it computes beside its source.
     pub fn exprs(&self) -> Vec<&Expr> {
         let mut all: Vec<&Expr> = self.returning.iter().flatten().collect();
+        all.extend(self.checks.iter().map(|check| &check.condition));
         match &self.kind {
             ChangeKind::Insert { defaults, conflict, .. } => {
                 all.extend(defaults.iter().map(|(_, expr)| expr));
@@ -76,6 +213,7 @@ impl Change {
             pairs.iter_mut().map(|(_, expr)| expr)
         }
         let mut all: Vec<&mut Expr> = self.returning.iter_mut().flatten().collect();
+        all.extend(self.checks.iter_mut().map(|check| &mut check.condition));
         match &mut self.kind {
             ChangeKind::Insert { defaults, conflict, .. } => {
                 all.extend(values(defaults));
@@ -174,8 +312,8 @@ pub enum MergeAction {
 /// What to do where a new row has the key of another one.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Conflict {
-    /// The number of the index that it is about; none: any.
-    pub index: Option<u32>,
+    /// The OIDs of the arbiter indexes. Empty for all unique indexes.
+    pub indexes: Vec<ObjectId>,
     /// New values for the other row; none: nothing happens. Expressions see that row and then the new one.
     pub update: Option<Assignments>,
     /// The other row is changed only if this holds.
@@ -189,4 +327,8 @@ pub struct Rules {
     pub generated: Vec<(usize, Expr)>,
     /// Names and conditions of checks.
     pub checks: Vec<(String, Expr)>,
+    /// The partition constraint.
+    pub(crate) partition: Option<Expr>,
+    /// The `WHEN` condition of each trigger that has one, over the old row and then the new one.
+    pub(crate) trigger_conditions: Vec<(ObjectId, Expr)>,
 }

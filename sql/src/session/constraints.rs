@@ -2,7 +2,7 @@
 
 use super::recorded::Key;
 use super::{Answer, Open, Session, Status};
-use crate::catalog::{Deferral, ObjectId};
+use crate::catalog::{Catalog, Deferral, ObjectId, Table};
 use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
 use crate::exec::dml::check_deferred;
@@ -10,11 +10,53 @@ use crate::kv::Store;
 use crate::parse::ast::QualifiedName;
 use crate::store::{Begin, Once, Reading, Taken};
 
+/// Returns the OIDs of the constraints of a name, with their clones in partitions.
+fn constraints_named(name: &QualifiedName, catalog: &Catalog) -> Result<Vec<ObjectId>> {
+    let (schema, name) = (name.qualifier().map(|schema| catalog.schema(schema)), name.name());
+    let (mut found, mut exists) = (Vec::new(), false);
+    for table in catalog.tables().filter(|table| schema.is_none_or(|schema| schema == Some(table.schema))) {
+        let Some((id, _, deferral, _)) = constraints(table).find(|(_, known, ..)| *known == name) else {
+            continue;
+        };
+        exists = true;
+        found.extend((deferral != Deferral::Never).then_some(id));
+        for (id, .., parent) in catalog.descendants(table.id).into_iter().flat_map(|table| constraints(table))
+        {
+            found.extend(parent.filter(|parent| found.contains(parent)).and(Some(id)));
+        }
+    }
+    match (exists, found.is_empty()) {
+        (false, _) => {
+            Err(SqlError::new(state::UNDEFINED_OBJECT, format!("constraint \"{name}\" does not exist")))
+        }
+        (_, true) => {
+            Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("constraint \"{name}\" is not deferrable")))
+        }
+        _ => Ok(found),
+    }
+}
+
+/// The OID, name and deferral of each constraint, and the constraint that it is a clone of.
+fn constraints(table: &Table) -> impl Iterator<Item = (ObjectId, &str, Deferral, Option<ObjectId>)> {
+    let keys = table.foreign_keys.iter().map(|key| (key.id, &*key.name, key.deferral, key.parent));
+    let indexes = table
+        .all_indexes()
+        .filter(|index| index.is_constraint)
+        .map(|index| (index.id, &*index.name, index.deferral, index.parent));
+    let triggers = table
+        .triggers
+        .iter()
+        .filter_map(|trigger| Some((trigger.id, &*trigger.name, trigger.deferral?, trigger.parent)));
+    keys.chain(indexes)
+        .chain(triggers)
+        .chain(table.checks.iter().map(|check| (check.id, &*check.name, Deferral::Never, None)))
+}
+
 impl Session {
-    /// Has foreign keys looked at when the transaction ends, or from now on after each statement. No names: all that may wait.
+    /// `SET CONSTRAINTS`. No names stand for `ALL`.
     pub(super) async fn set_constraints(&mut self, names: &[QualifiedName], waits: bool) -> Result<Answer> {
         let done = Ok(Answer::Done("SET CONSTRAINTS".to_owned()));
-        if self.status() == Status::Idle {
+        if self.status() == Status::Idle && !self.is_nested() {
             let warning = "SET CONSTRAINTS can only be used in transaction blocks";
             self.notices.push(("WARNING", warning.to_owned()));
             return done;
@@ -22,25 +64,13 @@ impl Session {
         let catalog = self.catalog(false).await?;
         let mut keys: Vec<ObjectId> = Vec::with_capacity(names.len());
         for name in names {
-            let wanted = name.name().to_owned();
-            let known = keys.len();
-            for key in catalog.tables().flat_map(|table| &table.foreign_keys).filter(|key| key.name == wanted)
-            {
-                if key.deferral == Deferral::Never {
-                    let message = format!("constraint \"{wanted}\" is not deferrable");
-                    return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
-                }
-                keys.push(key.id);
-            }
-            if keys.len() == known {
-                let message = format!("constraint \"{wanted}\" does not exist");
-                return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
-            }
+            keys.extend(constraints_named(name, &catalog)?);
         }
         if let Some(open) = &self.open {
             open.deferred.set(Some(&*keys).filter(|keys| !keys.is_empty()), waits);
         }
         if !waits {
+            self.fire_deferred_triggers(false).await?;
             self.check_waiting(false).await?;
         }
         done
@@ -77,6 +107,7 @@ impl Session {
             checked_by = version;
             self.check_waiting(true).await?;
         }
+        self.lock_written_tables().await?;
 
         if self.open.as_ref().is_some_and(|open| !open.unfilled.is_empty()) {
             Box::pin(self.check_new_indexes()).await?;

@@ -22,13 +22,18 @@ impl Session {
     /// Before rows are written that more will follow. `bytes` is the size of their input.
     pub(super) async fn plan_large_copy(&mut self, copy: &mut CopyIn, bytes: usize) -> Result<()> {
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
-        let (database, keyspace) = (&self.shared.database, copy.table.rows.keyspace.clone());
+        let (database, keyspace) = (&self.shared.database, copy.change.table.rows.keyspace.clone());
         match copy.load {
             Load::Starting => {
                 open.store.amend(Amendment::ExpectBulk).await?;
                 let first =
                     Range { keyspace, start: Bytes::new(), end: None, limit: 1, how: Reading::Snapshot };
-                let may_switch = open.is_implicit && database.can_ingest() && copy.table.schema != TEMPORARY;
+                // Queued triggers hold the old definition.
+                let is_plain = copy.change.table.triggers.is_empty() && !copy.change.table.is_partitioned();
+                let may_switch = open.is_implicit
+                    && database.can_ingest()
+                    && copy.change.table.schema != TEMPORARY
+                    && is_plain;
                 let is_empty = may_switch && {
                     let page = open.store.scan(first).await?;
                     page.entries.is_empty() && page.next.is_none()
@@ -50,14 +55,14 @@ impl Session {
     }
 
     async fn switch_to_ingest(&mut self, copy: &mut CopyIn) -> Result<()> {
-        let before = copy.table.clone();
+        let before = copy.change.table.clone();
         Box::pin(self.define(Definition::Rewrite(&before))).await?;
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         let Table { id, rows, indexes, .. } = &*before;
         for index in std::iter::once(rows).chain(indexes) {
             open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
         }
-        copy.table = open.catalog.table(*id).ok_or_else(without_transaction)?.clone();
+        copy.change.table = open.catalog.table(*id).ok_or_else(without_transaction)?.clone();
         Ok(())
     }
 }

@@ -12,7 +12,6 @@ WITH other AS (SELECT 8 AS n) UPDATE done SET at = (SELECT n FROM other) WHERE i
 WITH new (id, what) AS (VALUES (5, 'five'), (7, 'seven')) MERGE INTO jobs USING new ON jobs.id = new.id WHEN MATCHED THEN UPDATE SET what = new.what WHEN NOT MATCHED THEN INSERT VALUES (new.id, new.what);
 SELECT * FROM jobs ORDER BY id;
 SELECT * FROM (WITH d AS (DELETE FROM jobs RETURNING *) SELECT * FROM d) AS s;
--- differs: PostgreSQL shows the table as it was before the statement; here it is refused.
 WITH d AS (DELETE FROM jobs WHERE id = 5 RETURNING id) SELECT count(*) FROM jobs;
 WITH d AS (DELETE FROM jobs WHERE id = 99) INSERT INTO done VALUES (1, 'one', 1), (1, 'again', 1);
 SELECT count(*) FROM done;
@@ -37,7 +36,7 @@ SELECT count(*) FROM precious;
 CREATE VIEW ids AS SELECT id FROM jobs;
 WITH jobs AS (SELECT 99 AS id) INSERT INTO done (id) SELECT id FROM ids WHERE id = 99;
 WITH gone AS (WITH jobs AS (SELECT 3 AS id) DELETE FROM done USING jobs WHERE done.id = jobs.id RETURNING done.id) SELECT * FROM gone;
--- differs: PostgreSQL counts without the new row; here it is refused.
 INSERT INTO done VALUES (50) RETURNING (SELECT count(*) FROM done);
 INSERT INTO done VALUES (51) RETURNING (SELECT count(*) FROM jobs WHERE id < 0);
+-- differs: the query of an INSERT may have a data-modifying CTE too.
 INSERT INTO done WITH d AS (DELETE FROM jobs RETURNING id) SELECT 60 + count(*) FROM jobs;

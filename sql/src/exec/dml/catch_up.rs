@@ -1,40 +1,63 @@
 //! Brings the rows that an open transaction has written up to a newer definition of their table.
 
-use super::references::Written;
-use super::write;
-use crate::catalog::{Catalog, OnChange, Table};
-use crate::error::Result;
-use crate::exec::{Exec, Outer};
+use super::references::{ParentChange, Reference, note_child, referencing_tables};
+use super::statement::run_queues;
+use super::{unique, write};
+use crate::catalog::{Catalog, Deferral, OnChange, Table};
+use crate::error::{Result, SqlError, state};
+use crate::exec::Exec;
 use crate::kv::Store;
 use crate::store::{Begin, Once, Range, Reading};
 use crate::stored::{StoredRow, read_row, row_value};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Rows that are looked at together.
 const ROWS_AT_ONCE: usize = 500;
 
+pub(super) fn changed_concurrently(table: &Table) -> SqlError {
+    let message =
+        format!("could not serialize access due to a concurrent schema change of \"{}\"", table.name);
+    SqlError::new(state::SERIALIZATION_FAILURE, message)
+}
+
 /// Writes the entries of new indexes, and checks new constraints. `then` is the catalog that the rows were written by, with `old` in it.
 ///
 /// # Errors
-/// Those of the new constraints.
+/// Those of the new constraints. `40001` if the table has a new trigger, which cannot be fired after the fact.
 pub(crate) async fn catch_up(
     then: &Catalog,
     old: &Table,
     table: &Arc<Table>,
     exec: &mut Exec<'_>,
 ) -> Result<()> {
-    let known = then.references_to(table.id);
-    let mut references = exec.environment.catalog.references_to(table.id);
-    references.retain(|(_, key)| known.iter().all(|(_, known)| known.id != key.id));
+    if exec.environment.catalog.has_new_triggers(table, then) {
+        return Err(changed_concurrently(table));
+    }
+    let known = then.table(table.id).map(|old| Reference::all_to(old, then)).unwrap_or_default();
+    let mut references = Reference::all_to(table, &exec.environment.catalog);
+    // A new partition of the referencing table may have brought children.
+    let referencing = |reference: &Reference, catalog: &Catalog| -> BTreeSet<_> {
+        referencing_tables(&reference.from, &reference.key, catalog)
+            .iter()
+            .map(|(table, _)| table.id)
+            .collect()
+    };
+    references.retain(|reference| {
+        let now = referencing(reference, &exec.environment.catalog);
+        !known
+            .iter()
+            .any(|known| known.key.id == reference.key.id && now.is_subset(&referencing(known, then)))
+    });
     if old.writes_as(table) && references.is_empty() {
         return Ok(());
     }
     // It is not known any more whether a row was deleted or got another key, so no action can be chosen.
-    references.iter_mut().for_each(|(_, key)| key.on_delete = OnChange::NoAction);
+    references.iter_mut().for_each(|reference| Arc::make_mut(reference).key.on_delete = OnChange::NoAction);
     let is_new = |&place: &usize| !old.maintains(&table.indexes[place]);
     let indexes: Vec<usize> = (0..table.indexes.len()).filter(is_new).collect();
-    let (rules, outer): (_, Outer) = (crate::bind::rules(table, exec.environment)?, Arc::from([]));
+    let rules = crate::bind::write_rules(table, true, exec.environment)?;
     // The rows are locked, so what is committed is what they were before.
     let begin = Begin { read_only: true, once: Some(Once::More), ..Begin::default() };
     let mut committed = exec.database.begin(begin).await?;
@@ -51,8 +74,10 @@ pub(crate) async fn catch_up(
     }
     next = Some(Bytes::new());
     while let Some(keys) = written_keys(table, &mut next, exec).await? {
-        for StoredRow { key, mut values, others } in rows(exec.store, table, keys).await? {
-            write::complete(table, &rules, &mut values, &outer, exec).await?;
+        for StoredRow { key, mut values, others } in rows(&mut *exec.store, table, keys).await? {
+            write::generate(&rules, &mut values, exec).await?;
+            write::check(table, &rules, &values, exec).await?;
+            write::check_partition(table, &rules, &values, exec).await?;
             exec.store
                 .write(&table.rows.keyspace, key.clone(), Some(row_value(table, &values, &others)?))
                 .await?;
@@ -66,19 +91,25 @@ pub(crate) async fn catch_up(
 
     // Foreign keys may read the new indexes.
     let has_new_keys =
-        table.foreign_keys.iter().any(|key| old.foreign_keys.iter().all(|known| known.id != key.id));
+        table.foreign_keys.iter().any(|key| old.foreign_keys.iter().all(|known| known.id != key.id))
+            || indexes.iter().any(|place| table.indexes[*place].deferral != Deferral::Never);
     next = (has_new_keys || !references.is_empty()).then(Bytes::new);
     while let Some(keys) = written_keys(table, &mut next, exec).await? {
-        let mut written = Written::default();
         for before in rows(&mut *committed, table, keys.clone()).await? {
-            for (from, key) in &references {
-                written.follow(table, from, key, (&before.values, None), &outer, exec).await?;
-            }
+            let deletion = |reference: &Arc<Reference>| ParentChange {
+                reference: reference.clone(),
+                old: reference.values(&before.values),
+                new: None,
+            };
+            exec.pending().foreign_keys.parents.extend(references.iter().map(deletion));
         }
         if has_new_keys {
-            rows(exec.store, table, keys).await?.iter().for_each(|row| written.added(table, &row.values));
+            for row in rows(&mut *exec.store, table, keys).await? {
+                note_child(table, None, &row.values, exec);
+                unique::note_row(table, None, &row.values, exec)?;
+            }
         }
-        written.settle(&outer, exec).await?;
+        Box::pin(run_queues(exec)).await?;
     }
     committed.abort().await;
     Ok(())

@@ -1,18 +1,19 @@
 //! Taking the locks of rows that were found, and looking at them again.
 
+use super::member::{Layout, locate};
+use super::movement::require_deleted;
 use super::references::columns;
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
 use crate::exec::{Exec, Outer, Running, find_unique, rows_with};
-use crate::plan::{Expr, LockWait};
+use crate::plan::{Expr, LockWait, LockedTable};
 use crate::store::{Lock, LockMode, Reading};
 use crate::stored::{StoredRow, entry_key, is_alone, read_row, row_key};
 use crate::value::{Row, Value, equal};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Takes a row's lock and answers it as it is then; none if it is gone, or was changed such that the condition does not hold any more.
-/// `found` is the row with those that it was found with behind it.
+/// Locks a row and returns it as it is then. None if it is gone.
 ///
 /// # Errors
 /// `40001` where all statements of the transaction see one moment, and the row has changed since.
@@ -20,42 +21,40 @@ pub(super) async fn lock(
     table: &Arc<Table>,
     found: &mut Row,
     mode: LockMode,
-    condition: Option<&Expr>,
-    outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
     let key = row_key(table, found);
     let value = exec.lock(&table.rows.keyspace, &key, Lock::Present(mode)).await?;
-    look_again(table, found, 0, (key, value), condition, outer, exec).await
+    look_again(&Layout::plain(table), found, (key, value), None, exec).await
 }
 
-/// The same once the lock is there: with the row's key, and what it has now.
+/// The same with the key and value of a row that is locked. `found` begins with the target's row as it was seen, which is brought up
+/// to date. None also if the row has changed and no longer meets the condition.
 pub(super) async fn look_again(
-    table: &Arc<Table>,
-    found: &mut Row,
-    place: usize,
+    layout: &Layout,
+    found: &mut [Value],
     (key, value): (Bytes, Option<Bytes>),
     condition: Option<&Expr>,
-    outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
-    let width = table.columns.len();
-    let seen = &found[place..place + width];
-    let now = value.map(|value| read_row(table, key, value)).transpose()?;
-    if now.as_ref().is_some_and(|now| now.values == seen) {
-        return Ok(now);
+    let Some(value) = value else {
+        if layout.is_tree {
+            Box::pin(require_deleted(&layout.table, &key, exec)).await?;
+        }
+        return if exec.store.sees_one_moment() { Err(changed_meanwhile()) } else { Ok(None) };
+    };
+    let now = read_row(&layout.table, key, value)?;
+    let current = layout.in_target(&now.values);
+    let seen = &mut found[..current.len()];
+    if *current == *seen {
+        return Ok(Some(now));
     }
     // `NaN` differs from itself above, but not here.
-    if exec.store.sees_one_moment() && !now.as_ref().is_some_and(|now| equal(&now.values, seen)) {
+    if exec.store.sees_one_moment() && !equal(&current, seen) {
         return Err(changed_meanwhile());
     }
-    let Some(now) = now else { return Ok(None) };
-    found[place..place + width].clone_from_slice(&now.values);
-    let still_holds = match condition {
-        Some(condition) => exec.compute(condition, found, outer).await?.is_true(),
-        None => true,
-    };
-    Ok(still_holds.then_some(now))
+    seen.clone_from_slice(&current);
+    Ok(exec.is_met(condition, found).await?.then_some(now))
 }
 
 /// For `ON CONFLICT`: the row that has the same values in a unique index as a new one. It is locked if `updates`. If there is none, the index
@@ -92,7 +91,7 @@ pub(super) async fn find_conflicting(
             if !updates {
                 return Ok(Some(seen));
             }
-            let locked = lock(table, &mut seen.values, LockMode::Update, None, &Arc::from([]), exec).await?;
+            let locked = lock(table, &mut seen.values, LockMode::Update, exec).await?;
             if let Some(row) = locked.filter(still_conflicts) {
                 return Ok(Some(row));
             }
@@ -125,7 +124,7 @@ pub(super) async fn find_unindexed(
     };
     // A row that changed while its lock was awaited may be back under another key.
     while let Some(mut row) = rows_with(exec, table, &ids, &wanted).await?.into_iter().find(matches) {
-        let locked = lock(table, &mut row.values, mode, None, &Arc::from([]), exec).await?;
+        let locked = lock(table, &mut row.values, mode, exec).await?;
         if let Some(row) = locked.filter(matches) {
             return Ok(Some(row));
         }
@@ -141,8 +140,7 @@ pub(super) fn changed_meanwhile() -> SqlError {
 /// `FOR UPDATE` at work. It locks one row each time it is asked, so that rows behind a `LIMIT` stay free.
 pub(crate) struct Locking<'p> {
     pub(crate) input: Running<'p>,
-    /// The tables, each with the place of its first column and the mode of its locks.
-    pub(crate) tables: &'p [(Arc<Table>, usize, LockMode)],
+    pub(crate) tables: &'p [LockedTable],
     /// A row that changed while its lock was awaited must still meet this condition.
     pub(crate) condition: Option<&'p Expr>,
     pub(crate) wait: LockWait,
@@ -168,15 +166,22 @@ impl Locking<'_> {
     /// Locks all parts of a row. False if the row is skipped, has gone, or no longer fits.
     async fn lock(&mut self, row: &mut Row, outer: &Outer, exec: &mut Exec<'_>) -> Result<bool> {
         let seen = row.clone();
-        for (table, place, mode) in self.tables {
-            let part = &row[*place..*place + table.columns.len()];
+        for LockedTable { table: root, target, place, mode } in self.tables {
+            let part = &row[*place..*place + target.width(root)];
             // The side of an outer join that has no row has nothing to lock.
             if part.iter().all(Value::is_null) {
                 continue;
             }
-            let key = row_key(table, part);
+            let (table, key) = locate(root, *target, part, &exec.environment.catalog)?;
+            if exec.written.as_ref().is_some_and(|written| written.has_touched(table, &key)) {
+                return Ok(false);
+            }
             let value =
                 match exec.try_lock(&table.rows.keyspace, &key, Lock::Present(*mode), self.wait).await? {
+                    // `SKIP LOCKED` may leave out a row that has just moved.
+                    Some(None) if self.wait == LockWait::Skip && !exec.store.sees_one_moment() => {
+                        return Ok(false);
+                    }
                     Some(value) => value,
                     None if self.wait == LockWait::Skip => return Ok(false),
                     None => {
@@ -188,7 +193,10 @@ impl Locking<'_> {
             if *mode == LockMode::KeyShare && value.is_some() && exec.store.sees_one_moment() {
                 continue;
             }
-            if look_again(table, row, *place, (key, value), None, outer, exec).await?.is_none() {
+            if look_again(&Layout::new(root, *target, table), &mut row[*place..], (key, value), None, exec)
+                .await?
+                .is_none()
+            {
                 return Ok(false);
             }
         }

@@ -1,90 +1,124 @@
-//! What `MERGE` does with each row of its source.
+//! `MERGE`.
 
-use super::lock::lock;
-use super::references::Written;
-use super::run::{Changed, assign, insert, update};
-use super::write;
+use super::lock::look_again;
+use super::member::locate;
+use super::part::{Part, assigned};
+use super::writer::Locked;
+use crate::catalog::TriggerEvent;
 use crate::error::{Result, SqlError, state};
 use crate::exec::{Exec, Outer};
-use crate::plan::{Change, Expr, MergeAction, MergeClause, Plan};
+use crate::plan::{CheckedRow, Expr, MergeAction, MergeClause, Plan};
 use crate::store::{Lock, LockMode};
-use crate::stored::row_key;
-use crate::value::Value;
+use crate::value::{Row, Value};
 use std::collections::BTreeSet;
 
-/// Runs it. Each of the rows that `found` answers is one of the table, or NULLs, with one of the source behind it.
+/// The change that a source row causes.
+enum Decision {
+    Insert(Row),
+    Update(Locked, Row),
+    Delete(Locked),
+}
+
+/// Each row of `found` is one of the target, or NULLs, followed by one of the source.
 pub(super) async fn merge(
-    change: &Change,
-    (found, condition, clauses): (&Plan, &Expr, &[MergeClause]),
-    written: &mut Written,
-    outer: &Outer,
+    part: &mut Part<'_>,
+    found: &Plan,
+    condition: &Expr,
+    clauses: &[MergeClause],
     exec: &mut Exec<'_>,
-) -> Result<Changed> {
-    let table = &change.table;
-    let width = table.columns.len();
-    let (mut changed, mut touched, mut new) = (Changed::default(), BTreeSet::new(), BTreeSet::new());
+) -> Result<()> {
     // Nothing is changed before all is decided: subqueries must not find it.
-    let mut decided = Vec::new();
-    'rows: for mut found in exec.collect(found, outer).await? {
-        let mut before = None;
-        if !found[..width].iter().all(Value::is_null) {
-            before = lock(table, &mut found, LockMode::Update, Some(condition), outer, exec).await?;
-            if before.is_none() {
-                // It has gone meanwhile, or does not match any more.
-                found[..width].fill(Value::Null);
-            }
+    let (mut decided, mut matched) = (Vec::new(), BTreeSet::new());
+    for mut found in exec.collect(found, &Outer::default()).await? {
+        let old = lock_match(part, &mut found, condition, exec).await?;
+        let Some(decision) = decide(part, clauses, old, &found, exec).await? else { continue };
+        if let Decision::Update(old, _) | Decision::Delete(old) = &decision
+            && (!matched.insert((old.member.table().id, old.row.key.clone()))
+                || exec.pending().has_touched(old.member.table(), &old.row.key))
+        {
+            return Err(SqlError::new(
+                state::CARDINALITY_VIOLATION,
+                "MERGE command cannot affect row a second time",
+            )
+            .hint("Ensure that not more than one source row matches any one target row."));
         }
-        for clause in clauses.iter().filter(|clause| clause.is_matched == before.is_some()) {
-            let is_meant = match &clause.condition {
-                Some(condition) => exec.compute(condition, &found, outer).await?.is_true(),
-                None => true,
-            };
-            if !is_meant {
-                continue;
-            }
-            if before.is_some()
-                && !matches!(clause.action, MergeAction::Nothing)
-                && !touched.insert(row_key(table, &found))
-            {
-                let message = "MERGE command cannot affect row a second time";
-                return Err(SqlError::new(state::CARDINALITY_VIOLATION, message)
-                    .hint("Ensure that not more than one source row matches any one target row."));
-            }
-            match (&clause.action, before.take()) {
-                (MergeAction::Update(assignments), Some(before)) => {
-                    let mut row = before.values.clone();
-                    assign(assignments, &mut row, &found, outer, exec).await?;
-                    decided.push((Some(before), Some(row), found));
-                }
-                (MergeAction::Delete, Some(before)) => decided.push((Some(before), None, found)),
-                (MergeAction::Insert(values), None) => {
-                    let mut row = vec![Value::Null; width];
-                    for (place, expr) in values {
-                        row[*place] = exec.compute(expr, &found, outer).await?;
-                    }
-                    decided.push((None, Some(row), found));
-                }
-                _ => {}
-            }
-            continue 'rows;
-        }
+        decided.push((decision, found));
     }
-    for decision in decided {
+
+    for (decision, found) in decided {
         match decision {
-            (Some(before), Some(row), found) => {
-                update(change, before, row, &found, written, &mut changed, outer, exec).await?;
+            Decision::Update(old, row) => part.update(old, row, &found, exec).await?,
+            Decision::Delete(old) => {
+                exec.lock(&old.member.table().rows.keyspace, &old.row.key, Lock::Any(LockMode::Exclusive))
+                    .await?;
+                part.delete(old, found, exec).await?;
             }
-            (Some(before), None, _) => {
-                exec.lock(&table.rows.keyspace, &before.key, Lock::Any(LockMode::Exclusive)).await?;
-                write::delete(table, &before, exec).await?;
-                written.changed(table, &before.values, None, exec);
-                changed.count += 1;
+            Decision::Insert(row) => {
+                let row = part.writer.insert(row, exec).await?;
+                part.output(row, &[], exec).await?;
             }
-            (None, Some(row), _) => {
-                insert(change, None, row, &mut new, written, &mut changed, outer, exec).await?;
-            }
-            (None, None, _) => {}
         }
     }
-    Ok(changed)
+    Ok(())
+}
+
+/// Locks the target's row. If it has gone or no longer matches, the source row counts as not matched.
+async fn lock_match(
+    part: &mut Part<'_>,
+    found: &mut Row,
+    condition: &Expr,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Locked>> {
+    let width = part.change.target.width(&part.change.table);
+    if found[..width].iter().all(Value::is_null) {
+        return Ok(None);
+    }
+    let (table, key) = locate(&part.change.table, part.change.target, found, &exec.environment.catalog)?;
+    let (member, rewrites) = (part.writer.members.get(table, exec.environment)?, exec.nested_rewrites());
+    let value = exec.lock(&table.rows.keyspace, &key, Lock::Present(LockMode::Update)).await?;
+    let row = look_again(&member.layout, found, (key, value), Some(condition), exec).await?;
+    if row.is_none() {
+        found[..width].fill(Value::Null);
+    }
+    Ok(row.map(|row| Locked { member, row, rewrites }))
+}
+
+/// Evaluates the first clause that applies.
+async fn decide(
+    part: &Part<'_>,
+    clauses: &[MergeClause],
+    old: Option<Locked>,
+    found: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<Option<Decision>> {
+    let mut action = &MergeAction::Nothing;
+    for clause in clauses {
+        if clause.is_matched == old.is_some() && exec.is_met(clause.condition.as_ref(), found).await? {
+            action = &clause.action;
+            break;
+        }
+    }
+    Ok(match (action, old) {
+        (MergeAction::Update(assignments), Some(old)) => {
+            part.writer
+                .check(CheckedRow::Existing(TriggerEvent::Update), &old.member, &old.row.values, exec)
+                .await?;
+            let row = assigned(assignments, &old, found, exec).await?;
+            Some(Decision::Update(old, row))
+        }
+        (MergeAction::Delete, Some(old)) => {
+            part.writer
+                .check(CheckedRow::Existing(TriggerEvent::Delete), &old.member, &old.row.values, exec)
+                .await?;
+            Some(Decision::Delete(old))
+        }
+        (MergeAction::Insert(values), None) => {
+            let mut row = vec![Value::Null; part.change.table.columns.len()];
+            for (place, expr) in values {
+                row[*place] = exec.of_row(expr, found).await?;
+            }
+            Some(Decision::Insert(row))
+        }
+        _ => None,
+    })
 }

@@ -1,21 +1,43 @@
-//! Changing rows: what `INSERT`, `UPDATE` and `DELETE` write, and what must hold afterwards.
+//! The execution of `INSERT`, `UPDATE`, `DELETE`, `MERGE` and `COPY FROM`.
 //!
-//! A row that is changed is locked first, and looked at again as it is then. So two that count up the same number at once both count, at every
-//! isolation level but the strict ones, where the second one is told to run again.
+//! ```text
+//! each row:      lock, recheck ─▶ route ─▶ BEFORE triggers ─▶ generated columns ─▶ policies, checks ─▶ write ─▶ queue
+//! statement end: unique keys ─▶ foreign key actions ─▶ foreign key checks ─▶ AFTER triggers
+//! commit:        deferred triggers ─▶ deferred violations
+//! ```
+//!
+//! A row is locked before it is changed, and its condition is evaluated again if it has changed meanwhile. At `REPEATABLE READ` and
+//! above, that is a serialization failure instead. Every row goes through a `Writer`, also that of a foreign key action.
 
+mod actions;
 mod catch_up;
 mod deferred;
+mod find;
+mod insert;
 mod lock;
+mod member;
 mod merge;
+mod movement;
 mod parents;
+mod part;
 mod references;
 mod run;
+mod statement;
+mod triggers;
+mod unique;
+mod violations;
 mod write;
+mod writer;
 
 pub(crate) use catch_up::catch_up;
 pub use deferred::check_deferred;
 pub(crate) use lock::Locking;
-pub(crate) use parents::{entry_of, index_of, is_key_of};
-pub(crate) use references::Written;
-pub use run::{Changed, run};
-pub(crate) use run::{run_part, run_query};
+pub(crate) use parents::{entry_of, index_of, is_key_of, to_partition};
+pub use part::Changed;
+pub(crate) use references::columns;
+pub use run::run;
+pub(crate) use run::{run_copy_batch, run_part, run_query};
+pub(crate) use statement::Written;
+pub(crate) use triggers::{fire_deferred_triggers, fire_truncate_triggers};
+pub(crate) use unique::deferrable_key;
+pub(crate) use violations::missing;

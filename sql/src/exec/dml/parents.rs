@@ -1,14 +1,14 @@
 //! Finds and locks the rows that foreign keys refer to.
 
 use super::lock::{changed_meanwhile, find_unindexed};
-use crate::catalog::{ForeignKey, Index, Table};
+use crate::catalog::{Catalog, ForeignKey, Index, Table};
 use crate::error::Result;
 use crate::exec::Exec;
 use crate::store::{Lock, LockMode, Reading};
 use crate::stored::entry_key;
 use crate::value::{Row, Value, as_in_column};
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const KEY_SHARE: Lock = Lock::Present(LockMode::KeyShare);
 
@@ -42,6 +42,45 @@ fn parent_row(key: &ForeignKey, to: &Table, wanted: &[Value]) -> Row {
     row
 }
 
+/// The numbers in a partition of columns of its ancestor.
+pub(super) fn columns_in(partition: &Table, ancestor: &Table, ids: &[u32]) -> Vec<u32> {
+    ids.iter().filter_map(|id| Some(partition.column_named(&ancestor.column(*id)?.name)?.id)).collect()
+}
+
+/// Returns a foreign key to `to` as one to a partition of it.
+pub(super) fn to_member(key: &ForeignKey, to: &Table, partition: &Table) -> ForeignKey {
+    ForeignKey { to: partition.id, to_columns: columns_in(partition, to, &key.to_columns), ..key.clone() }
+}
+
+/// The same for the partition that would store the parent with these values, if there is one. A unique key includes all partition keys.
+pub(crate) fn to_partition(
+    key: &ForeignKey,
+    wanted: &[Value],
+    catalog: &Catalog,
+) -> Result<Option<ForeignKey>> {
+    let mut key = key.clone();
+    while let Some(to) = catalog.table(key.to).filter(|to| to.is_partitioned()) {
+        let row = parent_row(&key, to, wanted);
+        let values: Row =
+            to.partition_columns().iter().filter_map(|id| Some(row[to.place(*id)?].clone())).collect();
+        let partitions = catalog.partitions(to)?;
+        let Some(partition) = partitions.find(&values) else { return Ok(None) };
+        key = to_member(&key, to, partition);
+    }
+    Ok(Some(key))
+}
+
+impl ForeignKey {
+    /// Whether a row with these values must have a parent. With `MATCH FULL`, one that is partly NULL must, and never has.
+    pub(crate) fn needs_parent(&self, values: &[Value]) -> bool {
+        if self.is_match_full {
+            !values.iter().all(Value::is_null)
+        } else {
+            !values.iter().any(Value::is_null)
+        }
+    }
+}
+
 /// Whether there is a parent with these values. It stays until the transaction ends.
 pub(super) async fn parent_exists(key: &ForeignKey, wanted: &[Value], exec: &mut Exec<'_>) -> Result<bool> {
     Ok(parents_exist(key, &[wanted], exec).await?[0])
@@ -56,6 +95,28 @@ pub(super) async fn parents_exist(
     wanted: &[&[Value]],
     exec: &mut Exec<'_>,
 ) -> Result<Vec<bool>> {
+    let catalog = &exec.environment.catalog;
+    if !key.is_match_full && catalog.table(key.to).is_none_or(|to| !to.is_partitioned()) {
+        return exist_in_table(key, wanted, exec).await;
+    }
+    let mut groups = BTreeMap::new();
+    for (position, values) in
+        wanted.iter().enumerate().filter(|(_, values)| !values.iter().any(Value::is_null))
+    {
+        if let Some(key) = to_partition(key, values, catalog)? {
+            groups.entry(key.to).or_insert((key, Vec::new())).1.push(position);
+        }
+    }
+    let mut exist = vec![false; wanted.len()];
+    for (key, positions) in groups.into_values() {
+        let wanted: Vec<&[Value]> = positions.iter().map(|position| wanted[*position]).collect();
+        let found = exist_in_table(&key, &wanted, exec).await?;
+        positions.into_iter().zip(found).for_each(|(position, exists)| exist[position] = exists);
+    }
+    Ok(exist)
+}
+
+async fn exist_in_table(key: &ForeignKey, wanted: &[&[Value]], exec: &mut Exec<'_>) -> Result<Vec<bool>> {
     let to = exec.environment.catalog.table(key.to);
     let Some((to, index)) = to.and_then(|to| Some((to, index_of(key, to)?))) else {
         return Ok(vec![false; wanted.len()]);

@@ -2,31 +2,58 @@
 
 use crate::catalog::{Index, Table};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{Exec, Outer};
+use crate::exec::Exec;
 use crate::index::{Entry, entries, remove_common};
+use crate::kv::Fault;
 use crate::plan::Rules;
 use crate::store::{Lock, LockMode, Taken};
 use crate::stored::{StoredRow, row_key, row_value};
+use crate::value::zone::Clock;
 use crate::value::{Row, Value, to_text};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// Fills in columns that are made of others, and checks the row.
+/// Computes the generated columns, and the hidden ones of indexes.
+pub(super) async fn generate(rules: &Rules, row: &mut Row, exec: &mut Exec<'_>) -> Result<()> {
+    for (place, expr) in &rules.generated {
+        row[*place] = Clock::without(exec.of_row(expr, row)).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn check_partition(
+    table: &Table,
+    rules: &Rules,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    if exec.is_met(rules.partition.as_ref(), row).await? {
+        Ok(())
+    } else {
+        Err(outside_partition(table, row))
+    }
+}
+
+pub(super) fn outside_partition(table: &Table, row: &[Value]) -> SqlError {
+    SqlError::new(
+        state::CHECK_VIOLATION,
+        format!("new row for relation \"{}\" violates partition constraint", table.name),
+    )
+    .detail(format!("Failing row contains ({}).", shown(table, row)))
+    .table(&table.name)
+    .in_schema(table.schema)
+}
+
+/// Checks the `NOT NULL` and `CHECK` constraints.
 ///
 /// # Errors
 /// `23502`, `23514`, and those of expressions.
-pub(super) async fn complete(
-    table: &Table,
-    rules: &Rules,
-    row: &mut Row,
-    outer: &Outer,
-    exec: &mut Exec<'_>,
-) -> Result<()> {
-    for (place, expr) in &rules.generated {
-        row[*place] = exec.compute(expr, row, outer).await?;
-    }
+pub(super) async fn check(table: &Table, rules: &Rules, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
     crate::value::size::announce(row.iter().map(Value::weight).sum())?;
-    for (column, value) in table.columns.iter().zip(&*row) {
+    if row.iter().any(is_special_numeric) && !exec.database.has_extended_catalog() {
+        return Err(SqlError::unsupported("storing numeric NaN or Infinity before cluster version 6"));
+    }
+    for (column, value) in table.columns.iter().zip(row) {
         if column.not_null && value.is_null() && !column.is_dropped {
             let message = format!(
                 "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
@@ -40,7 +67,7 @@ pub(super) async fn complete(
         }
     }
     for (name, condition) in &rules.checks {
-        if exec.compute(condition, row, outer).await? == Value::Bool(false) {
+        if exec.of_row(condition, row).await? == Value::Bool(false) {
             let message =
                 format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name);
             return Err(SqlError::new(state::CHECK_VIOLATION, message)
@@ -51,6 +78,14 @@ pub(super) async fn complete(
         }
     }
     Ok(())
+}
+
+fn is_special_numeric(value: &Value) -> bool {
+    match value {
+        Value::Numeric(number) => !number.is_finite(),
+        Value::Array(array) => array.elements.iter().any(is_special_numeric),
+        _ => false,
+    }
 }
 
 fn shown(table: &Table, row: &[Value]) -> String {
@@ -79,7 +114,7 @@ fn key_text(table: &Table, index: &Index, row: &[Value]) -> String {
     format!("Key ({names})=({values})")
 }
 
-fn duplicate(table: &Table, index: &Index, row: &[Value]) -> SqlError {
+pub(super) fn duplicate(table: &Table, index: &Index, row: &[Value]) -> SqlError {
     let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
     SqlError::new(state::UNIQUE_VIOLATION, message)
         .detail(format!("{} already exists.", key_text(table, index, row)))
@@ -182,6 +217,10 @@ pub(super) async fn update(
     let taken = is_moved.then(|| taken(table, None, &row));
     exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
     for (place, index) in table.indexes.iter().enumerate() {
+        if index.options.method.is_inverted() && exec.database.is_planted(Fault::InvertedIndexIgnoresUpdates)
+        {
+            continue;
+        }
         let mut old = entries(table, index, &before.values, &before.key);
         let mut new = entries(table, index, &row, &key);
         remove_common(&mut old, &mut new);
@@ -201,13 +240,4 @@ pub(super) async fn delete(table: &Table, before: &StoredRow, exec: &mut Exec<'_
         unindex_row(table, index, before, exec).await?;
     }
     Ok(())
-}
-
-/// Says which key a foreign key misses, or is still referred to.
-pub(super) fn reference_error(message: String, detail: String, table: &Table, constraint: &str) -> SqlError {
-    SqlError::new(state::FOREIGN_KEY_VIOLATION, message)
-        .detail(detail)
-        .table(&table.name)
-        .in_schema(table.schema)
-        .constraint(constraint)
 }

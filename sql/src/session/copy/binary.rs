@@ -90,7 +90,7 @@ impl CopyIn {
         }
         let mut values = Vec::with_capacity(self.places.len());
         for place in &self.places {
-            let column = &self.table.columns[*place];
+            let column = &self.change.table.columns[*place];
             let Ok(length) = bytes.try_get_i32() else { return Ok(None) };
             let value = match usize::try_from(length) {
                 Err(_) if length == -1 => Value::Null,

@@ -1,34 +1,23 @@
 //! `COPY`: many rows at once, as lines of text or in binary form.
 
 mod binary;
+mod options;
+mod statement;
 mod text;
 
+pub use options::Format;
+
 use super::shown;
-use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
+use crate::exec::dml::Written;
 use crate::functions::Environment;
-use crate::parse::ast::NamedOption;
+use crate::plan::{Change, ChangeKind, Expr};
 use crate::types::Type;
 use crate::value::Value;
-use std::sync::Arc;
 use text::LineEnd;
 
 /// Bytes of one row at the most.
 const ROW_BYTES_MAX: usize = 64 << 20;
-
-/// How rows are written.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Format {
-    /// Comma-separated values, and not PostgreSQL's own text format.
-    is_csv: bool,
-    /// Neither of them: as drivers send parameters.
-    pub is_binary: bool,
-    delimiter: char,
-    null: String,
-    has_header: bool,
-    quote: char,
-    escape: char,
-}
 
 /// How the rows of a `COPY FROM` are written.
 #[derive(Debug, Clone, Copy)]
@@ -49,71 +38,6 @@ pub(super) struct Part {
 }
 
 impl Format {
-    /// What a statement asks for.
-    ///
-    /// # Errors
-    /// `0A000` by name for what is not supported.
-    pub(super) fn new(options: &[NamedOption]) -> Result<Self> {
-        let name =
-            options.iter().rfind(|option| option.name == "format").and_then(|option| option.value.as_deref());
-        let (is_csv, is_binary) = match name.unwrap_or("text").to_lowercase().as_str() {
-            "text" => (false, false),
-            "csv" => (true, false),
-            "binary" => (false, true),
-            other => return Err(SqlError::unsupported(format!("COPY format \"{other}\""))),
-        };
-        let mut format = Self {
-            is_csv,
-            is_binary,
-            delimiter: if is_csv { ',' } else { '\t' },
-            null: if is_csv { String::new() } else { "\\N".to_owned() },
-            has_header: false,
-            quote: '"',
-            escape: '"',
-        };
-        let mut named_escape = None;
-        for option in options {
-            let name = option.name.as_str();
-            let required = |what: &str| SqlError::new(state::SYNTAX_ERROR, format!("{name} requires {what}"));
-            let text = || option.value.as_deref().ok_or_else(|| required("a parameter"));
-            let character = || {
-                text()?.parse::<char>().map_err(|_| {
-                    SqlError::new(
-                        state::FEATURE_NOT_SUPPORTED,
-                        format!("COPY {name} must be a single one-byte character"),
-                    )
-                })
-            };
-            match name {
-                "format" | "freeze" => {}
-                "delimiter" => format.delimiter = character()?,
-                "null" => text()?.clone_into(&mut format.null),
-                "header" if option.value.as_deref() == Some("match") => {
-                    return Err(SqlError::unsupported("the COPY option HEADER MATCH"));
-                }
-                "header" => format.has_header = option.is_on().ok_or_else(|| required("a Boolean value"))?,
-                "quote" => format.quote = character()?,
-                "escape" => named_escape = Some(character()?),
-                "encoding" if matches!(&*text()?.to_lowercase(), "utf8" | "utf-8") => {}
-                "encoding" | "force_quote" | "force_null" | "force_not_null" | "default" | "on_error" => {
-                    return Err(SqlError::unsupported(format!("the COPY option {}", name.to_uppercase())));
-                }
-                _ => {
-                    return Err(SqlError::new(
-                        state::SYNTAX_ERROR,
-                        format!("option \"{name}\" not recognized"),
-                    ));
-                }
-            }
-        }
-        format.escape = named_escape.unwrap_or(format.quote);
-        if !(format.quote.is_ascii() && format.escape.is_ascii()) {
-            let message = "COPY quote and escape must be single one-byte characters";
-            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
-        }
-        Ok(format)
-    }
-
     /// Writes rows, each as a message of its own: drivers rely on that.
     ///
     /// # Errors
@@ -130,8 +54,13 @@ impl Format {
             return binary::messages(rows, types, part);
         }
         let names: Vec<Value> = names.iter().map(|name| Value::text(name.clone())).collect();
-        let header = (self.has_header && part.is_first)
-            .then(|| self.line(&names, &vec![Type::Text; names.len()], objects));
+        let header = (self.has_header && part.is_first).then(|| {
+            Self { force_quote: options::Columns::default(), ..self.clone() }.line(
+                &names,
+                &vec![Type::Text; names.len()],
+                objects,
+            )
+        });
         Ok(header.into_iter().chain(rows.iter().map(|row| self.line(row, types, objects))).collect())
     }
 
@@ -151,7 +80,11 @@ impl Format {
                     character == self.delimiter || character == self.quote || matches!(character, '\n' | '\r')
                 };
                 // Alone on its line, `\.` would end the data.
-                if text.contains(is_special) || text == self.null || (values.len() == 1 && text == "\\.") {
+                if self.force_quote.contains(number)
+                    || text.contains(is_special)
+                    || text == self.null
+                    || (values.len() == 1 && text == "\\.")
+                {
                     out.push(self.quote as u8);
                     for byte in text.bytes() {
                         if byte == self.quote as u8 || byte == self.escape as u8 {
@@ -194,8 +127,10 @@ impl Format {
 /// Rows that come in.
 #[derive(Debug)]
 pub struct CopyIn {
-    pub(super) table: Arc<Table>,
-    pub(super) places: Vec<usize>,
+    pub(super) change: Change,
+    condition: Option<Expr>,
+    written: Written,
+    places: Vec<usize>,
     format: Format,
     /// What has come in and was not looked at yet: clients send single rows, and many take one request.
     pub(super) incoming: Vec<u8>,
@@ -210,9 +145,16 @@ pub struct CopyIn {
 }
 
 impl CopyIn {
-    pub(super) fn new(table: Arc<Table>, places: Vec<usize>, format: Format) -> Self {
-        Self {
-            table,
+    pub(super) fn new(change: Change, condition: Option<Expr>, mut format: Format) -> Result<Self> {
+        let places =
+            if let ChangeKind::Insert { places, .. } = &change.kind { places.clone() } else { Vec::new() };
+        format.resolve_columns(
+            &places.iter().map(|place| change.table.columns[*place].name.clone()).collect::<Vec<_>>(),
+        )?;
+        Ok(Self {
+            change,
+            condition,
+            written: Written::default(),
             places,
             format,
             incoming: Vec::new(),
@@ -222,7 +164,7 @@ impl CopyIn {
             count: 0,
             is_over: false,
             load: Load::Starting,
-        }
+        })
     }
 
     /// Whether rows come in binary form.
@@ -253,7 +195,7 @@ impl CopyIn {
     fn place(&self, error: SqlError) -> SqlError {
         match &error.fields().detail {
             Some(_) => error,
-            None => error.detail(format!("COPY {}, line {}", self.table.name, self.line)),
+            None => error.detail(format!("COPY {}, line {}", self.change.table.name, self.line)),
         }
     }
 }

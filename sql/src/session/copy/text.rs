@@ -68,7 +68,8 @@ impl CopyIn {
             return Err(malformed(format!("{how} {what} found in data")));
         }
         let line = utf8(line)?;
-        if self.format.has_header && self.line == 1 {
+        let is_header = self.format.has_header && self.line == 1;
+        if is_header && !self.format.checks_header {
             return Ok(None);
         }
 
@@ -77,14 +78,23 @@ impl CopyIn {
         if let Some(missing) = self.places.get(fields.len()) {
             return Err(malformed(format!(
                 "missing data for column \"{}\"",
-                self.table.columns[*missing].name
+                self.change.table.columns[*missing].name
             )));
         }
         if fields.len() > self.places.len() {
             return Err(malformed("extra data after last expected column"));
         }
+        if is_header {
+            let names = self.places.iter().map(|place| &self.change.table.columns[*place].name);
+            return match names.zip(fields).find(|(name, field)| field.as_ref() != Some(name)) {
+                Some((name, _)) => {
+                    Err(malformed(format!("column name mismatch in header line: expected \"{name}\"")))
+                }
+                None => Ok(None),
+            };
+        }
         let value = |(field, place): (Option<String>, &usize)| {
-            let column = &self.table.columns[*place];
+            let column = &self.change.table.columns[*place];
             let value = field.map_or(Ok(Value::Null), |field| from_text(&field, column.ty()))?;
             crate::functions::fit(value, column.ty(), column.modifier(), false)
         };
@@ -145,7 +155,12 @@ impl Format {
                 Some(character) if is_quoted || character != *delimiter => field.push(character),
                 None if is_quoted => return Err(malformed("unterminated CSV quoted field")),
                 end => {
-                    let is_null = !was_quoted && field == *null;
+                    let may_be_null = if was_quoted {
+                        self.force_null.contains(fields.len())
+                    } else {
+                        !self.force_not_null.contains(fields.len())
+                    };
+                    let is_null = may_be_null && field == *null;
                     let field = std::mem::take(&mut field);
                     fields.push((!is_null).then_some(field));
                     was_quoted = false;

@@ -1,0 +1,55 @@
+CREATE TYPE size AS (w int, h int);
+CREATE DOMAIN positive AS int NOT NULL DEFAULT 1 CHECK (VALUE > 0);
+CREATE TABLE crate (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, sides int[], size size, doc jsonb, n positive);
+INSERT INTO crate (sides[1], size.h, sides[2]) VALUES (1, 2, 3), (4, 5, 6) RETURNING *;
+INSERT INTO crate (id, size.w) OVERRIDING USER VALUE SELECT 77, 8 RETURNING *;
+UPDATE crate SET sides[2] = sides[1], sides[1] = sides[2], size.w = 9, doc['a'] = '1' WHERE id = 1 RETURNING *;
+UPDATE crate SET sides[1] = 1, sides = '{}';
+UPDATE crate SET sides[1] = DEFAULT;
+UPDATE crate SET (n, doc) = ROW(v.*) FROM (VALUES (4, '2'::jsonb)) v WHERE id = 2 RETURNING n, doc;
+UPDATE crate SET (n, doc) = (SELECT n + 1, doc WHERE id < 3);
+UPDATE crate SET (n, doc) = (SELECT n + 1, doc);
+-- All parts of a statement see its snapshot, and change a row once.
+WITH up AS (UPDATE crate SET n = n + 10 RETURNING id, n) SELECT id, up.n, crate.n FROM up JOIN crate USING (id) ORDER BY id;
+WITH up AS (UPDATE crate SET n = 1 WHERE id = 1 RETURNING id) DELETE FROM crate WHERE id <= (SELECT id + 1 FROM up) RETURNING id;
+WITH new AS (INSERT INTO crate DEFAULT VALUES RETURNING id) UPDATE crate SET n = 9 WHERE id = (SELECT id FROM new);
+INSERT INTO crate (n) VALUES (1), (2) RETURNING (SELECT count(*) FROM crate);
+DELETE FROM crate WHERE ctid IN (SELECT ctid FROM crate ORDER BY id LIMIT 2);
+SELECT id, n FROM crate ORDER BY id;
+-- Deferrable unique constraints.
+CREATE TABLE seat (guest text PRIMARY KEY, place int CONSTRAINT one_each UNIQUE DEFERRABLE);
+INSERT INTO seat VALUES ('a', 1), ('b', 2), ('c', NULL), ('d', NULL);
+UPDATE seat SET place = place + 1;
+UPDATE seat SET place = 3 WHERE guest = 'a';
+INSERT INTO seat VALUES ('e', 2) ON CONFLICT (place) DO NOTHING;
+BEGIN;
+SET CONSTRAINTS one_each DEFERRED;
+UPDATE seat SET place = 3 WHERE guest = 'a';
+SELECT guest FROM seat WHERE place = 3 ORDER BY 1;
+UPDATE seat SET place = 2 WHERE guest = 'b';
+COMMIT;
+BEGIN;
+SET CONSTRAINTS ALL DEFERRED;
+INSERT INTO seat VALUES ('e', 2);
+COMMIT;
+ALTER TABLE crate ADD UNIQUE (n) DEFERRABLE;
+-- Foreign keys.
+CREATE TABLE author (tenant int, id int, PRIMARY KEY (tenant, id));
+CREATE TABLE post (tenant int, author int, guest text, FOREIGN KEY (tenant, author) REFERENCES author ON DELETE SET NULL (author));
+INSERT INTO author VALUES (1, 1), (1, 2);
+INSERT INTO post VALUES (1, 1, 'nobody');
+ALTER TABLE post ADD FOREIGN KEY (guest) REFERENCES seat NOT VALID;
+UPDATE post SET author = 2;
+DELETE FROM author;
+ALTER TABLE post ADD FOREIGN KEY (tenant, author) REFERENCES author MATCH FULL;
+ALTER TABLE post DISABLE TRIGGER ALL;
+INSERT INTO post VALUES (8, 8);
+ALTER TABLE post ENABLE TRIGGER ALL;
+INSERT INTO post VALUES (9, 9);
+SELECT * FROM post ORDER BY 1;
+-- A conflict target's predicate need only imply that of the index.
+CREATE UNIQUE INDEX ON post (lower(guest)) WHERE tenant > 0;
+INSERT INTO post VALUES (2, NULL, 'NOBODY') ON CONFLICT (lower(guest)) WHERE tenant > 1 DO UPDATE SET tenant = 3 RETURNING *;
+INSERT INTO post VALUES (2, NULL, 'NOBODY') ON CONFLICT (lower(guest)) WHERE tenant > -1 DO NOTHING;
+INSERT INTO seat VALUES ('a') ON CONFLICT (guest text_ops) DO NOTHING;
+INSERT INTO seat VALUES ('a') ON CONFLICT (guest text_pattern_ops) DO NOTHING;

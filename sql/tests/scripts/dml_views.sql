@@ -1,0 +1,36 @@
+CREATE TABLE log (n serial PRIMARY KEY, line text);
+CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO log (line) VALUES (concat_ws(' ', TG_TABLE_NAME, TG_NAME, TG_WHEN, TG_LEVEL, TG_OP, OLD::text, NEW::text, TG_ARGV[0]));
+  IF TG_LEVEL = 'STATEMENT' THEN RETURN NULL; ELSIF TG_OP = 'DELETE' THEN RETURN OLD; END IF;
+  RETURN NEW;
+END $$;
+CREATE FUNCTION drain() RETURNS SETOF text LANGUAGE sql AS $$ WITH gone AS (DELETE FROM log RETURNING *) SELECT line FROM gone ORDER BY n $$;
+CREATE TABLE stock (id serial PRIMARY KEY, name text DEFAULT 'none', qty int, tags text[]);
+CREATE VIEW present (n, label, key, loud) AS SELECT qty, name, id, upper(name) FROM stock s WHERE qty > 0;
+CREATE VIEW scarce AS SELECT *, (SELECT n + 1) AS next FROM present WHERE n < 10 WITH LOCAL CHECK OPTION;
+INSERT INTO scarce VALUES (1, 'nut'), (0, DEFAULT) RETURNING *;
+INSERT INTO scarce VALUES (10);
+ALTER VIEW scarce SET (check_option = cascaded);
+INSERT INTO scarce VALUES (0);
+ALTER VIEW present ALTER label SET DEFAULT 'view';
+INSERT INTO scarce VALUES (2) RETURNING scarce;
+UPDATE scarce SET loud = 'x';
+UPDATE scarce SET n = next + v.more FROM (VALUES (2)) v (more) WHERE EXISTS (SELECT WHERE loud = 'NUT') RETURNING *;
+INSERT INTO scarce AS s (key, label, n) VALUES (1, 'bolt', 1) ON CONFLICT (key) DO UPDATE SET label = s.loud || excluded.loud RETURNING *;
+ALTER VIEW present RENAME n TO amount;
+DELETE FROM scarce WHERE n < 3 RETURNING key;
+CREATE VIEW totals AS SELECT name, sum(qty) AS qty FROM stock GROUP BY name;
+DELETE FROM totals;
+ALTER VIEW totals SET (check_option = local);
+CREATE TRIGGER instead INSTEAD OF INSERT OR UPDATE OR DELETE ON totals FOR EACH ROW EXECUTE FUNCTION note();
+CREATE TRIGGER after AFTER UPDATE ON totals EXECUTE FUNCTION note();
+CREATE VIEW large AS SELECT qty, name FROM totals WHERE qty > 0;
+INSERT INTO large VALUES (3, 'new') RETURNING *;
+UPDATE large SET qty = qty * 2 RETURNING *;
+DELETE FROM totals WHERE qty = 0 RETURNING *;
+SELECT drain();
+SELECT * FROM stock ORDER BY id;
+SELECT table_name, check_option, is_updatable, is_trigger_updatable FROM information_schema.views WHERE table_name IN ('scarce', 'totals', 'large') ORDER BY 1;
+SELECT next, loud FROM scarce WHERE key < 5 ORDER BY loud LIMIT 1 FOR UPDATE SKIP LOCKED;
+SELECT * FROM totals FOR UPDATE;
