@@ -1,7 +1,7 @@
 //! Bounds on the size of a plan. Code that walks plans and expressions recurses, and a short text can stand for a huge plan.
 
 use super::Binder;
-use crate::effort::{reserve, spend};
+use crate::effort::spend;
 use crate::error::{Result, SqlError, state};
 use crate::plan::Expr;
 
@@ -54,11 +54,10 @@ impl Binder<'_> {
         result
     }
 
-    /// Counts a table, a subquery or a named query that comes beside so many columns.
-    pub(super) fn count_table(&self, columns: usize) -> Result<()> {
+    /// Counts a table, a subquery or a named query.
+    pub(super) fn count_table(&self) -> Result<()> {
         self.tables.set(self.tables.get() + 1);
-        check(self.tables.get(), TABLES_MAX, "tables and subqueries")?;
-        reserve(columns * size_of::<super::Field>())
+        check(self.tables.get(), TABLES_MAX, "tables and subqueries")
     }
 
     /// An expression for a second place in the plan.

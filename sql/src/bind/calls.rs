@@ -1,11 +1,11 @@
 //! Calls: of functions, aggregates and sequences.
 
-use super::{Binder, Scope};
+use super::{Binder, Field, Scope};
 use crate::catalog::SequenceFunction;
 use crate::error::{Result, SqlError, state};
-use crate::functions::{self, CastKind, can_cast, rows_named};
+use crate::functions::{self, CastKind};
 use crate::parse::ast::{self, CallSyntax, Ident, SortBy};
-use crate::plan::{Aggregate, AggregateKind, AheadKind, Expr, Kind, LockFunction, RowsCall, SortKey};
+use crate::plan::{AheadKind, Expr, Kind, LockFunction, SortKey};
 use crate::store::Signal;
 use crate::types::{Modifier, Type};
 use crate::value::Value;
@@ -41,6 +41,18 @@ fn with_defaults(names: &[&str], args: Vec<Expr>, given: &[Ident]) -> Result<Vec
 
 impl Binder<'_> {
     pub(super) fn call(&self, function: &ast::Call, scope: &Scope<'_>) -> Result<Expr> {
+        let args = function.args.iter().map(|expr| self.expr(expr, scope)).collect::<Result<_>>()?;
+        self.call_with(function, args, None, scope)
+    }
+
+    /// A call whose arguments are bound. `columns` is its column definition list.
+    pub(super) fn call_with(
+        &self,
+        function: &ast::Call,
+        mut args: Vec<Expr>,
+        columns: Option<&[Field]>,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
         let name = function.name.name();
         let user_schema = function.name.qualifier().filter(|schema| !SCHEMAS.contains(schema));
         if let Some(schema) = user_schema.filter(|schema| self.environment.catalog.schema(schema).is_none()) {
@@ -50,37 +62,25 @@ impl Binder<'_> {
             ));
         }
         if !function.within_group.is_empty() {
-            return self.within_group(name, function, scope);
+            return self.ordered_set(function, args, scope);
         }
-        let mut args = function.args.iter().map(|expr| self.expr(expr, scope)).collect::<Result<Vec<_>>>()?;
-        if let Some(routine) = self.resolve_routine(function, &args)? {
-            return self.routine_call(routine, function, args);
+        if let Some(call) = self.user_aggregate(function, &args, scope)? {
+            return Ok(call);
         }
-        let filter = function
-            .filter
-            .as_ref()
-            .map(|filter| self.boolean(self.expr(filter, scope)?, "FILTER"))
-            .transpose()?;
-        if function.over.is_none() {
-            super::select::refuse_aggregates(filter.as_slice(), "FILTER")?;
+        let user_call = self.user_call(function, &args, columns);
+        if !matches!(user_call, Ok(Some(_)))
+            && let Some(call) = self.range_constructor(function, &args)
+        {
+            return call;
         }
-        let filter = filter.map(Box::new);
-        if let Some(over) = &function.over {
-            if function.is_distinct || !function.order_by.is_empty() {
-                return Err(SqlError::unsupported("DISTINCT or ORDER BY in a window function"));
-            }
-            return self.window(name, args, filter, over, scope);
+        if let Some(call) = user_call? {
+            return Ok(call);
         }
-        if let Some(found) = AggregateKind::named(name, args.first().map(|first| first.ty)) {
-            let (kind, ty) = found?;
-            if kind == AggregateKind::CountRows && !function.is_star {
-                let message = "count(*) must be used to call a parameterless aggregate function";
-                return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
-            }
-            let args = self.aggregate_args(kind, ty, args)?;
-            let order = self.order_keys(&function.order_by, scope)?;
-            let aggregate = Aggregate { kind, args, distinct: function.is_distinct, filter, order, ty };
-            return Ok(Expr::new(Kind::Aggregate(Box::new(aggregate)), ty));
+        if let Some(call) = self.aggregate(function, &args, scope)? {
+            return Ok(call);
+        }
+        if let Some(call) = self.window_function(function, &args, scope)? {
+            return Ok(call);
         }
         if function.syntax == CallSyntax::Position {
             args.reverse();
@@ -89,10 +89,25 @@ impl Binder<'_> {
         if name == "grouping" {
             return self.grouping(args);
         }
-        if filter.is_some() || function.is_distinct || !function.order_by.is_empty() {
+        if function.filter.is_some() || function.is_distinct || !function.order_by.is_empty() {
+            if !functions::exists(name) {
+                return Err(super::aggregates::undefined(name, &args));
+            }
             let message =
                 format!("DISTINCT, FILTER or ORDER BY specified, but {name} is not an aggregate function");
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
+        }
+        if let Some(call) = self.json_call(function, &args, columns)? {
+            return Ok(call);
+        }
+        if function.is_variadic
+            && args.last().is_some_and(|last| last.ty.element().is_some())
+            && function.arg_names.is_empty()
+        {
+            return self.spread(name, args);
+        }
+        if function.is_variadic {
+            return Err(SqlError::new(state::DATATYPE_MISMATCH, "VARIADIC argument must be an array"));
         }
         if let Some((_, names)) = WITH_DEFAULTS.iter().find(|(function, _)| *function == name) {
             args = with_defaults(names, args, &function.arg_names)?;
@@ -109,66 +124,26 @@ impl Binder<'_> {
         Ok(call)
     }
 
-    /// For each argument a bit that says whether it makes the group; the last one's is the lowest.
-    fn grouping(&self, args: Vec<Expr>) -> Result<Expr> {
-        let absent = |arg: Expr| {
-            let aggregate = Aggregate {
-                kind: AggregateKind::Absent(0),
-                args: vec![arg],
-                distinct: false,
-                filter: None,
-                order: Vec::new(),
-                ty: Type::Int4,
-            };
-            Expr::new(Kind::Aggregate(Box::new(aggregate)), Type::Int4)
+    /// A call whose last argument is `VARIADIC array`. It is resolved as if it had one element.
+    fn spread(&self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
+        let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
+        let last = args.len() - 1;
+        let array = std::mem::replace(
+            &mut args[last],
+            Expr::value(Value::Null, types[last].element().unwrap_or(Type::Text)),
+        );
+        let call = self.call_bound(name, args)?;
+        let (function, mut args) = match call.kind {
+            Kind::Call { function, args } if function.variadic => (function, args),
+            _ => return Err(crate::plan::no_such_function(name, &types)),
         };
-        let two = || Expr::value(Value::Int(2), Type::Int4);
-        let mut bits = args.into_iter().map(absent);
-        let first =
-            bits.next().ok_or_else(|| SqlError::new(state::SYNTAX_ERROR, "GROUPING needs arguments"))?;
-        bits.try_fold(first, |bits, bit| {
-            let before = self.call_bound("*", vec![bits, two()])?;
-            self.call_bound("+", vec![before, bit])
-        })
-    }
-
-    /// An aggregate of values in order.
-    fn within_group(&self, name: &str, function: &ast::Call, scope: &Scope<'_>) -> Result<Expr> {
-        if function.over.is_some() {
-            return Err(SqlError::unsupported(format!("{name} WITHIN GROUP with OVER")));
-        }
-        let order = self.order_keys(&function.within_group, scope)?;
-        let given = &function.args;
-        let (kind, [value], wanted) = (
-            match name {
-                "percentile_cont" => AggregateKind::Percentile { between: true },
-                "percentile_disc" => AggregateKind::Percentile { between: false },
-                "mode" => AggregateKind::Mode,
-                _ => return Err(SqlError::unsupported(format!("{name} WITHIN GROUP"))),
-            },
-            &order[..],
-            usize::from(name != "mode"),
-        ) else {
-            return Err(SqlError::unsupported(format!("{name} WITHIN GROUP of several columns")));
-        };
-        if given.len() != wanted {
-            let message = format!("{name} takes {wanted} arguments, not {}", given.len());
-            return Err(SqlError::new(state::UNDEFINED_FUNCTION, message));
-        }
-        let mut args = vec![match (kind, value.expr.ty) {
-            (AggregateKind::Percentile { between: true }, ty) if ty != Type::Interval => {
-                self.implicit(value.expr.clone(), Type::Float8)?
-            }
-            _ => value.expr.clone(),
-        }];
-        let ty = args[0].ty;
-        for fraction in given {
-            args.push(self.implicit(self.expr(fraction, scope)?, Type::Float8)?);
-        }
-        let filter = function.filter.as_ref();
-        let filter = filter.map(|filter| self.boolean(self.expr(filter, scope)?, "FILTER")).transpose()?;
-        let aggregate = Aggregate { kind, args, distinct: false, filter: filter.map(Box::new), order, ty };
-        Ok(Expr::new(Kind::Aggregate(Box::new(aggregate)), ty))
+        args[last] = self.coerce(
+            array,
+            args[last].ty.array().unwrap_or(types[last]),
+            Modifier::NONE,
+            CastKind::Explicit,
+        )?;
+        Ok(Expr::new(Kind::Spread { function, args }, call.ty))
     }
 
     fn plain_call(&self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
@@ -239,105 +214,57 @@ impl Binder<'_> {
                 let args = vec![self.implicit(args.remove(0), Type::Float8)?];
                 Ok(self.ahead(AheadKind::Sleep { args }, Type::Void, Modifier::NONE))
             }
-            ("pg_typeof", 1) => Ok(Expr::value(Value::Int(args[0].ty.oid().into()), Type::Regtype)),
-            ("current_timestamp", _) => self.call_bound("now", Vec::new()),
-            ("localtime", _) => self.call_bound("current_time", Vec::new()),
+            ("current_time", 0) => {
+                self.call_bound("current_time", vec![Expr::value(Value::Int(6), Type::Int4)])
+            }
+            ("pg_sleep_for", 1) => {
+                let span = self.implicit(args.remove(0), Type::Interval)?;
+                self.plain_call(
+                    "pg_sleep",
+                    vec![self.call_bound("date_part", vec![super::unknown("epoch"), span])?],
+                )
+            }
+            // The value of a `real` does not tell how many of its digits to show.
+            ("concat" | "concat_ws" | "format" | "quote_literal" | "quote_nullable", _) => {
+                let shown = |arg: Expr| match arg.ty.element().unwrap_or(arg.ty) {
+                    Type::Float4 => self.coerce(arg, Type::Text, Modifier::NONE, CastKind::Explicit),
+                    _ => Ok(arg),
+                };
+                self.call_bound(name, args.into_iter().map(shown).collect::<Result<_>>()?)
+            }
+            ("pg_typeof", 1) => {
+                Ok(Expr::value(Value::Int(args[0].modifier.type_oid(args[0].ty).into()), Type::Regtype))
+            }
+
             _ => {
+                if functions::rows_named(name).next().is_some() {
+                    self.add_citext_flag(name, &mut args)?;
+                }
                 if let Some(call) = self.rows_call(name, &args)? {
-                    let ty = match call.function.columns {
-                        [(_, ty)] => element_type(*ty, &call),
-                        _ => Type::Record,
-                    };
-                    return Ok(Expr::new(Kind::Rows(Box::new(call)), ty));
+                    return Ok(call);
+                }
+                // `field(record)` selects a field.
+                if let [record] = &args[..]
+                    && functions::resolve(name, &[record.ty]).is_err()
+                    && let Some(field) = self.named_field(record, name)
+                {
+                    return Ok(field);
                 }
                 // `text(5)` is a cast.
                 if args.len() == 1
                     && !functions::exists(name)
-                    && let Some(ty) = self.environment.catalog.type_named(
+                    && let Some(oid) = self.environment.catalog.type_oid_named(
                         &crate::catalog::Name { schema: None, name: name.to_string() },
                         &self.environment.path,
                     )
+                    && let Some((ty, modifier)) = self.environment.catalog.declared_type(oid)
+                    && !ty.is_record()
                 {
-                    return self.coerce(args.remove(0), ty, Modifier::NONE, CastKind::Explicit);
+                    return self.coerce(args.remove(0), ty, modifier, CastKind::Explicit);
                 }
-                self.call_bound(name, args)
+                self.built_in_call(name, args)
             }
         }
-    }
-
-    /// A function that answers rows, if there is one of that name.
-    pub(super) fn rows_call(&self, name: &str, args: &[Expr]) -> Result<Option<RowsCall>> {
-        let fits = |function: &&'static functions::RowsFunction| {
-            let count = function.args.len();
-            let is_count = (count - function.optional..=count).contains(&args.len());
-            is_count
-                && args.iter().zip(function.args).all(|(arg, &wanted)| match wanted {
-                    Type::Array(&Type::Unknown) => arg.ty == Type::Unknown || arg.ty.element().is_some(),
-                    wanted => can_cast(arg.ty, wanted) == Some(CastKind::Implicit),
-                })
-        };
-        let Some(function) = rows_named(name).find(fits) else {
-            if rows_named(name).next().is_some() {
-                let types: Vec<String> = args.iter().map(|arg| arg.ty.to_string()).collect();
-                let message = format!("function {name}({}) does not exist", types.join(", "));
-                return Err(SqlError::new(state::UNDEFINED_FUNCTION, message));
-            }
-            return Ok(None);
-        };
-        let cast = |(arg, &wanted): (&Expr, &Type)| match wanted {
-            Type::Array(&Type::Unknown) if arg.ty == Type::Unknown => {
-                self.implicit(arg.clone(), Type::Array(&Type::Text))
-            }
-            Type::Array(&Type::Unknown) => Ok(arg.clone()),
-            wanted => self.implicit(arg.clone(), wanted),
-        };
-        let args = args.iter().zip(function.args).map(cast).collect::<Result<_>>()?;
-        Ok(Some(RowsCall { function, args }))
-    }
-
-    pub(super) fn aggregate_args(
-        &self,
-        kind: AggregateKind,
-        ty: Type,
-        mut args: Vec<Expr>,
-    ) -> Result<Vec<Expr>> {
-        let wanted = match kind {
-            AggregateKind::Join | AggregateKind::JsonObject => 2,
-            AggregateKind::CountRows => 0,
-            _ => 1,
-        };
-        if args.len() != wanted {
-            return Err(SqlError::new(
-                state::UNDEFINED_FUNCTION,
-                format!("an aggregate takes {wanted} arguments here, not {}", args.len()),
-            ));
-        }
-        // `DISTINCT` compares the original values, so their JSON comes beside them.
-        if kind == AggregateKind::JsonArray {
-            args.push(self.copy(&args[0])?);
-        }
-        let cast = |(place, arg): (usize, Expr)| match kind {
-            AggregateKind::JsonArray | AggregateKind::JsonObject if place == 1 => self.json_of(arg, ty),
-            AggregateKind::Join if arg.ty != Type::Bytea => self.implicit(arg, Type::Text),
-            AggregateKind::All | AggregateKind::Any => self.boolean(arg, "an aggregate"),
-            AggregateKind::Spread { .. } if arg.ty.is_integer() => self.implicit(arg, Type::Numeric),
-            AggregateKind::Spread { .. } if arg.ty == Type::Float4 => self.implicit(arg, Type::Float8),
-            _ => self.settled(arg),
-        };
-        args.into_iter().enumerate().map(cast).collect()
-    }
-
-    /// `ARRAY(SELECT …)`
-    pub(super) fn array_of(&self, subquery: &ast::Query, scope: &Scope<'_>) -> Result<Expr> {
-        let query = self.subquery(subquery, scope)?;
-        let [field] = &query.fields[..] else {
-            return Err(SqlError::new(state::SYNTAX_ERROR, "subquery must return only one column"));
-        };
-        let ty = field
-            .ty
-            .array()
-            .ok_or_else(|| SqlError::unsupported(format!("an array of type {}", field.ty)))?;
-        Ok(self.ahead(AheadKind::Array(query.plan), ty, field.modifier))
     }
 
     /// What rows are sorted by.
@@ -348,12 +275,7 @@ impl Binder<'_> {
     pub(super) fn sort_key(&self, key: &SortBy, expr: Expr) -> Result<SortKey> {
         let descending = key.descending;
         let expr = self.settled(expr)?;
-        if matches!(expr.ty, Type::Json) {
-            return Err(SqlError::new(
-                state::UNDEFINED_FUNCTION,
-                "could not identify an ordering operator for type json",
-            ));
-        }
+        expr.ty.check_ordering()?;
         Ok(SortKey { expr, descending, nulls_first: key.nulls_first.unwrap_or(descending) })
     }
 
@@ -366,13 +288,5 @@ impl Binder<'_> {
         let mut bound = self.elsewhere(|| self.expr(&parsed, &Scope::default()))?;
         super::privileges::mark_default(&mut bound);
         self.coerce(bound, ty, modifier, CastKind::Assignment)
-    }
-}
-
-/// The type of a column that a function answers.
-pub(super) fn element_type(ty: Type, call: &RowsCall) -> Type {
-    match ty {
-        Type::Unknown => call.args.first().and_then(|arg| arg.ty.element()).unwrap_or(Type::Text),
-        ty => ty,
     }
 }

@@ -1,8 +1,9 @@
 //! The name of an output column that has no alias.
 
 use super::type_name::resolve;
+use crate::catalog::Catalog;
 use crate::parse::ast::{Accessor, Expr, Literal, QueryBody, SelectItem, TypeName};
-use crate::types::Type;
+use crate::types::{Modifier, Type};
 
 const UNNAMED: &str = "?column?";
 
@@ -42,6 +43,7 @@ pub(super) fn name_of(expr: &Expr) -> String {
 }
 
 fn name_of_type(written: &TypeName) -> String {
-    let found = resolve(written, &|name| Type::named(name.name()));
+    let found =
+        resolve(written, &Catalog::default(), &|name| Some((Type::named(name.name())?, Modifier::NONE)));
     found.map_or_else(|_| written.name.name().to_owned(), |(ty, _)| ty.catalog_name())
 }

@@ -1,12 +1,13 @@
 //! Expressions.
 
-use super::{Binder, Scope, check_collation, offset, unknown};
+use super::records::is_null;
+use super::{Binder, Query, Scope, check_collation, offset, unknown};
 use crate::error::{Result, SqlError, state};
-use crate::functions::{CastKind, record_field};
-use crate::parse::ast::{self, Accessor, IsTest, LikeKind, Literal, QualifiedName, TypedLiteral};
+use crate::functions::CastKind;
+use crate::parse::ast::{self, IsTest, LikeKind, Literal};
 use crate::plan::{Ahead, AheadKind, Expr, Kind, Plan, Test, returns_sets};
 use crate::types::{Modifier, Type};
-use crate::value::{Comparison, Decimal, OutputStyle, Value};
+use crate::value::{Comparison, Decimal, Value};
 use std::sync::Arc;
 
 impl Binder<'_> {
@@ -29,9 +30,7 @@ impl Binder<'_> {
             E::Column(name) => {
                 self.column_or_row(name, scope).map_err(|error| error.at_offset(offset(name.span())))?
             }
-            E::WholeRow(table) => {
-                self.copy(&self.whole_row(table.name(), scope).ok_or_else(|| missing_table(table.name()))?)?
-            }
+            E::WholeRow(table) => self.variable(table, self.row_of(table.name(), scope))?,
             E::Literal(Literal::Null, _) => Expr::value(Value::Null, Type::Unknown),
             E::Literal(Literal::Bool(value), _) => Expr::value(Value::Bool(*value), Type::Bool),
             E::Literal(Literal::Number(digits), _) => number(digits)?,
@@ -47,6 +46,11 @@ impl Binder<'_> {
             E::TypedLiteral(literal) => self.typed_literal(literal)?,
             E::Paren(inner) => bind(inner)?,
             E::Prefix { operator, operand } => self.prefix(operator, operand, scope)?,
+            E::Binary { operator, left, right }
+                if let (E::Row(_), E::Subquery(query)) = (left.without_parens(), right.without_parens()) =>
+            {
+                self.compare_with_row_subquery(operator, bind(left)?, query, scope)?
+            }
             E::Binary { operator, left, right } => self.binary(operator, bind(left)?, bind(right)?)?,
             E::And(operands) => Expr::new(Kind::And(conditions(operands, "AND")?), Type::Bool),
             E::Or(operands) => Expr::new(Kind::Or(conditions(operands, "OR")?), Type::Bool),
@@ -72,9 +76,7 @@ impl Binder<'_> {
                 let function = match kind {
                     LikeKind::Like => "~~",
                     LikeKind::ILike => "~~*",
-                    LikeKind::SimilarTo if escape.is_some() => {
-                        return Err(SqlError::unsupported("SIMILAR TO with ESCAPE"));
-                    }
+
                     LikeKind::SimilarTo => "similar_to",
                 };
                 let args = [operand, pattern]
@@ -91,8 +93,12 @@ impl Binder<'_> {
             E::Cast { operand, ty: written, .. } => {
                 let (ty, modifier) = self.data_type(written)?;
                 self.mention_type(written);
-                let cast =
-                    self.coerce(self.in_output_style(bind(operand)?, ty)?, ty, modifier, CastKind::Explicit)?;
+                let cast = self.coerce(
+                    self.in_output_style(self.cast_operand(operand, ty, scope)?, ty)?,
+                    ty,
+                    modifier,
+                    CastKind::Explicit,
+                )?;
                 self.mention_value(operand, &cast, true);
                 cast
             }
@@ -105,7 +111,7 @@ impl Binder<'_> {
             E::Array(elements) => self.array(bind_all(elements)?)?,
             E::ArraySubquery(query) => self.array_of(query, scope)?,
             // The types of its fields stay open until the row is compared with another one.
-            E::Row(fields) => Expr::new(Kind::Row(bind_all(fields)?), Type::Record),
+            E::Row(fields) => Expr::new(Kind::Row(self.expr_list(fields, scope)?), Type::Record),
             E::Exists(query) => {
                 let mut plan = self.subquery(query, scope)?.plan;
                 // As in PostgreSQL, the select list is not evaluated.
@@ -133,7 +139,7 @@ impl Binder<'_> {
 
     fn is(&self, value: Expr, test: IsTest, negated: bool) -> Result<Expr> {
         let holds = match test {
-            IsTest::Null if negated => return Ok(not_null(self.settled(value)?)),
+            IsTest::Null if negated => return self.not_null(self.settled(value)?),
             IsTest::Null => is_null(self.settled(value)?),
             IsTest::Unknown => is_null(self.boolean(value, "IS UNKNOWN")?),
             IsTest::True | IsTest::False => {
@@ -157,7 +163,7 @@ impl Binder<'_> {
     }
 
     fn in_list(&self, value: Expr, mut list: Vec<Expr>) -> Result<Expr> {
-        if list.iter().chain([&value]).any(|expr| expr.ty == Type::Record) {
+        if list.iter().chain([&value]).any(|expr| expr.ty.is_record()) {
             let any = list.into_iter().map(|item| self.compare(Comparison::Equal, self.copy(&value)?, item));
             return Ok(Expr::new(Kind::Or(any.collect::<Result<_>>()?), Type::Bool));
         }
@@ -224,44 +230,33 @@ impl Binder<'_> {
         }
     }
 
-    fn array(&self, elements: Vec<Expr>) -> Result<Expr> {
-        if elements.is_empty() {
-            return Ok(Expr::new(Kind::Array(Vec::new()), Type::Unknown));
-        }
-        let (elements, ty) = self.unify(elements, "ARRAY")?;
-        let array = if let Type::Array(_) = ty { Some(ty) } else { ty.array() };
-        let array = array.ok_or_else(|| SqlError::unsupported(format!("an array of type {ty}")))?;
-        Ok(Expr::new(Kind::Array(elements), array))
-    }
-
-    /// Formats the operand of a cast to text in the session's style. Stored definitions mean the same in all sessions.
-    fn in_output_style(&self, value: Expr, to: Type) -> Result<Expr> {
-        if !to.is_text()
-            || self.is_stored.get()
-            || !OutputStyle::of_settings(&self.environment.settings).affects(value.ty)
+    /// `(a, b) = (SELECT …)`
+    fn compare_with_row_subquery(
+        &self,
+        operator: &str,
+        left: Expr,
+        query: &ast::Query,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        let Query { mut plan, fields } = self.subquery(query, scope)?;
+        if let [field] = &fields[..]
+            && field.ty.is_record()
         {
-            return Ok(value);
+            return self.binary(
+                operator,
+                left,
+                self.ahead(AheadKind::Scalar(plan), field.ty, field.modifier),
+            );
         }
-        let ty = Expr::value(Value::Int(value.ty.oid().into()), Type::Oid);
-        self.call_bound("::text", vec![value, ty])
+        let row = Expr::new(Kind::Row(super::scope::columns(&fields)), Type::Record);
+        plan = plan.project(vec![self.binary(operator, left.deeper(), self.with_row_type(row))?]);
+        Ok(self.ahead(AheadKind::Scalar(plan), Type::Bool, Modifier::NONE))
     }
 
-    fn column_or_row(&self, name: &QualifiedName, scope: &Scope<'_>) -> Result<Expr> {
-        let found = match self.column(scope, name.qualifier(), name.name()) {
-            Err(error) if error.state() == state::UNDEFINED_COLUMN && name.qualifiers.is_empty() => {
-                self.whole_row(name.name(), scope).ok_or(error).and_then(|row| self.copy(&row))
-            }
-            other => other,
-        };
-        match found {
-            Err(error) if [state::UNDEFINED_COLUMN, state::UNDEFINED_TABLE].contains(&error.state()) => {
-                self.param(self.parameter_named(name).ok_or(error)?)
-            }
-            other => other,
+    pub(super) fn param(&self, number: usize) -> Result<Expr> {
+        if let Some(variable) = self.numbered_variable(number) {
+            return variable;
         }
-    }
-
-    fn param(&self, number: usize) -> Result<Expr> {
         if !(1..=65_535).contains(&number) {
             return Err(SqlError::new(
                 state::UNDEFINED_PARAMETER,
@@ -270,29 +265,6 @@ impl Binder<'_> {
         }
         self.set_param(number - 1, Type::Unknown);
         Ok(Expr::new(Kind::Param(number - 1), self.params.borrow()[number - 1]))
-    }
-
-    fn typed_literal(&self, written: &TypedLiteral) -> Result<Expr> {
-        let (ty, modifier) = match self.data_type(&written.ty)? {
-            // Only columns and casts have one character by default.
-            (Type::Char, _) if written.ty.modifiers.is_empty() => (Type::Char, Modifier::NONE),
-            other => other,
-        };
-        self.mention_type(&written.ty);
-        let literal = match &written.unit {
-            None => unknown(&written.text),
-            Some(unit) if !unit.contains(" to ") && written.text.trim().parse::<f64>().is_ok() => {
-                // The unit is also the precision.
-                let whole = written.text.trim().parse::<f64>().unwrap_or_default().trunc().to_string();
-                unknown(&format!(
-                    "{} {unit}",
-                    if unit.starts_with("second") { &written.text } else { &whole }
-                ))
-            }
-            Some(_) => return Err(SqlError::unsupported(format!("the interval {written}"))),
-        };
-        self.mention_literal(written.span, &literal);
-        self.coerce(literal, ty, modifier, CastKind::Explicit)
     }
 
     fn prefix(&self, operator: &str, operand: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
@@ -324,6 +296,9 @@ impl Binder<'_> {
             return self.quantified(left, test, subquery, all, scope);
         }
         let mut right = self.expr(inner, scope)?;
+        if let Some(call) = self.quantified_call(operator, &left, &right, all)? {
+            return Ok(call);
+        }
         if right.ty == Type::Unknown {
             let element = if left.ty == Type::Unknown { Type::Text } else { left.ty };
             right = self.implicit(right, element.array().unwrap_or(Type::Array(&Type::Text)))?;
@@ -361,7 +336,13 @@ impl Binder<'_> {
         scope: &Scope<'_>,
     ) -> Result<Expr> {
         let query = self.subquery(subquery, scope)?;
-        let left = if let Kind::Row(fields) = left.kind { fields } else { vec![left] };
+        let is_record = matches!(&query.fields[..], [field] if field.ty.is_record());
+        let left = match left.kind {
+            Kind::Row(fields) if !is_record || matches!(&fields[..], [field] if field.ty.is_record()) => {
+                fields
+            }
+            _ => vec![left],
+        };
         if left.len() != query.fields.len() {
             let message = format!(
                 "subquery has too {} columns",
@@ -399,118 +380,13 @@ impl Binder<'_> {
             AheadKind::Quantified { .. }
             | AheadKind::Sequence { .. }
             | AheadKind::Condition(_)
+            | AheadKind::Fold(_)
             | AheadKind::Sleep { .. }
             | AheadKind::Snapshot
             | AheadKind::Signal { .. }
             | AheadKind::Lock { .. } => true,
         };
         Expr { kind: Kind::Ahead(Arc::new(Ahead { slot: self.number(), is_correlated, what })), ty, modifier }
-    }
-
-    fn subscripts(&self, mut value: Expr, chain: &[Accessor], scope: &Scope<'_>) -> Result<Expr> {
-        super::bounds::check_subscripts(chain.len())?;
-        let mut numbers = Vec::new();
-        let is_subscript = |access: &Accessor| !matches!(access, Accessor::Field(_));
-        for run in chain.chunk_by(|left, right| is_subscript(left) && is_subscript(right)) {
-            if run.iter().any(|access| matches!(access, Accessor::Slice(..))) {
-                value = self.slice(value, run, scope)?;
-                continue;
-            }
-            for access in run {
-                match access {
-                    Accessor::Subscript(index) => {
-                        let number = self.expr(index, scope)?;
-                        let is_json = value.ty == Type::Jsonb;
-                        let ty = if is_json && !number.ty.is_integer() { Type::Text } else { Type::Int4 };
-                        numbers.push(self.coerce(number, ty, Modifier::NONE, CastKind::Assignment)?);
-                    }
-                    Accessor::Field(field) => value = self.field(value, &field.name)?,
-                    Accessor::Slice(..) => unreachable!("this run has no slice"),
-                }
-            }
-        }
-        if numbers.is_empty() {
-            return Ok(value);
-        }
-        // The letters of a name count from zero.
-        if let (Type::Name, [number]) = (value.ty, &numbers[..]) {
-            let one = || Expr::value(Value::Int(1), Type::Int4);
-            let place = self.call_bound("+", vec![number.clone(), one()])?;
-            let letter = self.call_bound("substring", vec![value, place, one()])?;
-            return self.coerce(letter, Type::OneChar, Modifier::NONE, CastKind::Explicit);
-        }
-        let ty = match value.ty {
-            Type::Jsonb => Type::Jsonb,
-            ty => ty.element().ok_or_else(|| {
-                SqlError::new(
-                    state::DATATYPE_MISMATCH,
-                    format!("cannot subscript type {ty} because it does not support subscripting"),
-                )
-            })?,
-        };
-        Ok(Expr::new(Kind::Subscript { array: Box::new(value), numbers }, ty))
-    }
-
-    /// Subscripts of which one is a slice. Then all are: `[2]` means `[1:2]`.
-    fn slice(&self, array: Expr, subscripts: &[Accessor], scope: &Scope<'_>) -> Result<Expr> {
-        let ty = array.ty;
-        if ty.element().is_none() {
-            return Err(SqlError::new(
-                state::DATATYPE_MISMATCH,
-                format!("type {ty} does not support slices"),
-            ));
-        }
-        let number = |number: i32| Expr::value(Value::Int(number.into()), Type::Int4);
-        let bound = |bound: Option<&ast::Expr>, omitted: i32| match bound {
-            Some(bound) => {
-                self.coerce(self.expr(bound, scope)?, Type::Int4, Modifier::NONE, CastKind::Assignment)
-            }
-            None => Ok(number(omitted)),
-        };
-
-        let mut bounds = Vec::new();
-        for subscript in subscripts {
-            bounds.extend(match subscript {
-                Accessor::Subscript(index) => [number(1), bound(Some(index), 0)?],
-                Accessor::Slice(lower_bound, upper_bound) => {
-                    [bound(lower_bound.as_ref(), i32::MIN)?, bound(upper_bound.as_ref(), i32::MAX)?]
-                }
-                Accessor::Field(_) => unreachable!("a field is a run of its own"),
-            });
-        }
-        match <[Expr; 2]>::try_from(bounds) {
-            Ok(bounds) => {
-                let bounds = bounds.map(|bound| Some(Box::new(bound)));
-                Ok(Expr::new(Kind::Slice { array: Box::new(array), bounds }, ty))
-            }
-            Err(bounds) => self.call_bound("[:]", std::iter::once(array).chain(bounds).collect()),
-        }
-    }
-
-    /// A field of a record.
-    fn field(&self, value: Expr, name: &str) -> Result<Expr> {
-        if let Some(field) = self.named_field(&value, name) {
-            return Ok(field);
-        }
-        let Kind::Rows(call) = &value.kind else {
-            // What such a function answered in a subquery: JDBC looks at `(keys).x`, whose elements are numbers of columns.
-            let (place, ty) = record_field(name)
-                .filter(|_| value.ty == Type::Record)
-                .ok_or_else(|| SqlError::unsupported(format!("the field {name} of a value")))?;
-            let ty = if ty == Type::Unknown { Type::Int4 } else { ty };
-            let number = Expr::value(Value::Int(place as i64 + 1), Type::Int4);
-            return Ok(Expr::new(Kind::Subscript { array: Box::new(value), numbers: vec![number] }, ty));
-        };
-        let found = call.function.columns.iter().position(|(column, _)| *column == name);
-        let place = found.ok_or_else(|| {
-            SqlError::new(state::UNDEFINED_COLUMN, format!("column \"{name}\" not found in data type record"))
-        })?;
-        let ty = match call.function.columns[place].1 {
-            Type::Unknown => call.args.first().and_then(|arg| arg.ty.element()).unwrap_or(Type::Text),
-            ty => ty,
-        };
-        let number = Expr::value(Value::Int(place as i64 + 1), Type::Int4);
-        Ok(Expr::new(Kind::Subscript { array: Box::new(value), numbers: vec![number] }, ty))
     }
 }
 
@@ -519,8 +395,7 @@ fn number(digits: &str) -> Result<Expr> {
         let ty = if i32::try_from(number).is_ok() { Type::Int4 } else { Type::Int8 };
         return Ok(Expr::value(Value::Int(number), ty));
     }
-    let number = Decimal::parse(digits)
-        .ok_or_else(|| SqlError::new(state::SYNTAX_ERROR, format!("not a number: {digits}")))?;
+    let number = Decimal::input(digits)?;
     Ok(Expr::value(Value::numeric(number), Type::Numeric))
 }
 
@@ -534,16 +409,4 @@ pub(super) fn not(expr: Expr) -> Expr {
 
 fn negate(expr: Expr, negated: bool) -> Expr {
     if negated { not(expr) } else { expr }
-}
-
-fn is_null(expr: Expr) -> Expr {
-    Expr::new(Kind::IsNull(Box::new(expr)), Type::Bool)
-}
-
-/// A row is not null where none of its fields is.
-fn not_null(expr: Expr) -> Expr {
-    match expr.kind {
-        Kind::Row(fields) => Expr::new(Kind::And(fields.into_iter().map(not_null).collect()), Type::Bool),
-        _ => not(is_null(expr)),
-    }
 }

@@ -1,16 +1,13 @@
 //! What stands in `FROM`: tables, views, subqueries, functions, and how they are joined.
 
-use super::calls::element_type;
-use super::scope::{Origin, TABLE_NUMBER};
-use super::{Binder, Field, Query, Scope, object_name, settle};
-use crate::catalog::{Relation, Table, View};
+use super::scope::Origin;
+use super::select::refuse_aggregates;
+use super::{Binder, Field, Query, Scope, settle};
+use crate::catalog::Table;
 use crate::error::{Result, SqlError, state};
-use crate::parse::ast::{self, Alias, JoinCondition, JoinTree, QueryBody, TableRef};
-use crate::plan::{Expr, Join, JoinKind, Kind, Plan, Scan};
-use crate::types::{Modifier, Type};
-use crate::value::{Comparison, Value};
-use std::rc::Rc;
-use std::sync::Arc;
+use crate::parse::ast::{self, Alias, Ident, JoinCondition, JoinTree, QueryBody, TableRef};
+use crate::plan::{Expr, Join, JoinKind, Kind, Plan};
+use crate::value::Comparison;
 
 /// The columns of a table, as a scan answers them.
 pub(super) fn table_fields(table: &Table, alias: &str) -> Vec<Field> {
@@ -19,31 +16,78 @@ pub(super) fn table_fields(table: &Table, alias: &str) -> Vec<Field> {
         source: Some((table.id, column.id)),
         is_hidden: !column.is_visible(),
         origin: Origin::Table,
+        row_type: Some(table.id),
         ..Field::new(column.name.clone(), column.ty(), column.modifier())
     };
     table.columns.iter().map(field).collect()
 }
 
-impl Binder<'_> {
-    /// All of `FROM`. Items see those before them where they may.
-    pub(super) fn from(&self, from: &[JoinTree], scope: &Scope<'_>) -> Result<Query> {
-        let mut all: Option<Query> = None;
-        for item in from {
-            let next = self.joined(item, scope, all.as_ref())?;
-            all = Some(match all {
-                None => next.0,
-                Some(left) => self.join(left, next, JoinKind::Inner, &JoinCondition::None, scope)?,
-            });
+/// The names that an item of `FROM` can refer to.
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    scope: &'a Scope<'a>,
+    /// Replaces the scope's parent for a `LATERAL` item. It has the same levels, but shows the items to the left.
+    lateral: Option<&'a Scope<'a>>,
+}
+
+impl Place<'_> {
+    /// Binds the right side of a join, and tells whether it refers to the left side.
+    fn right_of(
+        self,
+        left: &Query,
+        may_refer: bool,
+        bind: impl FnOnce(Place<'_>) -> Result<Query>,
+    ) -> Result<(Query, bool)> {
+        crate::effort::reserve(size_of_val(&left.fields[..]))?;
+        if !may_refer {
+            return Ok((bind(self)?, false));
         }
-        Ok(all.unwrap_or(Query { plan: Plan::Nothing, fields: Vec::new() }))
+        let shown = Scope { fields: left.fields.clone(), ..Scope::below(self.lateral) };
+        let hidden = Scope::below(self.scope.parent);
+        let scope = Scope { parent: Some(&hidden), ..self.scope.clone() };
+        let mut right = bind(Place { scope: &scope, lateral: Some(&shown) })?;
+        if right.plan.has_aggregate(1) {
+            let message = "aggregate functions are not allowed in FROM clause of their own query level";
+            return Err(SqlError::new(state::GROUPING_ERROR, message));
+        }
+
+        let mut refers = false;
+        right.plan.columns(1, &mut |_| refers = true);
+        if !refers {
+            right.plan.shift_levels(2, -1);
+        }
+        Ok((right, refers))
+    }
+}
+
+fn is_lateral(item: &TableRef) -> bool {
+    match item {
+        TableRef::Table { .. } => false,
+        TableRef::Function { .. } | TableRef::RowsFrom { .. } => true,
+        TableRef::Subquery { is_lateral, .. } => *is_lateral,
+        TableRef::Nested { tree, .. } => has_lateral(tree),
+    }
+}
+
+fn has_lateral(tree: &JoinTree) -> bool {
+    is_lateral(&tree.first) || tree.joins.iter().any(|join| is_lateral(&join.right))
+}
+
+impl Binder<'_> {
+    /// Binds a `FROM` clause.
+    pub(super) fn from(&self, from: &[JoinTree], scope: &Scope<'_>) -> Result<Query> {
+        let Some((first, others)) = from.split_first() else {
+            return Ok(Query { plan: Plan::Nothing, fields: Vec::new() });
+        };
+        let place = Place { scope, lateral: scope.parent };
+        others.iter().try_fold(self.joined(first, place)?, |left, item| {
+            let right = place.right_of(&left, has_lateral(item), |place| self.joined(item, place))?;
+            self.join(left, right, JoinKind::Inner, (&JoinCondition::None, None), scope)
+        })
     }
 
-    /// A table and all that is joined to it; whether it refers to what stands before it.
-    fn joined(&self, item: &JoinTree, scope: &Scope<'_>, before: Option<&Query>) -> Result<(Query, bool)> {
-        let (mut all, is_lateral) = self.factor(&item.first, scope, before)?;
-        if is_lateral && !item.joins.is_empty() {
-            return Err(SqlError::unsupported("a join that begins with a lateral reference"));
-        }
+    fn joined(&self, item: &JoinTree, place: Place<'_>) -> Result<Query> {
+        let mut all = self.factor(&item.first, place)?;
         for join in &item.joins {
             let kind = match join.kind {
                 ast::JoinKind::Inner => JoinKind::Inner,
@@ -51,14 +95,60 @@ impl Binder<'_> {
                 ast::JoinKind::Right => JoinKind::Right,
                 ast::JoinKind::Full => JoinKind::Full,
             };
-            let right = self.factor(&join.right, scope, Some(&all))?;
-            if right.1 && matches!(kind, JoinKind::Right | JoinKind::Full) {
+            let right =
+                place.right_of(&all, is_lateral(&join.right), |place| self.factor(&join.right, place))?;
+            if right.1 && kind.preserves_right() {
                 let message = "the combining JOIN type must be INNER or LEFT for a LATERAL reference";
                 return Err(SqlError::new(state::INVALID_COLUMN_REFERENCE, message));
             }
-            all = self.join(all, right, kind, &join.condition, scope)?;
+            all = self.join(all, right, kind, (&join.condition, join.using_alias.as_ref()), place.scope)?;
         }
-        Ok((all, is_lateral))
+        Ok(all)
+    }
+
+    fn factor(&self, factor: &TableRef, place: Place<'_>) -> Result<Query> {
+        self.count_table()?;
+        let Place { scope, lateral } = place;
+        let arguments = || Scope { parent: lateral, named: scope.named.clone(), ..Scope::default() };
+        match factor {
+            TableRef::Table { name, alias, only, sample } => {
+                let query = self
+                    .table(name, alias.as_ref(), *only, scope)
+                    .map_err(|error| error.at_offset(super::offset(name.span())))?;
+                match sample {
+                    Some(sample) => self.sample(query, sample, scope),
+                    None => Ok(query),
+                }
+            }
+            TableRef::Function { call, with_ordinality, alias } => {
+                self.table_functions(&[(call, &[])], *with_ordinality, alias.as_ref(), &arguments())
+            }
+            TableRef::RowsFrom { calls, with_ordinality, alias } => {
+                let calls: Vec<_> = calls.iter().map(|(call, columns)| (call, &columns[..])).collect();
+                self.table_functions(&calls, *with_ordinality, alias.as_ref(), &arguments())
+            }
+            TableRef::Subquery { query: subquery, is_lateral, alias } => {
+                let parent = if *is_lateral { lateral } else { scope.parent };
+                let mut query = settle(self.nested(|| self.query_in(subquery, parent, &scope.named))?);
+                rename(&mut query.fields, alias.as_ref(), None)?;
+                if !matches!(subquery.body, QueryBody::Values(_)) {
+                    query.fields.iter_mut().for_each(|field| field.origin = Origin::Derived);
+                }
+                Ok(query)
+            }
+            TableRef::Nested { tree, alias } => {
+                let mut query = self.joined(tree, place)?;
+                if alias.is_some() {
+                    // The alias hides the tables, and with them their own columns of a `USING`.
+                    for field in &mut query.fields {
+                        field.is_hidden |= field.is_merged;
+                        field.row_type = None;
+                    }
+                    rename(&mut query.fields, alias.as_ref(), None)?;
+                }
+                Ok(query)
+            }
+        }
     }
 
     fn join(
@@ -66,7 +156,7 @@ impl Binder<'_> {
         left: Query,
         (right, is_lateral): (Query, bool),
         kind: JoinKind,
-        constraint: &JoinCondition,
+        (constraint, using_alias): (&JoinCondition, Option<&Ident>),
         scope: &Scope<'_>,
     ) -> Result<Query> {
         let (left_width, right_width) = (left.fields.len(), right.fields.len());
@@ -75,7 +165,10 @@ impl Binder<'_> {
             .iter()
             .filter_map(|field| field.table.as_ref())
             .find(|table| left.fields.iter().any(|field| field.table.as_ref() == Some(table)));
-        if let Some(table) = twice {
+        let is_taken = |name: &&String| {
+            left.fields.iter().chain(&right.fields).any(|field| field.table.as_ref() == Some(name))
+        };
+        if let Some(table) = twice.or(using_alias.map(|alias| &alias.name).filter(is_taken)) {
             return Err(SqlError::new(
                 state::DUPLICATE_ALIAS,
                 format!("table name \"{table}\" specified more than once"),
@@ -97,6 +190,7 @@ impl Binder<'_> {
             JoinCondition::On(on) => Some(self.boolean(self.expr(on, &joined)?, "JOIN/ON")?),
             _ => None,
         };
+        refuse_aggregates(on.as_slice(), "JOIN conditions")?;
         let mut merged = Vec::new();
         let mut conditions: Vec<Expr> = on.into_iter().collect();
         for name in using {
@@ -114,8 +208,10 @@ impl Binder<'_> {
             let (at, other) = (find(0, left_width)?, find(left_width, left_width + right_width)?);
             let column = |at: usize| Expr::column(at, joined.fields[at].ty, joined.fields[at].modifier);
             conditions.push(self.compare(Comparison::Equal, column(at), column(other))?);
-            self.refer_to_column(0, &joined.fields[at]);
-            self.refer_to_column(0, &joined.fields[other]);
+            for field in [&joined.fields[at], &joined.fields[other]] {
+                field.check_readable()?;
+                self.refer_to_column(0, field);
+            }
             merged.push((at, other));
         }
         let mut plan =
@@ -143,6 +239,8 @@ impl Binder<'_> {
             };
             shown.push(Field {
                 source: fields[at].source,
+                original_offset: expr.as_column().map_or(0, |original| merged.len() - shown.len() + original),
+                table: using_alias.map(|alias| alias.name.clone()),
                 ..Field::new(fields[at].name.clone(), expr.ty, expr.modifier)
             });
             exprs.push(expr);
@@ -156,198 +254,6 @@ impl Binder<'_> {
         shown.extend(fields);
         Ok(Query { plan, fields: shown })
     }
-
-    /// One item; whether it refers to those before it.
-    fn factor(&self, factor: &TableRef, scope: &Scope<'_>, before: Option<&Query>) -> Result<(Query, bool)> {
-        self.count_table(before.map_or(0, |before| before.fields.len()))?;
-        let siblings = Scope {
-            fields: before.map(|before| before.fields.clone()).unwrap_or_default(),
-            parent: scope.parent,
-            named: scope.named.clone(),
-            ..Scope::default()
-        };
-        // With the items before it as the rows around, it is run for each of them, if it needs that.
-        let lateral = |mut query: Query| {
-            let mut is_lateral = false;
-            query.plan.columns(1, &mut |_| is_lateral = true);
-            if !is_lateral {
-                // What it needs of queries around this one is nearer by one then.
-                query.plan.shift_levels(2, -1);
-            }
-            (query, is_lateral)
-        };
-        Ok(match factor {
-            TableRef::Table { name, alias } => (
-                self.table(name, alias.as_ref(), scope)
-                    .map_err(|error| error.at_offset(super::offset(name.span())))?,
-                false,
-            ),
-            TableRef::Function { call, with_ordinality, alias } => lateral(self.function(
-                call,
-                *with_ordinality,
-                alias.as_ref(),
-                &Scope::below(Some(&siblings)),
-            )?),
-            TableRef::Subquery { query: subquery, is_lateral, alias } => {
-                let parent = if *is_lateral { Some(&siblings) } else { scope.parent };
-                let mut query = settle(self.nested(|| self.query_in(subquery, parent, &scope.named))?);
-                rename(&mut query.fields, alias.as_ref(), None)?;
-                if !matches!(subquery.body, QueryBody::Values(_)) {
-                    query.fields.iter_mut().for_each(|field| field.origin = Origin::Derived);
-                }
-                if *is_lateral { lateral(query) } else { (query, false) }
-            }
-            TableRef::Nested { tree, alias } => {
-                let (mut query, is_lateral) = self.joined(tree, scope, before)?;
-                if alias.is_some() {
-                    // The alias hides the tables, and with them their own columns of a `USING`.
-                    query.fields.iter_mut().for_each(|field| field.is_hidden |= field.is_merged);
-                    rename(&mut query.fields, alias.as_ref(), None)?;
-                }
-                (query, is_lateral)
-            }
-        })
-    }
-
-    fn table(&self, name: &ast::QualifiedName, alias: Option<&Alias>, scope: &Scope<'_>) -> Result<Query> {
-        let written = name;
-        let name = object_name(written)?;
-        if name.schema.is_none()
-            && let Some(query) = scope.named_query(&name.name)
-        {
-            let mut fields = query.fields.clone();
-            rename(&mut fields, alias, Some(&name.name))?;
-            return Ok(Query { plan: Plan::Named { id: query.id, width: fields.len() }, fields });
-        }
-        let relation = self.environment.catalog.relation(&name, &self.environment.path)?;
-        let id = relation.id();
-        self.mention_relation(written, id);
-        let mut query = self.relation(relation)?;
-        rename(&mut query.fields, alias, Some(&name.name))?;
-        self.refer_to_relation(id, (written, &name.name), alias, &query.fields);
-        Ok(query)
-    }
-
-    pub(super) fn scan(&self, table: Arc<Table>) -> Result<Plan> {
-        let computed = super::computed(&table, self.environment)?.into();
-        self.access.get().reads.insert(table.id);
-        Ok(Plan::Scan(Scan::new(table, computed)))
-    }
-
-    /// All rows of a relation.
-    pub(crate) fn relation(&self, relation: Relation) -> Result<Query> {
-        self.require_select(&relation)?;
-        Ok(match relation {
-            Relation::Table(table) => {
-                if table.holds.as_ref().is_some_and(|held| !held.is_there) {
-                    let message = format!("materialized view \"{}\" has not been populated", table.name);
-                    return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                        .hint("Use the REFRESH MATERIALIZED VIEW command."));
-                }
-                let fields = table_fields(&table, &table.name);
-                Query { plan: self.scan(table)?, fields }
-            }
-            Relation::System(table) => {
-                let fields = (1..).zip(table.columns).map(|(number, (name, ty))| Field {
-                    source: Some((table.id, number)),
-                    origin: Origin::Derived,
-                    ..Field::new(*name, *ty, Modifier::NONE)
-                });
-                let number = Field { is_hidden: true, ..Field::new(TABLE_NUMBER, Type::Oid, Modifier::NONE) };
-                Query { plan: Plan::System(table), fields: fields.chain([number]).collect() }
-            }
-            Relation::Sequence(sequence) => {
-                let fields = [("last_value", Type::Int8), ("log_cnt", Type::Int8), ("is_called", Type::Bool)];
-                let fields = fields.map(|(name, ty)| Field::new(name, ty, Modifier::NONE)).to_vec();
-                Query { plan: Plan::Sequence(sequence), fields }
-            }
-            Relation::View(view) => self.view(&view)?,
-        })
-    }
-
-    fn view(&self, view: &Arc<View>) -> Result<Query> {
-        let query = crate::parse::stored_query(&view.query)?;
-        let bind = || self.nested(|| self.query_in(&query, None, &Rc::default()));
-        let mut query = settle(self.as_owner_of(view, || self.elsewhere(bind))?);
-        for (number, (field, (name, _, _))) in (1..).zip(query.fields.iter_mut().zip(&view.columns)) {
-            field.name.clone_from(name);
-            field.source = Some((view.id, number));
-            field.origin = Origin::Derived;
-        }
-        Ok(query)
-    }
-
-    fn function(
-        &self,
-        call: &ast::Call,
-        with_ordinality: bool,
-        alias: Option<&Alias>,
-        scope: &Scope<'_>,
-    ) -> Result<Query> {
-        if !call.is_plain() {
-            return Err(SqlError::unsupported(format!("{call} in FROM")));
-        }
-        let args = call.args.iter().map(|arg| self.expr(arg, scope)).collect::<Result<Vec<_>>>()?;
-        if let Some(routine) = self.resolve_routine(call, &args)? {
-            return one_row(
-                self.routine_call(routine, call, args)?,
-                call.name.name(),
-                with_ordinality,
-                alias,
-            );
-        }
-        // Several arrays are expanded side by side.
-        let function = call.name.name();
-        let calls =
-            if function == "unnest" { args.into_iter().map(|arg| vec![arg]).collect() } else { vec![args] };
-        self.functions(function, calls, with_ordinality, alias)
-    }
-
-    fn functions(
-        &self,
-        name: &str,
-        all: Vec<Vec<Expr>>,
-        with_number: bool,
-        alias: Option<&Alias>,
-    ) -> Result<Query> {
-        let called = alias.map_or_else(|| name.to_owned(), |alias| alias.name.name.clone());
-        let (mut calls, mut fields) = (Vec::new(), Vec::new());
-        for args in all {
-            match self.rows_call(name, &args)? {
-                Some(call) => {
-                    let columns = call.function.columns;
-                    for (column, ty) in columns {
-                        // The only column of a function has the function's name, or its alias.
-                        let name = if columns.len() == 1 && *column == name {
-                            called.clone()
-                        } else {
-                            (*column).to_owned()
-                        };
-                        fields.push(Field::new(name, element_type(*ty, &call), Modifier::NONE));
-                    }
-                    calls.push((call, columns.len()));
-                }
-                None => return one_row(self.call_bound(name, args)?, name, with_number, alias),
-            }
-        }
-        if with_number {
-            fields.push(Field::new("ordinality", Type::Int8, Modifier::NONE));
-        }
-        rename(&mut fields, alias, Some(name))?;
-        Ok(Query { plan: Plan::Rows { calls, with_number }, fields })
-    }
-}
-
-/// The result of a scalar function in `FROM`.
-fn one_row(value: Expr, name: &str, with_number: bool, alias: Option<&Alias>) -> Result<Query> {
-    let column = alias.map_or(name, |alias| &alias.name.name);
-    let (mut fields, mut row) = (vec![Field::new(column, value.ty, value.modifier)], vec![value]);
-    if with_number {
-        row.push(Expr::value(Value::Int(1), Type::Int8));
-        fields.push(Field::new("ordinality", Type::Int8, Modifier::NONE));
-    }
-    rename(&mut fields, alias, Some(name))?;
-    Ok(Query { plan: Plan::Values(vec![row]), fields })
 }
 
 /// Gives columns the alias of their table, and names of their own where the alias has some.

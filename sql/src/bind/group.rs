@@ -5,6 +5,7 @@ use crate::error::{Result, SqlError, state};
 use crate::functions::system::constraint_of;
 use crate::parse::ast::{self, GroupBy};
 use crate::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind, Plan};
+use std::collections::BTreeSet;
 
 /// What groups are made by.
 pub(super) struct Groups {
@@ -13,6 +14,35 @@ pub(super) struct Groups {
     /// For each expression, the output column that `GROUP BY` named it by. Two output columns are two groups, even if they are equal.
     outputs: Vec<Option<usize>>,
     is_there: bool,
+}
+
+impl Groups {
+    fn is_in_all_sets(&self, at: usize) -> bool {
+        self.sets.iter().flatten().all(|set| set.contains(&at))
+    }
+
+    /// A direct argument of an ordered-set aggregate must have one value for each group.
+    fn check_direct(&self, arg: &Expr, depends: &dyn Fn(usize) -> bool) -> Result<()> {
+        let mut result = Ok(());
+        arg.columns(
+            0,
+            &mut |index| match self.exprs.iter().position(|group| group.as_column() == Some(index)) {
+                Some(at) if !self.is_in_all_sets(at) => {
+                    result = Err(SqlError::unsupported(
+                        "a direct argument that is computed from a column of grouping sets",
+                    ))
+                }
+                None if !depends(index) => {
+                    result = Err(SqlError::new(
+                        state::GROUPING_ERROR,
+                        "direct arguments of an ordered-set aggregate must use only grouped columns",
+                    ))
+                }
+                _ => {}
+            },
+        );
+        if self.exprs.contains(arg) { Ok(()) } else { result }
+    }
 }
 
 /// Grouping sets of one query at the most.
@@ -44,7 +74,7 @@ fn grouping_sets(
             (0..=lists.len()).rev().map(|count| lists[..count].concat()).collect()
         }
         GroupBy::Cube(lists) if lists.len() > 12 => {
-            return Err(SqlError::new(state::STATEMENT_TOO_COMPLEX, "CUBE is limited to 12 elements"));
+            return Err(SqlError::new(state::TOO_MANY_COLUMNS, "CUBE is limited to 12 elements"));
         }
         GroupBy::Cube(lists) => {
             let lists = each(lists)?;
@@ -67,11 +97,12 @@ fn grouping_sets(
 impl Binder<'_> {
     pub(super) fn group_exprs(
         &self,
-        items: &[GroupBy],
+        select: &ast::Select,
         outputs: &[Expr],
         fields: &[Field],
         names: &Scope<'_>,
     ) -> Result<Groups> {
+        let items = &select.group_by;
         let mut exprs: Vec<Expr> = Vec::new();
         let mut named: Vec<Option<usize>> = Vec::new();
         let mut count = 0;
@@ -87,7 +118,7 @@ impl Binder<'_> {
                 (None, Some(at)) => (self.copy(&outputs[at])?, Some(at)),
                 (None, None) => (self.settled(self.expr(item, names)?)?, None),
             };
-            super::select::refuse_aggregates(std::slice::from_ref(&expr), "GROUP BY")?;
+            super::select::refuse_combining(&expr, "GROUP BY")?;
             let output = output.or_else(|| outputs.iter().position(|other| *other == expr));
             let is_same = |(other, name): (&Expr, &Option<usize>)| *other == expr && *name == output;
             let at = exprs.iter().zip(&named).position(is_same).unwrap_or(exprs.len());
@@ -116,6 +147,10 @@ impl Binder<'_> {
                 .flat_map(|set| choices.iter().map(move |choice| [&set[..], choice].concat()))
                 .collect();
         }
+        if select.group_distinct {
+            let mut seen = BTreeSet::new();
+            sets.retain(|set| seen.insert(BTreeSet::from_iter(set.clone())));
+        }
         Ok(Groups { exprs, sets: has_sets.then_some(sets), outputs: named, is_there: !items.is_empty() })
     }
 
@@ -124,7 +159,7 @@ impl Binder<'_> {
     pub(super) fn group(
         &self,
         input: &mut Plan,
-        groups: Groups,
+        mut groups: Groups,
         mut having: Option<Expr>,
         exprs: &mut [&mut Expr],
         origins: &[Option<usize>],
@@ -163,7 +198,8 @@ impl Binder<'_> {
                     let mut own = expr.clone();
                     own.shift_levels(depth, -depth.cast_signed());
                     let Kind::Aggregate(mut aggregate) = own.kind else { return None };
-                    if aggregate.args.iter().any(has_aggregate) {
+                    error = error.take().or_else(|| aggregate.direct_args().iter().find_map(|arg| groups.check_direct(arg, &depends).err()));
+if aggregate.args.iter().chain(aggregate.filter.as_deref()).any(has_aggregate) {
                         let message = "aggregate function calls cannot be nested";
                         error = Some(SqlError::new(state::GROUPING_ERROR, message));
                     }
@@ -213,6 +249,7 @@ impl Binder<'_> {
             return Err(error);
         }
         let width = count + aggregates.len();
+        super::select::lift_rows(input, &mut Vec::from_iter(&mut groups.exprs), fields.len());
         let below = std::mem::replace(input, Plan::Nothing);
         let grouping = Grouping { input: below, groups: groups.exprs, sets: groups.sets, aggregates };
         *input = Plan::Aggregate(Box::new(grouping));
@@ -230,8 +267,8 @@ impl Binder<'_> {
             return false;
         };
         let is_grouped = |column: u32| {
-            groups.exprs.iter().any(|group| match group.kind {
-                Kind::Column { level: 0, index } => {
+            groups.exprs.iter().enumerate().any(|(at, group)| match group.kind {
+                Kind::Column { level: 0, index } if groups.is_in_all_sets(at) => {
                     fields[index].source == Some((table.id, column)) && fields[index].table == field.table
                 }
                 _ => false,

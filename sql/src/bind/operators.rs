@@ -1,11 +1,16 @@
 //! Operators: comparisons, and those that are functions.
 
+mod compare;
+
 use super::Binder;
 use crate::error::{Result, SqlError, state};
+use crate::functions::overload::array_type;
 use crate::functions::{CastKind, can_cast, resolve};
+use crate::parse::ast::{Call, TypeName};
 use crate::plan::{Expr, Kind, Test};
 use crate::types::{Modifier, Type};
-use crate::value::Comparison;
+use crate::value::scalars::CallTypes;
+use crate::value::{Comparison, Value};
 
 impl From<Comparison> for Test {
     fn from(comparison: Comparison) -> Self {
@@ -37,8 +42,15 @@ fn number_type(left: Type, right: Type) -> Type {
     }
 }
 
-fn row(fields: Vec<Expr>) -> Box<Expr> {
-    Box::new(Expr::new(Kind::Row(fields), Type::Record))
+/// The operator for `text` that one for `citext` stands for.
+fn without_case(operator: &str) -> &str {
+    match operator {
+        "~" => "~*",
+        "!~" => "!~*",
+        "~~" => "~~*",
+        "!~~" => "!~~*",
+        other => other,
+    }
 }
 
 impl Binder<'_> {
@@ -70,7 +82,10 @@ impl Binder<'_> {
         // Beside an array, a literal in braces is an array too, and so is NULL.
         let is_array_literal = |expr: &Expr| match &expr.kind {
             Kind::Const(value) => {
-                expr.ty == Type::Unknown && value.as_text().is_none_or(|text| text.starts_with('{'))
+                expr.ty == Type::Unknown
+                    && value.as_text().is_none_or(|text| {
+                        text.starts_with('{') || text.starts_with('[') && text.contains("]={")
+                    })
             }
             _ => false,
         };
@@ -96,8 +111,15 @@ impl Binder<'_> {
             let sides = vec![self.implicit(left, guess_left)?, self.implicit(right, guess_right)?];
             return self.call_bound(sign, sides);
         }
-        let joins_texts = |ty: Type| ty.is_text() || ty == Type::Unknown;
+        let joins_texts = |ty: Type| ty.is_text() || matches!(ty, Type::Unknown | Type::Citext);
         let is_plain = |ty: Type| ty.element().is_none() && !matches!(ty, Type::Jsonb | Type::Bytea);
+        let is_bits = |ty: Type| matches!(ty, Type::Bit | Type::Varbit | Type::Unknown);
+        if sign == "||" && is_bits(left.ty) && is_bits(right.ty) {
+            return self.call_bound(
+                sign,
+                vec![self.implicit(left, Type::Varbit)?, self.implicit(right, Type::Varbit)?],
+            );
+        }
         if sign == "||"
             && (joins_texts(left.ty) || joins_texts(right.ty))
             && is_plain(left.ty)
@@ -109,127 +131,63 @@ impl Binder<'_> {
         self.call_bound(sign, vec![left, right])
     }
 
-    /// The types that two values are compared as.
-    pub(super) fn unify_for_comparison(&self, exprs: Vec<Expr>) -> Result<(Vec<Expr>, Type)> {
-        let mut ty = Type::Unknown;
-        for expr in &exprs {
-            let next = expr.ty;
-            ty = match (ty, next) {
-                (Type::Unknown, next) => next,
-                (ty, Type::Unknown) => ty,
-                (ty, next) if ty == next => ty,
-                (ty, next) if ty.is_number() && next.is_number() => number_type(ty, next),
-                (Type::Char, Type::Varchar) | (Type::Varchar, Type::Char) => Type::Char,
-                (ty, next) if ty.is_text() && next.is_text() => Type::Text,
-                (ty, next) if ty.is_object_number() && next.is_object_number() => Type::Oid,
-                (ty, next) if can_cast(ty, next) == Some(CastKind::Implicit) => next,
-                (ty, next) if can_cast(next, ty) == Some(CastKind::Implicit) => ty,
-                (ty, next) => {
-                    let message = format!("operator does not exist: {ty} = {next}");
-                    return Err(SqlError::new(state::UNDEFINED_FUNCTION, message).hint(
-                        "No operator matches the given name and argument types. You might need to add explicit type casts.",
-                    ));
-                }
-            };
-        }
-        let ty = match ty {
-            Type::Unknown => Type::Text,
-            Type::Json => {
-                return Err(SqlError::new(state::UNDEFINED_FUNCTION, "operator does not exist: json = json"));
-            }
-            ty => ty,
-        };
-        Ok((exprs.into_iter().map(|expr| self.implicit(expr, ty)).collect::<Result<_>>()?, ty))
-    }
-
-    /// The fields of two rows, each with the type that it is compared as.
-    fn unify_rows(&self, left: &[Expr], right: &[Expr]) -> Result<(Vec<Expr>, Vec<Expr>)> {
-        if left.len() != right.len() {
-            return Err(SqlError::new(state::SYNTAX_ERROR, "unequal number of entries in row expressions"));
-        }
-        let (mut lefts, mut rights) = (Vec::new(), Vec::new());
-        for (left, right) in left.iter().zip(right) {
-            let (mut pair, _) = self.unify_for_comparison(vec![left.clone(), right.clone()])?;
-            rights.extend(pair.pop());
-            lefts.extend(pair.pop());
-        }
-        Ok((lefts, rights))
-    }
-
-    /// A comparison.
-    pub(super) fn compare(&self, op: Comparison, left: Expr, right: Expr) -> Result<Expr> {
-        if let (Kind::Row(left), Kind::Row(right)) = (&left.kind, &right.kind) {
-            let (lefts, rights) = self.unify_rows(left, right)?;
-            if op == Comparison::Equal {
-                let pairs = lefts.into_iter().zip(rights).map(|(left, right)| self.compare(op, left, right));
-                return Ok(Expr::new(Kind::And(pairs.collect::<Result<_>>()?), Type::Bool));
-            }
-            return Ok(Expr::new(Kind::Compare { op, left: row(lefts), right: row(rights) }, Type::Bool));
-        }
-        let (left_type, right_type) = (left.ty, right.ty);
-        let (mut pair, _) = self.unify_for_comparison(vec![left, right]).map_err(|error| {
-            if error.state() == state::UNDEFINED_FUNCTION && op != Comparison::Equal {
-                let message = format!("operator does not exist: {left_type} {} {right_type}", op.sign());
-                return SqlError::new(state::UNDEFINED_FUNCTION, message)
-                    .hint(error.fields().hint.clone().unwrap_or_default());
-            }
-            error
-        })?;
-        let right = pair.pop().map(Box::new);
-        let left = pair.pop().map(Box::new);
-        let (Some(left), Some(right)) = (left, right) else { unreachable!("two went in") };
-        Ok(Expr::new(Kind::Compare { op, left, right }, Type::Bool))
-    }
-
-    pub(super) fn same(&self, left: Expr, right: Expr) -> Result<Expr> {
-        if let (Kind::Row(left), Kind::Row(right)) = (&left.kind, &right.kind) {
-            let (lefts, rights) = self.unify_rows(left, right)?;
-            return Ok(Expr::new(Kind::Same(row(lefts), row(rights)), Type::Bool));
-        }
-        let (mut pair, _) = self.unify_for_comparison(vec![left, right])?;
-        match (pair.pop(), pair.pop()) {
-            (Some(right), Some(left)) => {
-                Ok(Expr::new(Kind::Same(Box::new(left), Box::new(right)), Type::Bool))
-            }
-            _ => unreachable!("two went in"),
-        }
-    }
-
     /// What an operator asks of each element or row.
     pub(super) fn test(&self, op: &str, left: Type, right: Type) -> Result<Test> {
         match comparison(op) {
             Some(comparison) => Ok(comparison.into()),
             None => {
                 let settled = |ty| if ty == Type::Unknown { Type::Text } else { ty };
-                let function = resolve(op, &[settled(left), settled(right)])?;
+                let op = if left == Type::Citext { without_case(op) } else { op };
+                let types = [settled(left), settled(right)];
+                let function = resolve(op, &types)?;
+                if function.types(&types)?.1 != Type::Bool {
+                    return Err(SqlError::new(
+                        state::WRONG_OBJECT_TYPE,
+                        "op ANY/ALL (array) requires operator to yield boolean",
+                    ));
+                }
+                if function.is_typed {
+                    return Err(SqlError::unsupported(format!("{op} with ANY or ALL")));
+                }
                 Ok(Test::Call(function))
             }
         }
     }
 
+    /// `left op ANY (array)` or `ALL`. None if the operator is a comparison.
+    pub(super) fn quantified_call(
+        &self,
+        op: &str,
+        left: &Expr,
+        array: &Expr,
+        all: bool,
+    ) -> Result<Option<Expr>> {
+        let element = array.ty.element().or((array.ty == Type::Unknown).then_some(Type::Unknown));
+        let Some(element) = element.filter(|_| comparison(op).is_none()) else { return Ok(None) };
+        let Kind::Call { mut args, .. } =
+            self.operate(op, left.clone(), Expr::value(Value::Null, element))?.kind
+        else {
+            return Ok(None);
+        };
+
+        let test =
+            self.test(if left.ty == Type::Citext { without_case(op) } else { op }, args[0].ty, args[1].ty)?;
+        let right = Box::new(self.implicit(array.clone(), array_type(args[1].ty)?)?);
+        Ok(Some(Expr::new(
+            Kind::Quantified { test, left: Box::new(args.swap_remove(0)), right, all },
+            Type::Bool,
+        )))
+    }
+
     /// Calls a function with arguments that are resolved.
     pub(super) fn call_bound(&self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
-        match (name, &args[..]) {
-            ("to_json", [_]) => return self.json_of(args.remove(0), Type::Json),
-            ("row_to_json", [row]) if row.ty == Type::Record => {
-                return self.json_of(args.remove(0), Type::Json);
-            }
-            ("array_to_json", [array]) if array.ty.element().is_some() => {
-                return self.json_of(args.remove(0), Type::Json);
-            }
-            (
-                "to_jsonb" | "jsonb_build_object" | "jsonb_build_array" | "json_build_object"
-                | "json_build_array",
-                _,
-            ) => {
-                let ty = if name.contains("jsonb") { Type::Jsonb } else { Type::Json };
-                args = args.into_iter().map(|arg| self.json_argument(arg, ty)).collect::<Result<_>>()?;
-            }
-            _ => {}
-        }
+        let is_citext = args.first().is_some_and(|first| first.ty == Type::Citext);
+        let name = if is_citext { without_case(name) } else { name };
+        self.add_citext_flag(name, &mut args)?;
+
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
         let function = resolve(name, &types)?;
-        let (types, returns) = function.types(&types);
+        let (types, returns) = function.types(&types)?;
         // Patterns are held against a `character` with the blanks at its end.
         let sees_blanks = name.contains('~') || matches!(name, "octet_length" | "similar_to");
         let cast = |(at, (arg, ty)): (usize, (Expr, Type))| match (arg.ty, ty) {
@@ -237,9 +195,69 @@ impl Binder<'_> {
             (from, Type::Text) if !from.is_plain() => {
                 self.coerce(arg, ty, Modifier::NONE, CastKind::Explicit)
             }
+            (from, to) if from == to => Ok(arg),
             _ => self.implicit(arg, ty),
         };
-        let args = args.into_iter().zip(types).enumerate().map(cast).collect::<Result<_>>()?;
+        let mut args: Vec<Expr> =
+            args.into_iter().zip(types.iter().copied()).enumerate().map(cast).collect::<Result<_>>()?;
+        if function.is_typed {
+            args.push(Expr::value(Value::scalar(CallTypes { args: types, returns }), Type::Internal));
+        }
         Ok(Expr::new(Kind::Call { function, args }, returns))
+    }
+
+    /// Makes a regular expression function ignore case for `citext`.
+    pub(super) fn add_citext_flag(&self, name: &str, args: &mut Vec<Expr>) -> Result<()> {
+        let place = match name {
+            "regexp_match" | "regexp_matches" | "regexp_split_to_array" | "regexp_split_to_table" => 2,
+            "regexp_replace" => 3,
+            _ => return Ok(()),
+        };
+        let has_only_flags = args.len() == place || args.len() == place + 1 && !args[place].ty.is_integer();
+        if has_only_flags && args[0].ty == Type::Citext && matches!(args[1].ty, Type::Citext | Type::Unknown)
+        {
+            let flags = args
+                .drain(place..)
+                .try_fold(super::unknown("i"), |first, given| self.operate("||", first, given))?;
+            args.push(flags);
+        }
+        Ok(())
+    }
+
+    /// A call of the function that has the name of a range or multirange type.
+    pub(super) fn range_constructor(&self, call: &Call, args: &[Expr]) -> Option<Result<Expr>> {
+        if !call.is_plain() || !self.environment.catalog.has_range_named(call.name.name()) {
+            return None;
+        }
+        let written = TypeName {
+            name: call.name.clone(),
+            modifiers: Vec::new(),
+            is_array: false,
+            interval_fields: None,
+        };
+        let (ty, _) = self.data_type(&written).ok()?;
+        let (function, parameters) = match (ty, args.len()) {
+            (Type::Range(own), 2 | 3) => (
+                "range()",
+                vec![(own.subtype, own.modifier), (own.subtype, own.modifier), (Type::Text, Modifier::NONE)],
+            ),
+            (Type::Multirange(own), count) => {
+                ("multirange()", vec![(Type::Range(own), Modifier::NONE); count])
+            }
+            _ => return None,
+        };
+        if args
+            .iter()
+            .zip(&parameters)
+            .any(|(arg, (ty, _))| can_cast(arg.ty, *ty) != Some(CastKind::Implicit))
+        {
+            return None;
+        }
+
+        self.mention_type(&written);
+        let given = args.iter().cloned().chain([super::unknown("[)")]).zip(parameters);
+        let coerced = given.map(|(arg, (ty, modifier))| self.coerce(arg, ty, modifier, CastKind::Implicit));
+        let args = [Ok(Expr::value(Value::Null, ty))].into_iter().chain(coerced).collect::<Result<_>>();
+        Some(args.and_then(|args| self.call_bound(function, args)))
     }
 }

@@ -1,9 +1,9 @@
 //! Queries: `WITH`, sets of them, and what is sorted and counted at their end. `select.rs` has what stands in between.
 
+pub(super) use super::cte::with_ctes;
 use super::{Binder, Field, NamedQuery, Query, Scope, scope};
 use crate::error::{Result, SqlError, state};
-use crate::functions::CastKind;
-use crate::parse::ast::{self, CteBody, Literal, QueryBody, SetOperator, SortBy};
+use crate::parse::ast::{self, Literal, QueryBody, SortBy};
 use crate::plan::{Expr, Plan};
 use crate::types::{Modifier, Type};
 
@@ -14,25 +14,6 @@ use std::rc::Rc;
 pub fn settle(mut query: Query) -> Query {
     query.fields.iter_mut().filter(|field| field.ty == Type::Unknown).for_each(|field| field.ty = Type::Text);
     query
-}
-
-/// A query of a `WITH` clause.
-pub(super) struct Cte {
-    id: usize,
-    rows: Plan,
-    is_materialized: bool,
-}
-
-/// Runs the queries of a `WITH` clause before a plan. A volatile `SELECT` is left out if neither the plan nor `outside` reads it.
-pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan, outside: &[&Expr]) -> Plan {
-    ctes.into_iter().rfold(plan, |input, Cte { id, rows, is_materialized }| {
-        let is_read =
-            || input.cte_references(id) > 0 || outside.iter().any(|expr| expr.cte_references(id) > 0);
-        if rows.is_volatile() && rows.changes().is_empty() && !is_read() {
-            return input;
-        }
-        Plan::With { id, rows: Box::new(rows), input: Box::new(input), is_materialized }
-    })
 }
 
 impl Binder<'_> {
@@ -50,9 +31,7 @@ impl Binder<'_> {
     /// # Errors
     /// The same.
     pub fn whole_query(&self, query: &ast::Query) -> Result<Query> {
-        let query = settle(self.query(query, None)?);
-        query.plan.check_changes()?;
-        Ok(query)
+        self.query(query, None).map(settle)
     }
 
     pub(super) fn subquery(&self, query: &ast::Query, scope: &Scope<'_>) -> Result<Query> {
@@ -68,7 +47,7 @@ impl Binder<'_> {
         let mut scope = Names { parent, named: named.clone(), ..Names::default() };
         let with = self.with(query.with.as_ref(), &mut scope)?;
         let order = &query.order_by;
-        let (count, skip) = self.limit(query)?;
+        let limit = self.limit(query, &scope)?;
         let mut result = match &query.body {
             QueryBody::Select(select) => self.select(select, order, &query.locks, &scope)?,
             body => {
@@ -79,109 +58,12 @@ impl Binder<'_> {
                 self.sort_outputs(combined, order, &scope)?
             }
         };
-        if count.is_some() || skip.is_some() {
-            result.plan = Plan::Limit { input: Box::new(result.plan), count, skip };
-        }
+        result.plan = self.limited(result.plan, limit, query.with_ties)?;
         result.plan = with_ctes(with, result.plan, &[]);
         Ok(result)
     }
 
-    fn limit(&self, query: &ast::Query) -> Result<(Option<Expr>, Option<Expr>)> {
-        let number = |expr: &ast::Expr| -> Result<Expr> {
-            let expr = self.expr(expr, &Scope::default())?;
-            self.coerce(expr, Type::Int8, Modifier::NONE, CastKind::Assignment)
-        };
-        Ok((query.limit.as_ref().map(number).transpose()?, query.offset.as_ref().map(number).transpose()?))
-    }
-
-    /// Queries with names: plans by the numbers that they are known by.
-    pub(super) fn with(&self, with: Option<&ast::With>, scope: &mut Names<'_>) -> Result<Vec<Cte>> {
-        let mut plans = Vec::new();
-        for cte in with.iter().flat_map(|with| &with.ctes) {
-            self.count_table(0)?;
-            let name = cte.alias.name.name.clone();
-            let mut query = match &cte.body {
-                CteBody::Query(query)
-                    if cte.names_itself
-                        && let QueryBody::SetOperation { operator: SetOperator::Union, all, left, right } =
-                            &query.body =>
-                {
-                    if query.has_clauses() {
-                        return Err(SqlError::unsupported(
-                            "WITH, ORDER BY, LIMIT, OFFSET or FOR UPDATE in a recursive query",
-                        ));
-                    }
-                    self.recursive(&cte.alias, left, right, *all, scope)?
-                }
-                CteBody::Query(query) => {
-                    settle(self.nested(|| self.query_in(query, scope.parent, &scope.named))?)
-                }
-                CteBody::Dml(dml) => {
-                    if self.depth.get() > 0 || scope.parent.is_some() {
-                        let message =
-                            "WITH clause containing a data-modifying statement must be at the top level";
-                        return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
-                    }
-                    let before = self.named.replace(scope.named.clone());
-                    let (change, fields) = self.change(dml)?;
-                    self.named.replace(before);
-                    settle(Query { plan: Plan::Change(Box::new(change)), fields })
-                }
-            };
-            super::from::rename(&mut query.fields, Some(&cte.alias), None)?;
-            let id = self.number();
-            Rc::make_mut(&mut scope.named).push(NamedQuery { name, id, fields: query.fields });
-            let is_materialized = cte.is_materialized == Some(true);
-            plans.push(Cte { id, rows: query.plan, is_materialized });
-        }
-        Ok(plans)
-    }
-
-    fn recursive(
-        &self,
-        alias: &ast::Alias,
-        start: &QueryBody,
-        step: &QueryBody,
-        all: bool,
-        scope: &Names<'_>,
-    ) -> Result<Query> {
-        let mut start = settle(self.nested(|| self.set_expr(start, scope))?);
-        super::from::rename(&mut start.fields, Some(alias), None)?;
-        let id = self.number();
-        let mut inner = scope.clone();
-        Rc::make_mut(&mut inner.named).push(NamedQuery {
-            name: alias.name.name.clone(),
-            id,
-            fields: start.fields.clone(),
-        });
-        let step = self.nested(|| self.set_expr(step, &inner))?;
-        if step.fields.len() != start.fields.len() {
-            return Err(SqlError::new(
-                state::SYNTAX_ERROR,
-                "each UNION query must have the same number of columns",
-            ));
-        }
-        let mut exprs = Vec::new();
-        for (index, (field, wanted)) in step.fields.iter().zip(&start.fields).enumerate() {
-            let column = Expr::column(index, field.ty, field.modifier);
-            exprs.push(self.implicit(column, wanted.ty).map_err(|_| {
-                let message = format!(
-                    "recursive query \"{}\" column {} has type {} in non-recursive term but type {} overall",
-                    alias.name.name,
-                    index + 1,
-                    wanted.ty,
-                    field.ty
-                );
-                SqlError::new(state::DATATYPE_MISMATCH, message)
-                    .hint("Cast the output of the non-recursive term to the correct type.")
-            })?);
-        }
-        let step = Plan::Project { input: Box::new(step.plan), exprs };
-        let plan = Plan::Recursive { id, start: Box::new(start.plan), step: Box::new(step), all };
-        Ok(Query { plan, fields: start.fields })
-    }
-
-    fn set_expr(&self, body: &QueryBody, scope: &Names<'_>) -> Result<Query> {
+    pub(super) fn set_expr(&self, body: &QueryBody, scope: &Names<'_>) -> Result<Query> {
         match body {
             QueryBody::Select(select) => self.select(select, &[], &[], scope),
             QueryBody::Paren(query) => self.nested(|| self.query_in(query, scope.parent, &scope.named)),
@@ -195,20 +77,23 @@ impl Binder<'_> {
     }
 
     fn values(&self, values: &[Vec<ast::Expr>], scope: &Names<'_>) -> Result<Query> {
+        let values = values.iter().map(|row| self.expr_list(row, scope)).collect::<Result<Vec<_>>>()?;
+        let count = values.len();
         let width = values.first().map_or(0, Vec::len);
         super::bounds::check_columns(width)?;
-        let inner = Scope::below(scope.parent);
+
         let mut columns: Vec<Vec<Expr>> = vec![Vec::with_capacity(values.len()); width];
         for row in values {
             if row.len() != width {
                 return Err(SqlError::new(state::SYNTAX_ERROR, "VALUES lists must all be the same length"));
             }
+            super::select::refuse_aggregates(&row, "VALUES")?;
             for (column, expr) in columns.iter_mut().zip(row) {
-                column.push(self.expr(expr, &inner)?);
+                column.push(expr);
             }
         }
         let mut fields = Vec::with_capacity(width);
-        let mut rows = vec![Vec::with_capacity(width); values.len()];
+        let mut rows = vec![Vec::with_capacity(width); count];
         for (number, column) in columns.into_iter().enumerate() {
             // Literals alone stay open: an `INSERT` gives them the types of its columns.
             let is_open = column.iter().all(|expr| expr.ty == Type::Unknown);

@@ -1,86 +1,37 @@
-//! The row types of records, and the conversion to JSON that needs them.
-//!
-//! A record value has no field names. As in PostgreSQL, the type modifier of a record identifies its row type. It is valid within one statement.
+//! Records: their types, whole-row references, and field selection.
 
+use super::subscripts::integer;
 use super::{Binder, Field, Scope};
-use crate::error::Result;
-use crate::functions::{Fields, Shape};
+use crate::error::{Result, SqlError, state};
 use crate::plan::{Expr, Kind};
-use crate::types::{Modifier, Type};
+use crate::types::{Attribute, Modifier, Type};
 use crate::value::Value;
-use std::collections::BTreeMap;
 
-/// The name and type of each field, with the modifier of a nested record.
-type Signature = Vec<(String, Type, i32)>;
-
-/// The row types of a statement.
-#[derive(Default)]
-pub(super) struct RowTypes {
-    modifiers: BTreeMap<Signature, Modifier>,
-    /// By modifier.
-    types: Vec<(Signature, Fields)>,
-    /// The statement uses a whole row of a table or subquery.
-    has_names: bool,
+fn anonymous(fields: impl Iterator<Item = (String, Type)>) -> Type {
+    Type::record(
+        fields.map(|(name, ty)| (name, if ty == Type::Unknown { Type::Text } else { ty }, Modifier::NONE)),
+    )
 }
 
-impl RowTypes {
-    fn get(&self, modifier: Modifier) -> Option<&(Signature, Fields)> {
-        self.types.get(usize::try_from(modifier.0).ok()?)
-    }
-
-    fn shape(&self, ty: Type, modifier: Modifier) -> Shape {
-        let known = self.get(modifier).filter(|_| has_records(ty)).map(|(_, fields)| fields.clone());
-        Shape {
-            ty,
-            fields: known.unwrap_or(if self.has_names { Fields::Unknown } else { Fields::Anonymous }),
-        }
-    }
-
-    fn register<'e>(&mut self, fields: impl Iterator<Item = (String, &'e Expr)>) -> Modifier {
-        let nested = |field: &Expr| if has_records(field.ty) { field.modifier } else { Modifier::NONE };
-        let signature: Signature = fields.map(|(name, field)| (name, field.ty, nested(field).0)).collect();
-        if let Some(known) = self.modifiers.get(&signature) {
-            return *known;
-        }
-
-        let shapes =
-            signature.iter().map(|(name, ty, nested)| (name.clone(), self.shape(*ty, Modifier(*nested))));
-        let (fields, modifier) = (Fields::Known(shapes.collect()), Modifier(self.types.len() as i32));
-        self.modifiers.insert(signature.clone(), modifier);
-        self.types.push((signature, fields));
-        modifier
-    }
+fn select(record: Expr, (number, attribute): (i64, &Attribute)) -> Expr {
+    let kind = Kind::Subscript { array: Box::new(record), numbers: vec![integer(number)] };
+    Expr { kind, ty: attribute.ty, modifier: attribute.modifier }
 }
 
-fn has_records(ty: Type) -> bool {
-    ty.element().unwrap_or(ty) == Type::Record
+fn attribute_named(ty: Type, name: &str) -> Option<(i64, &'static Attribute)> {
+    (1..).zip(ty.attributes()?).find(|(_, attribute)| attribute.name == name)
 }
 
-fn is_null_literal(expr: &Expr) -> bool {
-    matches!(expr.kind, Kind::Const(Value::Null))
+pub(super) fn is_null(expr: Expr) -> Expr {
+    Expr::new(Kind::IsNull(Box::new(expr)), Type::Bool)
 }
 
 impl Binder<'_> {
-    /// Gives a record, or an array of records, its row type if that can be traced.
+    /// Gives a row constructor its type.
     pub(super) fn with_row_type(&self, mut expr: Expr) -> Expr {
-        if !has_records(expr.ty) || expr.modifier != Modifier::NONE {
-            return expr;
+        if let (Kind::Row(fields), Type::Record) = (&expr.kind, expr.ty) {
+            expr.ty = anonymous((1..).zip(fields).map(|(number, field)| (format!("f{number}"), field.ty)));
         }
-        expr.modifier = match &expr.kind {
-            Kind::Row(fields) => {
-                self.row_types.borrow_mut().register((1..).map(|number| format!("f{number}")).zip(fields))
-            }
-            // A field of a record has a row type of its own.
-            Kind::Subscript { array, .. } if array.ty == Type::Record => Modifier::NONE,
-            // Everything else passes on records that it is given.
-            _ => {
-                let given =
-                    expr.children().into_iter().filter(|part| has_records(part.ty) && !is_null_literal(part));
-                let common =
-                    given.map(|part| part.modifier).reduce(|a, b| if a == b { a } else { Modifier::NONE });
-                common.unwrap_or(Modifier::NONE)
-            }
-        };
         expr
     }
 
@@ -89,65 +40,82 @@ impl Binder<'_> {
         let is_of = |field: &Field| field.table.as_deref() == Some(table);
         let scopes = std::iter::successors(Some(scope), |scope| scope.parent);
         let (level, scope) = scopes.enumerate().find(|(_, scope)| scope.fields.iter().any(is_of))?;
-        let column = |index, field: &Field| Expr {
+        let all = || scope.fields.iter().enumerate().filter(|(_, field)| is_of(field));
+        let visible = || all().filter(|(_, field)| !field.is_hidden);
+        let column = |(index, field): (usize, &Field)| Expr {
             kind: Kind::Column { level, index },
             ty: field.ty,
             modifier: field.modifier,
         };
-        let all: Vec<(&Field, Expr)> = scope
-            .fields
-            .iter()
-            .enumerate()
-            .filter(|(_, field)| is_of(field))
-            .map(|(index, field)| (field, column(index, field)))
-            .collect();
 
-        self.refer_to_whole_row(all.iter().map(|(field, _)| *field));
-        let visible = || all.iter().filter(|(field, _)| !field.is_hidden);
-        let mut types = self.row_types.borrow_mut();
-        types.has_names = true;
-        let modifier = types.register(visible().map(|(field, column)| (field.name.clone(), column)));
-        let record = |kind| Expr { kind, ty: Type::Record, modifier };
-        let row = record(Kind::Row(visible().map(|(_, column)| column.clone()).collect()));
-        if !all.iter().all(|(field, _)| field.is_null_extended) {
+        self.refer_to_whole_row(all().map(|(_, field)| field));
+        let ty = self.whole_row_type(&visible().map(|(_, field)| field).collect::<Vec<_>>());
+        let row = Expr::new(Kind::Row(visible().map(column).collect()), ty);
+        if !all().all(|(_, field)| field.is_null_extended) {
             return Some(row);
         }
 
         // The row that an outer join makes up is NULL itself. No real row of a table is all NULL, if its hidden key counts.
-        let is_null = |(_, column): (&Field, Expr)| Expr::new(Kind::IsNull(Box::new(column)), Type::Bool);
-        let is_missing = Expr::all(all.into_iter().map(is_null).collect())?;
-        let branches = vec![(is_missing, record(Kind::Const(Value::Null)))];
-        Some(record(Kind::Case { branches, otherwise: Some(Box::new(row)) }))
+        let branches =
+            vec![(Expr::all(all().map(column).map(is_null).collect())?, Expr::value(Value::Null, ty))];
+        Some(Expr::new(Kind::Case { branches, otherwise: Some(Box::new(row)) }, ty))
     }
 
-    /// A field of a record whose row type has one of that name.
-    pub(super) fn named_field(&self, record: &Expr, name: &str) -> Option<Expr> {
-        let types = self.row_types.borrow();
-        let (signature, _) = types.get(record.modifier).filter(|_| record.ty == Type::Record)?;
-        let (number, (_, ty, modifier)) = (1..).zip(signature).find(|(_, (field, ..))| field == name)?;
-        let numbers = vec![Expr::value(Value::Int(number), Type::Int4)];
-        let ty = if *ty == Type::Unknown { Type::Text } else { *ty };
-        Some(Expr {
-            kind: Kind::Subscript { array: Box::new(record.clone()), numbers },
-            ty,
-            modifier: Modifier(*modifier),
-        })
+    fn whole_row_type(&self, fields: &[&Field]) -> Type {
+        let named = fields.first().and_then(|field| self.environment.catalog.row_type(field.row_type?));
+        let has_them = |ty: &Type| {
+            let attributes = ty.attributes().unwrap_or_default().iter();
+            attributes.map(|own| (&own.name, own.ty)).eq(fields.iter().map(|field| (&field.name, field.ty)))
+        };
+        named
+            .filter(has_them)
+            .unwrap_or_else(|| anonymous(fields.iter().map(|field| (field.name.clone(), field.ty))))
     }
 
-    /// Converts a value to `json` or `jsonb`.
-    pub(super) fn json_of(&self, value: Expr, ty: Type) -> Result<Expr> {
-        let value = self.settled(value)?;
-        if value.ty == ty {
-            return Ok(value);
+    /// A field of a record, if it has one of that name.
+    pub(crate) fn named_field(&self, record: &Expr, name: &str) -> Option<Expr> {
+        attribute_named(record.ty, name).map(|attribute| select(record.clone(), attribute))
+    }
+
+    /// `(record).name`
+    pub(super) fn field(&self, record: Expr, name: &str) -> Result<Expr> {
+        let (state, message) = match record.ty {
+            ty if let Some(attribute) = attribute_named(ty, name) => return Ok(select(record, attribute)),
+            ty if ty.is_anonymous_record() => {
+                (state::UNDEFINED_COLUMN, format!("could not identify column \"{name}\" in record data type"))
+            }
+            ty if ty.is_record() => {
+                (state::UNDEFINED_COLUMN, format!("column \"{name}\" not found in data type {ty}"))
+            }
+            ty => (
+                state::WRONG_OBJECT_TYPE,
+                format!("column notation .{name} applied to type {ty}, which is not a composite type"),
+            ),
+        };
+        Err(SqlError::new(state, message))
+    }
+
+    /// `(record).*`
+    pub(crate) fn record_fields(&self, record: &Expr) -> Result<Vec<(String, Expr)>> {
+        let attributes = record.ty.attributes().ok_or_else(|| match record.ty {
+            Type::Record => SqlError::new(state::WRONG_OBJECT_TYPE, "record type has not been registered"),
+            ty => SqlError::new(state::WRONG_OBJECT_TYPE, format!("type {ty} is not composite")),
+        })?;
+        (1..)
+            .zip(attributes)
+            .map(|field| Ok((field.1.name.clone(), select(self.copy(record)?, field))))
+            .collect()
+    }
+
+    /// `IS NOT NULL`, which a record is if none of its fields is NULL.
+    pub(super) fn not_null(&self, expr: Expr) -> Result<Expr> {
+        let is_known = |expr| Expr::new(Kind::Not(Box::new(is_null(expr))), Type::Bool);
+        match expr.kind {
+            Kind::Row(fields) if !fields.iter().any(|field| field.ty.is_record()) => {
+                Ok(Expr::new(Kind::And(fields.into_iter().map(is_known).collect()), Type::Bool))
+            }
+            _ if expr.ty.is_record() => self.call_bound("IS NOT NULL", vec![expr]),
+            _ => Ok(is_known(expr)),
         }
-        let shape = self.row_types.borrow().shape(value.ty, value.modifier);
-        Ok(Expr::new(Kind::ToJson(Box::new(value), Box::new(shape)), ty))
-    }
-
-    /// An argument of a function that builds `json` or `jsonb`. Those of `jsonb` convert simple values themselves, and can be pushed down then.
-    pub(super) fn json_argument(&self, value: Expr, ty: Type) -> Result<Expr> {
-        let is_simple = value.ty.is_integer()
-            || matches!(value.ty, Type::Unknown | Type::Text | Type::Varchar | Type::Numeric | Type::Bool);
-        if ty == Type::Jsonb && is_simple { self.settled(value) } else { self.json_of(value, ty) }
     }
 }

@@ -3,7 +3,7 @@
 use super::window::Windows;
 use crate::error::{Result, SqlError, state};
 use crate::plan::{Expr, Kind};
-use crate::types::{Modifier, Type};
+use crate::types::{Modifier, ObjectId, Type};
 use std::rc::Rc;
 
 /// The column of each table of the catalog that holds the number of that table.
@@ -30,6 +30,16 @@ pub struct Field {
     pub is_null_extended: bool,
     /// The kind of item in `FROM` that it belongs to.
     pub origin: Origin,
+    /// It can be named although it is hidden.
+    pub is_nameable: bool,
+    /// It is a copy of the column this many places further on, as `USING` makes one.
+    pub original_offset: usize,
+    /// It is the result of a scalar function, which the name of its table stands for too.
+    pub is_whole_row: bool,
+    /// The table or view that it comes from directly.
+    pub row_type: Option<ObjectId>,
+    /// The error of reading it, if the user lacks the privilege.
+    pub denied: Option<SqlError>,
 }
 
 /// What `FOR UPDATE` has to know of an item in `FROM`.
@@ -56,7 +66,16 @@ impl Field {
             is_hidden: false,
             is_null_extended: false,
             origin: Origin::Other,
+            is_nameable: false,
+            original_offset: 0,
+            is_whole_row: false,
+            row_type: None,
+            denied: None,
         }
+    }
+
+    pub(super) fn check_readable(&self) -> Result<()> {
+        self.denied.clone().map_or(Ok(()), Err)
     }
 }
 
@@ -100,7 +119,7 @@ impl<'a> Scope<'a> {
         let mut level = 0;
         while let Some(here) = scope {
             let is_meant = |field: &Field| {
-                (!field.is_hidden || name == TABLE_NUMBER)
+                (!field.is_hidden || field.is_nameable || name == TABLE_NUMBER)
                     && field.name == name
                     && match table {
                         Some(table) => field.table.as_deref() == Some(table),
@@ -113,8 +132,9 @@ impl<'a> Scope<'a> {
                     let message = format!("column reference \"{name}\" is ambiguous");
                     return Err(SqlError::new(state::AMBIGUOUS_COLUMN, message));
                 }
+                field.check_readable()?;
                 return Ok(Expr {
-                    kind: Kind::Column { level, index },
+                    kind: Kind::Column { level, index: index + field.original_offset },
                     ty: field.ty,
                     modifier: field.modifier,
                 });
@@ -135,12 +155,22 @@ impl<'a> Scope<'a> {
     }
 
     fn has_table(&self, table: &str) -> bool {
-        self.fields.iter().any(|field| field.table.as_deref() == Some(table))
-            || self.parent.is_some_and(|parent| parent.has_table(table))
+        self.with_table(table).is_some()
+    }
+
+    /// The nearest scope that has a table of that name, and its level.
+    pub(super) fn with_table(&self, table: &str) -> Option<(usize, &Self)> {
+        let mut scopes = std::iter::successors(Some(self), |scope| scope.parent).enumerate();
+        scopes.find(|(_, scope)| scope.fields.iter().any(|field| field.table.as_deref() == Some(table)))
     }
 
     /// The query of that name.
     pub fn named_query(&self, name: &str) -> Option<&NamedQuery> {
         self.named.iter().rev().find(|query| query.name == name)
     }
+}
+
+/// References to all of these columns.
+pub(super) fn columns(fields: &[Field]) -> Vec<Expr> {
+    fields.iter().enumerate().map(|(at, field)| Expr::column(at, field.ty, field.modifier)).collect()
 }

@@ -1,13 +1,13 @@
 //! `SELECT`.
 
 use super::column_name::name_of;
-use super::expr::missing_table;
+
 use super::lock::{join_conditions, refuse_combined_rows};
 use super::{Binder, Field, Query, scope};
 use crate::error::{Result, SqlError, state};
 use crate::parse::ast::{self, Distinct, LockingClause, SelectItem, SortBy};
 use crate::plan::{Expr, Grouping, Kind, Plan, SortKey, pass_through};
-use crate::types::Type;
+use crate::types::{Modifier, Type};
 use scope::Scope as Names;
 use std::rc::Rc;
 
@@ -28,6 +28,11 @@ impl Binder<'_> {
         locks: &[LockingClause],
         scope: &Names<'_>,
     ) -> Result<Query> {
+        if select.from.is_empty()
+            && select.items.iter().any(|item| matches!(item, SelectItem::Star { table: None, .. }))
+        {
+            return Err(SqlError::new(state::SYNTAX_ERROR, "SELECT * with no tables specified is not valid"));
+        }
         let from = self.from(&select.from, scope)?;
         let windows = Rc::new(super::window::windows(&select.windows)?);
         let names = Names { fields: from.fields, windows, ..scope.clone() };
@@ -69,7 +74,11 @@ impl Binder<'_> {
             .as_ref()
             .map(|having| self.boolean(self.expr(having, &names)?, "HAVING"))
             .transpose()?;
-        let groups = self.group_exprs(&select.group_by, &selected.outputs, &selected.fields, &names)?;
+        if having.as_ref().is_some_and(|having| having.any(&mut |part| matches!(part.kind, Kind::Window(_))))
+        {
+            return Err(SqlError::new(state::WINDOWING_ERROR, "window functions are not allowed in HAVING"));
+        }
+        let groups = self.group_exprs(select, &selected.outputs, &selected.fields, &names)?;
         let others = keys.iter_mut().map(|key| &mut key.expr).chain(&mut on);
         let mut all: Vec<&mut Expr> = selected.outputs.iter_mut().chain(others).collect();
         let grouped =
@@ -82,65 +91,77 @@ impl Binder<'_> {
         }
         let mut width = grouped.unwrap_or(selected.scope_fields.len());
         width = super::window_plan::plan_windows(&mut selected.input, &mut all, width)?;
+        let (outputs, others) = all.split_at(selected.fields.len());
+        let expands_last =
+            outputs.iter().any(|expr| has_set(expr)) && !others.iter().any(|expr| has_set(expr));
+        if expands_last && !order.is_empty() && matches!(select.distinct, Distinct::On(_)) {
+            return expand_after_distinct(selected, keys, on);
+        }
         lift_rows(&mut selected.input, &mut all, width);
         let is_distinct = select.distinct == Distinct::Rows;
         finish(selected, keys, on, is_distinct)
     }
 
-    /// What is selected, with `*` taken apart.
+    /// Binds a select list, with `*` expanded.
     pub(crate) fn outputs(
         &self,
         projection: &[SelectItem],
         names: &Names<'_>,
     ) -> Result<(Vec<Expr>, Vec<Field>)> {
-        let (mut outputs, mut fields) = (Vec::new(), Vec::new());
-        let mut push = |expr: Expr, name: String, source: Option<(u32, u32)>| {
-            fields.push(Field { source, ..Field::new(name, expr.ty, expr.modifier) });
-            outputs.push(expr);
-            super::bounds::check_columns(outputs.len())
-        };
+        let mut all: (Vec<Expr>, Vec<Field>) = Default::default();
         for item in projection {
             match item {
+                SelectItem::Expr { expr, .. } if let Some(columns) = self.expansion(expr, names)? => {
+                    all.extend(columns)
+                }
                 SelectItem::Expr { expr, alias } => {
                     let bound = self.expr(expr, names)?;
-                    let source = source_of(&bound, names);
-                    push(
-                        bound,
-                        alias.as_ref().map_or_else(|| name_of(expr), |alias| alias.name.clone()),
-                        source,
-                    )?;
-                }
-                SelectItem::Star { table, span } => {
-                    let table = table.as_ref().map(|table| &table.last.name);
-                    let is_meant = |field: &&Field| match table {
-                        Some(table) => !field.is_hidden && field.table.as_ref() == Some(table),
-                        None => !field.is_hidden && !field.is_merged,
+                    let name = alias.as_ref().map_or_else(|| name_of(expr), |alias| alias.name.clone());
+                    let field = Field {
+                        source: source_of(&bound, names),
+                        ..Field::new(name, bound.ty, bound.modifier)
                     };
-                    let mut is_empty = true;
-                    for (index, field) in names.fields.iter().enumerate().filter(|(_, field)| is_meant(field))
-                    {
-                        is_empty = false;
-                        self.refer_to_column(0, field);
-                        push(
-                            Expr::column(index, field.ty, field.modifier),
-                            field.name.clone(),
-                            field.source,
-                        )?;
-                    }
-                    self.mention_columns(*span, || names.fields.iter().filter(is_meant));
-                    if is_empty && (table.is_some() || names.fields.is_empty()) {
-                        return Err(match table {
-                            Some(table) => missing_table(table),
-                            None => SqlError::new(
-                                state::SYNTAX_ERROR,
-                                "SELECT * with no tables specified is not valid",
-                            ),
+                    all.extend([(bound, field)]);
+                }
+                SelectItem::Star { table: None, span } => {
+                    all.extend(self.star(None, 0, names)?);
+                    self.mention_columns(*span, || {
+                        names.fields.iter().filter(|field| is_in_star(field, None))
+                    });
+                }
+                SelectItem::Star { table: Some(table), span } => {
+                    all.extend(
+                        self.expansion(&ast::Expr::WholeRow(table.clone()), names)?.unwrap_or_default(),
+                    );
+                    if let Some((_, owner)) = names.with_table(table.name()) {
+                        self.mention_columns(*span, || {
+                            owner.fields.iter().filter(|field| is_in_star(field, Some(table.name())))
                         });
                     }
                 }
             }
+            super::bounds::check_columns(all.0.len())?;
         }
-        Ok((outputs, fields))
+        Ok(all)
+    }
+
+    /// Expands `*` or `table.*` in the scope at a level.
+    pub(super) fn star(
+        &self,
+        table: Option<&str>,
+        level: usize,
+        scope: &Names<'_>,
+    ) -> Result<Vec<(Expr, Field)>> {
+        let column = |(index, field): (usize, &Field)| {
+            field.check_readable()?;
+            self.refer_to_column(level, field);
+            let Field { ty, modifier, source, .. } = *field;
+            Ok((
+                Expr { kind: Kind::Column { level, index: index + field.original_offset }, ty, modifier },
+                Field { source, ..Field::new(&field.name, ty, modifier) },
+            ))
+        };
+        scope.fields.iter().enumerate().filter(|(_, field)| is_in_star(field, table)).map(column).collect()
     }
 }
 
@@ -212,25 +233,44 @@ fn project_after_sort(input: Plan, mut outputs: Vec<Expr>, mut keys: Vec<SortKey
     input.project(before).sort(keys).project(outputs)
 }
 
-/// Functions that answer rows get a plan of their own below the rest.
-fn lift_rows(input: &mut Plan, exprs: &mut [&mut Expr], width: usize) {
-    let mut calls: Vec<Expr> = Vec::new();
-    for expr in exprs.iter_mut() {
-        expr.replace(0, &mut |expr, depth| {
-            if depth > 0 || !matches!(expr.kind, Kind::Rows(_)) {
-                return None;
-            }
-            let at = calls.iter().position(|call| call == expr).unwrap_or(calls.len());
-            if at == calls.len() {
-                calls.push(expr.clone());
-            }
-            Some(Expr::column(width + at, expr.ty, expr.modifier))
-        });
+/// Gives set-returning functions a projection below the rest: one for each level of nesting, the innermost first.
+pub(super) fn lift_rows(input: &mut Plan, exprs: &mut [&mut Expr], mut width: usize) {
+    while exprs.iter().any(|expr| has_set(expr)) {
+        let mut calls: Vec<Expr> = Vec::new();
+        for expr in exprs.iter_mut() {
+            expr.replace(0, &mut |expr, depth| {
+                if depth > 0 || !matches!(&expr.kind, Kind::Rows(call) if !call.args.iter().any(has_set)) {
+                    return None;
+                }
+                let at = calls.iter().position(|call| call == expr).unwrap_or(calls.len());
+                if at == calls.len() {
+                    calls.push(expr.clone());
+                }
+                Some(Expr::column(width + at, expr.ty, expr.modifier))
+            });
+        }
+        *input = input.take().project([pass_through(0..width), calls].concat());
+        width = input.width();
     }
-    if calls.is_empty() {
-        return;
-    }
-    *input = input.take().project([pass_through(0..width), calls].concat());
+}
+
+fn has_set(expr: &Expr) -> bool {
+    expr.any(&mut |part| matches!(part.kind, Kind::Rows(_)))
+}
+
+/// With `ORDER BY`, set-returning functions that are no keys run after `DISTINCT ON`.
+fn expand_after_distinct(mut selected: Selected, keys: Vec<SortKey>, on: Vec<Expr>) -> Result<Query> {
+    let width = selected.input.width();
+    let mut outputs = std::mem::replace(&mut selected.outputs, pass_through(0..width));
+    let fields =
+        std::mem::replace(&mut selected.fields, vec![Field::new("", Type::Unknown, Modifier::NONE); width]);
+    let mut plan = finish(selected, keys, on, false)?.plan;
+    lift_rows(&mut plan, &mut Vec::from_iter(&mut outputs), width);
+    Ok(Query { plan: plan.project(outputs), fields })
+}
+
+fn is_in_star(field: &Field, table: Option<&str>) -> bool {
+    !field.is_hidden && if table.is_some() { field.table.as_deref() == table } else { !field.is_merged }
 }
 
 fn source_of(expr: &Expr, names: &Names<'_>) -> Option<(u32, u32)> {
@@ -242,24 +282,30 @@ fn source_of(expr: &Expr, names: &Names<'_>) -> Option<(u32, u32)> {
 
 pub(crate) fn refuse_aggregates(exprs: &[Expr], place: &str) -> Result<()> {
     for expr in exprs {
-        if expr.has_aggregate(0) {
-            return Err(SqlError::new(
-                state::GROUPING_ERROR,
-                format!("aggregate functions are not allowed in {place}"),
-            ));
-        }
-        if expr.any(&mut |expr| matches!(expr.kind, Kind::Window(_))) {
-            return Err(SqlError::new(
-                state::WINDOWING_ERROR,
-                format!("window functions are not allowed in {place}"),
-            ));
-        }
+        refuse_combining(expr, place)?;
         if expr.any(&mut |expr| matches!(expr.kind, Kind::Rows(_))) {
             return Err(SqlError::new(
                 state::FEATURE_NOT_SUPPORTED,
                 format!("set-returning functions are not allowed in {place}"),
             ));
         }
+    }
+    Ok(())
+}
+
+/// Refuses aggregates and window functions.
+pub(super) fn refuse_combining(expr: &Expr, place: &str) -> Result<()> {
+    if expr.has_aggregate(0) {
+        return Err(SqlError::new(
+            state::GROUPING_ERROR,
+            format!("aggregate functions are not allowed in {place}"),
+        ));
+    }
+    if expr.any(&mut |expr| matches!(expr.kind, Kind::Window(_))) {
+        return Err(SqlError::new(
+            state::WINDOWING_ERROR,
+            format!("window functions are not allowed in {place}"),
+        ));
     }
     Ok(())
 }

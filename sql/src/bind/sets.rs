@@ -1,5 +1,6 @@
 //! `UNION`, `INTERSECT` and `EXCEPT`. Equal rows are found as groups are: by all columns.
 
+use super::scope::columns;
 use super::{Binder, Field, Query};
 use crate::error::{Result, SqlError, state};
 use crate::parse::ast::SetOperator;
@@ -53,10 +54,6 @@ impl Binder<'_> {
         };
         Ok(Query { plan, fields })
     }
-}
-
-fn columns(fields: &[Field]) -> Vec<Expr> {
-    fields.iter().enumerate().map(|(at, field)| Expr::column(at, field.ty, field.modifier)).collect()
 }
 
 fn cast(plan: Plan, exprs: Vec<Expr>) -> Plan {

@@ -1,49 +1,43 @@
 //! Resolves type names and collations.
 
+use crate::catalog::Catalog;
 use crate::error::{Result, SqlError, state};
+use crate::functions::overload::array_type;
 use crate::parse::ast::{QualifiedName, TypeName};
 use crate::types::{Modifier, Type};
+use crate::value::interval;
 
 /// The most characters that a type can declare, as in PostgreSQL.
 const LENGTH_MAX: i64 = 10_485_760;
 
 /// PostgreSQL's types that are not implemented.
 const UNSUPPORTED: &[&str] = &[
-    "bit",
-    "bit varying",
     "box",
-    "cidr",
     "circle",
-    "daterange",
-    "inet",
-    "int4range",
-    "int8range",
     "line",
     "lseg",
-    "macaddr",
+    "macaddr8",
     "money",
-    "numrange",
     "path",
-    "point",
+    "pg_lsn",
+    "pg_snapshot",
     "polygon",
-    "time with time zone",
-    "timetz",
-    "tsquery",
-    "tsrange",
-    "tstzrange",
-    "tsvector",
-    "varbit",
+    "txid_snapshot",
     "xml",
 ];
+
+/// Searches the catalog for a type or domain.
+type LookUp<'a> = &'a dyn Fn(&QualifiedName) -> Option<(Type, Modifier)>;
 
 fn invalid(message: String) -> SqlError {
     SqlError::new(state::INVALID_PARAMETER_VALUE, message)
 }
 
-/// Resolves a type name. `look_up` searches the catalog.
+/// Resolves a type name.
 pub(super) fn resolve(
     written: &TypeName,
-    look_up: &dyn Fn(&QualifiedName) -> Option<Type>,
+    catalog: &Catalog,
+    look_up: LookUp<'_>,
 ) -> Result<(Type, Modifier)> {
     let (element, modifier) = match (written.keyword(), &written.modifiers[..]) {
         (Some("float"), [1..=24]) => (Type::Float4, Modifier::NONE),
@@ -52,24 +46,45 @@ pub(super) fn resolve(
             return Err(invalid("precision for type float must be between 1 and 53 bits".to_owned()));
         }
         (Some("character"), []) => (Type::Char, Modifier::length(1)),
-        _ => {
-            let ty = named(written, look_up)?;
-            (ty, modifier(ty, &written.modifiers)?)
-        }
+        (keyword, numbers) => match named(written, look_up)? {
+            (Type::Bit, Modifier::NONE) if keyword.is_some() && numbers.is_empty() => {
+                (Type::Bit, Modifier(1))
+            }
+            (Type::Interval, Modifier::NONE) if written.interval_fields.is_some() => {
+                let precision = numbers.first().map(|digits| (*digits).clamp(0, 6) as u8);
+                (Type::Interval, Modifier(interval::typmod(written.interval_fields.as_deref(), precision)))
+            }
+            (ty, Modifier::NONE) => (ty, modifier(ty, numbers)?),
+            domain if numbers.is_empty() => domain,
+            _ => return Err(takes_no_modifier(written.name.name())),
+        },
     };
-    // The number of dimensions belongs to the value, so there are no arrays of arrays.
-    let ty =
-        if written.is_array && !matches!(element, Type::Array(_)) { element.array() } else { Some(element) };
-    ty.map(|ty| (ty, modifier)).ok_or_else(|| SqlError::unsupported(format!("type {written}")))
+    match element {
+        _ if !written.is_array => Ok((element, modifier)),
+        Type::Array(_) if catalog.domain_of(modifier).is_some() => {
+            Err(SqlError::unsupported("an array of a domain over an array"))
+        }
+        // The number of dimensions belongs to the value, so there are no arrays of arrays.
+        Type::Array(_) => Ok((element, modifier)),
+        _ => Ok((array_type(element)?, catalog.array_modifier(modifier))),
+    }
 }
 
-fn named(written: &TypeName, look_up: &dyn Fn(&QualifiedName) -> Option<Type>) -> Result<Type> {
+fn takes_no_modifier(name: &str) -> SqlError {
+    SqlError::new(state::SYNTAX_ERROR, format!("type modifier is not allowed for type \"{name}\""))
+}
+
+fn named(written: &TypeName, look_up: LookUp<'_>) -> Result<(Type, Modifier)> {
     let name = &written.name;
+    let plain = |ty| Some((ty, Modifier::NONE));
     let found = match written.keyword() {
-        None if name.name() == "char" => Some(Type::OneChar),
-        Some("dec") => Some(Type::Numeric),
-        Some("double") => look_up(name).or(Some(Type::Float8)),
-        keyword => keyword.and_then(Type::named).or_else(|| look_up(name)),
+        None if name.name() == "char" => plain(Type::OneChar),
+        Some("dec") => plain(Type::Numeric),
+        Some("double") => look_up(name).or(plain(Type::Float8)),
+        // A user's enum can hide a type of a later release.
+        keyword => {
+            keyword.and_then(Type::named).filter(|ty| !ty.is_extended()).map_or_else(|| look_up(name), plain)
+        }
     };
     found.ok_or_else(|| match UNSUPPORTED.contains(&name.name()) {
         true => SqlError::unsupported(format!("type {}", name.name())),
@@ -89,15 +104,17 @@ fn modifier(ty: Type, numbers: &[i64]) -> Result<Modifier> {
             1..=LENGTH_MAX => Ok(Modifier::length(length as u32)),
             _ => Err(invalid(format!("length for type {name} cannot exceed {LENGTH_MAX}"))),
         },
-        (Type::Time | Type::Timestamp | Type::Timestamptz | Type::Interval, &[digits @ (0..)]) => {
-            Ok(Modifier(digits.min(6) as i32))
+        (Type::Bit | Type::Varbit, &[length @ 1..=LENGTH_MAX]) => Ok(Modifier(length as i32)),
+        (Type::Bit | Type::Varbit, _) => {
+            Err(invalid(format!("length for type {ty} must be between 1 and {LENGTH_MAX}")))
         }
+        (
+            Type::Time | Type::Timetz | Type::Timestamp | Type::Timestamptz | Type::Interval,
+            &[digits @ (0..)],
+        ) => Ok(Modifier(digits.min(6) as i32)),
         (Type::Numeric, &[precision]) => numeric(precision, 0),
         (Type::Numeric, &[precision, scale]) => numeric(precision, scale),
-        _ => Err(SqlError::new(
-            state::SYNTAX_ERROR,
-            format!("type modifier is not allowed for type \"{}\"", ty.catalog_name()),
-        )),
+        _ => Err(takes_no_modifier(&ty.catalog_name())),
     }
 }
 

@@ -1,15 +1,18 @@
 //! Window functions, and the windows that they look through.
 
-use super::{Binder, Scope};
+use super::aggregates::undefined;
+use super::{Binder, Scope, unknown};
 use crate::error::{Result, SqlError, state};
 use crate::functions::CastKind;
 use crate::parse::ast::{self, Ident, Over, WindowSpec};
-use crate::plan::{AggregateKind, Expr, Frame, FrameBound, FrameUnit, Kind, WindowCall, WindowFunction};
+use crate::plan::{Expr, Frame, FrameBound, FrameUnit, Kind, SortKey, WindowCall, WindowFunction};
 use crate::types::{Modifier, Type};
-use crate::value::Value;
 
 /// The windows that a query gives names.
 pub type Windows = Vec<(String, WindowSpec)>;
+
+/// A function, its arguments and its result type.
+type Resolved = (WindowFunction, Vec<Expr>, Type);
 
 fn named<'a>(windows: &'a Windows, name: &Ident) -> Result<&'a WindowSpec> {
     let name = name.name.clone();
@@ -59,23 +62,69 @@ pub(super) fn windows(definitions: &[(Ident, WindowSpec)]) -> Result<Windows> {
     Ok(windows)
 }
 
-fn is_negative(value: &Value) -> bool {
-    match value {
-        Value::Int(number) => *number < 0,
-        Value::Float(number) => *number < 0.0,
-        Value::Numeric(number) => number.signum() < 0,
-        Value::Interval(span) => span.length() < 0,
-        _ => false,
-    }
-}
-
 impl Binder<'_> {
-    /// A call with `OVER`.
+    /// A call of a window function that is no aggregate. None if it is an ordinary call.
+    pub(super) fn window_function(
+        &self,
+        call: &ast::Call,
+        args: &[Expr],
+        scope: &Scope<'_>,
+    ) -> Result<Option<Expr>> {
+        let name = call.name.name();
+        let refused = |message| Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
+        match (self.resolve_window_function(name, args)?, &call.over) {
+            (None, None) => Ok(None),
+            (None, Some(_))
+                if !crate::functions::exists(name) && crate::functions::rows_named(name).next().is_none() =>
+            {
+                Err(undefined(name, args))
+            }
+            (None, Some(_)) => refused(format!(
+                "OVER specified, but {name} is not a window function nor an aggregate function"
+            )),
+            (Some(_), None) => refused(format!("window function {name} requires an OVER clause")),
+            _ if call.is_distinct || !call.order_by.is_empty() || call.filter.is_some() => Err(
+                SqlError::unsupported(format!("DISTINCT, ORDER BY or FILTER in the window function {name}")),
+            ),
+            (Some(function), Some(over)) => self.window(function, over, scope).map(Some),
+        }
+    }
+
+    fn resolve_window_function(&self, name: &str, args: &[Expr]) -> Result<Option<Resolved>> {
+        let int = |arg: &Expr| self.implicit(arg.clone(), Type::Int4);
+        let of_value = |function, value: &Expr, numbers: &[Expr]| -> Result<Resolved> {
+            let args: Vec<Expr> = std::iter::once(self.settled(value.clone()))
+                .chain(numbers.iter().map(int))
+                .collect::<Result<_>>()?;
+            let ty = args[0].ty;
+            Ok((function, args, ty))
+        };
+        Ok(Some(match (name, args) {
+            ("row_number", []) => (WindowFunction::RowNumber, Vec::new(), Type::Int8),
+            ("rank", []) => (WindowFunction::Rank, Vec::new(), Type::Int8),
+            ("dense_rank", []) => (WindowFunction::DenseRank, Vec::new(), Type::Int8),
+            ("percent_rank", []) => (WindowFunction::PercentRank, Vec::new(), Type::Float8),
+            ("cume_dist", []) => (WindowFunction::CumeDist, Vec::new(), Type::Float8),
+            ("ntile", [buckets]) => (WindowFunction::Ntile, vec![int(buckets)?], Type::Int4),
+            ("lag" | "lead", [value] | [value, _]) => {
+                of_value(WindowFunction::Shift(name == "lead"), value, &args[1..])?
+            }
+            ("lag" | "lead", [value, offset, default]) => {
+                let (mut args, ty) = self.unify(vec![value.clone(), default.clone()], name)?;
+                args.insert(1, int(offset)?);
+                (WindowFunction::Shift(name == "lead"), args, ty)
+            }
+            ("first_value", [value]) => of_value(WindowFunction::First, value, &[])?,
+            ("last_value", [value]) => of_value(WindowFunction::Last, value, &[])?,
+            ("nth_value", [value, _]) => of_value(WindowFunction::Nth, value, &args[1..])?,
+            _ => return Ok(None),
+        }))
+    }
+
+    /// Applies `OVER`.
     pub(super) fn window(
         &self,
-        name: &str,
-        args: Vec<Expr>,
-        filter: Option<Box<Expr>>,
+        (function, args, ty): Resolved,
         over: &Over,
         scope: &Scope<'_>,
     ) -> Result<Expr> {
@@ -83,126 +132,116 @@ impl Binder<'_> {
             Over::Named(name) => named(&scope.windows, name)?.clone(),
             Over::Spec(spec) => extended(&scope.windows, spec)?,
         };
-        let first = args.first().map(|arg| arg.ty);
-        let int = |binder: &Self, args: Vec<Expr>, at: usize| -> Result<Vec<Expr>> {
-            args.into_iter()
-                .enumerate()
-                .map(
-                    |(place, arg)| {
-                        if place == at { binder.implicit(arg, Type::Int4) } else { binder.settled(arg) }
-                    },
-                )
-                .collect()
-        };
-        let (function, args, ty) = match (name, args.len()) {
-            ("row_number", 0) => (WindowFunction::RowNumber, args, Type::Int8),
-            ("rank", 0) => (WindowFunction::Rank, args, Type::Int8),
-            ("dense_rank", 0) => (WindowFunction::DenseRank, args, Type::Int8),
-            ("percent_rank", 0) => (WindowFunction::PercentRank, args, Type::Float8),
-            ("cume_dist", 0) => (WindowFunction::CumeDist, args, Type::Float8),
-            ("ntile", 1) => (WindowFunction::Ntile, int(self, args, 0)?, Type::Int4),
-            ("lag" | "lead", 1..=3) => {
-                let mut args = int(self, args, 1)?;
-                let ty = args[0].ty;
-                if args.len() == 3 {
-                    let default = args.remove(2);
-                    args.push(self.implicit(default, ty)?);
-                }
-                (WindowFunction::Shift(name == "lead"), args, ty)
-            }
-            ("first_value", 1) => (WindowFunction::First, args, first.unwrap_or(Type::Text)),
-            ("last_value", 1) => (WindowFunction::Last, args, first.unwrap_or(Type::Text)),
-            ("nth_value", 2) => (WindowFunction::Nth, int(self, args, 1)?, first.unwrap_or(Type::Text)),
-            _ => match AggregateKind::named(name, first) {
-                Some(found) => {
-                    let (kind, ty) = found?;
-                    (WindowFunction::Aggregate { kind, ty, filter }, self.aggregate_args(kind, ty, args)?, ty)
-                }
-                None => {
-                    let message = format!(
-                        "OVER specified, but {name} is not a window function nor an aggregate function"
-                    );
-                    return Err(SqlError::new(state::WRONG_OBJECT_TYPE, message));
-                }
-            },
-        };
         let partition = spec
             .partition_by
             .iter()
             .map(|expr| self.settled(self.expr(expr, scope)?))
             .collect::<Result<_>>()?;
-        let order = self.order_keys(&spec.order_by, scope)?;
-        let frame = match &spec.frame {
-            None => Frame {
-                unit: FrameUnit::Range,
-                start: FrameBound::Unbounded,
-                end: if order.is_empty() { FrameBound::Unbounded } else { FrameBound::Current },
-            },
-            Some(frame) => {
-                let unit = match frame.unit {
-                    ast::FrameUnit::Rows => FrameUnit::Rows,
-                    ast::FrameUnit::Groups => FrameUnit::Groups,
-                    ast::FrameUnit::Range => FrameUnit::Range,
-                };
-                let bound = |bound: &ast::FrameBound| {
-                    let offset = |expr: &ast::Expr, back: bool| {
-                        if unit == FrameUnit::Range {
-                            return self.edge(spec, expr, back, scope).map(FrameBound::Edge);
-                        }
-                        let by = Box::new(self.implicit(self.expr(expr, scope)?, Type::Int8)?);
-                        Ok(if back { FrameBound::Preceding(by) } else { FrameBound::Following(by) })
-                    };
-                    match bound {
-                        ast::FrameBound::CurrentRow => Ok(FrameBound::Current),
-                        ast::FrameBound::UnboundedPreceding | ast::FrameBound::UnboundedFollowing => {
-                            Ok(FrameBound::Unbounded)
-                        }
-                        ast::FrameBound::Preceding(expr) => offset(expr, true),
-                        ast::FrameBound::Following(expr) => offset(expr, false),
-                    }
-                };
-
-                Frame { unit, start: bound(&frame.start)?, end: bound(&frame.end)? }
-            }
-        };
-        Ok(Expr::new(Kind::Window(Box::new(WindowCall { function, args, partition, order, frame })), ty))
+        let mut order = self.order_keys(&spec.order_by, scope)?;
+        let frame =
+            spec.frame.as_ref().map_or(Ok(Frame::DEFAULT), |frame| self.frame(frame, &mut order, scope))?;
+        let call =
+            Expr::new(Kind::Window(Box::new(WindowCall { function, args, partition, order, frame })), ty);
+        if call.any(&mut |part| matches!(part.kind, Kind::Rows(_))) {
+            return Err(SqlError::unsupported("a set-returning function in a window function"));
+        }
+        Ok(call)
     }
 
-    /// Where a frame of `RANGE` ends that reaches so far back or ahead from a row, in what the window is ordered by.
-    fn edge(
-        &self,
-        spec: &WindowSpec,
-        offset: &ast::Expr,
-        back: bool,
-        scope: &Scope<'_>,
-    ) -> Result<Box<Expr>> {
-        let [key] = &spec.order_by[..] else {
-            let message = "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
-            return Err(SqlError::new(state::WINDOWING_ERROR, message));
-        };
-        let sort = self.sort_key(key, self.expr(&key.expr, scope)?)?;
-        let operator = if back != sort.descending { "-" } else { "+" };
-        let offset = match self.expr(offset, scope)? {
-            offset if offset.ty == Type::Unknown && !sort.expr.ty.is_number() => {
-                self.implicit(offset, Type::Interval)?
-            }
-            offset => offset,
-        };
-        let is_constant = match &offset.kind {
-            Kind::Const(Value::Null) => false,
-            Kind::Const(value) if is_negative(value) => {
-                let message = "invalid preceding or following size in window function";
-                return Err(SqlError::new("22013", message));
-            }
-            Kind::Const(Value::Interval(span)) if sort.expr.ty == Type::Date && span.micros != 0 => {
-                return Err(SqlError::unsupported("RANGE with hours for a date"));
-            }
-            kind => matches!(kind, Kind::Const(_)),
-        };
-        if !is_constant {
-            return Err(SqlError::unsupported("RANGE with a non-constant offset"));
+    /// A `RANGE` offset may replace the sort key by an equivalent one of the type of the frame's edges.
+    fn frame(&self, frame: &ast::Frame, order: &mut [SortKey], scope: &Scope<'_>) -> Result<Frame> {
+        if frame.start == ast::FrameBound::UnboundedFollowing
+            || frame.end == ast::FrameBound::UnboundedPreceding
+        {
+            return Err(SqlError::new(
+                state::WINDOWING_ERROR,
+                "a frame cannot start at UNBOUNDED FOLLOWING or end at UNBOUNDED PRECEDING",
+            ));
         }
-        let edge = self.copy(&self.binary(operator, sort.expr.clone(), offset)?)?;
-        self.coerce(edge, sort.expr.ty, Modifier::NONE, CastKind::Assignment).map(Box::new)
+        let unit = match frame.unit {
+            ast::FrameUnit::Rows => FrameUnit::Rows,
+            ast::FrameUnit::Groups => FrameUnit::Groups,
+            ast::FrameUnit::Range => FrameUnit::Range,
+        };
+        let (written, mut distances) = (order.to_vec(), Vec::new());
+        let mut bound = |bound: &ast::FrameBound| {
+            let (offset, is_back) = match bound {
+                ast::FrameBound::CurrentRow => return Ok(FrameBound::Current),
+                ast::FrameBound::UnboundedPreceding | ast::FrameBound::UnboundedFollowing => {
+                    return Ok(FrameBound::Unbounded);
+                }
+                ast::FrameBound::Preceding(offset) => (self.frame_offset(offset, scope)?, true),
+                ast::FrameBound::Following(offset) => (self.frame_offset(offset, scope)?, false),
+            };
+            if unit != FrameUnit::Range {
+                let by = Box::new(self.coerce(offset, Type::Int8, Modifier::NONE, CastKind::Assignment)?);
+                return Ok(if is_back { FrameBound::Preceding(by) } else { FrameBound::Following(by) });
+            }
+            let [key] = &written[..] else {
+                let message = "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
+                return Err(SqlError::new(state::WINDOWING_ERROR, message));
+            };
+            let (value, distance) = self.range_operands(self.copy(&key.expr)?, offset)?;
+            order[0].expr = value.clone();
+            distances.push(self.copy(&distance)?);
+            Ok(FrameBound::Edge(Box::new(self.binary(
+                if is_back == key.descending { "+" } else { "-" },
+                value,
+                distance,
+            )?)))
+        };
+        Ok(Frame {
+            unit,
+            start: bound(&frame.start)?,
+            end: bound(&frame.end)?,
+            exclusion: frame.exclusion,
+            distances,
+        })
+    }
+
+    fn frame_offset(&self, offset: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        let (offset, mut has_columns) = (self.expr(offset, scope)?, false);
+        super::select::refuse_aggregates(std::slice::from_ref(&offset), "a frame offset")?;
+        offset.columns(0, &mut |_| has_columns = true);
+        if has_columns {
+            return Err(SqlError::new(
+                state::INVALID_COLUMN_REFERENCE,
+                "a frame offset must not contain variables",
+            ));
+        }
+        Ok(offset)
+    }
+
+    /// Converts a sort key and an offset to types whose sum neither overflows nor wraps around.
+    fn range_operands(&self, key: Expr, offset: Expr) -> Result<(Expr, Expr)> {
+        let refused =
+            SqlError::unsupported(format!("RANGE for column type {} and offset type {}", key.ty, offset.ty));
+        let (key_type, offset_type) = match key.ty {
+            _ if offset.is_volatile() => return Err(SqlError::unsupported("RANGE with a volatile offset")),
+            Type::Float4 | Type::Float8 => (Type::Float8, Type::Float8),
+            ty if ty.is_number() && offset.ty == Type::Unknown => {
+                return self.range_operands(key, self.implicit(offset, ty)?);
+            }
+            ty if ty.is_number() => (Type::Numeric, Type::Numeric),
+            Type::Date if offset.ty.is_integer() => {
+                return self.range_operands(
+                    key,
+                    self.binary("*", self.implicit(unknown("1 day"), Type::Interval)?, offset)?,
+                );
+            }
+            Type::Date => (Type::Timestamp, Type::Interval),
+            Type::Timestamp | Type::Timestamptz | Type::Interval | Type::Time | Type::Timetz => {
+                (key.ty, Type::Interval)
+            }
+            _ => return Err(refused),
+        };
+        let offset = self
+            .coerce(offset, offset_type, Modifier::NONE, CastKind::Assignment)
+            .map_err(|error| if error.state() == state::DATATYPE_MISMATCH { refused } else { error })?;
+        if matches!(key_type, Type::Time | Type::Timetz) {
+            let seconds = |value| self.call_bound("extract", vec![unknown("epoch"), value]);
+            return Ok((seconds(key)?, seconds(offset)?));
+        }
+        Ok((self.implicit(key, key_type)?, offset))
     }
 }

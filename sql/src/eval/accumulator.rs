@@ -1,5 +1,6 @@
 //! The running state of an aggregate.
 
+use super::moments::Moments;
 use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::functions::to_json::{iso_timestamp, to_json};
@@ -22,12 +23,22 @@ pub struct Accumulator {
     /// The sum of squares. For floating-point numbers it is that of their distances from the mean, which loses no digits.
     squares: Value,
     list: Vec<Value>,
+    moments: Option<Box<Moments>>,
 }
 
 impl Accumulator {
     /// No rows as yet.
     pub fn new(kind: AggregateKind, ty: Type, arg: Type) -> Self {
-        Self { kind, ty, arg, count: 0, value: Value::Null, squares: Value::Null, list: Vec::new() }
+        Self {
+            kind,
+            ty,
+            arg,
+            count: 0,
+            value: Value::Null,
+            squares: Value::Null,
+            list: Vec::new(),
+            moments: None,
+        }
     }
 
     /// No rows as yet of this aggregate.
@@ -140,9 +151,16 @@ impl Accumulator {
             AggregateKind::Any => self.value = Value::Bool(self.value.is_true() || first.is_true()),
             AggregateKind::First if self.count == 1 => self.value = first,
             AggregateKind::First | AggregateKind::Absent(_) => {}
-            AggregateKind::Percentile { .. } | AggregateKind::Mode => {
-                self.list.push(first);
-                self.value = args.get(1).cloned().unwrap_or(Value::Null);
+            AggregateKind::Percentile { .. } | AggregateKind::Mode | AggregateKind::Hypothetical(_) => {
+                return Err(SqlError::internal("an ordered-set aggregate has no running state"));
+            }
+            AggregateKind::Statistic(_) => {
+                if let [Value::Float(y), Value::Float(x)] = *args {
+                    self.moments.get_or_insert_default().add(x, y)?;
+                }
+            }
+            AggregateKind::BitXor => {
+                self.value = Value::Int(self.value.as_int().unwrap_or(0) ^ first.as_int().unwrap_or(0))
             }
             AggregateKind::Join => {
                 if !self.list.is_empty() {
@@ -184,6 +202,7 @@ impl Accumulator {
         if before.is_finite() && number.is_finite() && (total.is_infinite() || squares.is_infinite()) {
             return Err(SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
         }
+        let squares = if total.is_finite() { squares } else { f64::NAN };
         (self.value, self.squares) = (Value::Float(total), Value::Float(squares));
         Ok(())
     }
@@ -196,6 +215,9 @@ impl Accumulator {
         if matches!(self.kind, AggregateKind::CountRows | AggregateKind::Count) {
             return Ok(Value::Int(self.count));
         }
+        if let AggregateKind::Statistic(statistic) = self.kind {
+            return Ok(self.moments.as_deref().copied().unwrap_or_default().finish(statistic));
+        }
         if self.count == 0 {
             return Ok(Value::Null);
         }
@@ -206,6 +228,7 @@ impl Accumulator {
                 (Value::Numeric(number), Type::Int8) => Value::Int(number.to_i64().ok_or_else(|| {
                     SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range")
                 })?),
+                (Value::Float(number), Type::Float4) => Value::Float((*number as f32).into()),
                 (value, _) => value.clone(),
             },
             AggregateKind::Average => match &self.value {
@@ -227,8 +250,7 @@ impl Accumulator {
                 Value::text(self.list.iter().filter_map(Value::as_text).collect::<String>())
             }
             AggregateKind::Collect => collect(&self.list, self.arg)?,
-            AggregateKind::Percentile { between } => percentile(&self.list, &self.value, between)?,
-            AggregateKind::Mode => mode(&self.list),
+
             AggregateKind::JsonArray | AggregateKind::JsonObject if self.ty == Type::Json => self.json_text(),
             AggregateKind::JsonArray => {
                 jsonb(Json::Array(self.list.iter().map(|value| to_json(value, Type::Jsonb)).collect()))?
@@ -252,7 +274,7 @@ impl Accumulator {
     /// The result of `json_agg` or `json_object_agg`, with PostgreSQL's white space.
     fn json_text(&self) -> Value {
         let is_array = self.kind == AggregateKind::JsonArray;
-        let breaks_lines = is_array && (self.arg == Type::Record || self.arg.element().is_some());
+        let breaks_lines = is_array && (self.arg.is_record() || self.arg.element().is_some());
         let mut out = String::from(if is_array { "[" } else { "{ " });
         for (at, item) in self.list.chunks(if is_array { 1 } else { 2 }).enumerate() {
             let value = item.last().and_then(Value::as_text);
@@ -296,39 +318,6 @@ fn jsonb(json: Json) -> Result<Value> {
     Ok(Value::Json(Arc::new(json)))
 }
 
-/// The value so far into a list in order.
-fn percentile(list: &[Value], fraction: &Value, between: bool) -> Result<Value> {
-    let Value::Float(fraction) = *fraction else { return Ok(Value::Null) };
-    if !(0.0..=1.0).contains(&fraction) {
-        let message = format!("percentile value {fraction} is not between 0 and 1");
-        return Err(SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, message));
-    }
-    if !between {
-        let number = (fraction * list.len() as f64).ceil() as usize;
-        return Ok(list[number.saturating_sub(1)].clone());
-    }
-    let place = fraction * (list.len() - 1) as f64;
-    let (low, high) = (&list[place.floor() as usize], &list[place.ceil() as usize]);
-    if place.fract() == 0.0 {
-        return Ok(low.clone());
-    }
-    Ok(match (low, high) {
-        (Value::Float(low), Value::Float(high)) => Value::Float(low + (high - low) * place.fract()),
-        (Value::Interval(low), Value::Interval(high)) => {
-            let step = low.negate().and_then(|low| high.plus(low)?.multiply(place.fract()));
-            step.and_then(|step| low.plus(step)).map_or(Value::Null, Value::Interval)
-        }
-        _ => low.clone(),
-    })
-}
-
-/// What a list in order has most often, and of several such values the first.
-fn mode(list: &[Value]) -> Value {
-    let runs = list.chunk_by(|left, right| compare(left, right).is_eq());
-    let longest = runs.reduce(|best, run| if run.len() > best.len() { run } else { best });
-    longest.map_or(Value::Null, |run| run[0].clone())
-}
-
 fn as_decimal(value: &Value) -> Decimal {
     match value {
         Value::Int(number) => (*number).into(),
@@ -361,8 +350,11 @@ fn collect(list: &[Value], arg: Type) -> Result<Value> {
     let mut whole = Array::default();
     for value in list {
         let Value::Array(inner) = value else {
-            return Err(SqlError::new(state::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate null arrays"));
+            return Err(SqlError::new(state::NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays"));
         };
+        if inner.elements.is_empty() {
+            return Err(SqlError::new(state::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate empty arrays"));
+        }
         if !whole.elements.is_empty() && whole.dimensions[1..] != inner.dimensions {
             let message = "cannot accumulate arrays of different dimensionality";
             return Err(SqlError::new(state::ARRAY_SUBSCRIPT_ERROR, message));

@@ -1,18 +1,25 @@
 //! Evaluates expressions and aggregates. Nothing here waits: the executor computes subqueries beforehand.
 
 mod accumulator;
+mod containers;
+mod moments;
 mod order;
+mod ordered_set;
 
 pub use accumulator::Accumulator;
 pub(crate) use order::order;
+pub(crate) use ordered_set::ordered_set;
 
 use crate::effort::{STEP, reserve, spend};
 use crate::error::{Result, SqlError, state};
-use crate::functions::to_json::to_json_text;
+
 use crate::functions::{Environment, Function, cast};
-use crate::plan::{Expr, Kind, Test};
+use crate::plan::{AheadKind, Expr, Kind, Test};
+use crate::value::scalars::CallTypes;
+
 use crate::types::Type;
-use crate::value::{Array, Comparison, Json, Value, compare, size};
+use crate::value::{Value, compare, size};
+use containers::{array, compare_rows, slice, subscript};
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -104,16 +111,37 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             }
             call(function, &values, context.environment)?
         }
+        Kind::Spread { function, args } => {
+            let mut values = args.iter().map(value).collect::<Result<Vec<_>>>()?;
+            let types = values.pop_if(|_| function.is_typed);
+            match values.pop() {
+                Some(Value::Array(array)) => values.extend_from_slice(&array.elements),
+                _ if function.name == "format" => {}
+                _ => return Ok(Value::Null),
+            }
+            if let Some(CallTypes { args, returns }) = types.as_ref().and_then(Value::as_scalar) {
+                let args = (0..values.len()).map(|at| args[at.min(args.len() - 1)]).collect();
+                values.push(Value::scalar(CallTypes { args, returns: *returns }));
+            }
+            if function.strict && values.iter().any(Value::is_null) {
+                return Ok(Value::Null);
+            }
+            call(function, &values, context.environment)?
+        }
         Kind::Cast { expr: inner, is_explicit } => {
             let value = value(inner)?;
             cast(value, inner.ty, expr.ty, expr.modifier, *is_explicit, Some(context.environment))?
         }
         Kind::Compare { op, left, right } => {
+            // In row constructors a NULL field is unknown. In other records it equals NULL.
+            let is_constructor = left.ty == Type::Record;
             let (left, right) = (look(left)?, look(right)?);
             spend(left.text_bytes().min(right.text_bytes()))?;
             match (&*left, &*right) {
                 (Value::Null, _) | (_, Value::Null) => Value::Null,
-                (Value::Record(left), Value::Record(right)) => compare_rows(*op, left, right)?,
+                (Value::Record(left), Value::Record(right)) if is_constructor => {
+                    compare_rows(*op, left, right)?
+                }
                 _ => Value::Bool(op.holds(compare(&left, &right))),
             }
         }
@@ -153,7 +181,7 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
         Kind::Quantified { test, left, right, all } => {
             let (left, right) = (value(left)?, value(right)?);
             let Value::Array(array) = right else { return Ok(Value::Null) };
-            quantified(test, &left, &array.elements, *all, context.environment)?
+            quantified(test, (&left, false), &array.elements, *all, context.environment)?
         }
         Kind::In { expr: wanted, list } => {
             let wanted = look(wanted)?;
@@ -219,110 +247,36 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             if is_same { Value::Null } else { left }
         }
         Kind::Array(exprs) => array(exprs, row, context)?,
-        Kind::Subscript { array, numbers } => match value(array)? {
-            Value::Array(array) => {
-                let mut at = Vec::with_capacity(numbers.len());
-                for number in numbers {
-                    match value(number)? {
-                        Value::Int(number) => at.push(number),
-                        _ => return Ok(Value::Null),
-                    }
-                }
-                array.at(&at)
-            }
-            Value::Record(fields) => match numbers.first().map(&value).transpose()? {
-                Some(Value::Int(number)) => {
-                    let place = usize::try_from(number - 1).ok();
-                    place.and_then(|place| fields.get(place)).cloned().unwrap_or(Value::Null)
-                }
-                _ => Value::Null,
-            },
-            Value::Json(json) => {
-                let mut found = Some(&*json);
-                for number in numbers {
-                    let step = value(number)?;
-                    found = match &step {
-                        Value::Int(number) => found.and_then(|json| json.element(*number)),
-                        Value::Text(name) => found.and_then(|json| json.member(name)),
-                        _ => None,
-                    };
-                }
-                reserve(found.map_or(0, Json::weight))?;
-                found.map_or(Value::Null, |json| Value::Json(Arc::new(json.clone())))
-            }
-            _ => Value::Null,
-        },
-        Kind::Slice { array, bounds } => {
-            let Value::Array(array) = value(array)? else { return Ok(Value::Null) };
-            let mut limits = [i64::MIN, i64::MAX];
-            for (limit, bound) in limits.iter_mut().zip(bounds) {
-                if let Some(bound) = bound {
-                    match value(bound)? {
-                        Value::Int(number) => *limit = number,
-                        _ => return Ok(Value::Null),
-                    }
-                }
-            }
-            let slice = Value::Array(Arc::new(array.slice(&[limits])));
-            size::made(&slice)?;
-            slice
-        }
+        Kind::Subscript { array, numbers } => subscript(array, numbers, row, context)?,
+        Kind::Slice { array, bounds } => slice(array, bounds, row, context)?,
         Kind::Row(exprs) => {
             let record = Value::Record(size::collect(exprs.iter().map(value))?.into());
             size::made(&record)?;
             record
         }
-        Kind::ToJson(inner, shape) => match &*look(inner)? {
-            Value::Null => Value::Null,
-            value => {
-                let text = to_json_text(value, shape, context.environment)?.into();
-                cast(text, Type::Json, expr.ty, expr.modifier, false, None)?
-            }
-        },
         Kind::Ahead(ahead) => match context.slots.get(&ahead.slot) {
             Some(slot) => slot.0.clone(),
+            // Index builds and constraint validation evaluate without an executor.
+            None if let AheadKind::Routine(call) = &ahead.what => {
+                let args = call.args.iter().map(value).collect::<Result<Vec<_>>>()?;
+                context.environment.call_detached(&call.routine, &call.types, &args)?
+            }
             None => return Err(SqlError::internal("a subquery was not run")),
         },
         Kind::Aggregate(_) => {
             return Err(SqlError::new(state::GROUPING_ERROR, "aggregate functions are not allowed here"));
         }
-        Kind::Window(_) | Kind::Rows(_) => return Err(SqlError::internal("a function call was not planned")),
+        Kind::Window(_) => {
+            return Err(SqlError::new(state::WINDOWING_ERROR, "window functions are not allowed here"));
+        }
+        Kind::Rows(_) => return Err(SqlError::unsupported("a set-returning function in this place")),
     })
-}
-
-/// Compares rows column by column: the first that differ decide, and NULL among the columns before leaves it open.
-fn compare_rows(op: Comparison, left: &[Value], right: &[Value]) -> Result<Value> {
-    use Comparison::{Equal, NotEqual};
-    if left.len() != right.len() {
-        return Err(SqlError::new(state::DATATYPE_MISMATCH, "unequal number of entries in row expressions"));
-    }
-    let mut is_open = false;
-    for (left, right) in left.iter().zip(right) {
-        if left.is_null() || right.is_null() {
-            is_open = true;
-            if !matches!(op, Equal | NotEqual) {
-                return Ok(Value::Null);
-            }
-            continue;
-        }
-        if !left.is_comparable_with(right) {
-            return Err(SqlError::new(
-                state::DATATYPE_MISMATCH,
-                "cannot compare dissimilar column types of records",
-            ));
-        }
-        let order = compare(left, right);
-        if order.is_ne() {
-            return Ok(Value::Bool(op.holds(order)));
-        }
-    }
-    Ok(if is_open { Value::Null } else { Value::Bool(op.holds(std::cmp::Ordering::Equal)) })
 }
 
 /// Asks something of each element.
 pub(crate) fn quantified(
     test: &Test,
-    left: &Value,
+    (left, is_constructor): (&Value, bool),
     elements: &[Value],
     all: bool,
     environment: &Environment,
@@ -332,7 +286,9 @@ pub(crate) fn quantified(
         spend(STEP)?;
         let holds = match (left, element, test) {
             (Value::Null, _, _) | (_, Value::Null, _) => Value::Null,
-            (Value::Record(left), Value::Record(right), Test::Compare(op)) => compare_rows(*op, left, right)?,
+            (Value::Record(left), Value::Record(right), Test::Compare(op)) if is_constructor => {
+                compare_rows(*op, left, right)?
+            }
             (left, right, Test::Compare(op)) => Value::Bool(op.holds(compare(left, right))),
             (left, right, Test::Call(function)) => {
                 call(function, &[left.clone(), right.clone()], environment)?
@@ -345,30 +301,4 @@ pub(crate) fn quantified(
         }
     }
     Ok(result)
-}
-
-/// An array of values; of arrays, one with a dimension more.
-fn array(exprs: &[Expr], row: &[Value], context: Context<'_>) -> Result<Value> {
-    let values = size::collect(exprs.iter().map(|expr| eval(expr, row, context)))?;
-    let is_nested = exprs.first().is_some_and(|expr| matches!(expr.ty, Type::Array(_)));
-    if !is_nested {
-        return Ok(Value::Array(Arc::new(Array::of(values))));
-    }
-    let mut whole = Array::default();
-    for value in &values {
-        let Value::Array(inner) = value else { continue };
-        if !whole.elements.is_empty() && whole.dimensions[1..] != inner.dimensions {
-            return Err(SqlError::new(
-                state::ARRAY_SUBSCRIPT_ERROR,
-                "multidimensional arrays must have array expressions with matching dimensions",
-            ));
-        }
-        whole.dimensions =
-            std::iter::once((values.len(), 1)).chain(inner.dimensions.iter().copied()).collect();
-        whole.elements.extend(inner.elements.iter().cloned());
-    }
-    if whole.elements.is_empty() {
-        whole.dimensions.clear();
-    }
-    Ok(Value::Array(Arc::new(whole)))
 }

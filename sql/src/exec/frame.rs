@@ -6,12 +6,14 @@ use super::gather::Each;
 use super::groups::keeps_all;
 use super::window::{Members, Order};
 use super::{Exec, Outer};
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, state};
 use crate::eval::{Accumulator, order};
+use crate::parse::ast::FrameExclusion;
 use crate::plan::{Expr, FrameBound, FrameUnit, WindowCall, WindowFunction};
 use crate::types::Type;
-use crate::value::{Row, Value};
+use crate::value::{Decimal, Row, Value};
 use std::cmp::Ordering;
+use std::ops::Range;
 
 /// Rows of a partition that are equal in order.
 #[derive(Debug, Default, Clone, Copy)]
@@ -70,16 +72,16 @@ impl<'p> Column<'p> {
     }
 
     /// A new partition begins.
-    pub(super) fn begin(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<()> {
+    pub(super) async fn begin(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<()> {
         self.edges = [0; 2];
         self.drop_sum(exec);
         for (offset, bound) in self.offsets.iter_mut().zip([&self.call.frame.start, &self.call.frame.end]) {
             if let FrameBound::Preceding(by) | FrameBound::Following(by) = bound {
-                *offset = match exec.value(by, &[], outer)? {
-                    Value::Int(by @ 0..) => by as usize,
-                    _ => return Err(SqlError::new("22013", "frame offset must not be null or negative")),
-                };
+                *offset = frame_offset(by, outer, exec).await?.as_int().unwrap_or(0) as usize;
             }
+        }
+        for distance in &self.call.frame.distances {
+            frame_offset(distance, outer, exec).await?;
         }
         Ok(())
     }
@@ -127,27 +129,30 @@ impl<'p> Column<'p> {
                 }
             }
             WindowFunction::First | WindowFunction::Last | WindowFunction::Nth => {
-                let (start, end) = self.frame(at, order, outer, exec).await?;
+                let frame = self.frame(at, order, outer, exec).await?;
+                let [before, own, after] = at.without_excluded(frame, self.call.frame.exclusion);
+                let mut rows = before.chain(own).chain(after);
                 let place = match &self.call.function {
-                    WindowFunction::First => start,
-                    WindowFunction::Last => end.wrapping_sub(1),
+                    WindowFunction::First => rows.next(),
+                    WindowFunction::Last => rows.next_back(),
                     _ => match self.arg(1, place, at.members, outer, exec).await? {
-                        Value::Int(number @ 1..) => start.saturating_add(number as usize - 1),
-                        Value::Null => usize::MAX,
+                        Value::Int(number @ 1..) => rows.nth(number as usize - 1),
+                        Value::Null => None,
                         _ => {
                             let message = "argument of nth_value must be greater than zero";
                             return Err(SqlError::new("22016", message));
                         }
                     },
                 };
-                match (start..end).contains(&place) {
-                    true => self.arg(0, place, at.members, outer, exec).await?,
-                    false => Value::Null,
+                match place {
+                    Some(place) => self.arg(0, place, at.members, outer, exec).await?,
+                    None => Value::Null,
                 }
             }
             WindowFunction::Aggregate { .. } => {
                 let frame = self.frame(at, order, outer, exec).await?;
-                self.aggregate(frame, at.members, outer, exec).await?
+                self.aggregate(at.without_excluded(frame, self.call.frame.exclusion), at.members, outer, exec)
+                    .await?
             }
         })
     }
@@ -168,10 +173,10 @@ impl<'p> Column<'p> {
         }
     }
 
-    /// The aggregate over the rows from `start` up to `end`.
+    /// The aggregate over the parts of a frame.
     async fn aggregate(
         &mut self,
-        (start, end): (usize, usize),
+        parts: [Range<usize>; 3],
         members: &mut Members,
         outer: &Outer,
         exec: &mut Exec<'_>,
@@ -179,7 +184,9 @@ impl<'p> Column<'p> {
         let WindowFunction::Aggregate { kind, ty, .. } = &self.call.function else {
             return Err(SqlError::internal("a window function is not an aggregate"));
         };
-        if self.sum.as_ref().is_none_or(|sum| sum.start != start || sum.end > end) {
+        let (Range { start, end }, has_gaps) =
+            (parts[0].clone(), self.call.frame.exclusion != FrameExclusion::NoOthers);
+        if has_gaps || self.sum.as_ref().is_none_or(|sum| sum.start != start || sum.end > end) {
             // Rows that were in the last frame as well are read again.
             let again = self.sum.as_ref().map_or(start, |sum| sum.end);
             if let Members::Disk(pages) = &*members
@@ -194,26 +201,29 @@ impl<'p> Column<'p> {
         }
         let Some(sum) = &mut self.sum else { return Ok(Value::Null) };
         let mut args = Row::new();
-        while sum.end < end {
-            let rows = members.from(sum.end, exec).await?;
-            let rows = &rows[..rows.len().min(end - sum.end)];
-            if rows.is_empty() {
-                break;
-            }
-            for row in rows {
-                if !self.filter.hold(row, outer, exec).await? {
-                    continue;
+        for Range { start, end } in parts {
+            sum.end = sum.end.max(start);
+            while sum.end < end {
+                let rows = members.from(sum.end, exec).await?;
+                let rows = &rows[..rows.len().min(end - sum.end)];
+                if rows.is_empty() {
+                    break;
                 }
-                self.args.compute(row, outer, exec, &mut args).await?;
-                if keeps_all(*kind) {
-                    let bytes = args.iter().map(Value::weight).sum();
-                    exec.charge(bytes)?;
-                    sum.bytes += bytes;
+                for row in rows {
+                    if !self.filter.hold(row, outer, exec).await? {
+                        continue;
+                    }
+                    self.args.compute(row, outer, exec, &mut args).await?;
+                    if keeps_all(*kind) {
+                        let bytes = args.iter().map(Value::weight).sum();
+                        exec.charge(bytes)?;
+                        sum.bytes += bytes;
+                    }
+                    sum.accumulator.add(&args)?;
                 }
-                sum.accumulator.add(&args)?;
+                sum.end += rows.len();
+                exec.pause(rows.len()).await?;
             }
-            sum.end += rows.len();
-            exec.pause(rows.len()).await?;
         }
         sum.accumulator.finish()
     }
@@ -252,10 +262,11 @@ impl<'p> Column<'p> {
             return Err(SqlError::internal("a frame has no order"));
         };
         // NULL is as far from everything else as can be.
-        if exec.value(&key.expr, row, outer)?.is_null() {
+        let own = exec.value(&key.expr, row, outer)?;
+        if own.is_null() {
             return Ok(if is_end { at.peers.end } else { at.peers.first });
         }
-        let edge = [exec.value(edge, row, outer)?];
+        let edge = [defined_edge(exec.value(edge, row, outer)?, &own, is_end != key.descending)];
         let place = &mut self.edges[usize::from(is_end)];
         loop {
             let rows = at.members.from(*place, exec).await?;
@@ -274,7 +285,48 @@ impl<'p> Column<'p> {
     }
 }
 
+async fn frame_offset(offset: &Expr, outer: &Outer, exec: &mut Exec<'_>) -> Result<Value> {
+    let value = exec.compute(offset, &[], outer).await?;
+    let is_valid = match &value {
+        Value::Int(number) => *number >= 0,
+        Value::Float(number) => *number >= 0.0,
+        Value::Numeric(number) => number.signum() >= 0 && !number.is_nan(),
+        Value::Interval(span) => span.length() >= 0,
+        _ => return Err(SqlError::new(state::NULL_VALUE_NOT_ALLOWED, "frame offset must not be null")),
+    };
+    if is_valid {
+        Ok(value)
+    } else {
+        Err(SqlError::new("22013", "invalid preceding or following size in window function"))
+    }
+}
+
+/// An infinite offset from an infinite value reaches all numbers, although their difference is NaN.
+fn defined_edge(edge: Value, own: &Value, is_upper: bool) -> Value {
+    match (&edge, own) {
+        (Value::Float(edge), Value::Float(own)) if edge.is_nan() && !own.is_nan() => {
+            Value::Float(if is_upper { f64::INFINITY } else { f64::NEG_INFINITY })
+        }
+        (Value::Numeric(edge), Value::Numeric(own)) if edge.is_nan() && !own.is_nan() => {
+            Value::Numeric(if is_upper { Decimal::INFINITY } else { Decimal::NEG_INFINITY })
+        }
+        _ => edge,
+    }
+}
+
 impl At<'_> {
+    /// The rows of a frame before the excluded ones, the current row if it is exempt, and the rows after them.
+    fn without_excluded(&self, (start, end): (usize, usize), exclusion: FrameExclusion) -> [Range<usize>; 3] {
+        let (own, peers) = (self.place..self.place + 1, self.peers.first..self.peers.end);
+        let (excluded, exempt) = match exclusion {
+            FrameExclusion::NoOthers => return [start..end, 0..0, 0..0],
+            FrameExclusion::CurrentRow => (own, 0..0),
+            FrameExclusion::Group => (peers, 0..0),
+            FrameExclusion::Ties => (peers, own),
+        };
+        [0..excluded.start, exempt, excluded.end..end].map(|part| part.start.max(start)..part.end.min(end))
+    }
+
     /// Where a frame starts or ends that is counted in rows, groups or peers.
     fn bound(&self, bound: &FrameBound, unit: FrameUnit, by: usize, is_end: bool) -> usize {
         let count = self.members.len();

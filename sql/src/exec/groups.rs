@@ -7,7 +7,7 @@ use super::spill::Kept;
 use super::{BATCH, Exec, Outer, Running};
 use crate::effort::{STEP, spend};
 use crate::error::Result;
-use crate::eval::{Accumulator, order};
+use crate::eval::{Accumulator, order, ordered_set};
 use crate::hashing::{ByHash, hash};
 use crate::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind};
 
@@ -253,10 +253,17 @@ impl<'p> Groups<'p> {
         for group in groups {
             let mut row = group.by;
             for (mut gathered, aggregate) in group.aggregates.into_iter().zip(&grouping.aggregates) {
-                if waits(aggregate) {
-                    take_waiting(&mut gathered, aggregate)?;
+                // A grouping set may have replaced a direct argument by NULL.
+                for (at, arg) in aggregate.direct_args().iter().enumerate() {
+                    if let Some(key) = grouping.groups.iter().position(|group| group == arg) {
+                        gathered.waiting.iter_mut().for_each(|(args, _)| args[at] = row[key].clone());
+                    }
                 }
-                row.push(gathered.accumulator.finish()?);
+                row.push(if waits(aggregate) {
+                    finish_waiting(&mut gathered, aggregate)?
+                } else {
+                    gathered.accumulator.finish()?
+                });
             }
             rows.push(row);
         }
@@ -264,7 +271,7 @@ impl<'p> Groups<'p> {
     }
 }
 
-fn take_waiting(gathered: &mut Gathered, aggregate: &Aggregate) -> Result<()> {
+fn finish_waiting(gathered: &mut Gathered, aggregate: &Aggregate) -> Result<Value> {
     let mut waiting = std::mem::take(&mut gathered.waiting);
     spend(waiting.len() * waiting.len().max(1).ilog2() as usize * STEP)?;
     if aggregate.distinct {
@@ -274,5 +281,9 @@ fn take_waiting(gathered: &mut Gathered, aggregate: &Aggregate) -> Result<()> {
     if !aggregate.order.is_empty() {
         waiting.sort_by(|(_, left), (_, right)| order(&aggregate.order, left, right));
     }
-    waiting.iter().try_for_each(|(args, _)| gathered.accumulator.add(args))
+    if aggregate.kind.is_ordered_set() {
+        return ordered_set(aggregate, &waiting);
+    }
+    waiting.iter().try_for_each(|(args, _)| gathered.accumulator.add(args))?;
+    gathered.accumulator.finish()
 }

@@ -19,6 +19,7 @@ mod keys;
 mod locking;
 mod lookup;
 mod nested;
+mod postings;
 mod project;
 mod pushdown;
 mod recursive;
@@ -29,10 +30,12 @@ mod sets;
 mod sort;
 mod spill;
 mod subplan;
+mod system_scan;
 mod window;
 
 pub(crate) use fetch::{find_unique, key_of, rows_with};
 
+pub(crate) use nested::{Host, Invocation, TriggerCall};
 pub use running::Running;
 
 use crate::effort::{Allowance, TURN, spend};
@@ -40,10 +43,10 @@ use crate::error::{Result, SqlError, state};
 use crate::eval::{Context, Slot, eval};
 use crate::exec::dml::Written;
 use crate::functions::Environment;
-use crate::kv::{Database, Scratch, Store};
+use crate::kv::{Database, Scratch};
 use crate::locks::Locks;
 use crate::plan::{Expr, Kind, Plan};
-use crate::sequences::{Given, Sequences};
+use crate::sequences::Sequences;
 use crate::value::{Row, Value, weight};
 use spill::{Gathering, Shared};
 use std::collections::BTreeMap;
@@ -68,21 +71,19 @@ const BATCH: usize = 1024;
 /// What a statement runs with.
 pub struct Exec<'a> {
     /// Its transaction.
-    pub store: &'a mut dyn Store,
+    pub store: nested::HostStore<'a>,
     /// The cluster, for what is outside of transactions.
-    pub database: &'a dyn Database,
+    pub database: Arc<dyn Database>,
     /// The session.
     pub environment: &'a Environment,
     /// Its parameters.
     pub params: &'a [Value],
     /// The node's sequences.
-    pub sequences: &'a Sequences,
-    /// Numbers that sequences gave to this session.
-    pub given: &'a mut Given,
+    pub sequences: Arc<Sequences>,
     /// Advisory locks that this session holds.
-    pub locks: &'a Locks,
+    pub locks: Locks,
     /// Somebody wants it to end.
-    pub is_cancelled: &'a AtomicBool,
+    pub is_cancelled: Arc<AtomicBool>,
     /// Bytes that it may gather.
     pub memory_max: usize,
     /// Changes whose foreign keys are checked at the end of the statement. None: the statement has not begun to change rows.
@@ -95,7 +96,7 @@ pub struct Exec<'a> {
     slots: BTreeMap<usize, Slot>,
     sets: BTreeMap<usize, Arc<subplan::Found>>,
     named: BTreeMap<usize, Shared>,
-    calls: nested::Calls,
+    system_rows: BTreeMap<crate::catalog::ObjectId, system_scan::SystemRows>,
     /// By where their plan is.
     lookups: BTreeMap<usize, lookup::Known>,
     /// The same, if somebody wants to know.
@@ -133,24 +134,22 @@ pub fn place_of<T>(part: &T) -> usize {
 impl<'a> Exec<'a> {
     /// Everything that a statement runs with.
     #[allow(clippy::too_many_arguments, reason = "it gathers what comes from different owners")]
-    pub fn new(
-        store: &'a mut dyn Store,
-        database: &'a dyn Database,
+    pub(crate) fn new(
+        host: &'a mut dyn Host,
+        database: Arc<dyn Database>,
         environment: &'a Environment,
         params: &'a [Value],
-        sequences: &'a Sequences,
-        given: &'a mut Given,
-        locks: &'a Locks,
-        is_cancelled: &'a AtomicBool,
+        sequences: Arc<Sequences>,
+        locks: Locks,
+        is_cancelled: Arc<AtomicBool>,
         memory_max: usize,
     ) -> Self {
         Self {
-            store,
+            store: nested::HostStore(host),
             database,
             environment,
             params,
             sequences,
-            given,
             locks,
             is_cancelled,
             memory_max,
@@ -161,8 +160,8 @@ impl<'a> Exec<'a> {
             slots: BTreeMap::new(),
             sets: BTreeMap::new(),
             named: BTreeMap::new(),
-            calls: nested::Calls::default(),
             lookups: BTreeMap::new(),
+            system_rows: BTreeMap::new(),
             measured: None,
             scratch: None,
             stayed: environment.statement_time,

@@ -4,8 +4,10 @@ use super::gather::Each;
 use super::{BATCH, Exec, Outer, Running};
 use crate::effort::spend;
 use crate::error::Result;
-use crate::functions::rows::Rows;
-use crate::plan::{Expr, Kind, RowsCall};
+use crate::functions::cast;
+use crate::functions::rows::{Rows, one};
+use crate::plan::{Expr, Kind, RowsCall, RowsSource};
+use crate::types::Modifier;
 use crate::value::{Row, Value};
 
 /// Computes expressions for each row of its input.
@@ -45,7 +47,8 @@ impl<'p> Project<'p> {
                 exec.prepare(expr, &row, outer).await?;
             }
             if answers_rows {
-                self.expanding = Some(SideBySide::of_selected(self.exprs, &row, outer, exec)?);
+                self.expanding =
+                    Some(Box::pin(SideBySide::of_selected(self.exprs, &row, outer, exec)).await?);
             } else {
                 made.push(
                     self.exprs.iter().map(|expr| exec.value(expr, &row, outer)).collect::<Result<_>>()?,
@@ -72,14 +75,19 @@ enum Part {
 
 impl SideBySide {
     /// For a select list whose subqueries were prepared.
-    fn of_selected(exprs: &[Expr], row: &[Value], outer: &Outer, exec: &Exec<'_>) -> Result<Self> {
-        let value = |expr| exec.value(expr, row, outer);
-        let parts = exprs.iter().map(|expr| {
-            let Kind::Rows(call) = &expr.kind else { return value(expr).map(Part::Fixed) };
-            let args = call.args.iter().map(value).collect::<Result<Row>>()?;
-            Ok(Part::Selected((call.function.run)(&args, exec.environment)?.fuse()))
-        });
-        parts.collect::<Result<_>>().map(Self)
+    async fn of_selected(exprs: &[Expr], row: &[Value], outer: &Outer, exec: &mut Exec<'_>) -> Result<Self> {
+        let mut parts = Vec::with_capacity(exprs.len());
+        for expr in exprs {
+            parts.push(match &expr.kind {
+                Kind::Rows(call) => {
+                    let args =
+                        call.args.iter().map(|arg| exec.value(arg, row, outer)).collect::<Result<Row>>()?;
+                    Part::Selected(start(call, args, exec).await?.fuse())
+                }
+                _ => Part::Fixed(exec.value(expr, row, outer)?),
+            });
+        }
+        Ok(Self(parts))
     }
 
     /// For functions in `FROM`.
@@ -92,7 +100,8 @@ impl SideBySide {
         let mut parts = Vec::with_capacity(calls.len());
         for (call, width) in calls {
             let args = Each::new(&call.args).values(&[], outer, exec).await?;
-            parts.push(Part::Table((call.function.run)(&args, exec.environment)?.fuse(), *width));
+            let rows = start(call, args, exec).await?;
+            parts.push(Part::Table(expand(rows, call, *width, exec)?.fuse(), *width));
         }
         parts.extend(with_number.then_some(Part::Number(0)));
         Ok(Self(parts))
@@ -135,4 +144,27 @@ impl SideBySide {
         }
         Ok(has_any.then_some(row))
     }
+}
+
+async fn start(call: &RowsCall, args: Row, exec: &mut Exec<'_>) -> Result<Rows> {
+    match &call.source {
+        RowsSource::BuiltIn(function) => (function.run)(&args, exec.environment),
+        RowsSource::Routine(routine) => one(Box::pin(exec.call_set(routine, &args)).await?),
+        RowsSource::Scalar(_) => one(args),
+    }
+}
+
+/// Applies [`RowsCall::expansion`].
+fn expand(mut rows: Rows, call: &RowsCall, width: usize, exec: &Exec<'_>) -> Result<Rows> {
+    let Some((from, to)) = call.expansion else { return Ok(rows) };
+    if from != to {
+        let convert =
+            |row: Result<Row>| cast(row?.remove(0), from, to, Modifier::NONE, false, Some(exec.environment));
+        rows = one(rows.map(convert).collect::<Result<Row>>()?)?;
+    }
+    Ok(Box::new(rows.map(move |row| {
+        let mut fields = if let [Value::Record(fields)] = &row?[..] { fields.to_vec() } else { Row::new() };
+        fields.resize(width, Value::Null);
+        Ok(fields)
+    })))
 }

@@ -4,32 +4,57 @@ use super::colocated::{Sides, sides};
 use super::sent::Sent;
 use super::{Exec, Outer, Running};
 use crate::error::Result;
+use crate::functions::has_constrained_members;
 use crate::plan::{Aggregate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test};
 use crate::pushdown::{Fragment, Parent, Step};
 use crate::store::is_temporary;
 use crate::stored::RowReader;
-use crate::types::Type;
+use crate::types::{Modifier, Type};
+use crate::value::Value;
 use std::sync::Arc;
 
 /// Rows that a table is expected to have at least. Fewer are read faster than a fragment is sent.
 const ROWS_MIN: f64 = 2000.0;
 
-/// Whether values of a type are numbers that stand for labels. Another node may know older labels.
-fn has_labels(ty: Type) -> bool {
-    matches!(ty.element().unwrap_or(ty), Type::Enum(_))
+/// Whether a type reaches another node incompletely: without enum labels, or without the fields of an anonymous record.
+fn is_opaque(ty: Type) -> bool {
+    ty.contains(&|ty| matches!(ty, Type::Enum(_)) || ty.is_anonymous_record() || ty.is_catalog_name())
+}
+
+/// Whether nodes below cluster version 6 cannot compute something.
+fn is_extended(part: &Expr) -> bool {
+    let is_special = |value: &Value| matches!(value, Value::Numeric(number) if !number.is_finite());
+    part.ty.contains(&Type::is_extended)
+        || match &part.kind {
+            Kind::Call { function, .. } | Kind::Quantified { test: Test::Call(function), .. } => {
+                function.is_extended()
+            }
+            Kind::Const(Value::Array(array)) => array.elements.iter().any(is_special),
+            Kind::Const(value) => is_special(value),
+            // They know no field restrictions.
+            Kind::Cast { .. } => {
+                part.ty.contains(&|ty| ty == Type::Interval) && part.modifier != Modifier::NONE
+            }
+            _ => false,
+        }
 }
 
 /// Whether something can only be computed where the query runs.
 fn is_bound(part: &Expr) -> bool {
-    let names_objects = part.ty.is_object_number() && part.ty != Type::Oid;
-    names_objects
+    part.ty.is_catalog_name()
         || match &part.kind {
             Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
-            Kind::ToJson(..) => true,
+            Kind::Switch { .. } | Kind::Spread { .. } => true,
+            Kind::Cast { .. } if part.modifier.domain().is_some() || has_constrained_members(part.ty) => true,
+            Kind::Compare { left, .. } | Kind::Quantified { test: Test::Compare(_), left, .. } => {
+                left.ty != Type::Record && left.ty.is_anonymous_record()
+            }
             Kind::Column { level, .. } => *level > 0,
-            Kind::Cast { expr, .. } => expr.ty != part.ty && (has_labels(expr.ty) || has_labels(part.ty)),
+            Kind::Cast { expr, .. } => expr.ty != part.ty && (is_opaque(expr.ty) || is_opaque(part.ty)),
             Kind::Call { function, args } => {
-                !function.is_portable() || args.iter().any(|arg| has_labels(arg.ty))
+                !function.is_portable()
+                    || function.is_typed && (is_opaque(part.ty) || has_constrained_members(part.ty))
+                    || args.iter().any(|arg| is_opaque(arg.ty))
             }
             Kind::Quantified { test: Test::Call(function), .. } => !function.is_portable(),
             _ => false,
@@ -68,7 +93,8 @@ pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
         let Kind::Param(number) = part.kind else { return None };
         Some(Expr { kind: Kind::Const(exec.params.get(number)?.clone()), ..part.clone() })
     });
-    (!known.any(&mut is_bound)).then_some(known)
+    let has_old_nodes = !exec.database.has_extended_catalog();
+    (!known.any(&mut |part| is_bound(part) || has_old_nodes && is_extended(part))).then_some(known)
 }
 
 pub(super) fn all_portable<'e>(

@@ -19,6 +19,8 @@ pub(super) struct Recursive<'p> {
     /// The present round.
     running: Running<'p>,
     rounds: usize,
+    /// The step has CTEs, through which its subqueries may read the last round.
+    has_ctes: bool,
     /// Its rows.
     fresh: Gathering,
     /// What the rows of the last round take of the statement's memory.
@@ -35,6 +37,7 @@ impl<'p> Recursive<'p> {
             running: Running::new(start, outer.clone()),
             outer,
             rounds: 0,
+            has_ctes: has_ctes(step),
             fresh: Gathering::default(),
             last_bytes: 0,
             seen: (!all).then(ByHash::default),
@@ -71,7 +74,14 @@ impl<'p> Recursive<'p> {
         exec.release(std::mem::replace(&mut self.last_bytes, fresh.bytes));
         let fresh = fresh.share(exec).await?;
         exec.named.insert(self.id, fresh);
+        if self.has_ctes {
+            exec.forget_subqueries(self.step);
+        }
         self.running = Running::new(self.step, self.outer.clone());
         Ok(Some(Vec::new()))
     }
+}
+
+fn has_ctes(plan: &Plan) -> bool {
+    matches!(plan, Plan::With { .. }) || plan.parts().1.into_iter().any(|(input, _)| has_ctes(input))
 }

@@ -11,6 +11,7 @@ use super::scan::ScanState;
 use super::sets::{Distinct, Set};
 use super::sort::{Merge, Sorted, sort};
 use super::spill::{Held, Kept, Shared};
+use super::system_scan::SystemScan;
 use super::window::Windows;
 use super::{BATCH, Exec, Outer, place_of};
 use crate::error::{Result, SqlError, state};
@@ -43,6 +44,7 @@ enum State<'p> {
     /// They are on disk.
     Kept(Kept),
     Recursive(Box<Recursive<'p>>),
+    System(SystemScan<'p>),
     Scan(Box<ScanState<'p>>),
     Filter(Box<Running<'p>>, &'p Expr),
     Project(Box<Project<'p>>),
@@ -70,7 +72,14 @@ impl<'p> Running<'p> {
         let input = |plan: &'p Plan| Box::new(Self::new(plan, outer.clone()));
         let state = match plan {
             Plan::Scan(scan) => State::Scan(Box::new(ScanState::new(scan, outer.clone()))),
-            Plan::Filter { input: below, condition } => State::Filter(input(below), condition),
+            Plan::System(table) => State::System(SystemScan::new(table)),
+            Plan::Filter { input: below, condition } => {
+                let mut input = input(below);
+                if let State::System(scan) = &mut input.state {
+                    scan.condition = Some(condition);
+                }
+                State::Filter(input, condition)
+            }
             Plan::Project { input, exprs } => {
                 State::Project(Box::new(Project::new(Self::new(input, outer.clone()), exprs)))
             }
@@ -143,6 +152,23 @@ impl<'p> Running<'p> {
         }
     }
 
+    /// Lets the scan of a system table skip the rows that have none of these OIDs in a column.
+    pub(super) fn restrict_to_oids(&mut self, column: usize, ids: &mut dyn Iterator<Item = i64>) {
+        match &mut self.state {
+            State::System(scan) => scan.join_keys = Some((column, ids.collect())),
+            State::Filter(input, condition) if !condition.is_volatile() => {
+                input.restrict_to_oids(column, ids)
+            }
+            State::Project(project)
+                if project.exprs.iter().all(Expr::is_movable)
+                    && let Some(index) = project.exprs[column].as_column() =>
+            {
+                project.input.restrict_to_oids(index, ids)
+            }
+            _ => {}
+        }
+    }
+
     /// Returns a pipeline that gives the same rows, if it has returned none yet. Its joins build their hash tables for that.
     pub(super) fn pipeline<'a>(
         &'a mut self,
@@ -183,6 +209,10 @@ impl<'p> Running<'p> {
                     State::Waiting(plan) => {
                         let plan = *plan;
                         self.state = Box::pin(self.gather(plan, exec)).await?;
+                        continue;
+                    }
+                    State::System(scan) => {
+                        self.state = State::Rows(Box::pin(scan.rows(&self.outer, exec)).await?.into_iter());
                         continue;
                     }
                     State::Rows(rows) => {
@@ -277,17 +307,8 @@ impl<'p> Running<'p> {
                 }
                 rows
             }
-            Plan::System(table) => {
-                let mut rows = crate::system::rows_of(table, exec.environment, exec.database).await?;
-                if table.name == "pg_sequences" {
-                    Box::pin(exec.sequences.fill_last_values(&mut rows, exec.environment, exec.database))
-                        .await?;
-                }
-                rows.iter_mut().for_each(|row| row.push(Value::Int(table.id.into())));
-                rows
-            }
             Plan::Sequence(sequence) => {
-                let position = Box::pin(exec.sequences.position(sequence, exec.database)).await?;
+                let position = Box::pin(exec.sequences.position(sequence, &*exec.database)).await?;
                 vec![vec![Value::Int(position.last_value), Value::Int(0), Value::Bool(position.is_called)]]
             }
             Plan::Rows { calls, with_number } => {
@@ -318,6 +339,7 @@ impl<'p> Running<'p> {
             }
             Plan::Change(change) => run_part(change, exec).await?.rows,
             Plan::Scan(_)
+            | Plan::System(_)
             | Plan::Lock { .. }
             | Plan::Filter { .. }
             | Plan::Project { .. }

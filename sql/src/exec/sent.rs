@@ -92,7 +92,7 @@ impl<'p> Sent<'p> {
 
 async fn receive(answers: &mut dyn Answers, exec: &mut Exec<'_>) -> Result<Option<Found>> {
     loop {
-        let database = exec.database;
+        let database = exec.database.clone();
         let wait = Box::pin(async move { database.sleep(WAIT_MICROS).await });
         let Either::Left((found, _)) = select(answers.next(), wait).await else {
             exec.check()?;

@@ -6,7 +6,7 @@ use crate::catalog::SequenceFunction;
 use crate::error::{Result, SqlError, state};
 use crate::eval::{Slot, quantified};
 use crate::hashing::{HashIndex, hash};
-use crate::plan::{Ahead, AheadKind, Expr, Kind, LockFunction, Plan, Test};
+use crate::plan::{Ahead, AheadKind, Expr, Fold, Kind, LockFunction, Plan, Test};
 use crate::value::{Array, Comparison, Row, Value, equal};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -168,6 +168,7 @@ impl Exec<'_> {
                     call.args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
                 Box::pin(self.call(call, &args)).await?
             }
+            AheadKind::Fold(fold) => Box::pin(self.fold(fold, row, outer)).await?,
             AheadKind::Condition(exprs) => self.value(&exprs[0], row, outer)?,
             AheadKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
             AheadKind::Sleep { args } => {
@@ -185,7 +186,7 @@ impl Exec<'_> {
             AheadKind::Signal { signal, args } => {
                 let Value::Int(pid) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
                 Value::Bool(
-                    crate::system::signal(pid as i32, *signal, self.environment, self.database).await?,
+                    crate::system::signal(pid as i32, *signal, self.environment, &*self.database).await?,
                 )
             }
             AheadKind::Lock { function, args } => {
@@ -205,6 +206,24 @@ impl Exec<'_> {
                 if function.answers() { Value::Bool(is_done) } else { Value::text("") }
             }
         })
+    }
+
+    async fn fold(&mut self, fold: &Fold, row: &[Value], outer: &Outer) -> Result<Value> {
+        let mut state = self.value(&fold.args[1], row, outer)?;
+        let Value::Array(inputs) = self.value(&fold.args[0], row, outer)? else { return Ok(state) };
+        let mut awaits_first = fold.is_strict && state.is_null();
+        for input in &inputs.elements {
+            let Value::Record(args) = input else { continue };
+            if fold.is_strict && args.iter().any(Value::is_null) {
+                continue;
+            }
+            state = match args.first() {
+                Some(first) if std::mem::take(&mut awaits_first) => first.clone(),
+                _ => self.compute(&fold.step, &[&[state], &args[..]].concat(), outer).await?,
+            };
+            self.pause(0).await?;
+        }
+        Ok(state)
     }
 
     /// The rows of an `IN` subquery. They are cached unless it is correlated.
@@ -252,12 +271,14 @@ impl Exec<'_> {
             several => Value::Record(several.into()),
         };
         let rows: Vec<Value> = found.rows.iter().map(|row| one(row)).collect();
-        quantified(test, &one(wanted), &rows, all, self.environment)
+        quantified(test, (&one(wanted), wanted.len() > 1), &rows, all, self.environment)
     }
 
     async fn sequence(&mut self, function: SequenceFunction, args: &[Value]) -> Result<Value> {
         if function == SequenceFunction::Last {
-            return self.given.last().map(Value::Int);
+            let catalog = &self.environment.catalog;
+            let id = Value::Int(self.given().last_sequence(catalog)?.into());
+            return Box::pin(self.sequence(SequenceFunction::Current, &[id])).await;
         }
         if function != SequenceFunction::Current && self.environment.modes.read_only {
             let message = "cannot change a sequence in a read-only transaction";
@@ -274,17 +295,17 @@ impl Exec<'_> {
         self.environment.authority.require_sequence(function, &sequence, &self.environment.catalog)?;
         match function {
             SequenceFunction::Next | SequenceFunction::Default => {
-                let number = self.sequences.next(&sequence, self.database).await?;
-                self.given.gave(id, number);
+                let number = self.sequences.next(&sequence, &*self.database).await?;
+                self.given().gave(id, number);
                 Ok(Value::Int(number))
             }
-            SequenceFunction::Current => self.given.current(&sequence).map(Value::Int),
+            SequenceFunction::Current => self.given().current(&sequence).map(Value::Int),
             SequenceFunction::Set => {
                 let Some(Value::Int(number)) = args.get(1) else { return Ok(Value::Null) };
                 let is_called = args.get(2).is_none_or(Value::is_true);
-                self.sequences.set(&sequence, *number, is_called, self.database).await?;
+                self.sequences.set(&sequence, *number, is_called, &*self.database).await?;
                 if is_called {
-                    self.given.gave(id, *number);
+                    self.given().gave(id, *number);
                 }
                 Ok(Value::Int(*number))
             }

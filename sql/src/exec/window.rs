@@ -163,7 +163,7 @@ impl<'p> Windows<'p> {
             self.find_groups(&mut open, exec).await?;
         }
         for column in &mut self.columns {
-            column.begin(&self.outer, exec)?;
+            column.begin(&self.outer, exec).await?;
         }
         Ok(Some(open))
     }

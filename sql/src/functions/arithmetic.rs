@@ -1,12 +1,11 @@
 //! The operators of numbers, and functions of them.
 
-use super::{Environment, Function, f, float_at, int_at, invalid, lax, local, volatile};
+use super::{Environment, Function, f, float_at, int_at, lax, local, volatile};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type::{Float4, Float8, Int2, Int4, Int8, Numeric};
 use crate::value::{Decimal, Value, bounds};
-use num_traits::ToPrimitive;
 
-fn out_of_range(ty: crate::types::Type) -> SqlError {
+pub(super) fn out_of_range(ty: crate::types::Type) -> SqlError {
     SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, format!("{ty} out of range"))
 }
 
@@ -14,18 +13,18 @@ fn by_zero() -> SqlError {
     SqlError::new(state::DIVISION_BY_ZERO, "division by zero")
 }
 
-fn decimal(args: &[Value], at: usize) -> Decimal {
+pub(super) fn decimal(args: &[Value], at: usize) -> Decimal {
     match args.get(at) {
         Some(Value::Numeric(number)) => number.clone(),
         _ => 0.into(),
     }
 }
 
-fn numeric(number: Decimal) -> Result<Value> {
+pub(super) fn numeric(number: Decimal) -> Result<Value> {
     number.checked().map(Value::numeric)
 }
 
-fn float(number: f64, args: &[Value]) -> Result<Value> {
+pub(super) fn float(number: f64, args: &[Value]) -> Result<Value> {
     let was_finite = args.iter().all(|arg| !matches!(arg, Value::Float(number) if !number.is_finite()));
     if !number.is_finite() && was_finite {
         let message = if number.is_nan() { "value out of range" } else { "value out of range: overflow" };
@@ -59,10 +58,13 @@ macro_rules! real {
         f($sign, &[$ty, $ty], $ty, |args, _| {
             let compute: fn(f64, f64) -> f64 = $compute;
             let (left, right) = (float_at(args, 0), float_at(args, 1));
-            if $sign == "/" && right == 0.0 {
+            if $sign == "/" && right == 0.0 && !left.is_nan() {
                 return Err(by_zero());
             }
-            $finish(compute(left, right), args)
+            let result = $finish(compute(left, right), args)?;
+            let may_be_zero =
+                !matches!($sign, "*" | "/") || left == 0.0 || right == 0.0 || right.is_infinite();
+            check_underflow(result, may_be_zero)
         })
     };
 }
@@ -114,8 +116,48 @@ fn absolute(args: &[Value], ty: crate::types::Type) -> Result<Value> {
     result.map(Value::Int).ok_or_else(|| out_of_range(ty))
 }
 
-fn common_divisor(left: i64, right: i64) -> i64 {
-    if right == 0 { left } else { common_divisor(right, left.wrapping_rem(right)) }
+fn check_underflow(result: Value, may_be_zero: bool) -> Result<Value> {
+    if !may_be_zero && result == Value::Float(0.0) {
+        return Err(SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow"));
+    }
+    Ok(result)
+}
+
+fn float_power(args: &[Value], _: &Environment) -> Result<Value> {
+    let (base, exponent) = (float_at(args, 0), float_at(args, 1));
+    if base == 0.0 && exponent < 0.0 {
+        return Err(SqlError::new("2201F", "zero raised to a negative power is undefined"));
+    }
+    if base < 0.0 && exponent.is_finite() && exponent.fract() != 0.0 {
+        return Err(SqlError::new(
+            "2201F",
+            "a negative number raised to a non-integer power yields a complex result",
+        ));
+    }
+    check_underflow(
+        float(base.powf(exponent), args)?,
+        base == 0.0 || base.is_infinite() || exponent.is_infinite(),
+    )
+}
+
+/// Truncates to a number of digits after the point, or before it if that is negative.
+fn truncate(number: &Decimal, scale: i64) -> Result<Decimal> {
+    match u32::try_from(scale) {
+        Ok(scale) => Ok(number.truncate(scale.min(number.scale())).round(scale.into())),
+        Err(_) if !number.is_finite() => Ok(number.clone()),
+        Err(_) if -scale > number.magnitude() => Ok(0.into()),
+        Err(_) => {
+            Ok(number.subtract(&number.remainder(&Decimal::input(&format!("1e{}", -scale))?)?).truncate(0))
+        }
+    }
+}
+
+/// The quotient, truncated towards zero.
+pub(super) fn quotient(left: &Decimal, right: &Decimal) -> Result<Decimal> {
+    if !left.both_finite(right) {
+        return left.divide(right);
+    }
+    Ok(left.subtract(&left.remainder(right)?).divide(right)?.truncate(0))
 }
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -156,9 +198,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     real!("-", Float4, single, |left, right| left - right),
     real!("*", Float4, single, |left, right| left * right),
     real!("/", Float4, single, |left, right| left / right),
-    real!("^", Float8, float, f64::powf),
-    real!("power", Float8, float, f64::powf),
-    real!("pow", Float8, float, f64::powf),
+    f("^", &[Float8, Float8], Float8, float_power),
+    f("power", &[Float8, Float8], Float8, float_power),
+    f("pow", &[Float8, Float8], Float8, float_power),
     real!("atan2", Float8, float, f64::atan2),
     exact!("+", |left, right| Ok(left.add(right))),
     exact!("-", |left, right| Ok(left.subtract(right))),
@@ -166,7 +208,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     exact!("/", Decimal::divide),
     exact!("%", Decimal::remainder),
     exact!("mod", Decimal::remainder),
-    exact!("div", |left, right| Ok(left.subtract(&left.remainder(right)?).divide(right)?.truncate(0))),
+    exact!("div", quotient),
     f("^", &[Numeric, Numeric], Numeric, power),
     f("power", &[Numeric, Numeric], Numeric, power),
     f("pow", &[Numeric, Numeric], Numeric, power),
@@ -199,25 +241,25 @@ pub(super) const FUNCTIONS: &[Function] = &[
     local(f("abs", &[Float4], Float4, |args, _| Ok(Value::Float(float_at(args, 0).abs())))),
     f("abs", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).abs()))),
     f("abs", &[Float8], Float8, |args, _| Ok(Value::Float(float_at(args, 0).abs()))),
-    f("sign", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).signum().into()))),
+    f("sign", &[Numeric], Numeric, |args, _| {
+        let number = decimal(args, 0);
+        Ok(Value::numeric(if number.is_nan() { number } else { number.signum().into() }))
+    }),
     f("sign", &[Float8], Float8, |args, _| {
         let number = float_at(args, 0);
-        Ok(Value::Float(if number == 0.0 { 0.0 } else { number.signum() }))
+        Ok(Value::Float(if number == 0.0 || number.is_nan() { 0.0 } else { number.signum() }))
     }),
     f("ceil", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).ceil()))),
     f("ceiling", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).ceil()))),
     f("floor", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).floor()))),
     f("round", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).round(0)))),
-    f("round", &[Numeric, Int4], Numeric, |args, _| {
-        Ok(Value::numeric(decimal(args, 0).round(int_at(args, 1))))
-    }),
+    f("round", &[Numeric, Int4], Numeric, |args, _| numeric(decimal(args, 0).round(int_at(args, 1)))),
     f("trunc", &[Numeric], Numeric, |args, _| Ok(Value::numeric(decimal(args, 0).truncate(0)))),
-    f("trunc", &[Numeric, Int4], Numeric, |args, _| {
-        let scale = u32::try_from(int_at(args, 1))
-            .map_err(|_| SqlError::unsupported("trunc with a negative scale"))?;
-        Ok(Value::numeric(decimal(args, 0).truncate(scale.min(1000))))
+    f("trunc", &[Numeric, Int4], Numeric, |args, _| numeric(truncate(&decimal(args, 0), int_at(args, 1))?)),
+    f("scale", &[Numeric], Int4, |args, _| {
+        let number = decimal(args, 0);
+        Ok(if number.is_finite() { Value::Int(number.scale().into()) } else { Value::Null })
     }),
-    f("scale", &[Numeric], Int4, |args, _| Ok(Value::Int(decimal(args, 0).scale().into()))),
     f("sqrt", &[Numeric], Numeric, |args, _| {
         let root = decimal(args, 0).square_root();
         root.map(Value::numeric)
@@ -242,56 +284,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     curve!("round", f64::round_ties_even),
     curve!("trunc", f64::trunc),
     curve!("cbrt", f64::cbrt),
-    curve!("exp", f64::exp),
-    curve!("sin", f64::sin),
-    curve!("cos", f64::cos),
-    curve!("tan", f64::tan),
-    curve!("asin", f64::asin),
-    curve!("acos", f64::acos),
-    curve!("atan", f64::atan),
-    curve!("sinh", f64::sinh),
-    curve!("cosh", f64::cosh),
-    curve!("tanh", f64::tanh),
+    f("exp", &[Float8], Float8, |args, _| {
+        check_underflow(float(float_at(args, 0).exp(), args)?, float_at(args, 0).is_infinite())
+    }),
     curve!("degrees", f64::to_degrees),
     curve!("radians", f64::to_radians),
     f("pi", &[], Float8, |_, _| Ok(Value::Float(std::f64::consts::PI))),
     volatile(lax("random", &[], Float8, |_, environment| {
         Ok(Value::Float((environment.random() >> 11) as f64 / (1_u64 << 53) as f64))
     })),
-    f("gcd", &[Int8, Int8], Int8, |args, _| {
-        let divisor = common_divisor(int_at(args, 0), int_at(args, 1)).checked_abs();
-        divisor.map(Value::Int).ok_or_else(|| out_of_range(Int8))
-    }),
-    f("lcm", &[Int8, Int8], Int8, |args, _| {
-        let (left, right) = (int_at(args, 0), int_at(args, 1));
-        if left == 0 || right == 0 {
-            return Ok(Value::Int(0));
-        }
-        let multiple = left
-            .checked_div(common_divisor(left, right))
-            .and_then(|part| part.checked_mul(right)?.checked_abs());
-        multiple.map(Value::Int).ok_or_else(|| out_of_range(Int8))
-    }),
-    f("factorial", &[Int8], Numeric, |args, _| {
-        let number = int_at(args, 0)
-            .to_u32()
-            .filter(|number| *number <= 2000)
-            .ok_or_else(|| invalid("factorial of that number is undefined"))?;
-        Ok(Value::numeric(
-            (2..=i64::from(number)).fold(Decimal::from(1), |product, next| product.multiply(&next.into())),
-        ))
-    }),
-    f("width_bucket", &[Numeric, Numeric, Numeric, Int4], Int4, |args, _| {
-        let [number, low, high] = [0, 1, 2].map(|at| decimal(args, at));
-        let count = int_at(args, 3);
-        if count <= 0 || low.cmp(&high).is_eq() {
-            return Err(SqlError::new(
-                "2201G",
-                "count must be greater than zero, and the bounds must differ",
-            ));
-        }
-        let share = number.subtract(&low).divide(&high.subtract(&low))?;
-        let bucket = share.multiply(&count.into()).floor().to_i64().unwrap_or(i64::MAX);
-        Ok(Value::Int(bucket.saturating_add(1).clamp(0, count + 1)))
-    }),
 ];

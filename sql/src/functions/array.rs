@@ -3,11 +3,11 @@
 use super::{ANY, ANY_ARRAY, Function, Returns, f, int_at, lax, local, same};
 use crate::effort::{STEP, spend};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type::{Bool, Int4, Text};
+use crate::types::Type::{self, Bool, Int4, Text};
 use crate::value::{Array, Value, compare};
 use std::sync::Arc;
 
-fn array(args: &[Value], at: usize) -> Arc<Array> {
+pub(super) fn array(args: &[Value], at: usize) -> Arc<Array> {
     match args.get(at) {
         Some(Value::Array(array)) => array.clone(),
         _ => Arc::new(Array::default()),
@@ -72,7 +72,7 @@ fn cat(args: &[Value]) -> Result<Value> {
 fn numbered_as(array: &Array, elements: Vec<Value>) -> Result<Value> {
     let mut numbered = Array::of(elements);
     numbered.dimensions.iter_mut().zip(&array.dimensions).for_each(|(new, old)| new.1 = old.1);
-    Ok(Value::Array(Arc::new(numbered)))
+    Array::check_dimensions(&numbered.dimensions).map(|_| numbered.into())
 }
 
 /// Adds an element at the start or at the end of the array that is argument `at`.
@@ -102,15 +102,24 @@ fn slice(args: &[Value]) -> Result<Value> {
     Ok(Value::Array(Arc::new(array(args, 0).slice(&bounds))))
 }
 
-fn position(args: &[Value]) -> Result<Value> {
+/// The subscripts of the elements that equal the second argument.
+fn positions(args: &[Value]) -> Result<Vec<i64>> {
     let (array, wanted) = (array(args, 0), &args[1]);
     if array.dimensions.len() > 1 {
         let message = "searching for elements in multidimensional arrays is not supported";
         return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
     }
     spend(array.elements.len() * STEP)?;
-    let found = array.elements.iter().position(|element| compare(element, wanted).is_eq());
-    Ok(found.map_or(Value::Null, |at| Value::Int(at as i64 + i64::from(array.dimensions[0].1))))
+    let numbered =
+        (array.dimensions.first().map_or(1, |(_, first)| i64::from(*first))..).zip(&array.elements);
+    Ok(numbered.filter(|(_, element)| compare(element, wanted).is_eq()).map(|(at, _)| at).collect())
+}
+
+fn position(args: &[Value]) -> Result<Value> {
+    let start = args.get(2).map_or(Some(i64::MIN), Value::as_int);
+    let start = start
+        .ok_or_else(|| SqlError::new(state::NULL_VALUE_NOT_ALLOWED, "initial position must not be null"))?;
+    Ok(positions(args)?.into_iter().find(|at| *at >= start).map_or(Value::Null, Value::Int))
 }
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -153,6 +162,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     lax("array_position", &[ANY_ARRAY, ANY], Int4, |args, _| {
         if args[0].is_null() { Ok(Value::Null) } else { position(args) }
+    }),
+    lax("array_position", &[ANY_ARRAY, ANY, Int4], Int4, |args, _| {
+        if args[0].is_null() { Ok(Value::Null) } else { position(args) }
+    }),
+    lax("array_positions", &[ANY_ARRAY, ANY], Type::Array(&Int4), |args, _| match args[0] {
+        Value::Null => Ok(Value::Null),
+        _ => Ok(Array::of(positions(args)?.into_iter().map(Value::Int).collect()).into()),
     }),
     f("array_dims", &[ANY_ARRAY], Text, |args, _| {
         let dimensions = array(args, 0)

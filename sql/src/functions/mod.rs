@@ -2,51 +2,77 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `arithmetic.rs` | the operators of numbers, and functions of them |
-//! | `text.rs`, `like.rs`, `pattern.rs`, `bytes.rs` | texts, patterns to look for in them, and bytes |
-//! | `time.rs` | dates, times and intervals |
-//! | `to_char.rs`, `digits.rs` | `to_char` of these, and of numbers |
-//! | `json.rs`, `array.rs` | values made of values |
-//! | `system.rs`, `names.rs` | the session and the catalog |
-//! | `definitions.rs`, `routines.rs`, `access.rs` | statements that make objects, and who owns these |
-//! | `cast.rs`, `to_json.rs` | conversions between types |
-//! | `rows.rs` | functions that answer rows |
+//! | `resolve`, `overload`, `legacy` | overload resolution; polymorphic types; the functions of cluster version 5 |
+//! | `cast` | casts, type modifiers and domains |
+//! | `arithmetic`, `math`, `digits` | numbers, and their formatting |
+//! | `text`, `format`, `like`, `pattern`, `regex`, `citext` | strings and patterns |
+//! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time` | other scalar types |
+//! | `array`, `array_shape`, `array_strings`, `records`, `range` | containers |
+//! | `json`, `jsonpath`, `text_search`, `trigram` | documents and search |
+//! | `environment`, `system`, `names`, `definitions`, `access`, `routines` | the session and the catalog |
+//! | `rows` | set-returning functions |
 
 pub(crate) mod access;
 mod arithmetic;
 mod array;
+mod array_shape;
+mod array_strings;
+mod bits;
 mod bytes;
 mod cast;
-mod definitions;
+mod citext;
+pub(crate) mod definitions;
 mod digits;
-mod environment;
-mod json;
+mod enums;
+pub(crate) mod environment;
+mod format;
+mod hashes;
+pub(crate) mod json;
+pub(crate) mod jsonpath;
+mod legacy;
 mod like;
+mod math;
 pub(crate) mod names;
+mod network;
+pub mod overload;
+pub(crate) mod partition;
 mod pattern;
-mod routines;
+mod point;
+pub(crate) mod range;
+mod records;
+pub(crate) mod regex;
+mod resolve;
+pub(crate) mod routines;
 pub(crate) mod rows;
 pub(crate) mod system;
 #[cfg(test)]
 mod tests;
 pub(crate) mod text;
+pub(crate) mod text_search;
 mod time;
-mod to_char;
 pub(crate) mod to_json;
+pub(crate) mod triggers;
+pub(crate) mod trigram;
+pub(crate) mod variables;
 mod wire;
 
+pub(crate) use cast::{Cast, common_type, has_constrained_members, with_object_names};
 pub use cast::{CastKind, can_cast, cast, fit};
 pub use environment::{Environment, Introspection};
+pub(crate) use legacy::is_legacy_name;
 pub(crate) use like::LikePattern;
+pub(crate) use resolve::resolve;
 pub use rows::RowsFunction;
-pub(crate) use rows::{record_field, rows_named};
-pub use to_json::{Fields, Shape};
+pub(crate) use rows::rows_named;
 pub(crate) use wire::deserialize;
 
 use crate::catalog::Volatility;
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use crate::value::Value;
+use crate::value::scalars::CallTypes;
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// Any type, as an argument.
 const ANY: Type = Type::Unknown;
@@ -80,8 +106,10 @@ pub struct Function {
     pub returns: Returns,
     /// It answers NULL where an argument is NULL, without being asked.
     pub strict: bool,
-    /// Nodes of the previous release do not know it, so it is never pushed down.
+    /// It is never pushed down.
     is_local: bool,
+    /// It gets [`CallTypes`] as an additional, last argument.
+    pub(crate) is_typed: bool,
     volatility: Volatility,
     /// What computes it.
     pub run: Run,
@@ -108,6 +136,7 @@ const fn f(name: &'static str, args: &'static [Type], returns: Type, run: Run) -
         returns: Returns::Is(returns),
         strict: true,
         is_local: false,
+        is_typed: false,
         volatility: Volatility::Immutable,
         run,
     }
@@ -116,6 +145,17 @@ const fn f(name: &'static str, args: &'static [Type], returns: Type, run: Run) -
 /// See [`Function::is_local`].
 const fn local(function: Function) -> Function {
     Function { is_local: true, ..function }
+}
+
+/// See [`Function::is_typed`].
+const fn typed(function: Function) -> Function {
+    Function { is_typed: true, ..function }
+}
+
+/// Separates the arguments of a [`typed`] function from the types of its call.
+fn call_types(args: &[Value]) -> (&[Value], &CallTypes) {
+    let split = args.split_last().and_then(|(types, args)| Some((args, types.as_scalar()?)));
+    split.expect("the binder appends the types")
 }
 
 /// See [`Volatility::Stable`].
@@ -143,23 +183,33 @@ const fn same(name: &'static str, args: &'static [Type], returns: Returns, run: 
     Function { returns, ..lax(name, args, ANY, run) }
 }
 
-const ALL: &[&[Function]] = &[
-    arithmetic::FUNCTIONS,
-    text::FUNCTIONS,
-    bytes::FUNCTIONS,
-    pattern::FUNCTIONS,
-    time::FUNCTIONS,
-    digits::FUNCTIONS,
-    json::FUNCTIONS,
-    array::FUNCTIONS,
-    system::FUNCTIONS,
-    definitions::FUNCTIONS,
-    access::FUNCTIONS,
+/// The order breaks ties between overloads.
+const TABLES: &[&[&[Function]]] = &[
+    &[arithmetic::FUNCTIONS, text::FUNCTIONS, bytes::FUNCTIONS, pattern::FUNCTIONS],
+    &[math::FUNCTIONS, format::FUNCTIONS, hashes::FUNCTIONS],
+    time::TABLES,
+    &[digits::FUNCTIONS, json::FUNCTIONS, array::FUNCTIONS, array_shape::FUNCTIONS, array_strings::FUNCTIONS],
+    &[system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS],
+    &[routines::FUNCTIONS, partition::FUNCTIONS],
+    json::TABLES,
+    text_search::TABLES,
+    &[jsonpath::FUNCTIONS, trigram::FUNCTIONS, enums::FUNCTIONS, records::FUNCTIONS, range::FUNCTIONS],
+    &[bits::FUNCTIONS, network::FUNCTIONS, citext::FUNCTIONS, point::FUNCTIONS],
 ];
+
+/// All built-in functions and operators.
+pub(crate) fn all() -> impl Iterator<Item = &'static Function> {
+    TABLES.iter().copied().flatten().copied().flatten()
+}
 
 /// The functions of that name.
 fn named(name: &str) -> impl Iterator<Item = &'static Function> {
-    ALL.iter().flat_map(|functions| functions.iter()).filter(move |function| function.name == name)
+    static BY_NAME: LazyLock<BTreeMap<&str, Vec<&Function>>> = LazyLock::new(|| {
+        let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        all().for_each(|function| by_name.entry(function.name).or_default().push(function));
+        by_name
+    });
+    BY_NAME.get(name).into_iter().flatten().copied()
 }
 
 /// The function of that name whose arguments have these types, by their numbers.
@@ -180,7 +230,9 @@ impl Function {
 
     fn reads_session(&self) -> bool {
         let tables = [system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS];
-        tables.iter().any(|functions| functions.iter().any(|function| function == self))
+        tables.iter().any(|functions| {
+            functions.iter().any(|function| function.name == self.name && function.args == self.args)
+        })
     }
 
     /// Whether its result depends only on its arguments.
@@ -191,7 +243,7 @@ impl Function {
 
     /// Whether it may format an argument as text.
     pub(crate) fn formats_argument(&self, at: usize) -> bool {
-        matches!(self.arg(at), Some(ANY | ANY_ARRAY))
+        matches!(self.arg(at), Some(ANY | ANY_ARRAY | Type::Any | Type::AnyElement | Type::AnyArray))
             && matches!(self.returns, Returns::Is(Type::Text | Type::Json | Type::Jsonb))
     }
 
@@ -199,128 +251,6 @@ impl Function {
     pub(crate) fn is_volatile(&self) -> bool {
         self.volatility == Volatility::Volatile
     }
-
-    fn arg(&self, at: usize) -> Option<Type> {
-        self.args.get(at).copied().or_else(|| self.args.last().copied().filter(|_| self.variadic))
-    }
-
-    fn takes(&self, count: usize) -> bool {
-        count == self.args.len() || self.variadic && count + 1 >= self.args.len()
-    }
-
-    /// How well it fits these arguments: exact ones, and preferred ones among the others. None if it does not.
-    fn fit(&self, args: &[Type]) -> Option<(usize, usize)> {
-        if !self.takes(args.len()) {
-            return None;
-        }
-        self.common_element(args)?;
-        fit_arguments(args, |at| self.arg(at))
-    }
-
-    /// The type that the elements of its arrays share with the elements beside them. None if they cannot be cast to one type.
-    fn common_element(&self, args: &[Type]) -> Option<Type> {
-        if !self.args.contains(&ANY_ARRAY) {
-            return Some(Type::Text);
-        }
-        let given = |wanted: Type| {
-            self.args.iter().zip(args).filter(move |(ty, _)| **ty == wanted).map(|(_, ty)| *ty)
-        };
-        let is_implicit = |from, to| can_cast(from, to) == Some(CastKind::Implicit);
-        let mut common = Type::Unknown;
-        for ty in given(ANY_ARRAY).filter_map(Type::element).chain(given(ANY)) {
-            if !is_implicit(ty, common) {
-                common = is_implicit(common, ty).then_some(ty)?;
-            }
-        }
-        if common == Type::Unknown { Some(Type::Text) } else { common.array().map(|_| common) }
-    }
-
-    /// The types that its arguments are cast to, and the type of its result.
-    pub fn types(&self, args: &[Type]) -> (Vec<Type>, Type) {
-        let element = self.common_element(args).unwrap_or(Type::Text);
-        let cast_to = |(at, &given): (usize, &Type)| match self.arg(at) {
-            Some(ANY_ARRAY) if given.element() != Some(element) => element.array().unwrap_or(given),
-            Some(ANY) if self.args.contains(&ANY_ARRAY) => element,
-            Some(ANY) if given == Type::Unknown => Type::Text,
-            Some(ANY) if !given.is_plain() && matches!(self.returns, Returns::Is(Type::Text)) => Type::Text,
-            Some(ANY | ANY_ARRAY) | None => given,
-            Some(wanted) => wanted,
-        };
-        let types: Vec<Type> = args.iter().enumerate().map(cast_to).collect();
-        let returns = match self.returns {
-            Returns::Is(ty) => ty,
-            Returns::Same(at) => types.get(at).copied().unwrap_or(Type::Unknown),
-            Returns::Element(at) => types.get(at).and_then(|ty| ty.element()).unwrap_or(Type::Unknown),
-        };
-        (types, returns)
-    }
-}
-
-/// Counts the arguments that match their parameters exactly, and those that are cast to a preferred type. None if one cannot be cast.
-pub(crate) fn fit_arguments(
-    args: &[Type],
-    parameter: impl Fn(usize) -> Option<Type>,
-) -> Option<(usize, usize)> {
-    let (mut exact, mut preferred) = (0, 0);
-    for (at, &given) in args.iter().enumerate() {
-        let wanted = parameter(at)?;
-        let is_exact = given == wanted || wanted == ANY || wanted == ANY_ARRAY && (given.element().is_some());
-        if is_exact {
-            exact += usize::from(given != Type::Unknown);
-            preferred += usize::from(given == Type::Unknown);
-        } else if wanted == ANY_ARRAY && given == Type::Unknown {
-            // A literal can be an array.
-        } else if wanted == ANY_ARRAY || can_cast(given, wanted) != Some(CastKind::Implicit) {
-            return None;
-        } else {
-            let is_preferred = matches!(
-                wanted,
-                Type::Text | Type::Float8 | Type::Timestamptz | Type::Interval | Type::Bool | Type::Oid
-            );
-            preferred += usize::from(is_preferred);
-        }
-    }
-    Some((exact, preferred))
-}
-
-/// Finds the function of that name that fits these arguments best.
-///
-/// # Errors
-/// `42883` if there is none, `42725` if several fit equally well.
-pub(crate) fn resolve(name: &str, args: &[Type]) -> Result<&'static Function> {
-    let is_ambiguous = matches!(
-        (args, name),
-        ([Type::Unknown, Type::Unknown], "+" | "-" | "*" | "/" | "%")
-            | ([Type::Date | Type::Time, Type::Unknown] | [Type::Unknown, Type::Date | Type::Time], "+")
-    );
-    if is_ambiguous {
-        let message = format!("operator is not unique: {} {name} {}", args[0], args[1]);
-        return Err(SqlError::new(state::AMBIGUOUS_FUNCTION, message)
-            .hint("Could not choose a best candidate operator. You might need to add explicit type casts."));
-    }
-    if matches!(name, "@?" | "@@") || name.starts_with("jsonb_path_") {
-        return Err(SqlError::unsupported(format!("{name}, like all of JSON paths and text search,")));
-    }
-    let fitting: Vec<(&'static Function, (usize, usize))> =
-        named(name).filter_map(|function| Some((function, function.fit(args)?))).collect();
-    let Some(best) = fitting.iter().map(|(_, fit)| *fit).max() else {
-        let types: Vec<String> = args.iter().map(ToString::to_string).collect();
-        let is_operator = !name.starts_with(|first: char| first.is_alphabetic() || first == '_');
-        let (what, hint) = match (is_operator, &types[..]) {
-            (true, [left, right]) => (format!("operator does not exist: {left} {name} {right}"), "operator"),
-            (true, _) => (format!("operator does not exist: {name} {}", types.join(", ")), "operator"),
-            _ => (format!("function {name}({}) does not exist", types.join(", ")), "function"),
-        };
-        return Err(SqlError::new(state::UNDEFINED_FUNCTION, what).hint(format!(
-            "No {hint} matches the given name and argument types. You might need to add explicit type casts."
-        )));
-    };
-    // Of those that fit equally, the first one of the table is the one that is meant most often.
-    Ok(fitting
-        .into_iter()
-        .find(|(_, fit)| *fit == best)
-        .map(|(function, _)| function)
-        .unwrap_or_else(|| unreachable!("one has the best fit")))
 }
 
 /// The text at that place.

@@ -1,12 +1,9 @@
 //! Functions that answer several rows: in `FROM`, and in what is selected.
 
-use super::json::plain_as_text;
-use super::{Environment, pattern, text_at};
+use super::{Environment, pattern};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type::{
-    self, Int4, Int8, Interval as Span, Json as Plain, Jsonb, Numeric, Text, Timestamp, Timestamptz,
-};
-use crate::value::{Decimal, Json, JsonParts, Value};
+use crate::types::Type::{self, Int4, Int8, Interval as Span, Numeric, Text, Timestamp, Timestamptz};
+use crate::value::{Decimal, Value};
 use std::iter::successors;
 use std::sync::Arc;
 
@@ -44,24 +41,15 @@ impl PartialEq for RowsFunction {
 
 /// The functions of that name.
 pub(crate) fn rows_named(name: &str) -> impl Iterator<Item = &'static RowsFunction> {
-    FUNCTIONS.iter().filter(move |function| function.name == name)
+    ALL.iter().copied().flatten().filter(move |function| function.name == name)
 }
 
-/// A field of what a function answers in several columns: its place and type.
-pub(crate) fn record_field(name: &str) -> Option<(usize, Type)> {
-    let several = FUNCTIONS.iter().filter(|function| function.columns.len() > 1);
-    several.into_iter().find_map(|function| {
-        let place = function.columns.iter().position(|(column, _)| *column == name)?;
-        Some((place, function.columns[place].1))
-    })
-}
-
-fn rows(rows: impl Iterator<Item = Vec<Value>> + Send + Sync + 'static) -> Result<Rows> {
+pub(crate) fn rows(rows: impl Iterator<Item = Vec<Value>> + Send + Sync + 'static) -> Result<Rows> {
     Ok(Box::new(rows.map(Ok)))
 }
 
 /// Rows of one column.
-fn one(values: impl IntoIterator<Item = Value, IntoIter: Send + Sync + 'static>) -> Result<Rows> {
+pub(crate) fn one(values: impl IntoIterator<Item = Value, IntoIter: Send + Sync + 'static>) -> Result<Rows> {
     rows(values.into_iter().map(|value| vec![value]))
 }
 
@@ -88,6 +76,9 @@ fn exact_series(args: &[Value], _: &Environment) -> Result<Rows> {
         Some(Value::Numeric(step)) => step.clone(),
         Some(_) => return one([]),
     };
+    if !start.both_finite(stop) || !step.is_finite() {
+        return Err(super::invalid("start value, stop value and step size must be finite"));
+    }
     let (stop, beyond) = (stop.clone(), step.signum().cmp(&0));
     let all = successors(Some(start.clone()), move |number| Some(number.add(&step)));
     one(all.take_while(move |number| Decimal::cmp(number, &stop) != beyond).map(Value::numeric))
@@ -129,57 +120,7 @@ fn unnest(args: &[Value], _: &Environment) -> Result<Rows> {
     one(each_element(args))
 }
 
-fn json(args: &[Value]) -> Result<Arc<Json>> {
-    match args.first() {
-        Some(Value::Json(json)) => crate::effort::reserve(json.weight()).map(|()| json.clone()),
-        _ => Ok(Arc::new(Json::Null)),
-    }
-}
-
-fn elements(args: &[Value]) -> Result<Vec<Json>> {
-    match &*json(args)? {
-        Json::Array(elements) => Ok(elements.clone()),
-        Json::Null if args.first().is_some_and(Value::is_null) => Ok(Vec::new()),
-        Json::Object(_) => Err(super::invalid("cannot extract elements from an object")),
-        _ => Err(super::invalid("cannot extract elements from a scalar")),
-    }
-}
-
-fn members(args: &[Value]) -> Result<Vec<(String, Json)>> {
-    match &*json(args)? {
-        Json::Object(members) => Ok(members.clone()),
-        Json::Null if args.first().is_some_and(Value::is_null) => Ok(Vec::new()),
-        _ => Err(super::invalid("cannot call a function of objects on a non-object")),
-    }
-}
-
-fn shown(json: Json) -> Value {
-    Value::Json(Arc::new(json))
-}
-
-/// The elements of a `json` array, as they were written.
-fn plain_elements(args: &[Value]) -> Result<Vec<&str>> {
-    match JsonParts::of(text_at(args, 0))? {
-        JsonParts::Array(elements) => Ok(elements),
-        _ if args[0].is_null() => Ok(Vec::new()),
-        _ => Err(super::invalid("cannot extract elements from a non-array")),
-    }
-}
-
-/// The same for the members of an object.
-fn plain_members(args: &[Value]) -> Result<Vec<(String, &str)>> {
-    match JsonParts::of(text_at(args, 0))? {
-        JsonParts::Object(members) => Ok(members),
-        _ if args[0].is_null() => Ok(Vec::new()),
-        _ => Err(super::invalid("cannot call a function of objects on a non-object")),
-    }
-}
-
-fn as_text(json: Json) -> Value {
-    json.to_plain_text().map_or(Value::Null, Value::text)
-}
-
-const fn f(
+pub(crate) const fn f(
     name: &'static str,
     args: &'static [Type],
     optional: usize,
@@ -191,6 +132,16 @@ const fn f(
 
 const ANY_ARRAY: Type = Type::Array(&Type::Unknown);
 const TEXTS: Type = Type::Array(&Text);
+
+const ALL: &[&[RowsFunction]] = &[
+    FUNCTIONS,
+    super::json::ROWS,
+    super::jsonpath::ROWS,
+    super::text_search::ROWS,
+    super::access::ROWS,
+    super::partition::ROWS,
+    super::range::ROWS,
+];
 
 const FUNCTIONS: &[RowsFunction] = &[
     f("generate_series", &[Int4, Int4, Int4], 1, &[("generate_series", Int4)], series),
@@ -204,48 +155,26 @@ const FUNCTIONS: &[RowsFunction] = &[
         &[("generate_series", Timestamptz)],
         series_in_zone,
     ),
-    f("generate_subscripts", &[ANY_ARRAY, Int4], 0, &[("generate_subscripts", Int4)], |args, _| {
-        let [Value::Array(array), Value::Int(dimension)] = args else { return one([]) };
-        let found = usize::try_from(dimension - 1).ok().and_then(|at| array.dimensions.get(at));
-        let (length, first) = found.copied().unwrap_or_default();
-        one((i64::from(first)..).take(length).map(Value::Int))
-    }),
+    f(
+        "generate_subscripts",
+        &[ANY_ARRAY, Int4, Type::Bool],
+        1,
+        &[("generate_subscripts", Int4)],
+        |args, _| {
+            let [Value::Array(array), Value::Int(dimension), reverse @ ..] = args else { return one([]) };
+            let found = usize::try_from(dimension - 1).ok().and_then(|at| array.dimensions.get(at));
+            let (length, first) = found.copied().unwrap_or_default();
+            let subscripts = (i64::from(first)..i64::from(first) + length as i64).map(Value::Int);
+            match reverse {
+                [Value::Null] => one([]),
+                [Value::Bool(true)] => one(subscripts.rev()),
+                _ => one(subscripts),
+            }
+        },
+    ),
     f("unnest", &[ANY_ARRAY], 0, &[("unnest", Type::Unknown)], unnest),
     f("_pg_expandarray", &[ANY_ARRAY], 0, &[("x", Type::Unknown), ("n", Int4)], |args, _| {
         rows(each_element(args).zip(1..).map(|(element, number)| vec![element, Value::Int(number)]))
-    }),
-    f("jsonb_array_elements", &[Jsonb], 0, &[("value", Jsonb)], |args, _| {
-        one(elements(args)?.into_iter().map(shown))
-    }),
-    f("json_array_elements", &[Plain], 0, &[("value", Plain)], |args, _| {
-        one(plain_elements(args)?.into_iter().map(Value::text).collect::<Vec<_>>())
-    }),
-    f("jsonb_array_elements_text", &[Jsonb], 0, &[("value", Text)], |args, _| {
-        one(elements(args)?.into_iter().map(as_text))
-    }),
-    f("json_array_elements_text", &[Plain], 0, &[("value", Text)], |args, _| {
-        one(plain_elements(args)?.into_iter().map(Some).map(plain_as_text).collect::<Result<Vec<_>>>()?)
-    }),
-    f("jsonb_each", &[Jsonb], 0, &[("key", Text), ("value", Jsonb)], |args, _| {
-        rows(members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), shown(value)]))
-    }),
-    f("jsonb_each_text", &[Jsonb], 0, &[("key", Text), ("value", Text)], |args, _| {
-        rows(members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), as_text(value)]))
-    }),
-    f("json_each", &[Plain], 0, &[("key", Text), ("value", Plain)], |args, _| {
-        let all =
-            plain_members(args)?.into_iter().map(|(name, value)| vec![Value::text(name), Value::text(value)]);
-        rows(all.collect::<Vec<_>>().into_iter())
-    }),
-    f("json_each_text", &[Plain], 0, &[("key", Text), ("value", Text)], |args, _| {
-        let row = |(name, value): (String, &str)| Ok(vec![Value::text(name), plain_as_text(Some(value))?]);
-        rows(plain_members(args)?.into_iter().map(row).collect::<Result<Vec<_>>>()?.into_iter())
-    }),
-    f("jsonb_object_keys", &[Jsonb], 0, &[("jsonb_object_keys", Text)], |args, _| {
-        one(members(args)?.into_iter().map(|(name, _)| Value::text(name)))
-    }),
-    f("json_object_keys", &[Plain], 0, &[("json_object_keys", Text)], |args, _| {
-        one(plain_members(args)?.into_iter().map(|(name, _)| Value::text(name)).collect::<Vec<_>>())
     }),
     f("regexp_split_to_table", &[Text, Text, Text], 1, &[("regexp_split_to_table", Text)], |args, _| {
         if args.iter().take(2).any(Value::is_null) { one([]) } else { one(pattern::split(args)?) }
@@ -253,11 +182,10 @@ const FUNCTIONS: &[RowsFunction] = &[
     f("regexp_matches", &[Text, Text, Text], 1, &[("regexp_matches", Type::Array(&Text))], |args, _| {
         one(pattern::all_groups(args)?)
     }),
-    f("string_to_table", &[Text, Text], 0, &[("string_to_table", Text)], |args, environment| {
+    f("string_to_table", &[Text, Text, Text], 1, &[("string_to_table", Text)], |args, environment| {
         let split = super::resolve("string_to_array", &[Text, Text])?;
         unnest(&[(split.run)(args, environment)?], environment)
     }),
-    f("pg_partition_ancestors", &[Type::Regclass], 0, &[("relid", Type::Regclass)], |_, _| one([])),
     f("pg_options_to_table", &[TEXTS], 0, &[("option_name", Text), ("option_value", Text)], |args, _| {
         let row = |option: Value| {
             let (name, value) = option.as_text()?.split_once('=')?;

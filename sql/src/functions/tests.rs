@@ -1,15 +1,24 @@
 //! Calls every function with every combination of extreme arguments.
 
-use super::{ALL, ANY, ANY_ARRAY, Environment, Function};
+use super::{ANY, ANY_ARRAY, Environment, Function, all};
 use crate::types::Type;
+use crate::value::scalars::CallTypes;
 use crate::value::zone::{Zone, within};
 use crate::value::{Value, from_text, natural_type, to_text};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 fn samples(ty: Type) -> Vec<Value> {
     let texts: &[&str] = match ty {
-        ANY => return samples(Type::Int4),
-        ANY_ARRAY => return samples(Type::Array(&Type::Int4)),
+        Type::Range(_) => &["empty", "(,)", "[-2147483648,2147483647)", "[1,2)"],
+        Type::Multirange(_) => &["{}", "{(,1),[5,)}"],
+        Type::Inet | Type::Cidr => &["0.0.0.0/0", "255.255.255.255", "::/0", "ffff::ffff"],
+        Type::Macaddr => &["ffffffffffff"],
+        Type::Bit | Type::Varbit => &["", "1", "xffffffffffffffffff"],
+        Type::Point => &["0,0", "NaN,1e308"],
+        Type::Timetz => &["00:00+15", "24:00-15"],
+        Type::Tsvector | Type::Tsquery => &["", "a", "ä"],
+        Type::Jsonpath => &["$", "strict $.a[*]"],
+        Type::Xid | Type::Xid8 => &["0"],
         Type::Record => return vec![Value::Record([Value::Null].into())],
         Type::Array(_) => {
             &["{}", "{1,NULL}", "{{1},{2}}", "[-2147483648:-2147483648]={1}", "[2147483646:2147483646]={1}"]
@@ -34,18 +43,37 @@ fn samples(ty: Type) -> Vec<Value> {
         ty if ty.is_object_number() => return vec![Value::Int(0), Value::Int(1259)],
         _ => &["", "ä", "\\", "%9$s(", "week", "hour", "millennium", "YYYY IW J 999.9", "hex"],
     };
-    texts.iter().map(|text| from_text(text, ty).unwrap_or_else(|error| panic!("{text}: {error}"))).collect()
+    let values: Vec<Value> = texts.iter().filter_map(|text| from_text(text, ty).ok()).collect();
+    assert!(!values.is_empty(), "no samples of {ty}");
+    values
+}
+
+fn concrete(ty: Type) -> Type {
+    match ty {
+        ANY_ARRAY | Type::AnyArray | Type::AnyCompatibleArray => Type::Array(&Type::Int4),
+        Type::AnyRange => Type::named("int4range").expect("is built in"),
+        Type::AnyMultirange => Type::named("int4multirange").expect("is built in"),
+        _ if ty.is_polymorphic() || matches!(ty, ANY | Type::Any) => Type::Int4,
+        _ => ty,
+    }
 }
 
 fn argument_lists(function: &Function) -> Vec<Vec<Value>> {
-    function.args.iter().fold(vec![Vec::new()], |lists, ty| {
+    let args: Vec<Type> = function.args.iter().copied().map(concrete).collect();
+    let mut lists: Vec<Vec<Value>> = args.iter().fold(vec![Vec::new()], |lists, ty| {
         let mut values = samples(*ty);
         values.extend((!function.strict).then_some(Value::Null));
         lists
             .iter()
             .flat_map(|list| values.iter().map(|value| [&list[..], std::slice::from_ref(value)].concat()))
             .collect()
-    })
+    });
+    if function.is_typed {
+        let returns = function.types(&args).map_or(Type::Int4, |(_, returns)| returns);
+        let types = Value::scalar(CallTypes { args, returns });
+        lists.iter_mut().for_each(|list| list.push(types.clone()));
+    }
+    lists
 }
 
 #[test]
@@ -53,7 +81,7 @@ fn no_function_panics_on_extreme_arguments() {
     let environment = Environment::of_times((0, 0));
     let zone = Zone::parse("Pacific/Auckland").expect("is known");
     let mut panics = Vec::new();
-    for function in ALL.iter().copied().flatten() {
+    for function in all() {
         let panics_with = |args: &Vec<Value>| {
             let call =
                 || (function.run)(args, &environment).map(|result| to_text(&result, natural_type(&result)));

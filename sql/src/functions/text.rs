@@ -1,22 +1,13 @@
 //! Functions of texts and bytes.
 
+use super::bytes::{as_bytes, as_texts, bytes_at};
 use super::{ANY, Function, f, int_at, invalid, lax, text_at, variadic};
 use crate::effort::{STEP, spend};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type::{self, Bool, Bytea, Int4, Int8, Text};
-use crate::value::{Array, Value, natural_type, size, to_text};
-use md5::{Digest, Md5};
+use crate::types::Type::{Bool, Bytea, Int4, Int8, Text};
+use crate::value::{Value, natural_type, size, to_text};
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::Peekable;
-use std::str::Chars;
-use std::sync::Arc;
-
-fn bytes_at(args: &[Value], at: usize) -> &[u8] {
-    match args.get(at) {
-        Some(Value::Bytes(bytes)) => bytes,
-        _ => &[],
-    }
-}
+use unicode_normalization::UnicodeNormalization;
 
 /// Characters from `start`, counted from one on; what is before the first is none.
 fn substring(text: &str, start: i64, length: Option<i64>) -> Result<Value> {
@@ -53,10 +44,18 @@ fn trim(args: &[Value], left: bool, right: bool) -> Result<Value> {
 }
 
 /// As `||` shows a value of any type.
-fn shown(value: &Value) -> String {
+pub(super) fn shown(value: &Value) -> String {
     match value {
         Value::Bool(value) => if *value { "t" } else { "f" }.to_owned(),
         value => to_text(value, natural_type(value)),
+    }
+}
+
+fn quote_any(value: &Value) -> String {
+    match value {
+        Value::Null => "NULL".to_owned(),
+        Value::Bool(value) => quote_text(&value.to_string()),
+        value => quote_text(&shown(value)),
     }
 }
 
@@ -117,66 +116,6 @@ pub(crate) fn quote_text(text: &str) -> String {
     if text.contains('\\') { format!("E'{}'", quoted.replace('\\', "\\\\")) } else { format!("'{quoted}'") }
 }
 
-/// The number that comes next, or 0.
-fn number(characters: &mut Peekable<Chars<'_>>) -> usize {
-    let mut digits = String::new();
-    while let Some(digit) = characters.next_if(char::is_ascii_digit) {
-        digits.push(digit);
-    }
-    digits.parse().unwrap_or(0)
-}
-
-/// `%`, maybe the number of an argument and `$`, maybe `-` for blanks behind the value, maybe how wide it is at least, and its kind.
-fn format(args: &[Value]) -> Result<Value> {
-    let mut out = String::new();
-    let mut next = 1;
-    let mut characters = text_at(args, 0).chars().peekable();
-    while let Some(character) = characters.next() {
-        if character != '%' {
-            out.push(character);
-            continue;
-        }
-        let mut width = number(&mut characters);
-        if characters.next_if_eq(&'$').is_some() {
-            (next, width) = (width, 0);
-        }
-        let is_left = characters.next_if_eq(&'-').is_some();
-        if width == 0 {
-            width = number(&mut characters);
-        }
-        size::check(out.len().saturating_add(width))?;
-        match characters.next() {
-            Some('%') => out.push('%'),
-            Some(kind @ ('s' | 'I' | 'L')) => {
-                let value = args.get(next).ok_or_else(|| invalid("too few arguments for format()"))?;
-                next += 1;
-                let shown = match (kind, value) {
-                    ('s', Value::Null) => String::new(),
-                    ('s', value) => shown(value),
-                    ('I', Value::Null) => {
-                        let message = "null values cannot be formatted as an SQL identifier";
-                        return Err(SqlError::new(state::NULL_VALUE_NOT_ALLOWED, message));
-                    }
-                    ('I', value) => quote_name(&shown(value)),
-                    (_, Value::Null) => "NULL".to_owned(),
-                    (_, value) => quote_text(&shown(value)),
-                };
-                let blanks = " ".repeat(width.saturating_sub(shown.chars().count()));
-                out += &if is_left { shown + &blanks } else { blanks + &shown };
-            }
-            other => {
-                let other = other.map_or_else(String::new, String::from);
-                return Err(invalid(format!("unrecognized format() type specifier \"{other}\"")));
-            }
-        }
-    }
-    Ok(Value::text(out))
-}
-
-fn md5(bytes: &[u8]) -> String {
-    Md5::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn initcap(text: &str) -> String {
     let mut in_word = false;
     let capital = |character: char| {
@@ -190,19 +129,6 @@ fn initcap(text: &str) -> String {
     text.chars().map(capital).collect()
 }
 
-/// Joins the elements of an array, as `array_to_string` does.
-fn join(args: &[Value]) -> Result<Value> {
-    let (Some(Value::Array(array)), Some(Value::Text(between))) = (args.first(), args.get(1)) else {
-        return Ok(Value::Null);
-    };
-    let null = args.get(2).and_then(Value::as_text);
-    let shown_all = array
-        .elements
-        .iter()
-        .filter_map(|element| if element.is_null() { null.map(str::to_owned) } else { Some(shown(element)) });
-    joined(shown_all, between)
-}
-
 fn joined(parts: impl Iterator<Item = impl AsRef<str>>, between: &str) -> Result<Value> {
     let mut out = String::new();
     for (number, part) in parts.enumerate() {
@@ -214,20 +140,54 @@ fn joined(parts: impl Iterator<Item = impl AsRef<str>>, between: &str) -> Result
     Ok(Value::text(out))
 }
 
-fn split(args: &[Value]) -> Result<Value> {
-    let Some(text) = args.first().and_then(Value::as_text) else { return Ok(Value::Null) };
-    let null = args.get(2).and_then(Value::as_text);
-    let part = |part: &str| Ok(if null == Some(part) { Value::Null } else { Value::text(part) });
-    let parts = match args.get(1).and_then(Value::as_text) {
-        _ if text.is_empty() => Vec::new(),
-        None => size::collect(text.split_inclusive(|_| true).map(part))?,
-        Some("") => vec![part(text)?],
-        Some(between) => size::collect(text.split(between).map(part))?,
-    };
-    Ok(Value::Array(Arc::new(Array::of(parts))))
+fn strpos(args: &[Value]) -> Value {
+    let text = text_at(args, 0);
+    Value::Int(text.find(text_at(args, 1)).map_or(0, |at| text[..at].chars().count() as i64 + 1))
 }
 
-const TEXTS: Type = Type::Array(&Text);
+fn normalize(args: &[Value]) -> Result<String> {
+    let text = text_at(args, 0);
+    Ok(match args.get(1).and_then(Value::as_text).unwrap_or("NFC").to_uppercase().as_str() {
+        "NFC" => text.nfc().collect(),
+        "NFD" => text.nfd().collect(),
+        "NFKC" => text.nfkc().collect(),
+        "NFKD" => text.nfkd().collect(),
+        form => return Err(invalid(format!("invalid normalization form: {form}"))),
+    })
+}
+
+/// Expands Unicode escapes. They may be halves of surrogate pairs.
+fn unistr(mut rest: &str) -> Result<Value> {
+    let mut units = Vec::new();
+    while let Some((before, after)) = rest.split_once('\\') {
+        units.extend(before.encode_utf16());
+        let digits = match after.bytes().next() {
+            Some(b'\\') => {
+                units.push(b'\\'.into());
+                rest = &after[1..];
+                continue;
+            }
+            Some(b'u') => 1..5,
+            Some(b'+') => 1..7,
+            Some(b'U') => 1..9,
+            _ => 0..4,
+        };
+        let code = after.get(digits.clone()).and_then(|digits| {
+            digits.chars().try_fold(0, |code, digit| Some(code << 4 | digit.to_digit(16)?))
+        });
+        match code.ok_or_else(|| SqlError::new(state::SYNTAX_ERROR, "invalid Unicode escape"))? {
+            code @ 1..=0xffff => units.push(code as u16),
+            code @ 1.. if let Some(character) = char::from_u32(code) => {
+                units.extend_from_slice(character.encode_utf16(&mut [0; 2]))
+            }
+            code => return Err(invalid(format!("invalid Unicode code point: {code:04X}"))),
+        }
+        rest = &after[digits.end..];
+    }
+    let text = String::from_utf16(&units)
+        .map_err(|_| SqlError::new(state::SYNTAX_ERROR, "invalid Unicode surrogate pair"))?;
+    Ok(Value::text(text + rest))
+}
 
 pub(super) const FUNCTIONS: &[Function] = &[
     f("||", &[Text, Text], Text, |args, _| Ok(Value::text([text_at(args, 0), text_at(args, 1)].concat()))),
@@ -288,14 +248,20 @@ pub(super) const FUNCTIONS: &[Function] = &[
         size::announce(text.len().saturating_mul(times))?;
         Ok(Value::text(text.repeat(times)))
     }),
-    f("strpos", &[Text, Text], Int4, |args, _| {
-        let text = text_at(args, 0);
-        Ok(Value::Int(text.find(text_at(args, 1)).map_or(0, |at| text[..at].chars().count() as i64 + 1)))
-    }),
+    f("strpos", &[Text, Text], Int4, |args, _| Ok(strpos(args))),
+    f("strpos", &[Bytea, Bytea], Int4, |args, _| Ok(strpos(&as_texts(args)))),
+    f("unistr", &[Text], Text, |args, _| unistr(text_at(args, 0))),
+    f("normalize", &[Text], Text, |args, _| normalize(args).map(Value::text)),
+    f("normalize", &[Text, Text], Text, |args, _| normalize(args).map(Value::text)),
+    f("is_normalized", &[Text], Bool, |args, _| Ok(Value::Bool(normalize(args)? == text_at(args, 0)))),
+    f("is_normalized", &[Text, Text], Bool, |args, _| Ok(Value::Bool(normalize(args)? == text_at(args, 0)))),
+    f("ltrim", &[Bytea, Bytea], Bytea, |args, _| trim(&as_texts(args), true, false).map(as_bytes)),
+    f("rtrim", &[Bytea, Bytea], Bytea, |args, _| trim(&as_texts(args), false, true).map(as_bytes)),
+    f("btrim", &[Bytea, Bytea], Bytea, |args, _| trim(&as_texts(args), true, true).map(as_bytes)),
     f("overlay", &[Text, Text, Int4], Text, |args, _| overlay(args)),
     f("overlay", &[Text, Text, Int4, Int4], Text, |args, _| overlay(args)),
-    f("md5", &[Text], Text, |args, _| Ok(Value::text(md5(text_at(args, 0).as_bytes())))),
-    f("md5", &[Bytea], Text, |args, _| Ok(Value::text(md5(bytes_at(args, 0))))),
+    f("overlay", &[Bytea, Bytea, Int4], Bytea, |args, _| overlay(&as_texts(args)).map(as_bytes)),
+    f("overlay", &[Bytea, Bytea, Int4, Int4], Bytea, |args, _| overlay(&as_texts(args)).map(as_bytes)),
     f("split_part", &[Text, Text, Int4], Text, |args, _| split_part(args)),
     f("starts_with", &[Text, Text], Bool, |args, _| {
         Ok(Value::Bool(text_at(args, 0).starts_with(text_at(args, 1))))
@@ -320,13 +286,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     lax("quote_nullable", &[Text], Text, |args, _| {
         Ok(Value::text(args[0].as_text().map_or_else(|| "NULL".to_owned(), quote_text)))
     }),
-    f("convert_from", &[Bytea, Text], Text, |args, _| {
-        let text = std::str::from_utf8(bytes_at(args, 0)).map_err(|_| {
-            SqlError::new(state::CHARACTER_NOT_IN_REPERTOIRE, "invalid byte sequence for encoding \"UTF8\"")
-        })?;
-        Ok(Value::text(text))
-    }),
-    f("convert_to", &[Text, Text], Bytea, |args, _| Ok(Value::Bytes(text_at(args, 0).as_bytes().into()))),
+    f("quote_literal", &[ANY], Text, |args, _| Ok(Value::text(quote_any(&args[0])))),
+    lax("quote_nullable", &[ANY], Text, |args, _| Ok(Value::text(quote_any(&args[0])))),
     variadic("concat", &[ANY], Text, |args, _| {
         joined(args.iter().filter(|arg| !arg.is_null()).map(shown), "")
     }),
@@ -334,14 +295,4 @@ pub(super) const FUNCTIONS: &[Function] = &[
         let Some(between) = args[0].as_text() else { return Ok(Value::Null) };
         joined(args[1..].iter().filter(|arg| !arg.is_null()).map(shown), between)
     }),
-    variadic(
-        "format",
-        &[Text, ANY],
-        Text,
-        |args, _| if args[0].is_null() { Ok(Value::Null) } else { format(args) },
-    ),
-    lax("array_to_string", &[super::ANY_ARRAY, Text], Text, |args, _| join(args)),
-    lax("array_to_string", &[super::ANY_ARRAY, Text, Text], Text, |args, _| join(args)),
-    lax("string_to_array", &[Text, Text], TEXTS, |args, _| split(args)),
-    lax("string_to_array", &[Text, Text, Text], TEXTS, |args, _| split(args)),
 ];

@@ -71,6 +71,77 @@ pub enum AggregateKind {
     },
     /// `mode`
     Mode,
+    /// `bit_xor`
+    BitXor,
+    /// A statistic of two variables.
+    Statistic(Statistic),
+    /// The rank that a further row would have.
+    Hypothetical(Ranking),
+}
+
+/// The statistics of two variables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Statistic {
+    /// `regr_count`
+    Count,
+    /// `regr_sxx`
+    Sxx,
+    /// `regr_syy`
+    Syy,
+    /// `regr_sxy`
+    Sxy,
+    /// `regr_avgx`
+    AverageX,
+    /// `regr_avgy`
+    AverageY,
+    /// `regr_r2`
+    R2,
+    /// `regr_slope`
+    Slope,
+    /// `regr_intercept`
+    Intercept,
+    /// `covar_pop`
+    PopulationCovariance,
+    /// `covar_samp`
+    SampleCovariance,
+    /// `corr`
+    Correlation,
+}
+
+/// The hypothetical-set aggregates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Ranking {
+    /// `rank`
+    Rank,
+    /// `dense_rank`
+    DenseRank,
+    /// `percent_rank`
+    PercentRank,
+    /// `cume_dist`
+    CumeDist,
+}
+
+impl Ranking {
+    pub(crate) fn named(name: &str) -> Option<(Self, Type)> {
+        Some(match name {
+            "rank" => (Self::Rank, Type::Int8),
+            "dense_rank" => (Self::DenseRank, Type::Int8),
+            "percent_rank" => (Self::PercentRank, Type::Float8),
+            "cume_dist" => (Self::CumeDist, Type::Float8),
+            _ => return None,
+        })
+    }
+}
+
+/// An aggregate that applies a transition function to its inputs, after all of them are collected.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Fold {
+    /// An array with a record of arguments for each input, and the initial state.
+    pub(crate) args: Vec<Expr>,
+    /// The next state. Its row is the state, followed by the arguments.
+    pub(crate) step: Box<Expr>,
+    /// Inputs with a NULL are skipped, and the first other one replaces an initial state of NULL.
+    pub(crate) is_strict: bool,
 }
 
 impl AggregateKind {
@@ -88,15 +159,15 @@ impl AggregateKind {
                     Type::Int2 | Type::Int4 => Type::Int8,
                     Type::Int8 | Type::Numeric => Type::Numeric,
                     Type::Float4 | Type::Float8 | Type::Interval => element,
-                    _ => return Some(Err(no_such(name, element))),
+                    _ => return Some(Err(no_such_function(name, &[element]))),
                 };
                 (Self::Sum, ty)
             }
             "avg" if element == Type::Interval => (Self::Average, Type::Interval),
-            "avg" if !element.is_number() => return Some(Err(no_such(name, element))),
+            "avg" if !element.is_number() => return Some(Err(no_such_function(name, &[element]))),
             "avg" => (Self::Average, number),
             "min" | "max" if matches!(element, Type::Json | Type::Jsonb | Type::Bool | Type::Uuid) => {
-                return Some(Err(no_such(name, element)));
+                return Some(Err(no_such_function(name, &[element])));
             }
             "min" => (Self::Min, element),
             "max" => (Self::Max, element),
@@ -105,7 +176,7 @@ impl AggregateKind {
             "string_agg" => (Self::Join, if element == Type::Bytea { Type::Bytea } else { Type::Text }),
             "array_agg" => match if let Type::Array(_) = element { Some(element) } else { element.array() } {
                 Some(array) => (Self::Collect, array),
-                None => return Some(Err(no_such(name, element))),
+                None => return Some(Err(no_such_function(name, &[element]))),
             },
             "json_agg" => (Self::JsonArray, Type::Json),
             "jsonb_agg" => (Self::JsonArray, Type::Jsonb),
@@ -116,8 +187,21 @@ impl AggregateKind {
             "var_pop" | "var_samp" | "variance" | "stddev_pop" | "stddev_samp" | "stddev"
                 if !element.is_number() && element != Type::Unknown =>
             {
-                return Some(Err(no_such(name, element)));
+                return Some(Err(no_such_function(name, &[element])));
             }
+            "bit_xor" if element.is_integer() => (Self::BitXor, element),
+            "regr_count" => (Self::Statistic(Statistic::Count), Type::Int8),
+            "regr_sxx" => (Self::Statistic(Statistic::Sxx), Type::Float8),
+            "regr_syy" => (Self::Statistic(Statistic::Syy), Type::Float8),
+            "regr_sxy" => (Self::Statistic(Statistic::Sxy), Type::Float8),
+            "regr_avgx" => (Self::Statistic(Statistic::AverageX), Type::Float8),
+            "regr_avgy" => (Self::Statistic(Statistic::AverageY), Type::Float8),
+            "regr_r2" => (Self::Statistic(Statistic::R2), Type::Float8),
+            "regr_slope" => (Self::Statistic(Statistic::Slope), Type::Float8),
+            "regr_intercept" => (Self::Statistic(Statistic::Intercept), Type::Float8),
+            "covar_pop" => (Self::Statistic(Statistic::PopulationCovariance), Type::Float8),
+            "covar_samp" => (Self::Statistic(Statistic::SampleCovariance), Type::Float8),
+            "corr" => (Self::Statistic(Statistic::Correlation), Type::Float8),
             "var_pop" => spread(false, false),
             "var_samp" | "variance" => spread(false, true),
             "stddev_pop" => spread(true, false),
@@ -126,9 +210,28 @@ impl AggregateKind {
         };
         Some(Ok(found))
     }
+
+    /// The number of arguments, unless it is an ordered-set aggregate.
+    pub(crate) fn arity(self) -> usize {
+        match self {
+            Self::CountRows => 0,
+            Self::Join | Self::JsonObject | Self::Statistic(_) => 2,
+            _ => 1,
+        }
+    }
+
+    /// Whether it aggregates its sort keys.
+    pub(crate) fn is_ordered_set(self) -> bool {
+        matches!(self, Self::Percentile { .. } | Self::Mode | Self::Hypothetical(_))
+    }
 }
 
 impl Aggregate {
+    /// The arguments that must be the same for all rows of a group.
+    pub(crate) fn direct_args(&self) -> &[Expr] {
+        if self.kind.is_ordered_set() { &self.args } else { &[] }
+    }
+
     /// Whether it can be made of parts: of what it has gathered of some rows, and of others.
     pub(crate) fn has_parts(&self) -> bool {
         use AggregateKind as Kind;
@@ -142,8 +245,9 @@ impl Aggregate {
     }
 }
 
-fn no_such(name: &str, ty: Type) -> SqlError {
-    SqlError::new(state::UNDEFINED_FUNCTION, format!("function {name}({ty}) does not exist")).hint(
+pub(crate) fn no_such_function(name: &str, types: &[Type]) -> SqlError {
+    let types = types.iter().map(Type::to_string).collect::<Vec<_>>().join(", ");
+    SqlError::new(state::UNDEFINED_FUNCTION, format!("function {name}({types}) does not exist")).hint(
         "No function matches the given name and argument types. You might need to add explicit type casts.",
     )
 }

@@ -1,8 +1,8 @@
 //! Expressions whose names are resolved and whose types are known.
 
-use super::{Aggregate, LockFunction, Plan, RoutineCall, WindowCall};
+use super::{Aggregate, Fold, LockFunction, Plan, RoutineCall, RowsCall, WindowCall};
 use crate::catalog::SequenceFunction;
-use crate::functions::{Function, RowsFunction, Shape};
+use crate::functions::Function;
 use crate::types::{Modifier, Type};
 use crate::value::{Comparison, Value};
 use serde::{Deserialize, Serialize};
@@ -144,9 +144,7 @@ pub enum Kind {
     /// A function that answers several rows. Planning takes these out.
     #[serde(skip)]
     Rows(Box<RowsCall>),
-    /// A value as `json` or `jsonb`.
-    #[serde(skip)]
-    ToJson(Box<Expr>, Box<Shape>),
+
     /// A simple `CASE` whose operand is volatile, and so must be evaluated only once.
     #[serde(skip)]
     Switch {
@@ -156,6 +154,14 @@ pub enum Kind {
         branches: Vec<(Expr, Expr)>,
         /// The result if it equals none.
         otherwise: Option<Box<Expr>>,
+    },
+    /// A call with `VARIADIC`.
+    #[serde(skip)]
+    Spread {
+        /// The function.
+        function: &'static Function,
+        /// Its arguments. The last one is an array, whose elements are passed.
+        args: Vec<Expr>,
     },
 }
 
@@ -206,6 +212,8 @@ pub enum AheadKind {
     },
     /// A user-defined function.
     Routine(RoutineCall),
+    /// An aggregate with a transition function.
+    Fold(Fold),
     /// A volatile condition that decides whether another of these is computed. It is read twice, and evaluated once.
     Condition(Vec<Expr>),
     /// `pg_export_snapshot`
@@ -229,15 +237,6 @@ pub enum AheadKind {
         /// The session's process ID.
         args: Vec<Expr>,
     },
-}
-
-/// A function that answers several rows.
-#[derive(Debug, Clone, PartialEq)]
-pub struct RowsCall {
-    /// Which.
-    pub function: &'static RowsFunction,
-    /// Its arguments.
-    pub args: Vec<Expr>,
 }
 
 /// What rows are sorted by.

@@ -1,7 +1,8 @@
 //! Looking at expressions, and changing them, with all that is in them.
 
-use super::{AheadKind, Expr, Kind, Plan, RoutineCall, SortKey};
+use super::{AheadKind, Expr, Fold, Kind, Plan, RoutineCall, SortKey};
 use crate::catalog::Volatility;
+
 use crate::types::Type;
 use crate::value::Value;
 use std::sync::Arc;
@@ -19,17 +20,14 @@ impl Expr {
         match &self.kind {
             Kind::Const(_) | Kind::Param(_) | Kind::Column { .. } => {}
             Kind::Call { args: exprs, .. }
+            | Kind::Spread { args: exprs, .. }
             | Kind::And(exprs)
             | Kind::Or(exprs)
             | Kind::Coalesce(exprs)
             | Kind::Extreme { exprs, .. }
             | Kind::Array(exprs)
             | Kind::Row(exprs) => exprs.iter().for_each(visit),
-            Kind::Cast { expr, .. }
-            | Kind::Not(expr)
-            | Kind::IsNull(expr)
-            | Kind::Is(expr, _)
-            | Kind::ToJson(expr, _) => visit(expr),
+            Kind::Cast { expr, .. } | Kind::Not(expr) | Kind::IsNull(expr) | Kind::Is(expr, _) => visit(expr),
             Kind::Compare { left, right, .. }
             | Kind::Same(left, right)
             | Kind::NullIf(left, right)
@@ -62,6 +60,7 @@ impl Expr {
                 | AheadKind::Sequence { args: exprs, .. }
                 | AheadKind::Sleep { args: exprs }
                 | AheadKind::Condition(exprs)
+                | AheadKind::Fold(Fold { args: exprs, .. })
                 | AheadKind::Routine(RoutineCall { args: exprs, .. })
                 | AheadKind::Signal { args: exprs, .. }
                 | AheadKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
@@ -100,6 +99,7 @@ impl Expr {
             AheadKind::Sequence { .. }
             | AheadKind::Sleep { .. }
             | AheadKind::Condition(_)
+            | AheadKind::Fold(_)
             | AheadKind::Routine(_)
             | AheadKind::Snapshot
             | AheadKind::Signal { .. }
@@ -118,7 +118,15 @@ impl Expr {
 
     /// Whether it contains a subquery or another call that waits for the database.
     pub(crate) fn needs_database(&self) -> bool {
-        self.any(&mut |expr| matches!(expr.kind, Kind::Ahead(_)))
+        self.any(&mut Self::waits)
+    }
+
+    /// Whether its outermost node does.
+    pub(super) fn waits(&self) -> bool {
+        match &self.kind {
+            Kind::Rows(call) => call.is_routine(),
+            kind => matches!(kind, Kind::Ahead(_)),
+        }
     }
 
     /// Whether it has an effect, or may have another value each time for the same row.
@@ -127,6 +135,7 @@ impl Expr {
             Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => {
                 call.routine.volatility == Volatility::Volatile
             }
+            Kind::Rows(call) => call.is_volatile(),
             Kind::Ahead(_) => expr.subplan().is_none_or(Plan::is_volatile),
             Kind::Call { function, .. } => function.is_volatile(),
             _ => false,
@@ -186,20 +195,23 @@ impl Expr {
     /// Whether it has the same value for the same row in every session, as an index requires.
     pub(crate) fn is_immutable(&self) -> bool {
         let has_zone = |expr: &Expr| {
-            expr.ty.has_time_zone()
-                || expr.ty == Type::Record && expr.any(&mut |part| part.ty.has_time_zone())
+            expr.ty.has_time_zone() || expr.ty.is_record() && expr.any(&mut |part| part.ty.has_time_zone())
         };
         !self.any(&mut |expr| match &expr.kind {
+            Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => {
+                call.routine.volatility != Volatility::Immutable
+            }
             Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
-            Kind::Call { function, args } => {
+            Kind::Call { function, args } | Kind::Spread { function, args } => {
                 // PostgreSQL refuses this one too, but it is the same in every time zone.
                 let is_epoch = matches!(function.name, "extract" | "date_part")
                     && args[0].as_const().and_then(Value::as_text) == Some("epoch");
                 !function.is_immutable() && !is_epoch
                     || args.iter().enumerate().any(|(at, arg)| function.formats_argument(at) && has_zone(arg))
             }
+            Kind::Cast { expr: inner, .. } if expr.ty == Type::Timetz => inner.ty != Type::Timetz,
             Kind::Cast { expr: inner, .. } => has_zone(inner) != expr.ty.has_time_zone(),
-            Kind::ToJson(inner, _) => has_zone(inner),
+
             _ => false,
         })
     }
@@ -249,17 +261,14 @@ impl Expr {
         match &mut self.kind {
             Kind::Const(_) | Kind::Param(_) | Kind::Column { .. } => {}
             Kind::Call { args: exprs, .. }
+            | Kind::Spread { args: exprs, .. }
             | Kind::And(exprs)
             | Kind::Or(exprs)
             | Kind::Coalesce(exprs)
             | Kind::Extreme { exprs, .. }
             | Kind::Array(exprs)
             | Kind::Row(exprs) => exprs.iter_mut().for_each(each),
-            Kind::Cast { expr, .. }
-            | Kind::Not(expr)
-            | Kind::IsNull(expr)
-            | Kind::Is(expr, _)
-            | Kind::ToJson(expr, _) => each(expr),
+            Kind::Cast { expr, .. } | Kind::Not(expr) | Kind::IsNull(expr) | Kind::Is(expr, _) => each(expr),
             Kind::Compare { left, right, .. }
             | Kind::Same(left, right)
             | Kind::NullIf(left, right)
@@ -300,6 +309,7 @@ impl Expr {
                 | AheadKind::Sequence { args, .. }
                 | AheadKind::Sleep { args }
                 | AheadKind::Condition(args)
+                | AheadKind::Fold(Fold { args, .. })
                 | AheadKind::Routine(RoutineCall { args, .. })
                 | AheadKind::Signal { args, .. }
                 | AheadKind::Lock { args, .. } => args.iter_mut().for_each(each),

@@ -10,24 +10,26 @@ mod expr;
 mod expr_walk;
 mod join;
 mod nested;
+mod rows;
 mod scan;
 mod walk;
 mod window;
 
 pub use advisory::LockFunction;
-pub use aggregate::{Aggregate, AggregateKind};
-pub use change::{Assignments, Change, ChangeKind, Conflict, MergeAction, MergeClause, Rules};
-pub use expr::{Ahead, AheadKind, Expr, Kind, RowsCall, SortKey, Test};
+pub(crate) use aggregate::no_such_function;
+pub use aggregate::{Aggregate, AggregateKind, Fold, Ranking, Statistic};
+pub use change::*;
+pub use expr::{Ahead, AheadKind, Expr, Kind, SortKey, Test};
 pub use join::Join;
 pub(crate) use join::{JoinKind, Lookup};
 pub use nested::RoutineCall;
-pub(crate) use nested::{SharedAccess, TableAccess};
+pub use rows::{RowsCall, RowsSource};
+
 pub use scan::Scan;
-pub(crate) use scan::{Access, Bound, Direction, KeyValues};
+pub(crate) use scan::{Access, Bound, Direction, KeyValues, Search};
 pub use window::{Frame, FrameBound, FrameUnit, WindowCall, WindowFunction};
 
-use crate::catalog::{Sequence, SystemTable, Table};
-use crate::store::LockMode;
+use crate::catalog::{Sequence, SystemTable};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 use std::sync::Arc;
@@ -167,7 +169,7 @@ pub enum Plan {
         /// Where they come from.
         input: Box<Plan>,
         /// The tables, each with the place of its first column and the mode of its locks.
-        tables: Vec<(Arc<Table>, usize, LockMode)>,
+        tables: Vec<LockedTable>,
         /// What must hold of a row that has changed meanwhile.
         condition: Option<Expr>,
         /// What to do where somebody else has the lock.

@@ -1,8 +1,8 @@
 //! Looking at plans, and changing them, with all expressions in them.
 
-use super::{Change, ChangeKind, Expr, Kind, Plan, SortKey, WindowCall};
+use super::{Change, Expr, Plan, SortKey, WindowCall};
 use crate::catalog::ObjectId;
-use crate::error::{Result, SqlError};
+
 use crate::store::Once;
 
 /// A part of a plan, and how many rows around it it can refer to beside those of the whole plan.
@@ -12,47 +12,11 @@ fn of_keys(keys: &[SortKey]) -> impl Iterator<Item = &Expr> {
     keys.iter().map(|key| &key.expr)
 }
 
-fn reads_changed(change: &Change) -> SqlError {
-    let table = &change.table.name;
-    SqlError::unsupported(format!("reading \"{table}\" in another part of the statement that changes it"))
-}
-
-/// Whether a subquery in it reads a table that is changed.
-fn in_expr(expr: &Expr, change: &Change) -> bool {
-    expr.any(&mut |part| part.subplan().is_some_and(|plan| plan.reads(change)))
-}
-
-impl Change {
-    /// Whether what is computed when rows are written already reads them.
-    fn reads_itself(&self) -> bool {
-        let conflict =
-            if let ChangeKind::Insert { conflict, .. } = &self.kind { conflict.as_ref() } else { None };
-        let update = conflict.into_iter().flat_map(|conflict| conflict.update.iter().flatten());
-        let mut late = update.map(|(_, expr)| expr).chain(self.returning.iter().flatten());
-        late.any(|expr| in_expr(expr, self))
-    }
-
-    /// See [`Plan::check_changes`]; this one is done when all others are.
-    ///
-    /// # Errors
-    /// `0A000`.
-    pub fn check(&self) -> Result<()> {
-        let others = self.source().changes();
-        let reads = |change: &&Change| {
-            self.source().reads(change) || self.exprs().into_iter().any(|expr| in_expr(expr, change))
-        };
-        if let Some(change) = others.into_iter().find(|change| reads(change) || change.reads_itself()) {
-            return Err(reads_changed(change));
-        }
-        if self.reads_itself() { Err(reads_changed(self)) } else { Ok(()) }
-    }
-}
-
 /// How much the subqueries in an expression read; none: they do more, or something else in it asks the database.
 fn reads(expr: &Expr) -> Option<usize> {
     let mut reads = Some(0);
     expr.any(&mut |part| {
-        if matches!(part.kind, Kind::Ahead(_)) {
+        if part.waits() {
             reads = part.subplan().and_then(Plan::once).map(|_| 2);
         }
         reads.is_none()
@@ -104,6 +68,7 @@ impl Plan {
     pub fn may_read(&self, table: ObjectId) -> bool {
         let (exprs, plans) = self.parts();
         matches!(self, Self::Scan(scan) if scan.table.id == table)
+            || matches!(self, Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_routine()))
             || exprs.into_iter().any(Expr::needs_database)
             || plans.into_iter().any(|(plan, _)| plan.may_read(table))
     }
@@ -113,31 +78,6 @@ impl Plan {
         match self {
             Self::Change(change) => std::iter::once(&**change).chain(change.source().changes()).collect(),
             _ => self.parts().1.into_iter().flat_map(|(plan, _)| plan.changes()).collect(),
-        }
-    }
-
-    /// Refuses to read what another part of the statement changes: PostgreSQL shows it as it was before.
-    ///
-    /// # Errors
-    /// `0A000`.
-    pub fn check_changes(&self) -> Result<()> {
-        match self.changes().into_iter().find(|change| self.reads(change) || change.reads_itself()) {
-            None => Ok(()),
-            Some(change) => Err(reads_changed(change)),
-        }
-    }
-
-    /// Whether anything but the change itself reads the table that it changes.
-    fn reads(&self, change: &Change) -> bool {
-        let in_expr = |expr: &Expr| in_expr(expr, change);
-        match self {
-            Self::Scan(scan) if scan.table.id == change.table.id => true,
-            Self::Change(other) if std::ptr::eq(&**other, change) => false,
-            Self::Change(other) => other.source().reads(change) || other.exprs().into_iter().any(in_expr),
-            _ => {
-                let (exprs, plans) = self.parts();
-                exprs.into_iter().any(in_expr) || plans.into_iter().any(|(plan, _)| plan.reads(change))
-            }
         }
     }
 
@@ -161,6 +101,7 @@ impl Plan {
     pub(crate) fn is_volatile(&self) -> bool {
         let (exprs, plans) = self.parts();
         matches!(self, Self::Lock { .. } | Self::Change(_))
+            || matches!(self, Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_volatile()))
             || exprs.into_iter().any(Expr::is_volatile)
             || plans.into_iter().any(|(plan, _)| plan.is_volatile())
     }
@@ -184,6 +125,7 @@ impl Plan {
     pub fn once(&self) -> Option<Once> {
         let own = match self {
             Self::Lock { .. } | Self::Change(_) => return None,
+            Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_routine()) => return None,
             Self::Scan(scan) if scan.reads_one_key() => 1,
             // What is run for each of several rows reads several keys.
             Self::Scan(_) | Self::Recursive { .. } => 2,

@@ -1,6 +1,7 @@
 //! Calls of window functions.
 
 use super::{AggregateKind, Expr, SortKey};
+use crate::parse::ast::FrameExclusion;
 use crate::types::Type;
 
 /// A call of a window function.
@@ -61,6 +62,21 @@ pub struct Frame {
     pub start: FrameBound,
     /// The last row.
     pub end: FrameBound,
+    /// The rows within the bounds that are left out.
+    pub exclusion: FrameExclusion,
+    /// The offsets that [`FrameBound::Edge`] is computed with, to be validated.
+    pub distances: Vec<Expr>,
+}
+
+impl Frame {
+    /// The frame of a window without a frame clause.
+    pub(crate) const DEFAULT: Self = Self {
+        unit: FrameUnit::Range,
+        start: FrameBound::Unbounded,
+        end: FrameBound::Current,
+        exclusion: FrameExclusion::NoOthers,
+        distances: Vec::new(),
+    };
 }
 
 /// The frame modes.
@@ -92,7 +108,8 @@ pub enum FrameBound {
 impl WindowCall {
     /// All expressions in it.
     pub fn exprs(&self) -> Vec<&Expr> {
-        let mut all: Vec<&Expr> = self.args.iter().chain(&self.partition).collect();
+        let mut all: Vec<&Expr> =
+            self.args.iter().chain(&self.partition).chain(&self.frame.distances).collect();
         all.extend(self.order.iter().map(|key| &key.expr));
         if let WindowFunction::Aggregate { filter: Some(filter), .. } = &self.function {
             all.push(filter);
@@ -108,7 +125,8 @@ impl WindowCall {
 
     /// The same, mutably.
     pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
-        let mut all: Vec<&mut Expr> = self.args.iter_mut().chain(&mut self.partition).collect();
+        let mut all: Vec<&mut Expr> =
+            self.args.iter_mut().chain(&mut self.partition).chain(&mut self.frame.distances).collect();
         all.extend(self.order.iter_mut().map(|key| &mut key.expr));
         if let WindowFunction::Aggregate { filter: Some(filter), .. } = &mut self.function {
             all.push(filter);

@@ -71,6 +71,7 @@ impl Run {
     /// # Errors
     /// An expression failed, or a stored row is damaged.
     pub fn take(&mut self, page: &PackedPage, parents: &PackedPage) -> Result<(Vec<Row>, Option<Bytes>)> {
+        let _clock = crate::value::zone::Clock::set(self.fragment.times.0);
         let (fragment, environment) = (self.fragment.clone(), self.environment.clone());
         let [all, parent_entries] = [page, parents].map(|page| page.entries().collect::<Vec<_>>());
         let (mut entries, mut cursor) =

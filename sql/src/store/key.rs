@@ -9,7 +9,8 @@
 
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
-use crate::value::{Array, Value, without_blanks};
+use crate::value::range::cuts;
+use crate::value::{Array, Range, Value, without_blanks};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -34,6 +35,8 @@ mod tag {
     pub(super) const INTERVAL: u8 = 0x36;
     pub(super) const UUID: u8 = 0x37;
     pub(super) const ARRAY: u8 = 0x38;
+    /// Bytes that only give the order of a value.
+    pub(super) const OPAQUE: u8 = 0x39;
     pub(super) const NULL: u8 = 0xf0;
 }
 
@@ -48,7 +51,19 @@ pub struct Part {
 
 /// Whether a key tells the exact value of such a column, so that the row need not hold it again.
 pub fn is_exact(ty: Type) -> bool {
-    !matches!(ty, Type::Numeric | Type::Float4 | Type::Float8 | Type::Interval | Type::Char | Type::Array(_))
+    !matches!(
+        ty,
+        Type::Numeric
+            | Type::Float4
+            | Type::Float8
+            | Type::Interval
+            | Type::Char
+            | Type::Array(_)
+            | Type::Jsonb
+            | Type::Int2Vector
+            | Type::OidVector
+    ) && !ty.is_extended()
+        && !ty.is_record()
 }
 
 /// Whether there are keys of such columns.
@@ -57,12 +72,11 @@ pub fn is_exact(ty: Type) -> bool {
 /// `42704` for types without an order.
 pub fn check_type(ty: Type) -> Result<()> {
     match ty {
-        Type::Json | Type::Jsonb | Type::Record | Type::Void | Type::Unknown => Err(SqlError::new(
+        _ if ty.is_pseudo() || ty.check_ordering().is_err() => Err(SqlError::new(
             state::UNDEFINED_OBJECT,
             format!("data type {ty} has no default operator class for access method \"btree\""),
         )
         .hint("Such columns cannot be in a key or an index.")),
-        Type::Array(element) => check_type(*element),
         _ => Ok(()),
     }
 }
@@ -183,14 +197,40 @@ fn encode(value: &Value, out: &mut Vec<u8>) {
         }
         Value::Array(array) => {
             out.push(tag::ARRAY);
-            for element in &array.elements {
-                out.push(1);
-                encode(element, out);
-            }
+            array.elements.iter().for_each(|element| encode_member(element, out));
             out.push(0);
         }
-        // `check_type` lets none of these in.
-        Value::Json(_) | Value::Record(_) => out.push(tag::NULL),
+        Value::Scalar(scalar) => encode_opaque(out, |key| *key = scalar.to_key()),
+        Value::Json(json) => encode_opaque(out, |key| json.write_key(key)),
+        Value::Record(fields) => {
+            out.push(tag::ARRAY);
+            fields.iter().for_each(|field| encode_member(field, out));
+            out.push(0);
+        }
+        Value::Range(ranges) | Value::Multirange(ranges) => {
+            encode_opaque(out, |key| encode_ranges(ranges, key))
+        }
+    }
+}
+
+fn encode_member(value: &Value, out: &mut Vec<u8>) {
+    out.push(1);
+    encode(value, out);
+}
+
+fn encode_opaque(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let (start, mut key) = (out.len(), Vec::new());
+    write(&mut key);
+    encode_bytes(&key, out);
+    out[start] = tag::OPAQUE;
+}
+
+fn encode_ranges(ranges: &[Range], out: &mut Vec<u8>) {
+    for cut in cuts(ranges) {
+        if let Some(value) = cut.value() {
+            encode_member(value, out);
+        }
+        out.push(cut.rank());
     }
 }
 
@@ -293,6 +333,7 @@ impl Reader<'_> {
                     Value::text(String::from_utf8(bytes).ok()?)
                 }
             }
+            tag::OPAQUE => self.bytes().map(|_| Value::Null)?,
             tag::NUMERIC_ZERO => Value::Null,
             sign @ (tag::NUMERIC_BELOW_ZERO | tag::NUMERIC_ABOVE_ZERO) => {
                 let end = if sign == tag::NUMERIC_BELOW_ZERO { [0xff; 2] } else { [0; 2] };
@@ -304,7 +345,7 @@ impl Reader<'_> {
             tag::UUID => Value::Uuid(Arc::new(self.take()?)),
             tag::ARRAY => {
                 while self.byte()? == 1 {
-                    self.value(ty.element().unwrap_or(Type::Text))?;
+                    self.value(Type::Bytea)?;
                 }
                 Value::Array(Arc::new(Array::default()))
             }
@@ -331,103 +372,4 @@ impl Reader<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::value::{compare, from_text};
-
-    fn key(values: &[Value], parts: &[Part]) -> Bytes {
-        let mut builder = KeyBuilder::default();
-        values.iter().zip(parts).for_each(|(value, part)| builder.push(value, *part));
-        builder.finish()
-    }
-
-    #[test]
-    fn keys_are_in_the_order_of_their_values() {
-        let texts: [(Type, &[&str]); 9] = [
-            (
-                Type::Int8,
-                &[
-                    "-9223372036854775808",
-                    "-65537",
-                    "-257",
-                    "-256",
-                    "-255",
-                    "-1",
-                    "0",
-                    "1",
-                    "46",
-                    "47",
-                    "48",
-                    "255",
-                    "256",
-                    "9223372036854775807",
-                ],
-            ),
-            (Type::Text, &["", "\u{1}", "-", ".", "/", "0", "a", "a/b", "aa", "b", "ä"]),
-            (Type::Bytea, &["\\x", "\\x00", "\\x0000", "\\x0001", "\\x01", "\\xff"]),
-            (
-                Type::Numeric,
-                &[
-                    "-100000.5",
-                    "-1.01",
-                    "-1",
-                    "-0.0001",
-                    "0",
-                    "0.0001",
-                    "0.5",
-                    "1",
-                    "9999",
-                    "10000",
-                    "10000.1",
-                    "123456789012345678901234567890",
-                ],
-            ),
-            (Type::Float8, &["-Infinity", "-1.5", "0", "1e-300", "2", "Infinity", "NaN"]),
-            (Type::Date, &["1999-12-31", "2000-01-01", "2024-02-29"]),
-            (Type::Interval, &["-1 day", "0", "1 hour", "1 day", "1 month"]),
-            (Type::Bool, &["f", "t"]),
-            (Type::Array(&Type::Int4), &["{}", "{1}", "{1,2}", "{2}"]),
-        ];
-        for (ty, texts) in texts {
-            let values: Vec<Value> = texts.iter().map(|text| from_text(text, ty).expect(text)).collect();
-            for descending in [false, true] {
-                let part = Part { ty, descending };
-                for pair in values.windows(2) {
-                    assert!(compare(&pair[0], &pair[1]).is_lt());
-                    // As the first column, and behind another one.
-                    let first = |value: &Value| key(std::slice::from_ref(value), &[part]);
-                    let second = |value: &Value| key(&[Value::Null, value.clone()], &[part, part]);
-                    assert_eq!(first(&pair[0]) < first(&pair[1]), !descending, "{pair:?} {descending}");
-                    assert_eq!(second(&pair[0]) < second(&pair[1]), !descending, "{pair:?} {descending}");
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn exact_columns_lead_back() {
-        let columns = [
-            (Type::Text, "a/./\u{0}b"),
-            (Type::Int4, "-300"),
-            (Type::Numeric, "-1.5"),
-            (Type::Timestamptz, "2024-01-01"),
-        ];
-        for descending in [false, true] {
-            let parts = columns.map(|(ty, _)| Part { ty, descending });
-            let values = columns.map(|(ty, text)| {
-                if ty == Type::Text { Value::text(text) } else { from_text(text, ty).expect(text) }
-            });
-            let mut whole = key(&values, &parts).to_vec();
-            whole.extend(b"rest");
-            let (decoded, rest) = decode_key(&whole, &parts).expect("is one");
-            assert_eq!(rest, b"rest");
-            for ((value, decoded), part) in values.iter().zip(&decoded).zip(&parts) {
-                assert!(!is_exact(part.ty) || value == decoded, "{value:?} {decoded:?}");
-            }
-        }
-        assert_eq!(
-            decode_key(b"x", &[Part { ty: Type::Int4, descending: false }]).expect_err("is none").state(),
-            "XX001"
-        );
-    }
-}
+mod tests;

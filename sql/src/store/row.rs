@@ -2,6 +2,10 @@
 //! added later with another value for older rows. So columns can be added and dropped without rewriting rows, and a node that does not know
 //! a new column yet keeps it when it changes a row.
 
+#[cfg(test)]
+mod codec_tests;
+mod nested;
+
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use crate::value::{Decimal, Value, from_binary, to_binary};
@@ -56,6 +60,7 @@ fn put_value(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
                 None => out.extend(number.to_bytes()),
             }
         }
+        value if nested::applies_to(ty) => nested::put(value, ty, out)?,
         value => to_binary(value, stored(ty), out)?,
     }
     Ok(())
@@ -98,7 +103,7 @@ fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
         Type::Date => Value::Date(int(bytes)? as i32),
         Type::Time => Value::Time(int(bytes)?),
         Type::Timestamp | Type::Timestamptz => Value::Timestamp(int(bytes)?),
-        Type::Enum(_) => Value::Int(int(bytes)?),
+        Type::Enum(_) | Type::Xid | Type::Xid8 => Value::Int(int(bytes)?),
         ty if ty.is_integer() || ty.is_object_number() => Value::Int(int(bytes)?),
         Type::Numeric => {
             let scale = take_number(&mut bytes)? as u32;
@@ -108,6 +113,7 @@ fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
             })
         }
         Type::Text | Type::Varchar => Value::text(std::str::from_utf8(bytes).map_err(|_| corrupt())?),
+        ty if nested::applies_to(ty) => nested::take(row, bytes, ty)?,
         ty => from_binary(row.slice_ref(bytes), stored(ty))?,
     })
 }

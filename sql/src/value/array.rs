@@ -1,12 +1,7 @@
 //! Arrays: their elements in a row, and the dimensions that they stand in.
 
-use super::{Value, from_text, size, to_text};
-use crate::effort::reserve;
+use super::{Value, size};
 use crate::error::{Result, SqlError, state};
-use crate::types::Type;
-
-/// Dimensions that an array has at the most, as in PostgreSQL.
-const DIMENSIONS_MAX: usize = 6;
 
 /// An array's value.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -18,6 +13,9 @@ pub struct Array {
 }
 
 impl Array {
+    /// The most dimensions of an array, as in PostgreSQL.
+    pub(crate) const DIMENSIONS_MAX: usize = 6;
+
     /// One dimension that begins with number one.
     pub fn of(elements: Vec<Value>) -> Self {
         let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len(), 1)] };
@@ -42,7 +40,7 @@ impl Array {
 
     /// The part between a lower and an upper bound in each of the first dimensions. It is numbered from one.
     pub(crate) fn slice(&self, bounds: &[[i64; 2]]) -> Self {
-        if bounds.len() > self.dimensions.len() {
+        if bounds.len() > self.dimensions.len() || self.elements.is_empty() {
             return Self::default();
         }
         let (mut dimensions, mut places) = (Vec::new(), vec![0]);
@@ -62,217 +60,56 @@ impl Array {
         Self { dimensions, elements: places.into_iter().map(|place| self.elements[place].clone()).collect() }
     }
 
-    /// Writes it as PostgreSQL does.
-    pub fn to_text(&self, element: Type) -> String {
-        if self.elements.is_empty() {
-            return "{}".to_owned();
+    /// Checks the dimensions of a new array, and returns the number of its elements.
+    pub(crate) fn check_dimensions(dimensions: &[(usize, i32)]) -> Result<usize> {
+        let exceeded = |message| Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+        if dimensions.len() > Self::DIMENSIONS_MAX {
+            return exceeded(format!(
+                "number of array dimensions ({}) exceeds the maximum allowed ({})",
+                dimensions.len(),
+                Self::DIMENSIONS_MAX
+            ));
         }
-        let mut out = String::new();
-        if self.dimensions.iter().any(|(_, first)| *first != 1) {
-            for (length, first) in &self.dimensions {
-                out += &format!("[{first}:{}]", i64::from(*first) + *length as i64 - 1);
-            }
-            out.push('=');
+        if let Some((_, first)) =
+            dimensions.iter().find(|(length, first)| i64::from(*first) + *length as i64 > i32::MAX.into())
+        {
+            return exceeded(format!("array lower bound is too large: {first}"));
         }
-        self.write(element, 0, &mut 0, &mut out);
-        out
+
+        let count = dimensions.iter().map(|(length, _)| *length).reduce(usize::saturating_mul).unwrap_or(0);
+        size::announce(count.saturating_mul(size_of::<Value>())).map(|()| count)
     }
 
-    fn write(&self, element: Type, depth: usize, next: &mut usize, out: &mut String) {
-        out.push('{');
-        for number in 0..self.dimensions[depth].0 {
-            if number > 0 {
-                out.push(',');
-            }
-            if depth + 1 < self.dimensions.len() {
-                self.write(element, depth + 1, next, out);
-                continue;
-            }
-            match &self.elements[*next] {
-                Value::Null => out.push_str("NULL"),
-                value => write_quoted(&to_text(value, element), out),
-            }
-            *next += 1;
+    /// Joins arrays of equal dimensions into one with a dimension more. NULL counts as an empty array.
+    pub(crate) fn stack(parts: &[Value]) -> Result<Self> {
+        let empty = Self::default();
+        let arrays =
+            || parts.iter().map(|part| if let Value::Array(array) = part { &**array } else { &empty });
+        let inner = &arrays().next().unwrap_or(&empty).dimensions;
+        if arrays().any(|array| array.dimensions != *inner) {
+            let message = "multidimensional arrays must have array expressions with matching dimensions";
+            return Err(SqlError::new(state::ARRAY_SUBSCRIPT_ERROR, message));
         }
-        out.push('}');
+        if inner.is_empty() {
+            return Ok(empty);
+        }
+
+        let dimensions = [&[(parts.len(), 1)], &inner[..]].concat();
+        Self::check_dimensions(&dimensions)?;
+        Ok(Self { dimensions, elements: arrays().flat_map(|array| &array.elements).cloned().collect() })
     }
 
-    /// Reads what [`Self::to_text`] writes.
-    ///
-    /// # Errors
-    /// `22P02`.
-    pub fn from_text(text: &str, element: Type) -> Result<Self> {
-        let malformed = || {
-            SqlError::new(state::INVALID_TEXT_REPRESENTATION, format!("malformed array literal: \"{text}\""))
-        };
-        let (given, trimmed) = bounds(text.trim()).ok_or_else(malformed)?;
-        if !trimmed.starts_with('{') {
-            return Err(malformed().detail("Array value must start with \"{\" or dimension information."));
-        }
-        reserve(text.matches(',').count() * 2 * size_of::<String>())?;
-        let mut reader = Reader { rest: trimmed, element, elements: Vec::new(), lengths: Vec::new() };
-        reader.braces(0).and_then(|()| reader.rest.trim().is_empty().then_some(())).ok_or_else(malformed)?;
-        let Reader { elements, lengths, .. } = reader;
-        if elements.is_empty() {
-            return Ok(Self::default());
-        }
-        if lengths.iter().product::<usize>() != elements.len() {
-            return Err(
-                malformed().detail("Multidimensional arrays must have sub-arrays with matching dimensions.")
-            );
-        }
-        let read = |item: Option<String>| item.map_or(Ok(Value::Null), |item| from_text(&item, element));
-        let elements = size::collect(elements.into_iter().map(read));
-        let dimensions: Vec<(usize, i32)> = lengths.into_iter().map(|length| (length, 1)).collect();
-        let lengths =
-            |dimensions: &[(usize, i32)]| dimensions.iter().map(|(length, _)| *length).collect::<Vec<_>>();
-        if !given.is_empty() && lengths(&given) != lengths(&dimensions) {
-            return Err(malformed().detail("Specified array dimensions do not match array contents."));
-        }
-        Ok(Self { dimensions: if given.is_empty() { dimensions } else { given }, elements: elements? })
+    /// Replaces each element.
+    pub(crate) fn map(&self, map: impl FnMut(&Value) -> Result<Value>) -> Result<Self> {
+        Ok(Self {
+            dimensions: self.dimensions.clone(),
+            elements: size::collect(self.elements.iter().map(map))?,
+        })
     }
 }
 
-/// The dimensions that a text may begin with, as in `[0:1]={a,b}`, and what is behind them. None if they are none.
-fn bounds(text: &str) -> Option<(Vec<(usize, i32)>, &str)> {
-    let (mut dimensions, mut rest) = (Vec::new(), text);
-    while let Some(inner) = rest.strip_prefix('[') {
-        let (bounds, after) = inner.split_once(']')?;
-        let (first, last) = bounds.split_once(':').unwrap_or(("1", bounds));
-        let (first, last): (i32, i32) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
-        let length = i64::from(last) - i64::from(first) + 1;
-        dimensions.push((usize::try_from(length).ok()?, first));
-        rest = after.trim_start();
-    }
-    if dimensions.is_empty() {
-        Some((dimensions, rest))
-    } else {
-        Some((dimensions, rest.strip_prefix('=')?.trim_start()))
-    }
-}
-
-fn write_quoted(text: &str, out: &mut String) {
-    let special = |character: char| {
-        matches!(character, '{' | '}' | ',' | '"' | '\\') || character.is_ascii_whitespace()
-    };
-    if !text.is_empty() && !text.contains(special) && !text.eq_ignore_ascii_case("null") {
-        out.push_str(text);
-        return;
-    }
-    out.push('"');
-    for character in text.chars() {
-        if matches!(character, '"' | '\\') {
-            out.push('\\');
-        }
-        out.push(character);
-    }
-    out.push('"');
-}
-
-struct Reader<'a> {
-    rest: &'a str,
-    element: Type,
-    elements: Vec<Option<String>>,
-    lengths: Vec<usize>,
-}
-
-impl Reader<'_> {
-    /// Reads one pair of braces and what is in them; None if it is malformed.
-    fn braces(&mut self, depth: usize) -> Option<()> {
-        if depth == DIMENSIONS_MAX {
-            return None;
-        }
-        self.rest = self.rest.trim_start().strip_prefix('{')?;
-        if let Some(rest) = self.rest.trim_start().strip_prefix('}') {
-            self.rest = rest;
-            return (depth == 0).then_some(());
-        }
-        let mut count = 0;
-        loop {
-            self.rest = self.rest.trim_start();
-            if self.rest.starts_with('{') {
-                self.braces(depth + 1)?;
-            } else {
-                self.item()?;
-            }
-            count += 1;
-            self.rest = self.rest.trim_start();
-            let mut characters = self.rest.chars();
-            let separator = characters.next()?;
-            self.rest = characters.as_str();
-            match separator {
-                ',' => {}
-                '}' => break,
-                _ => return None,
-            }
-        }
-        while self.lengths.len() <= depth {
-            self.lengths.push(0);
-        }
-        let length = &mut self.lengths[depth];
-        if *length != 0 && *length != count {
-            return None;
-        }
-        *length = count;
-        Some(())
-    }
-
-    fn item(&mut self) -> Option<()> {
-        let mut item = String::new();
-        let mut characters = self.rest.char_indices();
-        if self.rest.starts_with('"') {
-            characters.next();
-            loop {
-                match characters.next()?.1 {
-                    '"' => break,
-                    '\\' => item.push(characters.next()?.1),
-                    other => item.push(other),
-                }
-            }
-            self.rest = characters.as_str();
-            self.elements.push(Some(item));
-            return Some(());
-        }
-        let end = self.rest.find([',', '}', '{', '"'])?;
-        let (plain, rest) = self.rest.split_at(end);
-        self.rest = rest;
-        let plain = plain.trim_end();
-        if plain.is_empty() {
-            return None;
-        }
-        let is_null = plain.eq_ignore_ascii_case("null") && self.element != Type::Unknown;
-        self.elements.push((!is_null).then(|| plain.replace('\\', "")));
-        Some(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn texts_lead_back() {
-        for text in ["{}", "{1,2,NULL}", "{{1,2},{3,4}}"] {
-            assert_eq!(Array::from_text(text, Type::Int4).expect("is one").to_text(Type::Int4), text);
-        }
-        let text = r#"{a,"b c","d\"e","","null",NULL}"#;
-        let array = Array::from_text(text, Type::Text).expect("is one");
-        assert_eq!(array.elements.len(), 6);
-        assert_eq!(array.to_text(Type::Text), text);
-    }
-
-    #[test]
-    fn what_is_none_is_refused() {
-        for text in ["", "1,2", "{1,2", "{1,,2}", "{{1,2},{3}}", "{1}}", "{a}"] {
-            assert!(Array::from_text(text, Type::Int4).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn elements_have_numbers() {
-        let array = Array::from_text("{{1,2},{3,4}}", Type::Int4).expect("is one");
-        assert_eq!(array.at(&[2, 1]), Value::Int(3));
-        assert_eq!(array.at(&[2]), Value::Null);
-        assert_eq!(array.at(&[0, 1]), Value::Null);
+impl From<Array> for Value {
+    fn from(array: Array) -> Self {
+        Self::Array(array.into())
     }
 }

@@ -1,12 +1,12 @@
 //! Values in PostgreSQL's binary formats.
 
-use super::{Array, Decimal, Interval, Json, Value};
+use super::{Array, Decimal, Interval, Json, Value, range, record, scalars};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use ::bytes::{Buf, BufMut, Bytes};
 use std::sync::Arc;
 
-fn invalid(ty: Type) -> SqlError {
+pub(super) fn invalid(ty: Type) -> SqlError {
     SqlError::new(state::INVALID_BINARY_REPRESENTATION, format!("incorrect binary data format for type {ty}"))
 }
 
@@ -33,11 +33,11 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
             fixed(4)?;
             Value::Int(bytes.get_i32().into())
         }
-        Type::Int8 => {
+        Type::Int8 | Type::Xid8 => {
             fixed(8)?;
             Value::Int(bytes.get_i64())
         }
-        ty if ty.is_object_number() => {
+        ty if ty.is_object_number() || ty == Type::Xid => {
             fixed(4)?;
             Value::Int(bytes.get_u32().into())
         }
@@ -50,9 +50,15 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
             Value::Float(bytes.get_f64())
         }
         Type::Numeric => Value::numeric(numeric(bytes)?),
-        Type::Unknown | Type::Text | Type::Varchar | Type::Name | Type::OneChar | Type::Json => {
-            Value::text(utf8(&bytes)?)
-        }
+        Type::Unknown
+        | Type::Text
+        | Type::Varchar
+        | Type::Name
+        | Type::OneChar
+        | Type::Json
+        | Type::Refcursor
+        | Type::Cstring
+        | Type::Aclitem => Value::text(utf8(&bytes)?),
         Type::Char => Value::Character(utf8(&bytes)?.into()),
         Type::Bytea => Value::Bytes(bytes[..].into()),
         Type::Date => {
@@ -82,11 +88,17 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
         }
         Type::Array(element) => Value::Array(Arc::new(array(bytes, *element)?)),
         Type::Enum(own) => Value::Int(own.number(utf8(&bytes)?)?),
+        Type::Int2Vector => Value::Array(Arc::new(array(bytes, Type::Int2)?)),
+        Type::OidVector => Value::Array(Arc::new(array(bytes, Type::Oid)?)),
+        Type::Composite(_) => record::read_binary(bytes, ty)?,
+        Type::Range(own) => range::binary::read_range(bytes, own)?,
+        Type::Multirange(own) => range::binary::read_multirange(bytes, own)?,
+        _ if let Some(input) = scalars::input(ty) => (input.binary)(&bytes)?,
         other => return Err(SqlError::unsupported(format!("binary input of type {other}"))),
     })
 }
 
-fn utf8(bytes: &[u8]) -> Result<&str> {
+pub(super) fn utf8(bytes: &[u8]) -> Result<&str> {
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let at = error.valid_up_to();
         let message = format!("invalid byte sequence for encoding \"UTF8\": 0x{:02x}", bytes[at]);
@@ -112,7 +124,7 @@ fn numeric(mut bytes: Bytes) -> Result<Decimal> {
         return Err(invalid(Type::Numeric));
     }
     if !matches!(sign, 0 | NEGATIVE) {
-        return Err(SqlError::unsupported("the numeric value NaN or infinity"));
+        return Decimal::of_special_sign(sign).ok_or_else(|| invalid(Type::Numeric));
     }
     let groups: Vec<u16> = std::iter::repeat_with(|| bytes.get_u16()).take(count).collect();
     if groups.iter().any(|group| *group > 9999) {
@@ -127,7 +139,7 @@ fn array(mut bytes: Bytes, element: Type) -> Result<Array> {
     let dimension_count = number(&mut bytes)?;
     let _has_null = number(&mut bytes)?;
     let sent = number(&mut bytes)? as u32;
-    let fits = sent == element.oid() || Type::of_oid(sent).is_some_and(|sent| sent.size() == element.size());
+    let fits = sent == element.oid() || Type::of_oid(sent).is_none_or(|sent| sent.size() == element.size());
     if !(0..=6).contains(&dimension_count) || !fits {
         return Err(malformed());
     }
@@ -142,12 +154,7 @@ fn array(mut bytes: Bytes, element: Type) -> Result<Array> {
     let mut elements = Vec::with_capacity(count);
     for _ in 0..count {
         crate::effort::spend(elements.last().map_or(0, Value::weight))?;
-        let length = number(&mut bytes)?;
-        elements.push(match usize::try_from(length) {
-            Err(_) => Value::Null,
-            Ok(length) if length <= bytes.len() => from_binary(bytes.split_to(length), element)?,
-            Ok(_) => return Err(malformed()),
-        });
+        elements.push(read_sized(&mut bytes, element)?);
     }
     if elements.is_empty() {
         dimensions.clear();
@@ -164,11 +171,14 @@ pub fn to_binary(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
         (Value::Bool(value), _) => out.put_u8((*value).into()),
         (Value::Int(number), Type::Int2) => out.put_i16(*number as i16),
         (Value::Int(number), Type::Int4) => out.put_i32(*number as i32),
-        (Value::Int(number), Type::Int8) => out.put_i64(*number),
+        (Value::Int(number), Type::Int8 | Type::Xid8) => out.put_i64(*number),
         (Value::Int(number), Type::Enum(own)) => out.put_slice(own.label(*number).as_bytes()),
         (Value::Int(number), _) => out.put_u32(*number as u32),
         (Value::Float(number), Type::Float4) => out.put_f32(*number as f32),
         (Value::Float(number), _) => out.put_f64(*number),
+        (Value::Numeric(number), _) if let Some(sign) = number.special_sign() => {
+            [0, 0, sign, 0].into_iter().for_each(|word| out.put_u16(word))
+        }
         (Value::Numeric(number), _) => {
             let (weight, groups) = number.groups();
             out.put_u16(groups.len() as u16);
@@ -204,11 +214,26 @@ pub fn to_binary(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
                 write_sized(value, element, out)?;
             }
         }
-        (Value::Null | Value::Record(_), _) => {
+        (Value::Record(fields), _) => record::write_binary(fields, ty, out)?,
+        (Value::Scalar(scalar), _) => out.extend(scalar.to_binary()),
+        (Value::Range(ranges), Type::Range(own)) => range::binary::write_range(ranges.first(), own, out)?,
+        (Value::Multirange(ranges), Type::Multirange(own)) => {
+            range::binary::write_multirange(ranges, own, out)?
+        }
+        (Value::Null | Value::Range(_) | Value::Multirange(_), _) => {
             return Err(SqlError::unsupported(format!("binary output of type {ty}")));
         }
     }
     Ok(())
+}
+
+/// Reads what [`write_sized`] writes.
+pub(super) fn read_sized(bytes: &mut Bytes, ty: Type) -> Result<Value> {
+    match usize::try_from(bytes.try_get_i32().map_err(|_| invalid(ty))?) {
+        Err(_) => Ok(Value::Null),
+        Ok(length) if length <= bytes.len() => from_binary(bytes.split_to(length), ty),
+        Ok(_) => Err(invalid(ty)),
+    }
 }
 
 /// Writes a value behind its length; NULL has the length -1.

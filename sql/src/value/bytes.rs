@@ -1,5 +1,7 @@
 //! Bytes as text.
 
+use crate::error::{Result, SqlError, state};
+
 /// Writes bytes as PostgreSQL does: `\x` and two digits each.
 pub(super) fn write(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(2 + 2 * bytes.len());
@@ -11,17 +13,21 @@ pub(super) fn write(bytes: &[u8]) -> String {
     out
 }
 
-/// Reads bytes in either of PostgreSQL's ways: `\x6162`, or `ab\000`. None if they are none.
-pub(super) fn read(text: &str) -> Option<Vec<u8>> {
-    if let Some(digits) = text.strip_prefix("\\x") {
-        let digits: Vec<u8> = digits.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
-        return digits.len().is_multiple_of(2).then_some(()).and_then(|()| {
-            digits
-                .chunks(2)
-                .map(|pair| Some((digit(pair[0], 16)? << 4 | digit(pair[1], 16)?) as u8))
-                .collect()
-        });
-    }
+/// Reads the hex format `\x6162` or the escape format `ab\000`.
+pub(super) fn read(text: &str) -> Result<Vec<u8>> {
+    let (bytes, state) = match text.strip_prefix("\\x") {
+        Some(digits) => (read_hex(digits), state::INVALID_PARAMETER_VALUE),
+        None => (read_escaped(text), state::INVALID_TEXT_REPRESENTATION),
+    };
+    bytes.ok_or_else(|| SqlError::new(state, "invalid input syntax for type bytea"))
+}
+
+fn read_hex(digits: &str) -> Option<Vec<u8>> {
+    let digits: Vec<u8> = digits.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
+    digits.chunks(2).map(|pair| Some((digit(pair[0], 16)? << 4 | digit(*pair.get(1)?, 16)?) as u8)).collect()
+}
+
+fn read_escaped(text: &str) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
@@ -50,11 +56,11 @@ mod tests {
 
     #[test]
     fn both_ways_are_read() {
-        assert_eq!(read("\\x61 62"), Some(b"ab".to_vec()));
-        assert_eq!(read("a\\142\\\\"), Some(b"ab\\".to_vec()));
+        assert_eq!(read("\\x61 62"), Ok(b"ab".to_vec()));
+        assert_eq!(read("a\\142\\\\"), Ok(b"ab\\".to_vec()));
         assert_eq!(write(b"ab\xff"), "\\x6162ff");
         for text in ["\\x6", "\\xzz", "\\1", "\\999"] {
-            assert_eq!(read(text), None, "{text}");
+            assert_eq!(read(text).ok(), None, "{text}");
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The order of values.
 
 use super::Value;
+use super::range::{Cut, compare_ranges, cuts};
 use crate::types::Type;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -30,9 +31,15 @@ pub fn compare(left: &Value, right: &Value) -> Ordering {
         (Value::Uuid(left), Value::Uuid(right)) => left.cmp(right),
         (Value::Json(left), Value::Json(right)) => left.compare(right),
         (Value::Array(left), Value::Array(right)) => {
-            compare_all(&left.elements, &right.elements).then_with(|| left.dimensions.cmp(&right.dimensions))
+            compare_all(&left.elements, &right.elements).then_with(|| {
+                (left.dimensions.len(), &left.dimensions).cmp(&(right.dimensions.len(), &right.dimensions))
+            })
         }
         (Value::Record(left), Value::Record(right)) => compare_all(left, right),
+        (Value::Scalar(left), Value::Scalar(right)) => left.to_key().cmp(&right.to_key()),
+        (Value::Range(left), Value::Range(right)) | (Value::Multirange(left), Value::Multirange(right)) => {
+            compare_ranges(left, right)
+        }
         // Only the fields of records can differ in type. Operators refuse that, and sorting needs a total order.
         (left, right) => left.rank().cmp(&right.rank()),
     }
@@ -60,7 +67,10 @@ impl Value {
             Self::Json(_) => 11,
             Self::Array(_) => 12,
             Self::Record(_) => 13,
-            Self::Null => 14,
+            Self::Scalar(_) => 14,
+            Self::Range(_) => 15,
+            Self::Multirange(_) => 16,
+            Self::Null => 17,
         }
     }
 }
@@ -128,6 +138,10 @@ pub fn hash_into(value: &Value, hasher: &mut impl Hasher) {
         Value::Json(json) => hasher.write(json.kind().as_bytes()),
         Value::Array(array) => array.elements.iter().for_each(|element| hash_into(element, hasher)),
         Value::Record(fields) => fields.iter().for_each(|field| hash_into(field, hasher)),
+        Value::Scalar(scalar) => hasher.write(&scalar.to_key()),
+        Value::Range(ranges) | Value::Multirange(ranges) => {
+            cuts(ranges).filter_map(Cut::value).for_each(|bound| hash_into(bound, hasher))
+        }
     }
 }
 

@@ -1,18 +1,26 @@
 //! Values, and everything that is done with them alone: reading, writing, comparing.
 
 mod array;
+mod array_assign;
+mod array_text;
 mod binary;
 mod bytes;
 mod compare;
 mod date_order;
-mod datetime;
+pub(crate) mod datetime;
 mod decimal;
-mod interval;
-mod json;
+pub(crate) mod interval;
+pub(crate) mod json;
+pub(crate) mod jsonpath;
 mod packed;
+pub(crate) mod range;
+mod record;
+mod scalar;
+pub(crate) mod scalars;
 pub(crate) mod size;
 mod style;
 mod text;
+pub(crate) mod text_search;
 mod wire;
 pub mod zone;
 
@@ -22,12 +30,14 @@ pub use compare::{Comparison, compare, equal, hash_into};
 pub(crate) use compare::{as_in_column, without_blanks};
 pub use date_order::DateOrder;
 pub use datetime::{DateParts, date_of, days_from_civil, timestamp_text};
-pub(crate) use datetime::{abbreviated_zone, write_offset};
 pub use decimal::Decimal;
 pub use interval::Interval;
 pub use json::Json;
 pub(crate) use json::{JsonParts, write_text as write_json_string};
 pub(crate) use packed::{pack, unpack};
+pub use range::{Cut, Range};
+pub(crate) use record::typed_fields;
+pub use scalar::{AnyScalar, Scalar};
 pub use style::OutputStyle;
 pub(crate) use text::{bounds, natural_type};
 pub use text::{from_text, to_text};
@@ -72,6 +82,12 @@ pub enum Value {
     Array(Arc<Array>),
     /// Several values together.
     Record(Arc<[Value]>),
+    /// Of a type that implements [`Scalar`].
+    Scalar(Arc<dyn AnyScalar>),
+    /// Of a range type: one range, or none if it is empty.
+    Range(Arc<[Range]>),
+    /// Of a multirange type.
+    Multirange(Arc<[Range]>),
 }
 
 /// A row.
@@ -95,7 +111,10 @@ impl Value {
 
     /// The text in it.
     pub fn as_text(&self) -> Option<&str> {
-        if let Self::Text(text) | Self::Character(text) = self { Some(text) } else { None }
+        match self {
+            Self::Text(text) | Self::Character(text) => Some(text),
+            other => other.as_scalar::<scalars::Citext>().map(|text| &*text.0),
+        }
     }
 
     /// The whole number in it.
@@ -124,6 +143,12 @@ impl Value {
             Self::Bytes(bytes) => bytes.len() + 16,
             Self::Numeric(number) => number.weight(),
             Self::Uuid(_) => 32,
+            Self::Scalar(scalar) => 16 + scalar.memory_bytes(),
+            Self::Range(ranges) | Self::Multirange(ranges) => {
+                16 + range::cuts(ranges)
+                    .map(|cut| 8 + cut.value().unwrap_or(&Self::Null).weight())
+                    .sum::<usize>()
+            }
             Self::Json(json) => json.weight(),
             Self::Array(array) => 32 + array.elements.iter().map(Self::weight).sum::<usize>(),
             Self::Record(fields) => 16 + fields.iter().map(Self::weight).sum::<usize>(),

@@ -1,7 +1,10 @@
 //! Values as bytes that say themselves what they are, for rows that leave memory for a while.
 
-use super::{Array, Decimal, Interval, Json, Value};
+use super::scalar::Input;
+use super::scalars::{CallTypes, input};
+use super::{Array, Cut, Decimal, Interval, Json, Range, Value};
 use crate::error::{Result, SqlError, state};
+use crate::types::Type;
 use std::sync::Arc;
 
 fn corrupt() -> SqlError {
@@ -108,7 +111,43 @@ fn pack_one(value: &Value, out: &mut Vec<u8>) {
             out.push(16);
             pack(fields, out);
         }
+        Value::Scalar(scalar) => {
+            tagged(18, scalar.sql_type().oid().into(), out);
+            put_bytes(&scalar.to_binary(), out);
+        }
+        Value::Range(ranges) => pack_ranges(19, ranges, out),
+        Value::Multirange(ranges) => pack_ranges(20, ranges, out),
     }
+}
+
+fn pack_ranges(tag: u8, ranges: &[Range], out: &mut Vec<u8>) {
+    out.push(tag);
+    out.extend((ranges.len() as u32).to_le_bytes());
+    for range in ranges {
+        out.extend([range.includes_lower(), range.includes_upper()].map(u8::from));
+        pack_one(range.lower.value().unwrap_or(&Value::Null), out);
+        pack_one(range.upper.value().unwrap_or(&Value::Null), out);
+    }
+}
+
+fn unpack_ranges(from: &mut &[u8]) -> Result<Arc<[Range]>> {
+    let count = take_count(from)?;
+    let range = |_| {
+        let [lower, upper] = take_array(from)?;
+        Ok(Range {
+            lower: Cut::lower(unpack_one(from)?, lower == 1),
+            upper: Cut::upper(unpack_one(from)?, upper == 1),
+        })
+    };
+    (0..count).map(range).collect()
+}
+
+fn unpack_scalar(from: &mut &[u8]) -> Result<Value> {
+    let input = match Type::of_oid(take_int(from)? as u32) {
+        Some(Type::Internal) => Input::of::<CallTypes>(),
+        ty => ty.and_then(input).ok_or_else(corrupt)?,
+    };
+    (input.binary)(take_bytes(from)?)
 }
 
 /// Reads what [`pack`] has written, and goes behind it.
@@ -163,6 +202,9 @@ fn unpack_one(from: &mut &[u8]) -> Result<Value> {
         }
         16 => Value::Record(unpack(from)?.into()),
         17 => Value::Character(take_text(from)?.into()),
+        18 => unpack_scalar(from)?,
+        19 => Value::Range(unpack_ranges(from)?),
+        20 => Value::Multirange(unpack_ranges(from)?),
         _ => return Err(corrupt()),
     })
 }
@@ -170,7 +212,6 @@ fn unpack_one(from: &mut &[u8]) -> Result<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Type;
     use crate::value::from_text;
 
     #[test]

@@ -1,6 +1,7 @@
 //! The bounds of a value that a statement makes.
 
 use super::Value;
+use super::range::{Cut, cuts};
 use crate::effort::{reserve, spend};
 use crate::error::{Result, SqlError, state};
 
@@ -29,7 +30,9 @@ pub(crate) fn made(value: &Value) -> Result<()> {
     match value {
         Value::Json(json) => json.check_depth().and(check(bytes)),
         // Each row within a row doubles the quotes in its text.
-        Value::Record(_) => check(bytes.saturating_mul(2_usize.saturating_pow(nesting(value) - 1))),
+        Value::Record(_) | Value::Range(_) => {
+            check(bytes.saturating_mul(2_usize.saturating_pow(nesting(value) - 1)))
+        }
         _ => check(bytes),
     }
 }
@@ -39,6 +42,9 @@ fn nesting(value: &Value) -> u32 {
     let inner: &[Value] = match value {
         Value::Record(fields) => fields,
         Value::Array(array) => &array.elements,
+        Value::Range(ranges) | Value::Multirange(ranges) => {
+            return 1 + cuts(ranges).filter_map(Cut::value).map(nesting).max().unwrap_or(0);
+        }
         _ => return 0,
     };
     1 + inner.iter().map(nesting).max().unwrap_or(0)

@@ -1,11 +1,13 @@
 //! Values as text: what clients send and get, unless they ask for binary.
 
-use super::{Array, Decimal, Interval, Json, Value, bytes, datetime, zone};
+use super::{
+    Array, Decimal, Interval, Json, Value, bytes, datetime, range, record, scalars, text_search, zone,
+};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use std::sync::Arc;
 
-fn invalid(text: &str, ty: Type) -> SqlError {
+pub(super) fn invalid(text: &str, ty: Type) -> SqlError {
     let message = format!("invalid input syntax for type {ty}: \"{text}\"");
     SqlError::new(state::INVALID_TEXT_REPRESENTATION, message)
 }
@@ -21,6 +23,7 @@ pub(crate) fn bounds(ty: Type) -> (i64, i64) {
         Type::Int2 => (i16::MIN.into(), i16::MAX.into()),
         Type::Int4 => (i32::MIN.into(), i32::MAX.into()),
         Type::Int8 => (i64::MIN, i64::MAX),
+        Type::Xid8 => (0, i64::MAX),
         _ => (0, u32::MAX.into()),
     }
 }
@@ -32,12 +35,17 @@ pub(crate) fn bounds(ty: Type) -> (i64, i64) {
 pub fn from_text(text: &str, ty: Type) -> Result<Value> {
     let trimmed = text.trim_ascii();
     Ok(match ty {
-        Type::Unknown | Type::Text | Type::Varchar => Value::text(text),
+        Type::Unknown | Type::Text | Type::Varchar | Type::Refcursor | Type::Cstring | Type::Aclitem => {
+            Value::text(text)
+        }
         Type::Char => Value::Character(text.into()),
         Type::Name => Value::text(cut(text, 63)),
-        Type::OneChar => Value::text(cut(text, 1)),
+        Type::OneChar => one_byte(text).into(),
         Type::Bool => Value::Bool(boolean(trimmed).ok_or_else(|| invalid(text, ty))?),
-        Type::Int2 | Type::Int4 | Type::Int8 | Type::Oid => {
+        Type::Oid | Type::Xid if let Ok(number) = trimmed.parse::<i32>() => {
+            Value::Int(number.cast_unsigned().into())
+        }
+        Type::Int2 | Type::Int4 | Type::Int8 | Type::Oid | Type::Xid | Type::Xid8 => {
             let digits = trimmed.strip_prefix(['-', '+']).unwrap_or(trimmed);
             if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
                 return Err(invalid(text, ty));
@@ -56,29 +64,16 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
             Value::Int(trimmed.parse::<u32>().map_err(|_| invalid(text, ty))?.into())
         }
         Type::Float4 | Type::Float8 => Value::Float(float(trimmed, ty).ok_or_else(|| invalid(text, ty))??),
-        Type::Numeric => {
-            if matches!(trimmed.to_lowercase().as_str(), "nan" | "infinity" | "-infinity" | "inf" | "-inf") {
-                return Err(SqlError::unsupported(format!("the numeric value {trimmed}")));
-            }
-            Value::numeric(Decimal::parse(trimmed).ok_or_else(|| invalid(text, ty))?)
-        }
-        Type::Bytea => Value::Bytes(bytes::read(text).ok_or_else(|| invalid(text, ty))?.into()),
+        Type::Numeric => Value::numeric(Decimal::input(text)?),
+        Type::Bytea => Value::Bytes(bytes::read(text)?.into()),
         Type::Date => Value::Date(datetime::parse_date(text)?),
         Type::Time => Value::Time(datetime::parse_time(text)?),
         Type::Timestamp => Value::Timestamp(datetime::parse_timestamp(text, None)?),
         Type::Timestamptz => Value::Timestamp(datetime::parse_timestamp(text, Some(&zone::present()))?),
-        Type::Interval => {
-            let interval = Interval::parse(text).ok_or_else(|| {
-                SqlError::new(
-                    state::INVALID_DATETIME_FORMAT,
-                    format!("invalid input syntax for type interval: \"{text}\""),
-                )
-            });
-            Value::Interval(interval?)
-        }
+        Type::Interval => Value::Interval(Interval::parse_restricted(text, -1)?),
         Type::Uuid => Value::Uuid(Arc::new(uuid(trimmed).ok_or_else(|| invalid(text, ty))?)),
         Type::Json => {
-            Json::parse(text)?;
+            Json::validate(text)?;
             Value::text(text)
         }
         Type::Jsonb => Value::Json(Arc::new(Json::parse(text)?)),
@@ -86,14 +81,37 @@ pub fn from_text(text: &str, ty: Type) -> Result<Value> {
             let element = ty.element().unwrap_or(Type::Int2);
             let elements: Result<Vec<Value>> =
                 trimmed.split_whitespace().map(|word| from_text(word, element)).collect();
-            Value::Array(Arc::new(Array::of(elements?)))
+            let mut vector = Array::of(elements?);
+            vector.dimensions.iter_mut().for_each(|(_, first)| *first = 0);
+            vector.into()
         }
         Type::Array(element) => Value::Array(Arc::new(Array::from_text(text, *element)?)),
         Type::Enum(own) => Value::Int(own.number(text)?),
-        Type::Record | Type::Void => {
-            return Err(SqlError::unsupported(format!("input of a value of type {ty}")));
+        Type::Composite(own) => record::parse(text, &own.attributes)?,
+        Type::Range(own) => range::text::parse_range(text, own)?,
+        Type::Multirange(own) => range::text::parse_multirange(text, own)?,
+        Type::Regconfig => Value::Int(text_search::configuration_oid(text)?.into()),
+        Type::Regdictionary => Value::Int(text_search::dictionary_oid(text)?.into()),
+        Type::Void => Value::text(""),
+        _ => {
+            let input = scalars::input(ty)
+                .ok_or_else(|| SqlError::unsupported(format!("input of a value of type {ty}")))?;
+            (input.text)(text)?
         }
     })
+}
+
+/// The first byte, which may be an octal escape. One beyond ASCII is kept as such an escape.
+fn one_byte(text: &str) -> String {
+    let escaped = text
+        .strip_prefix('\\')
+        .filter(|digits| digits.len() == 3)
+        .and_then(|digits| u8::from_str_radix(digits, 8).ok());
+    match escaped.or(text.bytes().next()) {
+        None | Some(0) => String::new(),
+        Some(byte @ ..128) => char::from(byte).into(),
+        Some(byte) => format!("\\{byte:o}"),
+    }
 }
 
 fn cut(text: &str, bytes_max: usize) -> &str {
@@ -118,10 +136,10 @@ fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-fn float(text: &str, ty: Type) -> Option<Result<f64>> {
+pub(super) fn float(text: &str, ty: Type) -> Option<Result<f64>> {
     let special = match text.to_lowercase().as_str() {
         "nan" => Some(f64::NAN),
-        "infinity" | "inf" | "+infinity" => Some(f64::INFINITY),
+        "infinity" | "inf" | "+infinity" | "+inf" => Some(f64::INFINITY),
         "-infinity" | "-inf" => Some(f64::NEG_INFINITY),
         word if word.contains(|character: char| character.is_alphabetic() && character != 'e') => {
             return None;
@@ -131,8 +149,7 @@ fn float(text: &str, ty: Type) -> Option<Result<f64>> {
     if let Some(special) = special {
         return Some(Ok(special));
     }
-    let number: f64 = text.parse().ok()?;
-    let number = if ty == Type::Float4 { f64::from(number as f32) } else { number };
+    let number = if ty == Type::Float4 { f64::from(text.parse::<f32>().ok()?) } else { text.parse().ok()? };
     let is_lost =
         number == 0.0 && text.split(['e', 'E']).next()?.bytes().any(|byte| (b'1'..=b'9').contains(&byte));
     if number.is_infinite() || is_lost {
@@ -160,7 +177,7 @@ fn uuid(text: &str) -> Option<[u8; 16]> {
 }
 
 /// The shortest text that leads back to the same number, as PostgreSQL writes it.
-fn float_text(number: f64, ty: Type) -> String {
+pub(super) fn float_text(number: f64, ty: Type) -> String {
     if number.is_nan() {
         return "NaN".to_owned();
     }
@@ -186,6 +203,8 @@ pub fn to_text(value: &Value, ty: Type) -> String {
         Value::Bool(false) => "f".to_owned(),
         Value::Int(number) => match ty {
             Type::Enum(own) => own.label(*number),
+            Type::Regconfig if let Some(name) = text_search::configuration_name(*number as u32) => name,
+            Type::Regdictionary if let Some(name) = text_search::dictionary_name(*number as u32) => name,
             _ => number.to_string(),
         },
         Value::Float(number) => float_text(*number, ty),
@@ -209,24 +228,11 @@ pub fn to_text(value: &Value, ty: Type) -> String {
             elements.join(" ")
         }
         Value::Array(array) => array.to_text(ty.element().unwrap_or(Type::Text)),
-        Value::Record(fields) => record_text(fields),
+        Value::Record(fields) => record::text(fields, ty),
+        Value::Scalar(scalar) => scalar.to_text(),
+        Value::Range(ranges) => range::text::range_text(ranges.first(), ty),
+        Value::Multirange(ranges) => range::text::multirange_text(ranges, ty),
     }
-}
-
-fn record_text(fields: &[Value]) -> String {
-    let field = |value: &Value| {
-        if value.is_null() {
-            return String::new();
-        }
-        let text = to_text(value, natural_type(value));
-        let special = |character: char| "(),\"\\".contains(character) || character.is_ascii_whitespace();
-        if text.is_empty() || text.contains(special) {
-            format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\""))
-        } else {
-            text
-        }
-    };
-    format!("({})", fields.iter().map(field).collect::<Vec<_>>().join(","))
 }
 
 /// The type that a value has if nothing else is known of it.
@@ -251,6 +257,9 @@ pub(crate) fn natural_type(value: &Value) -> Type {
             element.array().unwrap_or(Type::Record)
         }
         Value::Record(_) => Type::Record,
+        Value::Scalar(scalar) => scalar.sql_type(),
+        Value::Range(_) => Type::AnyRange,
+        Value::Multirange(_) => Type::AnyMultirange,
     }
 }
 

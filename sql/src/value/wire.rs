@@ -2,27 +2,63 @@
 
 use super::zone::Zone;
 use super::{Value, pack, unpack};
-use crate::types::Type;
+use crate::types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
 use bytes::Bytes;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+/// A type for a receiver that has no catalog. Only cluster version 6 knows more than OIDs.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum TypeOnWire {
+    Oid(u32),
+    Array((Type,)),
+    Composite(TypeIdentity, Vec<(u32, String, Type)>, u32),
+    /// The range type, the multirange type, the subtype, and whether the multirange type is meant.
+    Range(TypeIdentity, TypeIdentity, Type, bool),
+}
+
 impl Serialize for Type {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // The receiver has no catalog. It compares and groups enum values by their numbers.
-        let ty = match *self {
-            Self::Enum(_) => Self::Int8,
-            Self::Array(Self::Enum(_)) => Self::Array(&Self::Int8),
-            other => other,
+        let on_wire = match *self {
+            // The receiver compares and groups enum values by their numbers.
+            Self::Enum(_) => TypeOnWire::Oid(Self::Int8.oid()),
+            Self::Array(Self::Enum(_)) => TypeOnWire::Oid(Self::Array(&Self::Int8).oid()),
+            Self::Array(element) if self.is_user_defined() => TypeOnWire::Array((*element,)),
+            Self::Composite(own) if self.is_user_defined() => {
+                let fields = own.attributes.iter().map(|field| (field.id, field.name.clone(), field.ty));
+                TypeOnWire::Composite(own.identity.clone(), fields.collect(), own.last_id)
+            }
+            Self::Range(own) | Self::Multirange(own) if self.is_user_defined() => TypeOnWire::Range(
+                own.identity.clone(),
+                own.multirange.clone(),
+                own.subtype,
+                matches!(self, Self::Multirange(_)),
+            ),
+            other => TypeOnWire::Oid(other.oid()),
         };
-        ty.oid().serialize(serializer)
+        on_wire.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Type {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let oid = u32::deserialize(deserializer)?;
-        Self::of_oid(oid).ok_or_else(|| D::Error::custom(format!("there is no type {oid}")))
+        match TypeOnWire::deserialize(deserializer)? {
+            TypeOnWire::Oid(oid) => {
+                Self::of_oid(oid).ok_or_else(|| D::Error::custom(format!("there is no type {oid}")))
+            }
+            TypeOnWire::Array((element,)) => {
+                element.array().ok_or_else(|| D::Error::custom("there is no array type"))
+            }
+            TypeOnWire::Composite(identity, fields, last_id) => {
+                let attribute = |(id, name, ty)| Attribute { id, name, ty, modifier: Modifier::NONE };
+                Ok(Self::composite(identity, fields.into_iter().map(attribute).collect(), last_id))
+            }
+            TypeOnWire::Range(identity, multirange, subtype, is_multirange) => {
+                let range = RangeType::new(identity, multirange, subtype, Modifier::NONE).interned();
+                Ok(if is_multirange { Self::Multirange(range) } else { Self::Range(range) })
+            }
+        }
     }
 }
 

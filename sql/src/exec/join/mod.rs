@@ -164,6 +164,10 @@ impl<'p> JoinState<'p> {
         if let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_left()) {
             for (number, (key, _)) in self.join.keys.iter().enumerate() {
                 if let Kind::Column { level: 0, index } = key.kind {
+                    if key.ty.is_object_number() {
+                        let keys = right.table.keys.iter().skip(number).step_by(self.join.keys.len());
+                        left.restrict_to_oids(index, &mut keys.filter_map(Value::as_int));
+                    }
                     left.add_runtime_filter(index, &|| {
                         RuntimeFilter::of(right.table.keys.iter().skip(number).step_by(self.join.keys.len()))
                     });

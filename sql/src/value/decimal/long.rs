@@ -122,7 +122,7 @@ impl Long {
         if scale >= 0 {
             return self.with_scale(scale.min(i64::from(SCALE_MAX)) as u32);
         }
-        let zeros = power_of_ten(scale.unsigned_abs().min(WHOLE_DIGITS_MAX as u64) as u32);
+        let zeros = power_of_ten(scale.unsigned_abs().min(self.digits.bits() / 3 + 2) as u32);
         let divisor = &zeros * power_of_ten(self.scale);
         Self { digits: divide_rounding(&self.digits, &divisor) * zeros, scale: 0 }
     }
@@ -258,9 +258,10 @@ impl Long {
     /// # Errors
     /// `22003`.
     pub(super) fn checked(self) -> Result<Self> {
-        // Four digits take some 13.3 bits.
-        let digits_max = (WHOLE_DIGITS_MAX as u64 + u64::from(self.scale)) * 10 / 3;
-        if self.digits.bits() > digits_max { Err(overflow()) } else { Ok(self) }
+        // A digit takes a little over 3.3 bits.
+        let digits_max = WHOLE_DIGITS_MAX as u32 + self.scale;
+        let is_near = self.digits.bits() > u64::from(digits_max) * 33 / 10;
+        if is_near && self.digits.abs() >= power_of_ten(digits_max) { Err(overflow()) } else { Ok(self) }
     }
 
     /// In groups of four digits: where the first one stands, and all of them without zeros at either end.

@@ -2,7 +2,10 @@
 //!
 //! Nearly all numbers fit into a register with all their digits, and are computed with there. Others are [`Long`].
 
+mod groups;
 mod long;
+mod parse;
+mod special;
 #[cfg(test)]
 mod tests;
 mod transcendental;
@@ -11,6 +14,7 @@ use crate::error::{Result, SqlError, state};
 use long::{Long, QUOTIENT_DIGITS_MIN, QUOTIENT_SCALE_MAX, SCALE_MAX};
 use num_bigint::BigInt;
 use num_traits::ToPrimitive;
+use special::Special;
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::Hasher;
@@ -40,6 +44,7 @@ enum Form {
     /// All digits, as if there were no point, and how many of them stand behind it.
     Short(i64, u32),
     Long(Arc<Long>),
+    Special(Special),
 }
 
 fn power(exponent: u32) -> Option<i128> {
@@ -77,12 +82,13 @@ impl Decimal {
 
     /// The same in as few bytes as they need, the last ones first.
     pub fn to_bytes(&self) -> Vec<u8> {
-        self.long().digits.to_signed_bytes_le()
+        self.special().map_or_else(|| self.long().digits.to_signed_bytes_le(), Special::to_bytes)
     }
 
     /// A number of digits as [`Self::to_bytes`] writes them.
     pub fn from_bytes(digits: &[u8], scale: u32) -> Self {
-        Long::new(BigInt::from_signed_bytes_le(digits), scale).into()
+        Special::from_bytes(digits)
+            .unwrap_or_else(|| Long::new(BigInt::from_signed_bytes_le(digits), scale).into())
     }
 
     /// The same as [`Self::new`] for more digits.
@@ -97,6 +103,8 @@ impl Decimal {
         match &self.0 {
             Form::Short(digits, scale) => Long::new((*digits).into(), *scale),
             Form::Long(long) => (**long).clone(),
+            // Callers handle these first.
+            Form::Special(_) => 0.into(),
         }
     }
 
@@ -110,6 +118,7 @@ impl Decimal {
         match &self.0 {
             Form::Short(_, scale) => *scale,
             Form::Long(long) => long.scale,
+            Form::Special(_) => 0,
         }
     }
 
@@ -118,38 +127,14 @@ impl Decimal {
         matches!(self.0, Form::Short(0, _))
     }
 
-    /// -1, 0 or 1.
+    /// -1, 0 or 1. NaN sorts last, so it counts as positive.
     pub fn signum(&self) -> i64 {
         match &self.0 {
             Form::Short(digits, _) => digits.signum(),
             Form::Long(long) => long.signum(),
+            Form::Special(Special::NegativeInfinity) => -1,
+            Form::Special(_) => 1,
         }
-    }
-
-    /// Reads a number as PostgreSQL does. None if it is none.
-    pub fn parse(text: &str) -> Option<Self> {
-        Self::parse_short(text).or_else(|| Long::parse(text).map(Self::from))
-    }
-
-    /// Reads up to 18 digits with or without a point, and nothing else.
-    fn parse_short(text: &str) -> Option<Self> {
-        let number = text.strip_prefix('-').unwrap_or(text);
-        let length = number.len() - usize::from(number.contains('.'));
-        if !(1..POWERS.len()).contains(&length) {
-            return None;
-        }
-        let (mut digits, mut scale) = (0, None);
-        for byte in number.bytes() {
-            match byte {
-                b'0'..=b'9' => digits = digits * 10 + i64::from(byte - b'0'),
-                b'.' if scale.is_none() => scale = Some(0),
-                _ => return None,
-            }
-            if byte != b'.' {
-                scale = scale.map(|scale: u32| scale + 1);
-            }
-        }
-        Some(Self::new(if number.len() < text.len() { -digits } else { digits }, scale.unwrap_or(0)))
     }
 
     /// The same with that many digits behind the point; where they are fewer, rounded.
@@ -164,7 +149,7 @@ impl Decimal {
                 Ordering::Less => Self::wide(divide_rounding(digits.into(), power), scale),
             };
         }
-        self.long().with_scale(scale).into()
+        self.map_finite(|long| long.with_scale(scale))
     }
 
     /// Rounded to that many digits behind the point, or before it where that is negative.
@@ -172,26 +157,26 @@ impl Decimal {
     pub fn round(&self, scale: i64) -> Self {
         match u32::try_from(scale) {
             Ok(scale) => self.with_scale(scale.min(SCALE_MAX)),
-            Err(_) => self.long().round(scale).into(),
+            Err(_) => self.map_finite(|long| long.round(scale)),
         }
     }
 
     /// Without the digits that are further behind the point.
     #[must_use]
     pub fn truncate(&self, scale: u32) -> Self {
-        self.long().truncate(scale).into()
+        self.map_finite(|long| long.truncate(scale))
     }
 
     /// The largest whole number that is not above it.
     #[must_use]
     pub fn floor(&self) -> Self {
-        self.long().floor().into()
+        self.map_finite(Long::floor)
     }
 
     /// The smallest whole number that is not below it.
     #[must_use]
     pub fn ceil(&self) -> Self {
-        self.long().ceil().into()
+        self.map_finite(Long::ceil)
     }
 
     /// The same on the other side of zero.
@@ -200,6 +185,7 @@ impl Decimal {
         match self.0 {
             Form::Short(digits, scale) => Self::wide(-i128::from(digits), scale),
             Form::Long(_) => self.long().negate().into(),
+            Form::Special(_) => Self::of_limit(-self.proxy()),
         }
     }
 
@@ -228,6 +214,7 @@ impl Decimal {
     pub fn add(&self, other: &Self) -> Self {
         match self.aligned(other) {
             Some((left, right, scale)) => Self::wide(left + right, scale),
+            None if !self.both_finite(other) => Self::of_limit(self.proxy() + other.proxy()),
             None => self.long().add(&other.long()).into(),
         }
     }
@@ -237,6 +224,7 @@ impl Decimal {
     pub fn subtract(&self, other: &Self) -> Self {
         match self.aligned(other) {
             Some((left, right, scale)) => Self::wide(left - right, scale),
+            None if !self.both_finite(other) => Self::of_limit(self.proxy() - other.proxy()),
             None => self.long().subtract(&other.long()).into(),
         }
     }
@@ -250,6 +238,7 @@ impl Decimal {
             {
                 Self::wide(i128::from(left) * i128::from(right), left_scale + right_scale)
             }
+            _ if !self.both_finite(other) => Self::of_limit(self.proxy() * other.proxy()),
             _ => self.long().multiply(&other.long()).into(),
         }
     }
@@ -259,8 +248,11 @@ impl Decimal {
     /// # Errors
     /// `22012`.
     pub fn divide(&self, other: &Self) -> Result<Self> {
-        if other.is_zero() {
+        if other.is_zero() && !self.is_nan() {
             return Err(SqlError::new(state::DIVISION_BY_ZERO, "division by zero"));
+        }
+        if !self.both_finite(other) {
+            return Ok(Self::of_limit(self.proxy() / other.proxy()));
         }
         let ((weight, first), (other_weight, other_first)) = (self.first_group(), other.first_group());
         let quotient_weight = weight - other_weight - i64::from(first <= other_first);
@@ -283,23 +275,6 @@ impl Decimal {
         self.long().divide_to(&other.long(), scale).into()
     }
 
-    /// Where the number begins, in groups of four digits from the point on, and its first group: PostgreSQL counts so.
-    fn first_group(&self) -> (i64, u32) {
-        let Form::Short(digits, scale) = self.0 else { return self.long().first_group() };
-        let Some(length) = digits.unsigned_abs().checked_ilog10().map(|last| i64::from(last) + 1) else {
-            return (0, 0);
-        };
-        let whole = length - i64::from(scale);
-        let weight = (whole - 1).div_euclid(4);
-        let in_group = (whole - 1).rem_euclid(4) + 1;
-        let digits = i128::from(digits.unsigned_abs());
-        let group = match length - in_group {
-            behind @ 0.. => digits / 10i128.pow(behind as u32),
-            missing => digits * 10i128.pow(missing.unsigned_abs() as u32),
-        };
-        (weight, group as u32)
-    }
-
     /// What a whole quotient leaves.
     ///
     /// # Errors
@@ -307,6 +282,8 @@ impl Decimal {
     pub fn remainder(&self, other: &Self) -> Result<Self> {
         match self.aligned(other) {
             Some((left, right, scale)) if right != 0 => Ok(Self::wide(left % right, scale)),
+            _ if self.is_finite() && other.is_infinite() => Ok(self.clone()),
+            _ if !self.both_finite(other) => self.divide(other).map(|_| Self::NAN),
             _ => self.long().remainder(&other.long()).map(Self::from),
         }
     }
@@ -318,6 +295,9 @@ impl Decimal {
 
     /// The same with that many digits behind the point.
     pub(crate) fn square_root_to(&self, scale: u32) -> Option<Self> {
+        if !self.is_finite() {
+            return (self.signum() > 0).then(|| self.clone());
+        }
         self.long().square_root(scale).map(Self::from)
     }
 
@@ -334,15 +314,15 @@ impl Decimal {
 
     /// The number that is written with that many digits.
     pub fn from_f64(number: f64, digits: usize) -> Option<Self> {
+        if !number.is_finite() {
+            return Some(Self::of_limit(number));
+        }
         Long::from_f64(number, digits).map(Self::from)
     }
 
     /// Rounded to a whole number that fits.
     pub fn to_i64(&self) -> Option<i64> {
-        match self.with_scale(0).0 {
-            Form::Short(digits, _) => Some(digits),
-            Form::Long(_) => None,
-        }
+        self.with_scale(0).digits()
     }
 
     /// Fits it into a column with that many digits altogether and behind the point.
@@ -356,6 +336,9 @@ impl Decimal {
         {
             return Ok(Self::new(digits, scale));
         }
+        if !self.is_finite() {
+            return self.fit_special(precision, scale);
+        }
         self.long().fit(precision, scale).map(Self::from)
     }
 
@@ -365,42 +348,16 @@ impl Decimal {
     /// `22003`.
     pub fn checked(self) -> Result<Self> {
         match self.0 {
-            Form::Short(..) => Ok(self),
+            Form::Short(..) | Form::Special(_) => Ok(self),
             Form::Long(_) => self.long().checked().map(Self::from),
         }
-    }
-
-    /// In groups of four digits: where the first one stands, and all of them without zeros at either end.
-    pub fn groups(&self) -> (i16, Vec<u16>) {
-        let Form::Short(digits, scale) = self.0 else { return self.long().groups() };
-        if digits == 0 {
-            return (0, Vec::new());
-        }
-        let padding = (4 - scale % 4) % 4;
-        let behind = i64::from((scale + padding) / 4);
-        let mut rest = i128::from(digits.unsigned_abs()) * i128::from(POWERS[padding as usize]);
-        let mut groups = Vec::with_capacity(6);
-        while rest != 0 {
-            groups.push((rest % 10_000) as u16);
-            rest /= 10_000;
-        }
-        groups.reverse();
-        let weight = groups.len() as i64 - behind - 1;
-        while groups.last() == Some(&0) {
-            groups.pop();
-        }
-        (weight as i16, groups)
-    }
-
-    /// Puts together what [`Self::groups`] took apart.
-    pub fn of_groups(is_negative: bool, weight: i16, scale: u16, groups: &[u16]) -> Self {
-        Long::of_groups(is_negative, weight, scale, groups).into()
     }
 
     /// Equal numbers have the same hash, however many zeros they end with.
     pub fn hash_into(&self, hasher: &mut impl Hasher) {
         let (mut digits, mut scale) = match &self.0 {
             Form::Short(digits, scale) => (*digits, i64::from(*scale)),
+            Form::Special(special) => return hasher.write_u8(*special as u8),
             Form::Long(long) => {
                 let text = long.digits.to_string();
                 let kept = text.trim_end_matches('0');
@@ -432,6 +389,7 @@ impl Ord for Decimal {
     fn cmp(&self, other: &Self) -> Ordering {
         match self.aligned(other) {
             Some((left, right, _)) => left.cmp(&right),
+            None if !self.both_finite(other) => self.rank().cmp(&other.rank()),
             None => self.long().cmp(&other.long()),
         }
     }
@@ -447,6 +405,7 @@ impl fmt::Display for Decimal {
                 let digits = digits.unsigned_abs();
                 write!(f, "{sign}{}.{:0width$}", digits / power, digits % power, width = scale as usize)
             }
+            Form::Special(special) => f.write_str(special.name()),
             _ => self.long().fmt(f),
         }
     }

@@ -96,7 +96,7 @@ fn invalid_power(message: &str) -> SqlError {
 
 impl Decimal {
     /// The decimal weight of its first digit.
-    fn magnitude(&self) -> i64 {
+    pub(crate) fn magnitude(&self) -> i64 {
         let (weight, first) = self.first_group();
         weight * 4 + i64::from(first.checked_ilog10().unwrap_or(0))
     }
@@ -106,6 +106,9 @@ impl Decimal {
         if self.signum() <= 0 {
             let what = if self.is_zero() { "zero" } else { "a negative number" };
             return Err(SqlError::new("2201E", format!("cannot take logarithm of {what}")));
+        }
+        if !self.is_finite() {
+            return Ok(0);
         }
         let distance = self.subtract(&1.into()).abs();
         if distance <= Self::new(1, 1) {
@@ -124,6 +127,9 @@ impl Decimal {
     /// `22003`.
     pub fn exp(&self) -> Result<Self> {
         let estimate = self.to_f64();
+        if !self.is_finite() {
+            return Ok(Self::of_limit(estimate.exp()));
+        }
         let weight = (estimate * LOG10_E).clamp(-EXPONENT_MAX, EXPONENT_MAX) as i64;
         let scale = result_scale(weight, self.scale());
         if estimate.abs() >= EXPONENT_MAX {
@@ -141,6 +147,9 @@ impl Decimal {
     /// `2201E` unless it is positive.
     pub fn ln(&self) -> Result<Self> {
         let scale = result_scale(self.ln_weight()?, self.scale());
+        if !self.is_finite() {
+            return Ok(self.clone());
+        }
         let fixed = Fixed::new(scale.into());
         Ok(fixed.round(&fixed.ln(&self.long())?, scale))
     }
@@ -150,8 +159,14 @@ impl Decimal {
     /// # Errors
     /// `2201E` unless both are positive, `22012` for the base 1.
     pub fn log(&self, base: &Self) -> Result<Self> {
+        if self.is_nan() || base.is_nan() {
+            return Ok(Self::NAN);
+        }
         let base_weight = base.ln_weight()?;
         let scale = result_scale(self.ln_weight()? - base_weight, self.scale().max(base.scale()));
+        if !self.both_finite(base) {
+            return Ok(Self::of_limit(self.proxy() / base.proxy()));
+        }
         if base.cmp(&1.into()).is_eq() {
             return Err(SqlError::new(state::DIVISION_BY_ZERO, "division by zero"));
         }
@@ -174,6 +189,16 @@ impl Decimal {
             return Err(invalid_power(
                 "a negative number raised to a non-integer power yields a complex result",
             ));
+        }
+
+        if !self.both_finite(exponent) {
+            let is_odd = exponent.remainder(&2.into())?.abs().cmp(&1.into()).is_eq();
+            let exponent = if exponent.is_finite() {
+                exponent.signum() as f64 * if is_odd { 1.0 } else { 2.0 }
+            } else {
+                exponent.proxy()
+            };
+            return Ok(Self::of_limit(self.proxy().powf(exponent)));
         }
 
         let small = exponent.to_i64().and_then(|whole| i32::try_from(whole).ok()).filter(|_| is_integer);

@@ -1,66 +1,23 @@
 //! Making a value of one type out of one of another type.
 
-use super::{Environment, names};
+mod constraints;
+mod fit;
+mod rules;
+
+pub(crate) use constraints::has_constrained_members;
+pub use fit::fit;
+pub(crate) use rules::{Cast, common_type, is_implicit};
+pub use rules::{CastKind, can_cast};
+
+use super::{Environment, bits, names};
 use crate::effort::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::types::{Modifier, Type};
 use crate::value::zone::present;
-use crate::value::{Array, DAY, Decimal, Json, Value, bounds, from_text, size, to_text, without_blanks};
-use std::sync::Arc;
-
-/// Where a cast happens without being asked for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CastKind {
-    /// Everywhere.
-    Implicit,
-    /// When a column gets a value.
-    Assignment,
-    /// Nowhere: it has to be written.
-    Explicit,
-}
-
-/// Numbers can hold the values of those that stand before them.
-const NUMBERS: [Type; 6] = [Type::Int2, Type::Int4, Type::Int8, Type::Numeric, Type::Float4, Type::Float8];
-
-/// Whether there is a cast, and where it happens by itself.
-pub fn can_cast(from: Type, to: Type) -> Option<CastKind> {
-    use CastKind::{Assignment, Explicit, Implicit};
-    if from == to || from == Type::Unknown {
-        return Some(Implicit);
-    }
-    let place = |ty| NUMBERS.iter().position(|number| *number == ty);
-    if let (Some(from), Some(to)) = (place(from), place(to)) {
-        return Some(if from < to { Implicit } else { Assignment });
-    }
-    Some(match (from, to) {
-        (Type::Array(from), Type::Array(to)) => can_cast(*from, *to)?,
-        (Type::Name | Type::Varchar | Type::Char | Type::Text, Type::Text | Type::Varchar | Type::Char) => {
-            Implicit
-        }
-        (Type::Text | Type::Varchar | Type::Char, Type::Name) => Implicit,
-        (Type::OneChar, Type::Text) => Implicit,
-        (Type::Text | Type::Varchar | Type::Char, Type::Regclass) => Implicit,
-        (Type::Text | Type::Varchar | Type::Char, Type::OneChar) => Assignment,
-        (Type::Date, Type::Timestamp | Type::Timestamptz) | (Type::Timestamp, Type::Timestamptz) => Implicit,
-        (Type::Time, Type::Interval) => Implicit,
-        (Type::Timestamptz, Type::Timestamp | Type::Date | Type::Time)
-        | (Type::Timestamp, Type::Date | Type::Time) => Assignment,
-        (Type::Interval, Type::Time) => Assignment,
-        (from, to) if from.is_object_number() && to.is_object_number() => Implicit,
-        (from, to) if from.is_integer() && to.is_object_number() => Implicit,
-        (from, Type::Int8 | Type::Int4) if from.is_object_number() => Assignment,
-        (Type::Int2Vector, Type::Array(&Type::Int2)) | (Type::OidVector, Type::Array(&Type::Oid)) => Implicit,
-        (Type::OidVector, Type::Array(to)) if to.is_object_number() => Explicit,
-        (Type::Json, Type::Jsonb) | (Type::Jsonb, Type::Json) => Assignment,
-        (Type::Bool, Type::Int4) | (Type::Int4, Type::Bool) => Explicit,
-        (Type::Jsonb, Type::Bool) => Explicit,
-        (Type::Jsonb, to) if to.is_number() => Explicit,
-        (Type::Record | Type::Void, _) | (_, Type::Record | Type::Void) => return None,
-        (_, to) if to.is_text() => Assignment,
-        (from, _) if from.is_text() => Explicit,
-        _ => return None,
-    })
-}
+use crate::value::{
+    Array, DAY, Decimal, Interval, Json, Value, bounds, from_text, size, to_text, typed_fields,
+    without_blanks,
+};
 
 fn too_large(ty: Type) -> SqlError {
     SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, format!("{ty} out of range"))
@@ -78,31 +35,72 @@ pub fn cast(
     is_explicit: bool,
     environment: Option<&Environment>,
 ) -> Result<Value> {
-    if value.is_null() {
+    if value.is_null() && modifier.domain().is_none() {
         return Ok(value);
     }
     reserve(value.weight())?;
-    let converted = convert(value, from, to, environment)?;
-    let fitted = fit(converted, to, modifier, is_explicit)?;
+
+    let length = || environment.map_or(modifier, |environment| environment.catalog.base_modifier(modifier));
+    let converted = match (value, to) {
+        // The modifier changes the meaning of these.
+        (Value::Int(number), Type::Bit) => bits::of_integer(number, length())?,
+        (Value::Text(text), Type::Interval) if length() != Modifier::NONE => {
+            Value::Interval(Interval::parse_restricted(&text, length().0)?)
+        }
+        (value, _) => convert(value, from, to, environment)?,
+    };
+    let fitted = match environment {
+        Some(environment) => constraints::enforce(converted, to, modifier, is_explicit, environment)?,
+        None => fit(converted, to, modifier, is_explicit)?,
+    };
     size::made(&fitted).map(|()| fitted)
 }
 
 fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>) -> Result<Value> {
-    if from == to {
+    if from == to || value.is_null() {
         return Ok(value);
+    }
+    if let Some(cast) = rules::registered(from, to) {
+        return (cast.run)(&value);
     }
     Ok(match (value, to) {
         (Value::Character(text), Type::Bytea | Type::Json) => from_text(&text, to)?,
         (Value::Character(text), to) => convert(without_blanks(&text).into(), Type::Text, to, environment)?,
+        (value, Type::Citext) => {
+            from_text(&to_text(&convert(value, from, Type::Text, environment)?, Type::Text), to)?
+        }
+        (Value::Scalar(text), to) if from == Type::Citext => {
+            convert(text.to_text().into(), Type::Text, to, environment)?
+        }
+        (Value::Record(fields), to) if to.is_record() => convert_record(&fields, from, to, environment)?,
+        (Value::Int(number), Type::Oid) if matches!(from, Type::Int2 | Type::Int4) => {
+            Value::Int((number as u32).into())
+        }
+        (Value::Text(text), Type::Int4) if from == Type::OneChar => {
+            let escaped = text.strip_prefix('\\').and_then(|digits| u8::from_str_radix(digits, 8).ok());
+            Value::Int(escaped.or(text.bytes().next()).unwrap_or(0).cast_signed().into())
+        }
+        (Value::Int(number), Type::OneChar) if from == Type::Int4 => match number {
+            0 => "".into(),
+            1..128 => char::from(number as u8).to_string().into(),
+            _ => return Err(too_large(to)),
+        },
+        (Value::Int(number), Type::Int4) if from.is_object_number() => Value::Int((number as i32).into()),
+        (Value::Range(ranges), Type::Multirange(_)) => Value::Multirange(ranges),
+        (Value::Int(number), Type::Xid) => Value::Int((number as u32).into()),
+        (Value::Numeric(number), to) if to.is_integer() && !number.is_finite() => {
+            let what = if number.is_nan() { "NaN" } else { "infinity" };
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                format!("cannot convert {what} to {to}"),
+            ));
+        }
         (value, to) if to.is_text() || to == Type::Unknown => match (&value, from) {
             (Value::Text(_), _) if !matches!(to, Type::Name | Type::OneChar | Type::Char) => value,
             (Value::Bool(value), _) => Value::text(if *value { "true" } else { "false" }),
-            (Value::Int(number), from) if from.is_object_number() && from != Type::Oid => {
-                Value::text(names::name_of(*number, from, environment))
-            }
-            _ => from_text(&to_text(&value, from), to)?,
+            _ => from_text(&to_text(&with_object_names(&value, from, environment), from), to)?,
         },
-        (Value::Text(text), to) if to.is_object_number() && to != Type::Oid => {
+        (Value::Text(text), to) if to.is_catalog_name() => {
             Value::Int(names::number_of(&text, to, environment)?)
         }
         (Value::Text(text), Type::Array(element)) if element.is_object_number() => {
@@ -123,8 +121,11 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         (Value::Int(number), Type::Bool) => Value::Bool(number != 0),
         (Value::Bool(value), Type::Int4) => Value::Int(value.into()),
         (Value::Numeric(number), to) if to.is_integer() => whole(number.to_i64(), to)?,
-        (Value::Numeric(number), Type::Float8) => Value::Float(number.to_f64()),
-        (Value::Numeric(number), Type::Float4) => single(number.to_f64())?,
+        (Value::Numeric(number), Type::Float4 | Type::Float8) => match number.to_f64() {
+            float if float.is_infinite() && number.is_finite() => return Err(too_large(to)),
+            float if to == Type::Float4 => single(float)?,
+            float => Value::Float(float),
+        },
         // Halves go to the even number here, unlike those of `numeric`.
         (Value::Float(number), to) if to.is_integer() => {
             let rounded = number.round_ties_even();
@@ -160,13 +161,13 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         }),
         (Value::Timestamp(at), Type::Time) => Value::Time(at.rem_euclid(DAY)),
         (value @ Value::Timestamp(_), _) => value,
-        (Value::Time(micros), Type::Interval) => {
-            Value::Interval(crate::value::Interval { micros, ..Default::default() })
-        }
+        (Value::Time(micros), Type::Interval) => Value::Interval(Interval { micros, ..Default::default() }),
         (Value::Interval(interval), Type::Time) => Value::Time(interval.micros.rem_euclid(DAY)),
         (Value::Json(json), Type::Json) => Value::text(json.to_string()),
         (Value::Json(json), to) => match &*json {
-            Json::Number(number) => convert(Value::numeric(number.clone()), Type::Numeric, to, environment)?,
+            Json::Number(number) if to.is_number() => {
+                convert(Value::numeric(number.clone()), Type::Numeric, to, environment)?
+            }
             Json::Bool(value) if to == Type::Bool => Value::Bool(*value),
             other => {
                 let message = format!("cannot cast jsonb {} to type {to}", other.kind());
@@ -175,21 +176,55 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         },
         (Value::Array(array), to) => {
             let (from, to) = (from.element().unwrap_or(Type::Text), to.element().unwrap_or(Type::Text));
-            let elements = array.elements.iter().map(|element| {
-                if element.is_null() {
-                    Ok(Value::Null)
-                } else {
-                    convert(element.clone(), from, to, environment)
-                }
-            });
-            let elements = size::collect(elements)?;
-            Value::Array(Arc::new(Array { dimensions: array.dimensions.clone(), elements }))
+            array.map(|element| convert(element.clone(), from, to, environment))?.into()
         }
         (_, to) => {
             let message = format!("cannot cast type {from} to {to}");
             return Err(SqlError::new(state::CANNOT_COERCE, message));
         }
     })
+}
+
+/// Prepares a value for output: replaces each `regclass` and the like, also in arrays and records, by the object's name.
+pub(crate) fn with_object_names(value: &Value, ty: Type, environment: Option<&Environment>) -> Value {
+    match (value, ty) {
+        _ if !ty.contains(&Type::is_catalog_name) => value.clone(),
+        (Value::Int(oid), _) => names::name_of(*oid, ty, environment).into(),
+        (Value::Array(array), Type::Array(element)) => {
+            let elements =
+                array.elements.iter().map(|value| with_object_names(value, *element, environment)).collect();
+            Array { dimensions: array.dimensions.clone(), elements }.into()
+        }
+        (Value::Record(fields), _) => Value::Record(
+            typed_fields(fields, ty).map(|(value, ty)| with_object_names(value, ty, environment)).collect(),
+        ),
+        _ => value.clone(),
+    }
+}
+
+fn convert_record(
+    fields: &[Value],
+    from: Type,
+    to: Type,
+    environment: Option<&Environment>,
+) -> Result<Value> {
+    let Some(targets) = to.attributes() else { return Ok(Value::Record(fields.into())) };
+    if fields.len() != targets.len() {
+        let detail =
+            format!("Input has too {} columns.", if fields.len() < targets.len() { "few" } else { "many" });
+        return Err(
+            SqlError::new(state::CANNOT_COERCE, format!("cannot cast type {from} to {to}")).detail(detail)
+        );
+    }
+
+    let converted = typed_fields(fields, from).zip(targets).map(|((value, from), target)| {
+        match can_cast(from, target.ty) {
+            _ if value.is_null() => Ok(Value::Null),
+            Some(_) => convert(value.clone(), from, target.ty, environment),
+            None => from_text(&to_text(value, from), target.ty),
+        }
+    });
+    converted.collect::<Result<_>>().map(Value::Record)
 }
 
 fn whole(number: Option<i64>, ty: Type) -> Result<Value> {
@@ -203,60 +238,10 @@ fn single(number: f64) -> Result<Value> {
     if rounded.is_infinite() && number.is_finite() {
         return Err(SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
     }
-    Ok(Value::Float(rounded))
-}
-
-/// Fits a value into its type's modifier. What is too long is an error, unless it is only blanks or the cast was written out.
-///
-/// # Errors
-/// `22001` and `22003`.
-pub fn fit(value: Value, ty: Type, modifier: Modifier, is_explicit: bool) -> Result<Value> {
-    if modifier == Modifier::NONE {
-        return Ok(value);
+    if rounded == 0.0 && number != 0.0 {
+        return Err(SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow"));
     }
-    Ok(match (value, ty) {
-        (Value::Text(text) | Value::Character(text), Type::Varchar | Type::Char) => {
-            let length = text.chars().count();
-            let max = modifier.characters().unwrap_or(length);
-            if length < max && ty == Type::Char {
-                return from_text(&format!("{text}{}", " ".repeat(max - length)), ty);
-            }
-            if length <= max {
-                return Ok(if ty == Type::Char { Value::Character(text) } else { Value::Text(text) });
-            }
-            let end = text.char_indices().nth(max).map_or(text.len(), |(at, _)| at);
-            if !is_explicit && !text[end..].bytes().all(|byte| byte == b' ') {
-                let message = format!("value too long for type {}", modifier.describe(ty));
-                return Err(SqlError::new(state::STRING_DATA_RIGHT_TRUNCATION, message));
-            }
-            from_text(&text[..end], ty)?
-        }
-        (Value::Numeric(number), Type::Numeric) => match modifier.precision_and_scale() {
-            Some((precision, scale)) => Value::numeric(number.fit(precision, scale)?),
-            None => Value::Numeric(number),
-        },
-        (Value::Timestamp(at), _) if at != i64::MAX && at != i64::MIN => {
-            Value::Timestamp(round_micros(at, modifier))
-        }
-        (Value::Time(at), _) => Value::Time(round_micros(at, modifier)),
-        (Value::Interval(mut interval), _) => {
-            interval.micros = round_micros(interval.micros, modifier);
-            Value::Interval(interval)
-        }
-        (Value::Array(array), Type::Array(element)) => {
-            let elements =
-                array.elements.iter().map(|value| fit(value.clone(), *element, modifier, is_explicit));
-            let elements = size::collect(elements)?;
-            Value::Array(Arc::new(Array { dimensions: array.dimensions.clone(), elements }))
-        }
-        (other, _) => other,
-    })
-}
-
-fn round_micros(micros: i64, digits: Modifier) -> i64 {
-    let unit = 10_i64.pow(6 - digits.0.clamp(0, 6) as u32);
-    let half = if micros < 0 { -unit / 2 } else { unit / 2 };
-    micros.saturating_add(half) / unit * unit
+    Ok(Value::Float(rounded))
 }
 
 #[cfg(test)]

@@ -1,0 +1,227 @@
+//! The OIDs, names, sizes and categories of types.
+
+use super::{Type, TypeIdentity, range};
+use std::fmt;
+
+/// What is known of each type: its number, that of arrays of it, its bytes (-1: it depends), and its names, the official one first.
+struct Facts {
+    ty: Type,
+    oid: u32,
+    array_oid: u32,
+    size: i16,
+    category: char,
+    names: &'static [&'static str],
+}
+
+macro_rules! types {
+    ($($ty:ident $oid:literal $array:literal $size:literal $category:literal $names:expr;)*) => {
+        const FACTS: &[Facts] = &[$(Facts {
+            ty: Type::$ty, oid: $oid, array_oid: $array, size: $size, category: $category, names: &$names,
+        },)*];
+        /// The array type of each element type.
+        const ARRAYS: &[(Type, Type)] = &[$((Type::$ty, Type::Array(&Type::$ty)),)*];
+    };
+}
+
+types! {
+    Unknown 705 0 -2 'X' ["unknown"];
+    Bool 16 1000 1 'B' ["boolean", "bool"];
+    Int2 21 1005 2 'N' ["smallint", "int2"];
+    Int4 23 1007 4 'N' ["integer", "int4", "int"];
+    Int8 20 1016 8 'N' ["bigint", "int8"];
+    Float4 700 1021 4 'N' ["real", "float4"];
+    Float8 701 1022 8 'N' ["double precision", "float8"];
+    Numeric 1700 1231 -1 'N' ["numeric", "decimal"];
+    Text 25 1009 -1 'S' ["text"];
+    Varchar 1043 1015 -1 'S' ["character varying", "varchar"];
+    Char 1042 1014 -1 'S' ["character", "bpchar"];
+    OneChar 18 1002 1 'Z' ["\"char\"", "char"];
+    Name 19 1003 64 'S' ["name"];
+    Bytea 17 1001 -1 'U' ["bytea"];
+    Date 1082 1182 4 'D' ["date"];
+    Time 1083 1183 8 'D' ["time without time zone", "time"];
+    Timestamp 1114 1115 8 'D' ["timestamp without time zone", "timestamp"];
+    Timestamptz 1184 1185 8 'D' ["timestamp with time zone", "timestamptz"];
+    Interval 1186 1187 16 'T' ["interval"];
+    Uuid 2950 2951 16 'U' ["uuid"];
+    Json 114 199 -1 'U' ["json"];
+    Jsonb 3802 3807 -1 'U' ["jsonb"];
+    Oid 26 1028 4 'N' ["oid"];
+    Regclass 2205 2210 4 'N' ["regclass"];
+    Regtype 2206 2211 4 'N' ["regtype"];
+    Regproc 24 1008 4 'N' ["regproc"];
+    Regprocedure 2202 2207 4 'N' ["regprocedure"];
+    Regnamespace 4089 4090 4 'N' ["regnamespace"];
+    Regrole 4096 4097 4 'N' ["regrole"];
+    Int2Vector 22 1006 -1 'A' ["int2vector"];
+    OidVector 30 1013 -1 'A' ["oidvector"];
+    Record 2249 2287 -1 'P' ["record"];
+    Void 2278 0 4 'P' ["void"];
+    Timetz 1266 1270 12 'D' ["time with time zone", "timetz"];
+    Tsvector 3614 3643 -1 'U' ["tsvector"];
+    Tsquery 3615 3645 -1 'U' ["tsquery"];
+    Jsonpath 4072 4073 -1 'U' ["jsonpath"];
+    Regconfig 3734 3735 4 'N' ["regconfig"];
+    Regdictionary 3769 3770 4 'N' ["regdictionary"];
+    Inet 869 1041 -1 'I' ["inet"];
+    Cidr 650 651 -1 'I' ["cidr"];
+    Macaddr 829 1040 6 'U' ["macaddr"];
+    Bit 1560 1561 -1 'V' ["bit"];
+    Varbit 1562 1563 -1 'V' ["bit varying", "varbit"];
+    Citext 15900 15901 -1 'S' ["citext"];
+    Tid 27 1010 6 'U' ["tid"];
+    Xid 28 1011 4 'U' ["xid"];
+    Xid8 5069 271 8 'U' ["xid8"];
+    Point 600 1017 16 'G' ["point"];
+    Aclitem 1033 1034 12 'U' ["aclitem"];
+    Refcursor 1790 2201 -1 'U' ["refcursor"];
+    Cstring 2275 1263 -2 'P' ["cstring"];
+    Trigger 2279 0 4 'P' ["trigger"];
+    EventTrigger 3838 0 4 'P' ["event_trigger"];
+    Internal 2281 0 8 'P' ["internal"];
+    Any 2276 0 4 'P' ["\"any\"", "any"];
+    AnyElement 2283 0 4 'P' ["anyelement"];
+    AnyArray 2277 0 -1 'P' ["anyarray"];
+    AnyNonArray 2776 0 4 'P' ["anynonarray"];
+    AnyEnum 3500 0 4 'P' ["anyenum"];
+    AnyRange 3831 0 -1 'P' ["anyrange"];
+    AnyMultirange 4537 0 -1 'P' ["anymultirange"];
+    AnyCompatible 5077 0 4 'P' ["anycompatible"];
+    AnyCompatibleArray 5078 0 -1 'P' ["anycompatiblearray"];
+    AnyCompatibleNonArray 5079 0 4 'P' ["anycompatiblenonarray"];
+    AnyCompatibleRange 5080 0 -1 'P' ["anycompatiblerange"];
+    AnyCompatibleMultirange 4538 0 -1 'P' ["anycompatiblemultirange"];
+}
+
+impl Type {
+    fn facts(self) -> Option<&'static Facts> {
+        FACTS.iter().find(|facts| facts.ty == self)
+    }
+
+    /// The OIDs and name of an enum, composite or range type.
+    pub fn identity(self) -> Option<&'static TypeIdentity> {
+        match self {
+            Self::Enum(own) => Some(&own.identity),
+            Self::Composite(own) => Some(&own.identity),
+            Self::Range(own) => Some(&own.identity),
+            Self::Multirange(own) => Some(&own.multirange),
+            _ => None,
+        }
+    }
+
+    /// Its OID.
+    pub fn oid(self) -> u32 {
+        let oids = |ty: Self| match ty.identity() {
+            Some(identity) => (identity.id, identity.array_id),
+            None => ty.facts().map_or((0, 0), |facts| (facts.oid, facts.array_oid)),
+        };
+        if let Self::Array(element) = self { oids(*element).1 } else { oids(self).0 }
+    }
+
+    /// The built-in type with this OID. The catalog resolves user-defined types.
+    pub fn of_oid(oid: u32) -> Option<Self> {
+        // Every row that is read or written asks for the types of its columns.
+        static COMMON: [Option<Type>; 2048] = {
+            let (mut types, mut place) = ([None; 2048], FACTS.len());
+            while place > 0 {
+                place -= 1;
+                if let oid @ 1..2048 = FACTS[place].oid {
+                    types[oid as usize] = Some(FACTS[place].ty);
+                }
+            }
+            types
+        };
+        if let Some(&Some(ty)) = COMMON.get(oid as usize) {
+            return Some(ty);
+        }
+        let plain = FACTS.iter().find_map(|facts| match oid {
+            0 => None,
+            _ if facts.oid == oid => Some(facts.ty),
+            _ if facts.array_oid == oid => facts.ty.array(),
+            _ => None,
+        });
+        plain.or_else(|| {
+            range::built_in().flat_map(|ty| [Some(ty), ty.array()]).flatten().find(|ty| ty.oid() == oid)
+        })
+    }
+
+    /// Arrays of it.
+    pub fn array(self) -> Option<Self> {
+        match self {
+            Self::Enum(own) => Some(own.element.array_of(self)),
+            Self::Composite(own) => Some(own.element.array_of(self)),
+            Self::Range(own) => Some(own.element.array_of(self)),
+            Self::Multirange(own) => Some(own.multirange_element.array_of(self)),
+            _ => ARRAYS.iter().find(|(element, _)| *element == self).map(|(_, array)| *array),
+        }
+    }
+
+    /// What it is an array of.
+    pub fn element(self) -> Option<Self> {
+        match self {
+            Self::Array(element) => Some(*element),
+            Self::Int2Vector => Some(Self::Int2),
+            Self::OidVector => Some(Self::Oid),
+            _ => None,
+        }
+    }
+
+    /// Bytes that a value takes, as clients are told; -1 where that depends on the value.
+    pub fn size(self) -> i16 {
+        if let Self::Enum(_) = self { 4 } else { self.facts().map_or(-1, |facts| facts.size) }
+    }
+
+    /// PostgreSQL's letter for the kind of type.
+    pub fn category(self) -> char {
+        match self {
+            Self::Array(_) => 'A',
+            Self::Enum(_) => 'E',
+            Self::Composite(own) if own.is_anonymous() => 'P',
+            Self::Composite(_) => 'C',
+            Self::Range(_) | Self::Multirange(_) => 'R',
+            other => other.facts().map_or('U', |facts| facts.category),
+        }
+    }
+
+    /// All types but arrays.
+    pub fn all() -> impl Iterator<Item = Self> {
+        FACTS.iter().map(|facts| facts.ty).chain(range::built_in())
+    }
+
+    /// The name that the catalog has for it.
+    pub fn catalog_name(self) -> String {
+        match self {
+            Self::Array(element) => format!("_{}", element.catalog_name()),
+            Self::OneChar => "char".to_owned(),
+            _ if let Some(own) = self.identity() => own.name.clone(),
+            Self::Int4 => "int4".to_owned(),
+            Self::Numeric => "numeric".to_owned(),
+            other => other
+                .facts()
+                .and_then(|facts| facts.names.get(1).or(facts.names.first()))
+                .map_or_else(String::new, |name| (*name).to_owned()),
+        }
+    }
+
+    /// The built-in type with this name, as a statement would write it in one word.
+    pub fn named(name: &str) -> Option<Self> {
+        if let Some(element) = name.strip_prefix('_').or_else(|| name.strip_suffix("[]")) {
+            return Self::named(element).and_then(Self::array);
+        }
+        if name == "char" {
+            return Some(Self::Char);
+        }
+        let plain = FACTS.iter().find(|facts| facts.names.contains(&name)).map(|facts| facts.ty);
+        plain.or_else(|| range::built_in().find(|ty| ty.identity().is_some_and(|own| own.name == name)))
+    }
+}
+
+impl fmt::Display for Type {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Array(element) => write!(f, "{element}[]"),
+            _ if let Some(own) = self.identity() => f.write_str(&own.name),
+            other => f.write_str(other.facts().map_or("unknown", |facts| facts.names[0])),
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Type modifiers, and domains.
+//!
+//! A domain is its base [`Type`] with a modifier that holds the domain's negated OID, or that of its array type. Code that ignores
+//! modifiers thus sees the base type, and casts enforce the domain like any other modifier.
+
+use super::{FIRST_USER_OID, ObjectId, Type};
+use serde::{Deserialize, Serialize};
+
+/// How long a text may be, how many digits a number has, how exact a time is: as PostgreSQL writes it, -1 for none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Modifier(pub i32);
+
+impl Modifier {
+    /// No limit.
+    pub const NONE: Self = Self(-1);
+
+    /// The modifier of a domain, or of the array type of a domain.
+    pub fn of_domain(oid: ObjectId) -> Self {
+        Self(oid.cast_signed().wrapping_neg())
+    }
+
+    /// The OID that [`Self::of_domain`] took.
+    pub fn domain(self) -> Option<ObjectId> {
+        (self.0 <= -FIRST_USER_OID.cast_signed()).then(|| self.0.unsigned_abs())
+    }
+
+    /// Keeps a domain, and drops any other modifier.
+    #[must_use]
+    pub fn only_domain(self) -> Self {
+        self.domain().map_or(Self::NONE, Self::of_domain)
+    }
+
+    /// The OID of the declared type: the domain, or else `ty`.
+    pub fn type_oid(self, ty: Type) -> ObjectId {
+        self.domain().unwrap_or_else(|| ty.oid())
+    }
+
+    /// The value of `pg_attribute.atttypmod`.
+    pub fn typmod(self) -> i32 {
+        self.0.max(-1)
+    }
+
+    /// At most that many characters.
+    pub fn length(characters: u32) -> Self {
+        Self(characters as i32 + 4)
+    }
+
+    /// The characters that a text may have.
+    pub fn characters(self) -> Option<usize> {
+        usize::try_from(self.0 - 4).ok()
+    }
+
+    /// Digits altogether, and behind the point.
+    pub fn digits(precision: u16, scale: i16) -> Self {
+        Self((i32::from(precision) << 16 | i32::from(scale) & 0x7ff) + 4)
+    }
+
+    /// What [`Self::digits`] took.
+    pub fn precision_and_scale(self) -> Option<(u32, i32)> {
+        let packed = self.0 - 4;
+        let scale = ((packed & 0x7ff) ^ 1024) - 1024;
+        (self.0 >= 4).then_some(((packed >> 16) as u32 & 0xffff, scale))
+    }
+
+    /// The upper half has a bit for each field, and the lower half is the precision.
+    fn describe_interval(self) -> String {
+        const FIELDS: [(&str, u32); 6] =
+            [("year", 2), ("month", 1), ("day", 3), ("hour", 10), ("minute", 11), ("second", 12)];
+        let (bits, digits) = (self.0 >> 16, self.0 & 0xffff);
+        let mut fields = FIELDS.iter().filter(|(_, bit)| bits != 0x7fff && bits >> bit & 1 == 1);
+        let first = fields.next().map(|(name, _)| format!(" {name}"));
+        let last = fields.next_back().map(|(name, _)| format!(" to {name}"));
+        let precision = (digits != 0xffff).then(|| format!("({digits})"));
+        [Some("interval".to_owned()), first, last, precision].into_iter().flatten().collect()
+    }
+
+    /// The type with it, as `format_type` says.
+    pub fn describe(self, ty: Type) -> String {
+        let element = ty.element().filter(|_| matches!(ty, Type::Array(_))).unwrap_or(ty);
+        let name = match element {
+            _ if self.0 < 0 => element.to_string(),
+            Type::Varchar | Type::Char => match self.characters() {
+                Some(characters) => format!("{element}({characters})"),
+                None => element.to_string(),
+            },
+            Type::Numeric => match self.precision_and_scale() {
+                Some((precision, scale)) => format!("numeric({precision},{scale})"),
+                None => "numeric".to_owned(),
+            },
+            Type::Timestamp => format!("timestamp({}) without time zone", self.0),
+            Type::Timestamptz => format!("timestamp({}) with time zone", self.0),
+            Type::Time => format!("time({}) without time zone", self.0),
+            Type::Timetz => format!("time({}) with time zone", self.0),
+            Type::Bit | Type::Varbit => format!("{element}({})", self.0),
+            Type::Interval => self.describe_interval(),
+            _ => element.to_string(),
+        };
+        if matches!(ty, Type::Array(_)) { format!("{name}[]") } else { name }
+    }
+}

@@ -1,0 +1,39 @@
+//! The types that implement [`Scalar`](super::Scalar).
+
+mod bits;
+mod call_types;
+mod citext;
+mod inet;
+mod macaddr;
+mod point;
+mod tid;
+
+pub(crate) use bits::Bits;
+pub(crate) use call_types::CallTypes;
+pub(crate) use citext::Citext;
+pub(crate) use inet::{Address, Cidr, Inet};
+pub(crate) use macaddr::Macaddr;
+pub(crate) use point::Point;
+pub(crate) use tid::Tid;
+
+use super::scalar::Input;
+use super::{datetime, jsonpath, text_search};
+use crate::types::Type;
+
+/// The input functions of a type, if it is one of these.
+pub(super) fn input(ty: Type) -> Option<Input> {
+    Some(match ty {
+        Type::Bit | Type::Varbit => Input::of::<Bits>(),
+        Type::Cidr => Input::of::<Cidr>(),
+        Type::Citext => Input::of::<Citext>(),
+        Type::Inet => Input::of::<Inet>(),
+        Type::Jsonpath => Input::of::<jsonpath::JsonPath>(),
+        Type::Macaddr => Input::of::<Macaddr>(),
+        Type::Point => Input::of::<Point>(),
+        Type::Tid => Input::of::<Tid>(),
+        Type::Timetz => Input::of::<datetime::TimeTz>(),
+        Type::Tsquery => Input::of::<text_search::TsQuery>(),
+        Type::Tsvector => Input::of::<text_search::TsVector>(),
+        _ => return None,
+    })
+}

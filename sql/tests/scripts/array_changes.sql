@@ -1,0 +1,16 @@
+CREATE TABLE boards (line int[], grid varchar(2)[]);
+INSERT INTO boards (line[3], grid[1:2][0:1]) VALUES (30, '{a,b,c,d}');
+UPDATE boards SET line[0] = 0, line[5:6] = '{50,60}', grid[2][0] = 'x' RETURNING *;
+UPDATE boards SET line[:1] = '{7,8}', grid[1:1] = '{y,z}' RETURNING *, line[2:], grid[:][1:1];
+UPDATE boards SET grid[3][0] = 'x';
+UPDATE boards SET grid[1] = 'x';
+UPDATE boards SET grid[1][1] = 'long';
+UPDATE boards SET line[1:3] = '{1}';
+UPDATE boards SET line[NULL] = 1;
+UPDATE boards SET line[2000000000] = 1;
+SELECT array_positions(line, NULL), array_position(line, NULL, 3), trim_array(line, 4), array_to_string(line, ',', '?') FROM boards;
+SELECT array_fill('x'::text, '{2,1}', '{0,5}'), width_bucket(2.5, ARRAY[1, 2, 3]), ARRAY(SELECT ARRAY[n, -n] FROM generate_series(1, 2) n);
+SELECT '{a\,b, c\ , \NULL}'::text[], string_to_array('a-b--', '-', ''), string_to_array('ab', NULL);
+SELECT ARRAY[ARRAY[1], NULL];
+SELECT '{{1},2}'::int[];
+SELECT ARRAY[1, '1.5', true]::text[], ARRAY['boards'::regclass], ROW('boards'::regclass)::text, ('4 5'::int2vector)[0];

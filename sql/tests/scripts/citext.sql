@@ -1,0 +1,15 @@
+CREATE EXTENSION citext;
+CREATE DOMAIN email AS citext CHECK (VALUE ~ '^[a-z]+@');
+CREATE TABLE accounts (name public.citext PRIMARY KEY, email email UNIQUE, tags citext[]);
+INSERT INTO accounts VALUES ('Bea', 'BEA@x', '{Red}'), ('al', 'al@X', '{RED,blue}');
+INSERT INTO accounts VALUES ('BEA');
+INSERT INTO accounts VALUES ('cy', 'Al@x') ON CONFLICT (email) DO UPDATE SET tags = accounts.tags || 'Green'::citext;
+SELECT *, name = 'bea', name = 'bea'::text, name LIKE 'b%', name IN ('AL'), name || '!', length(name), tags @> '{red}', to_json(name) FROM accounts ORDER BY name;
+SELECT name FROM accounts WHERE name = 'bEA';
+SELECT name FROM accounts WHERE name LIKE 'bE%' AND name = ANY ('{BEA}');
+SELECT count(DISTINCT tag), min(name), max(name) FROM accounts, unnest(tags) tag;
+SELECT replace(name, 'b', '-'), strpos(name, 'A'), split_part(email, 'A', 1), regexp_replace(name, 'A', '_'), translate(name, 'b', 'x') FROM accounts ORDER BY name;
+CREATE TABLE logins (name citext REFERENCES accounts);
+INSERT INTO logins VALUES ('AL');
+SELECT a.name, l.name FROM accounts a JOIN logins l ON a.name = l.name;
+DELETE FROM accounts;

@@ -1,0 +1,26 @@
+-- Statistical, ordered-set, hypothetical-set and user-defined aggregates.
+create table sale (id int primary key, shop text, price int, weight float8);
+insert into sale values (1, 'a', 10, 1), (2, 'a', 20, 3), (3, 'a', 20, 2), (4, 'b', 5, null), (5, 'b', null, 8), (6, 'c', 7, 4);
+select shop, regr_count(price, weight), regr_slope(price, weight), regr_avgx(price, weight), covar_samp(price, weight), round(corr(price, weight)::numeric, 6) from sale group by 1 order by 1;
+select bit_xor(price), bit_or(price::bit(5)), range_agg(int4range(price, price + 3)) filter (where price > 0) from sale;
+select shop, rank(20) within group (order by price), dense_rank(6, 1) within group (order by price desc, id), cume_dist(10) within group (order by price) from sale group by rollup (shop) order by 1;
+select percent_rank(1) within group (order by price), mode() within group (order by price) from sale where id < 0;
+select percentile_cont(array[0.25, null, 1]) within group (order by price), percentile_disc(0.5) within group (order by shop desc) from sale;
+select percentile_disc(weight) within group (order by price) from sale;
+select shop, (select max(price) + count(*)) from sale group by 1 order by 1;
+select shop, count(*) from sale group by distinct rollup (shop), cube (shop) order by 1;
+select id, shop from sale group by rollup (id);
+create aggregate product(int8) (sfunc = int8mul, stype = int8);
+select shop, product(price), product(distinct price), product(price) filter (where id > 5) from sale group by 1 order by 1;
+select id, product(price) over (order by id rows 1 preceding) from sale order by 1;
+create function middle(anycompatiblearray) returns anycompatible language sql immutable as 'select $1[(cardinality($1) + 1) / 2]';
+create aggregate median(anycompatible) (sfunc = array_append, stype = anycompatiblearray, initcond = '{}', finalfunc = middle);
+create view medians as select median(price order by price) as price, median(shop order by id desc) as shop from sale;
+select * from medians;
+drop function middle;
+drop aggregate median(anycompatible);
+drop aggregate product(int8);
+create aggregate broken(int) (sfunc = int8mul, stype = int);
+select unnest(array[shop, 'all']), count(*) from sale group by 1 order by 1;
+select shop, count(*) from sale a join sale b using (shop) group by a.shop order by 1;
+select price, rank(price) within group (order by id) from sale where price < 10 group by rollup (price) order by 1;

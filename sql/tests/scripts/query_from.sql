@@ -1,0 +1,23 @@
+-- Recursive queries, lateral references, functions in FROM and sampling.
+create table road (a int, b int, primary key (a, b));
+insert into road values (1, 2), (1, 3), (2, 4), (4, 1);
+with recursive up(n) as (select 1 union all select n + 2 from up) select * from up limit 3;
+with recursive late as (select n * 2 as m from early), early(n) as (values (4)) select * from late;
+with recursive trip(town) as (select 1 union all select b from road join trip t on a = town) search depth first by town set seq cycle town set back using seen select * from trip order by seq;
+create view tour as with recursive trip(town) as (select 1 union all select b from road, trip where a = town) search breadth first by town set seq cycle town set back to 'y' default 'n' using seen select town, back, seq::text from trip;
+select * from tour order by 3;
+with recursive r(n) as (select 1 union select a from road where a in (select n from r)) select * from r;
+with recursive r(n) as (select n from r union select 1) select * from r;
+with recursive r(n) as (select 1 union select x.n from r x, r y) select * from r;
+select * from road r, generate_series(r.a, 2) g left join lateral (select r.*, g + b as c) s on c > 3 order by 1, 2, 3;
+select * from road r, lateral (select 1) x join (select r.a) y on true;
+select j.*, x.b, y.b from road x join road y using (a) as j where x.b < y.b;
+select * from rows from (generate_series(1, 2), upper('x'), json_to_record('{"k": 1}') as (k int), json_each('{"p": 2}')) with ordinality;
+select * from unnest(array(select r from road r order by r limit 2));
+select (r).*, row(r.*, 0), b(r) from road r order by 1, 2;
+select generate_series(1, generate_series(1, 2)), 'x';
+select a, b, (a, b) < (select 1, 3), (a, b) = (select 1, 2 where false) from road order by 1, 2;
+select (select count(*) from road tablesample system (100)), (select count(*) from road tablesample bernoulli (0));
+select * from road tablesample bernoulli (50) repeatable (7) except select * from road tablesample bernoulli (50) repeatable (7);
+select * from road tablesample system (101);
+select distinct on (a) a, b, generate_series(1, 2) from road order by a, b desc;

@@ -1,0 +1,24 @@
+-- Non-finite numerics, number templates, regular expressions and binary strings.
+create table amount (n numeric primary key, m numeric);
+insert into amount select n, n from unnest('{NaN, inf, -inf, 0, -2.5, 1e30}'::numeric[]) n;
+select n, m + 'inf', m * 0, m / -2, 3 % nullif(m, 0), round(m, -1), trunc(m, -1), sign(m), scale(m), m::float8 from amount order by n;
+select n from amount where n > 1e40 order by n desc;
+select sum(m), max(m), min(m) from amount where m <> 'NaN';
+select 'inf'::numeric(5, 1);
+select 'NaN'::numeric::int;
+select gcd(1.5, 2.25), lcm(6, 8), trim_scale(1.2300), width_bucket(2.5::float8, 10, 0, 4), sind(150), cosd(-240), tand(135), acosd(-0.5);
+select 1e-200::float8 * 1e-200::float8;
+select f, array_agg(to_char(n, f) order by n) from unnest('{0, -0.25, 12, -1234.5, 1e7}'::numeric[]) n, unnest(array['9,999.99', 'FM9,999.90', 'FM9999.99', 'S0999', '9999.9S', 'MI9999', '9999PL', 'SG9999th', 'FM9999PR', '9999PR', 'L9999V9', 'FMrn', '9.99EEEE', '"No. "9 9 9 9', '.99', '9999.']) f group by f order by f collate "C";
+select to_number('1,234.567-', '9G999D999S'), to_number('<12>', '99PR'), to_number('$ 7.5', 'L99.9'), to_number('3rd', '9th');
+select 'abab' ~ '^(ab)\1$', regexp_replace('a1 b2', '(?<=b)\d', '<\&>'), 'a cat' ~ '\mcat\M', 'a{b' ~ 'a{b', '[' ~ '[[]', 'a.c' ~ '***=a.c';
+select regexp_instr('äb äc', 'ä(.)', 1, 2, 1, '', 1), regexp_substr('x1 X2', 'x.', 1, 2, 'i'), regexp_count('baab', 'a*'), regexp_replace('aaa', 'a', 'b', 2, 2);
+select substring('key=value;' similar '%=!"%!";' escape '!'), '5%' similar to '[0-9]!%' escape '!';
+select format('%2$*1$s|%-3L|%I', 4, 'a', 1, 'B'), format('%s-%s', variadic array[1, 2]), concat_ws('/', variadic array['a', null, 'b']);
+select encode(set_bit('\x005c'::bytea, 7, 1), 'escape'), btrim('\x00ff00'::bytea, '\x00'), position('\xff'::bytea in '\x00ff'), convert_to('é', 'latin1');
+select unistr('\00e9\+01F600'), length(normalize('é', nfd)), 'é' is nfc normalized;
+create extension pgcrypto;
+create extension "uuid-ossp";
+select digest('tran', 'sha1'), hmac('tran', 'key', 'sha256'), uuid_generate_v5(uuid_ns_url(), 'db'), uuid_generate_v3(uuid_ns_x500(), 'db'), substr(uuid_generate_v1()::text, 15, 1);
+select parse_ident(' App . "My ""t""" '), parse_ident('f(int)', false), concat(1.1::real);
+select parse_ident('a.');
+select hashtext('a key of over twelve bytes'), hashtextextended('a', 0), hashtextextended('a', -7);
