@@ -146,3 +146,16 @@ impl Allowance {
         COUNT.get().0 <= self.0
     }
 }
+
+/// Lets the other tasks of the thread run.
+pub(crate) async fn yield_now() {
+    let mut has_yielded = false;
+    std::future::poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return std::task::Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        std::task::Poll::Pending
+    })
+    .await;
+}

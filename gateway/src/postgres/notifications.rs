@@ -25,7 +25,13 @@ fn tell(wire: &mut Wire, session: &Session, announcement: &Announcement) {
 }
 
 fn warn_of_lost(wire: &mut Wire, lost: u64) {
-    wire.output.notice("WARNING", &format!("{lost} notifications were lost: the client was too slow"));
+    wire.output.notice(
+        "WARNING",
+        &trandb_sql::SqlError::notice(
+            "WARNING",
+            &format!("{lost} notifications were lost: the client was too slow"),
+        ),
+    );
 }
 
 /// Tells the client what was announced since.

@@ -60,11 +60,11 @@ impl Output {
     }
 
     fn fields(error: &SqlError, severity: &str) -> Vec<(u8, String)> {
-        let error = error.fields();
+        let (code, error) = (error.code(), error.fields());
         let mut fields = vec![
             (b'S', severity.to_owned()),
             (b'V', severity.to_owned()),
-            (b'C', error.state.to_owned()),
+            (b'C', code.to_owned()),
             (b'M', cut(&error.message)),
         ];
         let others = [
@@ -75,6 +75,7 @@ impl Output {
             (b't', &error.table),
             (b'c', &error.column),
             (b'n', &error.constraint),
+            (b'd', &error.data_type),
         ];
         fields.extend(others.into_iter().filter_map(|(key, text)| Some((key, cut(text.as_ref()?)))));
         fields.extend(error.position.map(|position| (b'P', position.to_string())));
@@ -122,8 +123,8 @@ impl Output {
         self.report(b'E', error, "FATAL");
     }
 
-    pub(super) fn notice(&mut self, severity: &str, message: &str) {
-        self.report(b'N', &SqlError::notice(severity, message), severity);
+    pub(super) fn notice(&mut self, severity: &str, notice: &SqlError) {
+        self.report(b'N', notice, severity);
     }
 
     pub(super) fn notification(&mut self, connection: i32, channel: &str, payload: &str) {
@@ -183,7 +184,7 @@ impl Output {
             self.buffer.put_i16(column as i16);
             self.buffer.put_u32(field.ty.oid());
             self.buffer.put_i16(field.ty.size());
-            self.buffer.put_i32(field.modifier.0);
+            self.buffer.put_i32(field.modifier.typmod());
             self.buffer.put_i16(format_of(formats, at));
         }
         self.end(start);

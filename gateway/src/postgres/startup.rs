@@ -75,6 +75,7 @@ pub(super) async fn begin(
             _ => {}
         }
     }
+    session.admit().await.map_err(End::Fatal)?;
     apply_settings(&mut session, &startup).map_err(End::Fatal)?;
 
     let secret = postgres.options.random.next_u64() as i32;

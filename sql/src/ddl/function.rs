@@ -1,67 +1,108 @@
-//! `CREATE FUNCTION` and `DROP FUNCTION`.
+//! `CREATE`, `ALTER` and `DROP` of functions and procedures. The session checks their bodies and settings.
 
 use super::Schema;
-use crate::bind::{bind_body, dotted, object_name};
-use crate::catalog::{Object, Routine, Volatility};
+use super::function_signature::{check_replacement, invalid, set_signature};
+use crate::bind::{Binder, object_name};
+use crate::catalog::routines::Language;
+use crate::catalog::{Name, Object, Routine, TEMPORARY, Volatility};
 use crate::error::{Result, SqlError, state};
-use crate::functions::Environment;
-use crate::parse::ast::{CreateFunction, Parameter, Signature, TypeName};
-use crate::types::Type;
+use crate::functions::routines::identity;
+use crate::parse::ast::{
+    AlterFunction, CreateFunction, FunctionBody, FunctionOptions, RoutineKind, SetValue, SettingChange,
+    Signature,
+};
 use std::sync::Arc;
 
-/// As in PostgreSQL.
-const PARAMETERS_MAX: usize = 100;
-
-fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new(state::INVALID_FUNCTION_DEFINITION, message)
+fn body_of(create: &CreateFunction) -> Result<(Language, String)> {
+    let language = create.language.as_deref().map(str::to_lowercase);
+    match (language.as_deref(), &create.body) {
+        (Some(name @ ("c" | "internal")), _) => Err(SqlError::unsupported(format!("LANGUAGE {name}"))),
+        (Some(name), _) if !["sql", "plpgsql"].contains(&name) => {
+            Err(SqlError::new(state::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist")))
+        }
+        (_, None) => Err(invalid("no function body specified")),
+        (None, Some(FunctionBody::Text(_))) => Err(invalid("no language specified")),
+        (Some("plpgsql"), Some(FunctionBody::Text(text))) => Ok((Language::PlPgSql, text.clone())),
+        (Some("plpgsql"), _) => Err(invalid("inline SQL function body only valid for language SQL")),
+        (_, Some(FunctionBody::Text(text))) => Ok((Language::Sql, text.clone())),
+        (_, Some(FunctionBody::Return(text))) => Ok((Language::SqlReturn, text.clone())),
+        (_, Some(FunctionBody::Atomic(statements))) => {
+            Ok((Language::SqlAtomic, statements.iter().flat_map(|text| [" ", text, ";\n"]).collect()))
+        }
+    }
 }
 
-/// Checks the body of a new function, unless `check_function_bodies` is off. The catalog must have it, since it may call itself.
-pub(crate) fn check_body(routine: &Routine, environment: &Environment) -> Result<()> {
-    let setting = environment.settings.get("check_function_bodies");
-    if setting.is_some_and(|value| ["off", "false"].iter().any(|off| value.eq_ignore_ascii_case(off))) {
-        return Ok(());
+fn check_options(routine: &Routine, options: &FunctionOptions) -> Result<()> {
+    let of_procedures = FunctionOptions {
+        is_security_definer: options.is_security_definer,
+        settings: options.settings.clone(),
+        ..Default::default()
+    };
+    if routine.is_procedure && *options != of_procedures {
+        return Err(invalid("invalid attribute in procedure definition"));
     }
-    bind_body(routine, environment).map(drop).map_err(|error| error.in_function(&routine.name))
+    if options
+        .parallel
+        .as_deref()
+        .is_some_and(|parallel| !["safe", "restricted", "unsafe"].contains(&parallel))
+    {
+        return Err(SqlError::new(
+            state::SYNTAX_ERROR,
+            "parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE",
+        ));
+    }
+    if options.cost.into_iter().chain(options.rows).any(|number| number <= 0.0 || !number.is_finite()) {
+        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, "COST and ROWS must be positive"));
+    }
+    if options.rows.is_some() && !routine.returns_set {
+        return Err(SqlError::new(
+            state::INVALID_PARAMETER_VALUE,
+            "ROWS is not applicable when function does not return a set",
+        ));
+    }
+    Ok(())
 }
 
-/// Refuses a replacement that would break callers.
-fn check_replacement(old: &Routine, new: &Routine) -> Result<()> {
-    if old.returns != new.returns {
-        return Err(invalid("cannot change return type of existing function"));
-    }
-    let mut names = old.parameters.iter().zip(&new.parameters).map(|((old, _), (new, _))| (old, new));
-    match names.find(|(old, new)| !old.is_empty() && old != new) {
-        Some((old, _)) => Err(invalid(format!("cannot change name of input parameter \"{old}\""))),
-        None => Ok(()),
-    }
+fn duplicate(routine: &Routine) -> SqlError {
+    SqlError::new(
+        state::DUPLICATE_FUNCTION,
+        format!("function \"{}\" already exists with same argument types", routine.name),
+    )
 }
 
 impl Schema<'_> {
-    fn routine_type(&self, written: &TypeName, is_result: bool) -> Result<u32> {
-        match self.data_type(written)?.0 {
-            Type::Void if is_result => Ok(Type::Void.oid()),
-            ty @ (Type::Void | Type::Record | Type::Unknown) => {
-                Err(SqlError::unsupported(format!("the type {ty} in a function's signature")))
-            }
-            ty => Ok(ty.oid()),
+    fn set_function_options(&self, routine: &mut Routine, options: &FunctionOptions) -> Result<()> {
+        check_options(routine, options)?;
+        routine.volatility = match options.volatility.as_deref() {
+            Some("immutable") => Volatility::Immutable,
+            Some("stable") => Volatility::Stable,
+            Some(_) => Volatility::Volatile,
+            None => routine.volatility,
+        };
+        routine.is_strict = options.is_strict.unwrap_or(routine.is_strict);
+        routine.is_security_definer = options.is_security_definer.unwrap_or(routine.is_security_definer);
+        routine.is_leakproof = options.is_leakproof.unwrap_or(routine.is_leakproof);
+        (routine.cost, routine.rows) = (options.cost.or(routine.cost), options.rows.or(routine.rows));
+        if let Some(parallel) = &options.parallel {
+            routine.parallel.clone_from(parallel);
         }
+        options.settings.iter().try_for_each(|change| self.set_function_setting(routine, change))
     }
 
-    fn parameters(&self, written: &[Parameter]) -> Result<Vec<(String, u32)>> {
-        if written.len() > PARAMETERS_MAX {
-            let message = format!("functions cannot have more than {PARAMETERS_MAX} arguments");
-            return Err(SqlError::new(state::TOO_MANY_ARGUMENTS, message));
-        }
-        let mut parameters: Vec<(String, u32)> = Vec::new();
-        for Parameter { name, ty } in written {
-            let name = name.as_ref().map_or_else(String::new, |name| name.name.clone());
-            if !name.is_empty() && parameters.iter().any(|(other, _)| *other == name) {
-                return Err(invalid(format!("parameter name \"{name}\" used more than once")));
+    fn set_function_setting(&self, routine: &mut Routine, change: &SettingChange) -> Result<()> {
+        let (name, value) = match change {
+            SettingChange::Set { name, value: SetValue::Text(value) } => (Some(name), Some(value.clone())),
+            SettingChange::Set { .. } => {
+                return Err(SqlError::unsupported("SET TIME ZONE INTERVAL for a function"));
             }
-            parameters.push((name, self.routine_type(ty, false)?));
-        }
-        Ok(parameters)
+            SettingChange::FromCurrent(name) => {
+                (Some(name), Some(self.environment.setting(name).unwrap_or_default()))
+            }
+            SettingChange::Reset(name) => (name.as_ref(), None),
+        };
+        routine.settings.retain(|(known, _)| name.is_some_and(|name| !known.eq_ignore_ascii_case(name)));
+        routine.settings.extend(name.cloned().zip(value));
+        Ok(())
     }
 
     pub(crate) async fn create_function(&mut self, create: &CreateFunction) -> Result<()> {
@@ -70,77 +111,108 @@ impl Schema<'_> {
                 "CREATE FUNCTION before the upgrade to cluster version 2 is finalized",
             ));
         }
-        let parallel = create.parallel.as_deref().unwrap_or("unsafe");
-        if !["safe", "restricted", "unsafe"].contains(&parallel) {
-            return Err(SqlError::new(
-                state::SYNTAX_ERROR,
-                "parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE",
-            ));
-        }
-        let (schema, name) = self.catalog.place(&object_name(&create.name)?, &self.environment.path)?;
+        let (schema, name) = match object_name(&create.name)? {
+            Name { schema: Some(schema), name } if self.catalog.schema(&schema) == Some(TEMPORARY) => {
+                (TEMPORARY, name)
+            }
+            name => self.catalog.place(&name, &self.environment.path)?,
+        };
+        let ((language, body), CreateFunction { is_procedure, returns_set, .. }) = (body_of(create)?, create);
         let mut routine = Routine {
-            id: 0,
             schema,
             name,
-            parameters: self.parameters(&create.parameters)?,
-            returns: self.routine_type(&create.returns, true)?,
-            body: create.body.clone(),
-            volatility: match create.volatility.as_deref() {
-                Some("immutable") => Volatility::Immutable,
-                Some("stable") => Volatility::Stable,
-                _ => Volatility::Volatile,
-            },
-            is_strict: create.is_strict,
-            parallel: parallel.to_owned(),
+            language,
+            body,
+            is_procedure: *is_procedure,
+            returns_set: *returns_set,
+            parallel: "unsafe".to_owned(),
+            ..Routine::default()
         };
+        set_signature(&mut routine, create, self.environment)?;
+        self.set_function_options(&mut routine, &create.options)?;
+        if routine.has_standard_body() {
+            crate::bind::routines::read_body(&routine.body, &routine, self.environment)?;
+        }
+
         routine.id = match self.catalog.named(schema, &routine.unique_name()) {
             Some(Object::Function(old)) if create.or_replace => {
                 check_replacement(old, &routine).map(|()| old.id)?
             }
-            Some(_) => {
-                let message =
-                    format!("function \"{}\" already exists with same argument types", routine.name);
-                return Err(SqlError::new(state::DUPLICATE_FUNCTION, message));
-            }
+            Some(_) => return Err(duplicate(&routine)),
             None => self.next_id().await?,
         };
         self.put(Object::Function(Arc::new(routine)));
         Ok(())
     }
 
-    pub(crate) fn find_function(&self, Signature { name, parameters }: &Signature) -> Result<&Arc<Routine>> {
-        let mut found = self.environment.catalog.routines(&object_name(name)?, &self.environment.path);
-        if let Some(parameters) = parameters {
-            let wanted = self.parameters(parameters)?;
-            found.retain(|routine| {
-                routine.parameters.iter().map(|(_, ty)| ty).eq(wanted.iter().map(|(_, ty)| ty))
-            });
-        }
-        match found[..] {
-            [routine] => Ok(routine),
-            [] => Err(SqlError::new(
-                state::UNDEFINED_FUNCTION,
-                format!("function {} does not exist", dotted(name)),
-            )),
-            _ => Err(SqlError::new(
-                state::AMBIGUOUS_FUNCTION,
-                format!("function name \"{}\" is not unique", dotted(name)),
-            )),
-        }
+    pub(crate) fn find_function(&self, signature: &Signature) -> Result<&Arc<Routine>> {
+        Binder::new(self.environment, Vec::new()).find_routine(signature)
     }
 
-    pub(crate) fn drop_functions(&mut self, functions: &[Signature], if_exists: bool) -> Result<()> {
-        for function in functions {
-            match self.find_function(function) {
-                Err(error)
-                    if if_exists
-                        && [state::UNDEFINED_FUNCTION, state::UNDEFINED_OBJECT].contains(&error.state()) =>
-                {
-                    self.notices.push(format!("{}, skipping", error.fields().message));
+    pub(crate) fn find_routine(&self, kind: RoutineKind, signature: &Signature) -> Result<&Arc<Routine>> {
+        let (routine, wanted) = (self.find_function(signature)?, kind.keyword().to_lowercase());
+        if kind == RoutineKind::Routine || wanted == routine.kind_name() {
+            return Ok(routine);
+        }
+        Err(SqlError::new(
+            if signature.parameters.is_some() { state::WRONG_OBJECT_TYPE } else { state::UNDEFINED_FUNCTION },
+            format!("{} is not a {wanted}", identity(routine, self.environment)),
+        ))
+    }
+
+    pub(crate) async fn alter_function(
+        &mut self,
+        kind: RoutineKind,
+        signature: &Signature,
+        action: &AlterFunction,
+    ) -> Result<()> {
+        let mut routine = Routine::clone(self.find_routine(kind, signature)?);
+        match action {
+            AlterFunction::SetOwner(owner) => return self.change_owner(routine.id, owner).await,
+            AlterFunction::Options(options) => self.set_function_options(&mut routine, options)?,
+            AlterFunction::Rename(name) => routine.name.clone_from(&name.name),
+            AlterFunction::SetSchema(schema) => {
+                let (schema, _) = self
+                    .catalog
+                    .place(&Name { schema: Some(schema.name.clone()), name: routine.name.clone() }, &[])?;
+                if [schema, routine.schema].contains(&TEMPORARY) {
+                    return Err(SqlError::new(
+                        state::FEATURE_NOT_SUPPORTED,
+                        "cannot move objects into or out of temporary schemas",
+                    ));
                 }
-                found => self.remove(found?.id),
+                routine.schema = schema;
             }
         }
+        if self
+            .catalog
+            .named(routine.schema, &routine.unique_name())
+            .is_some_and(|other| other.id() != routine.id)
+        {
+            return Err(duplicate(&routine));
+        }
+        self.put(Object::Function(Arc::new(routine)));
         Ok(())
+    }
+
+    pub(crate) async fn drop_functions(
+        &mut self,
+        kind: RoutineKind,
+        functions: &[Signature],
+        if_exists: bool,
+        cascade: bool,
+    ) -> Result<()> {
+        const MISSING: [&str; 3] =
+            [state::UNDEFINED_FUNCTION, state::UNDEFINED_OBJECT, state::INVALID_SCHEMA_NAME];
+        let mut objects = Vec::new();
+        for function in functions {
+            match self.find_routine(kind, function) {
+                Err(error) if if_exists && MISSING.contains(&error.state()) => {
+                    self.notices.push(format!("{}, skipping", error.fields().message))
+                }
+                found => objects.push(Object::Function(found?.clone())),
+            }
+        }
+        self.drop_together(objects, cascade).await
     }
 }

@@ -1,179 +1,143 @@
-//! Runs the statements of a user-defined function within an expression.
-//!
-//! **Caveat:** the store cannot hide a transaction's later writes from a statement that is still running, as PostgreSQL does. So a nested
-//! statement is refused if it would write a table that an enclosing one uses, or read one that an enclosing one writes.
+//! Calls of user-defined functions. Their statements re-enter the session, which is the executor's [`Host`].
 
-use super::{Exec, Outer, Running, dml};
-use crate::bind::{Nested, NestedStatement, bind_body};
-use crate::catalog::{ObjectId, Routine, Volatility};
-use crate::error::{Result, SqlError, state};
-use crate::functions::cast;
-use crate::optimize::{Optimizer, Options};
-use crate::plan::{RoutineCall, TableAccess};
-use crate::types::{Modifier, Type};
+use super::Exec;
+use crate::catalog::{ObjectId, Routine};
+use crate::error::Result;
+use crate::functions::Environment;
+use crate::kv::Store;
+use crate::plan::RoutineCall;
+use crate::privileges::Authority;
+use crate::sequences::Given;
+use crate::types::Type;
 use crate::value::{Row, Value};
-use std::collections::{BTreeMap, BTreeSet};
+use futures_util::future::BoxFuture;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-/// The deepest nesting of calls.
-const DEPTH_MAX: usize = 200;
+/// One firing of a trigger. Rows have the fields of `row_type`: the visible columns, in order.
+pub(crate) struct TriggerCall<'a> {
+    pub(crate) function: &'a Arc<Routine>,
+    pub(crate) name: &'a str,
+    /// `BEFORE`, `AFTER` or `INSTEAD OF`.
+    pub(crate) when: &'static str,
+    /// `INSERT`, `UPDATE`, `DELETE` or `TRUNCATE`.
+    pub(crate) operation: &'static str,
+    pub(crate) is_for_each_row: bool,
+    /// The table or view.
+    pub(crate) relation: ObjectId,
+    pub(crate) row_type: Type,
+    pub(crate) args: &'a [String],
+    pub(crate) old: Option<Arc<[Value]>>,
+    pub(crate) new: Option<Arc<[Value]>>,
+    pub(crate) transition_tables: &'a [(String, Arc<Vec<Row>>)],
+}
 
-/// The state of a statement's function calls.
-#[derive(Default)]
-pub(super) struct Calls {
-    depth: usize,
-    /// The tables that the enclosing statements use.
-    enclosing: TableAccess,
-    /// The tables that the functions which this statement has called have written.
-    written: BTreeSet<ObjectId>,
-    /// The tables that functions have written since the snapshot of an enclosing stable function.
-    changed_since_snapshot: BTreeSet<ObjectId>,
-    /// Each function's plans, for the whole outermost statement.
-    plans: BTreeMap<ObjectId, Arc<[NestedStatement]>>,
+/// A function with its input.
+#[derive(Clone, Copy)]
+pub(crate) enum Invocation<'a> {
+    Function(&'a RoutineCall, &'a [Value]),
+    Trigger(&'a TriggerCall<'a>),
+}
+
+impl<'a> Invocation<'a> {
+    pub(crate) fn routine(self) -> &'a Arc<Routine> {
+        match self {
+            Self::Function(call, _) => &call.routine,
+            Self::Trigger(trigger) => trigger.function,
+        }
+    }
+}
+
+/// The session in which a statement runs.
+pub(crate) trait Host: Send + Sync {
+    fn store(&self) -> &(dyn Store + 'static);
+
+    fn store_mut(&mut self) -> &mut (dyn Store + 'static);
+
+    /// The numbers that sequences gave to the session.
+    fn given(&mut self) -> &mut Given;
+
+    /// Switches the current role, and returns the previous override.
+    fn act_as(&mut self, role: Option<Arc<Authority>>) -> Option<Arc<Authority>>;
+
+    /// The environment of a running statement under the current role.
+    fn environment_like(&self, caller: &Environment) -> Environment;
+
+    /// See [`Exec::hide_own_writes`].
+    fn hide_own_writes(&mut self);
+
+    /// See [`Exec::end_scans`].
+    fn end_scans(&mut self);
+
+    /// Runs a function within `memory_max` bytes. A set is returned as an array.
+    fn call<'a>(
+        &'a mut self,
+        invocation: Invocation<'a>,
+        caller: &'a Environment,
+        memory_max: usize,
+    ) -> BoxFuture<'a, Result<Value>>;
+}
+
+/// The transaction of a statement's session.
+pub struct HostStore<'a>(pub(super) &'a mut dyn Host);
+
+impl Deref for HostStore<'_> {
+    type Target = dyn Store;
+
+    fn deref(&self) -> &Self::Target {
+        self.0.store()
+    }
+}
+
+impl DerefMut for HostStore<'_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        self.0.store_mut()
+    }
 }
 
 impl Exec<'_> {
+    pub(super) fn given(&mut self) -> &mut Given {
+        self.store.0.given()
+    }
+
+    /// Hides the statement's own writes from its snapshot reads. Those of nested statements are always hidden.
+    pub(crate) fn hide_own_writes(&mut self) {
+        self.store.0.hide_own_writes();
+    }
+
+    /// Ends the statement's scans. From now on its reads see all writes of the transaction, as constraint checks must.
+    pub(crate) fn end_scans(&mut self) {
+        self.store.0.end_scans();
+    }
+
     pub(super) async fn call(&mut self, call: &RoutineCall, args: &[Value]) -> Result<Value> {
-        let routine = &*call.routine;
-        if routine.is_strict && args.iter().any(Value::is_null) {
-            return Ok(Value::Null);
-        }
-        if self.calls.depth == DEPTH_MAX {
-            let message = format!("function calls are nested more than {DEPTH_MAX} deep");
-            return Err(SqlError::new(state::STATEMENT_TOO_COMPLEX, message));
-        }
-        let result = self.run_body(call, args).await;
-        result.map_err(|error| error.in_function(&routine.name))
+        self.invoke(Invocation::Function(call, args)).await
     }
 
-    async fn run_body(&mut self, call: &RoutineCall, args: &[Value]) -> Result<Value> {
-        let (routine, caller) = (&*call.routine, call.caller.get().clone());
-        let enclosing = TableAccess {
-            reads: &self.calls.enclosing.reads | &caller.reads,
-            writes: &self.calls.enclosing.writes | &caller.writes,
-        };
-        let is_volatile = routine.volatility == Volatility::Volatile;
-        let stale = if is_volatile {
-            BTreeSet::new()
-        } else {
-            &self.calls.changed_since_snapshot | &self.calls.written
-        };
-
-        let (body, returns) = (self.plans_of(routine)?, routine.result_type(&self.environment.catalog));
-        let mut result = Value::Null;
-        for (position, statement) in body.iter().enumerate() {
-            self.check_nested(routine, statement, &enclosing, &stale)?;
-            // A new snapshot would also change the rows of the enclosing statements.
-            if is_volatile && enclosing.reads.is_empty() {
-                self.store.begin_statement().await?;
-            }
-            let calls = Calls {
-                depth: self.calls.depth + 1,
-                enclosing: enclosing.clone(),
-                written: statement.access.get().writes.clone(),
-                changed_since_snapshot: stale.clone(),
-                plans: std::mem::take(&mut self.calls.plans),
-            };
-            let is_result = position + 1 == body.len() && returns != Type::Void;
-            let row = Box::pin(self.run_nested(&statement.plan, args, calls)).await?;
-            if let Some(value) = row.and_then(|mut row| row.pop()).filter(|_| is_result) {
-                result = cast(
-                    value,
-                    statement.fields[0].ty,
-                    returns,
-                    Modifier::NONE,
-                    false,
-                    Some(self.environment),
-                )?;
-            }
-        }
-        Ok(result)
+    /// Returns one value for each row of a set-returning function.
+    pub(super) async fn call_set(&mut self, call: &RoutineCall, args: &[Value]) -> Result<Vec<Value>> {
+        Ok(match self.call(call, args).await? {
+            Value::Array(set) => Arc::unwrap_or_clone(set).elements,
+            _ => Vec::new(),
+        })
     }
 
-    fn plans_of(&mut self, routine: &Routine) -> Result<Arc<[NestedStatement]>> {
-        if let Some(plans) = self.calls.plans.get(&routine.id) {
-            return Ok(plans.clone());
-        }
-        let (can_scan_backward, is_distributed) =
-            (self.database.is_upgraded(), self.database.is_distributed());
-        let optimizer = Optimizer::new(
-            self.environment,
-            Options { can_scan_backward, is_distributed, ..Options::default() },
-        );
-        let mut body = bind_body(routine, self.environment)?;
-        for statement in &mut body {
-            match &mut statement.plan {
-                Nested::Query(plan) => optimizer.query(plan),
-                Nested::Change(change) => optimizer.change(change),
-            }
-        }
-        crate::effort::check_refused()?;
-        Ok(self.calls.plans.entry(routine.id).or_insert(body.into()).clone())
+    /// Gives a plan rows that other statements read too.
+    pub(crate) fn share_rows(&mut self, id: usize, rows: Arc<Vec<Row>>) {
+        self.named.insert(id, super::Shared::Here(rows));
     }
 
-    fn check_nested(
-        &self,
-        routine: &Routine,
-        statement: &NestedStatement,
-        enclosing: &TableAccess,
-        stale: &BTreeSet<ObjectId>,
-    ) -> Result<()> {
-        let TableAccess { reads, writes } = &*statement.access.get();
-        if !writes.is_empty() || matches!(&statement.plan, Nested::Query(plan) if plan.locks_rows()) {
-            if routine.volatility != Volatility::Volatile {
-                let message = "a non-volatile function cannot modify or lock rows";
-                return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
-            }
-            if self.environment.modes.read_only {
-                let message = "cannot modify or lock rows in a read-only transaction";
-                return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
-            }
-        }
-        let mut overlaps =
-            writes.intersection(&enclosing.reads).chain(writes.intersection(&enclosing.writes));
-        let overlap = overlaps
-            .next()
-            .or_else(|| reads.iter().find(|id| enclosing.writes.contains(id) || stale.contains(id)));
-        match overlap.and_then(|id| self.environment.catalog.table(*id)) {
-            Some(table) => Err(SqlError::unsupported(format!(
-                "using \"{}\" both in a function and elsewhere in the calling statement, if either modifies it,",
-                table.name
-            ))),
-            None => Ok(()),
-        }
+    /// Returns the trigger function's row, unless that is NULL.
+    pub(crate) async fn call_trigger(&mut self, call: &TriggerCall<'_>) -> Result<Option<Arc<[Value]>>> {
+        Ok(match self.invoke(Invocation::Trigger(call)).await? {
+            Value::Record(row) => Some(row),
+            _ => None,
+        })
     }
 
-    /// Returns the statement's first row.
-    async fn run_nested(&mut self, plan: &Nested, args: &[Value], calls: Calls) -> Result<Option<Row>> {
-        let (memory_max, outer): (_, Outer) = (self.memory_max.saturating_sub(self.memory), Arc::from([]));
-        let Self { store, database, environment, sequences, given, locks, is_cancelled, stayed, .. } = self;
-        let mut exec = Exec::new(
-            *store,
-            *database,
-            environment,
-            args,
-            sequences,
-            given,
-            locks,
-            is_cancelled,
-            memory_max,
-        );
-        (exec.calls, exec.stayed) = (calls, *stayed);
-        let first = match plan {
-            Nested::Change(change) => dml::run(change, &mut exec).await?.rows.into_iter().next(),
-            Nested::Query(plan) => {
-                let (mut running, mut first) = (Running::new(plan, outer), None);
-                while let Some(rows) = running.next(&mut exec).await? {
-                    first = first.or(rows.into_iter().next());
-                }
-                first
-            }
-        };
-
-        let Exec { calls: Calls { plans, written, .. }, stayed, .. } = exec;
-        (self.calls.plans, self.stayed) = (plans, stayed);
-        self.calls.written.extend(written);
+    async fn invoke(&mut self, invocation: Invocation<'_>) -> Result<Value> {
         self.pause(1).await?;
-        Ok(first)
+        let memory_max = self.memory_max.saturating_sub(self.memory);
+        self.store.0.call(invocation, self.environment, memory_max).await
     }
 }

@@ -1,11 +1,14 @@
 //! The state of a session, as functions see it.
 
-use crate::catalog::{Catalog, SystemTable, Table};
+use super::routines::CallSignature;
+use super::variables::Frame;
+use crate::catalog::{Catalog, Routine, SystemTable, Table, UserType};
 use crate::deferred::Deferred;
+use crate::error::{Result, SqlError};
 use crate::privileges::Authority;
 use crate::statistics::{Builds, Statements};
 use crate::store::Begin;
-use crate::value::Row;
+use crate::value::{Row, Value};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,6 +23,58 @@ pub trait Introspection: std::fmt::Debug + Sync {
 
     /// Computes the rows of a system table.
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row>;
+
+    /// Checks a value against the constraints of a domain.
+    ///
+    /// # Errors
+    /// `23502` and `23514`.
+    fn check_domain(&self, domain: &UserType, value: &Value, environment: &Environment) -> Result<()>;
+}
+
+/// Runs user-defined functions without a transaction.
+pub(crate) trait DetachedSession: Send {
+    fn call(
+        &mut self,
+        routine: &Arc<Routine>,
+        types: &Arc<CallSignature>,
+        args: &[Value],
+        caller: &Environment,
+    ) -> Result<Value>;
+}
+
+impl std::fmt::Debug for dyn DetachedSession {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("DetachedSession")
+    }
+}
+
+/// The node's clock.
+pub trait Clock: Send + Sync {
+    /// Microseconds since 2000-01-01.
+    fn now(&self) -> i64;
+}
+
+impl std::fmt::Debug for dyn Clock {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Clock")
+    }
+}
+
+type OpenDetached = fn(&Environment) -> Box<dyn DetachedSession>;
+
+/// The state of a statement's calls of user-defined functions.
+#[derive(Debug, Default)]
+pub struct Calls {
+    open_detached: Option<OpenDetached>,
+    detached: Mutex<Option<Box<dyn DetachedSession>>>,
+    /// The session's settings after the last call.
+    settings: Mutex<Option<Arc<BTreeMap<String, String>>>>,
+}
+
+impl Calls {
+    pub(crate) fn new(open_detached: OpenDetached) -> Self {
+        Self { open_detached: Some(open_detached), ..Self::default() }
+    }
 }
 
 /// The session state that functions can read.
@@ -39,6 +94,8 @@ pub struct Environment {
     pub modes: Begin,
     /// When the statement began.
     pub statement_time: i64,
+    /// None where a plan fragment runs.
+    pub clock: Option<Arc<dyn Clock>>,
     /// The connection's number.
     pub connection: i32,
     /// Settings by name.
@@ -50,7 +107,11 @@ pub struct Environment {
     /// Pending `pg_notify` calls: channel and payload.
     pub told: Mutex<Vec<(String, String)>>,
     /// The number of row IDs that the statement has generated.
-    pub rows_made: AtomicU64,
+    pub rows_made: Arc<AtomicU64>,
+    /// The function in which the statement runs.
+    pub frame: Frame,
+    /// The functions that it calls.
+    pub calls: Calls,
     /// Deferred foreign key checks.
     pub deferred: Arc<Deferred>,
     /// This node's statement statistics.
@@ -72,12 +133,15 @@ impl Environment {
             now,
             modes: Begin::default(),
             statement_time,
+            clock: None,
             connection: 0,
             settings: Arc::default(),
             random: AtomicU64::default(),
             wishes: Mutex::default(),
             told: Mutex::default(),
-            rows_made: AtomicU64::default(),
+            rows_made: Arc::default(),
+            frame: Frame::default(),
+            calls: Calls::default(),
             deferred: Arc::default(),
             statements: Arc::default(),
             builds: Arc::default(),
@@ -93,7 +157,29 @@ impl Environment {
         }
         let wishes = self.wishes.lock().unwrap_or_else(PoisonError::into_inner);
         let wish = wishes.iter().rfind(|(wanted, ..)| wanted.to_lowercase() == name);
-        wish.and_then(|(_, value, _)| value.clone()).or_else(|| self.settings.get(&name).cloned())
+        let newer = self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner);
+        wish.and_then(|(_, value, _)| value.clone())
+            .or_else(|| newer.as_ref().unwrap_or(&self.settings).get(&name).cloned())
+    }
+
+    /// Makes [`Self::setting`] show the changes of a function that the statement has called.
+    pub(crate) fn follow_settings(&self, settings: &Arc<BTreeMap<String, String>>) {
+        *self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner) = Some(settings.clone());
+    }
+
+    /// Calls a user-defined function without an executor. It fails if it uses the database.
+    pub(crate) fn call_detached(
+        &self,
+        routine: &Arc<Routine>,
+        types: &Arc<CallSignature>,
+        args: &[Value],
+    ) -> Result<Value> {
+        let open = self
+            .calls
+            .open_detached
+            .ok_or_else(|| SqlError::unsupported("a user-defined function outside of a session"))?;
+        let mut session = self.calls.detached.lock().unwrap_or_else(PoisonError::into_inner);
+        session.get_or_insert_with(|| open(self)).call(routine, types, args, self)
     }
 
     /// Returns a stored query as the session would write it.
@@ -109,6 +195,11 @@ impl Environment {
     /// Returns the rows of a system table that this node knows by itself.
     pub(crate) fn system_rows(&self, table: &SystemTable) -> Vec<Row> {
         self.introspection.map(|layer| layer.rows(table, self)).unwrap_or_default()
+    }
+
+    /// The current time.
+    pub(crate) fn clock(&self) -> i64 {
+        self.clock.as_ref().map_or(self.statement_time, |clock| clock.now())
     }
 
     /// A random number.

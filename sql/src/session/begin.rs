@@ -3,8 +3,9 @@
 use super::channels::Wanted;
 use super::ingest::Ingesting;
 use super::{Open, Session};
+use crate::catalog::Catalog;
 use crate::ddl::Keyspaces;
-use crate::error::Result;
+use crate::error::{Result, SqlError, state};
 use crate::kv::Store;
 use crate::kv::catalog::load;
 use crate::store::{Begin, Isolation, Once, ReadAt};
@@ -23,6 +24,12 @@ impl Session {
         let begin = Begin {
             isolation: isolation.unwrap_or(known.isolation),
             read_only: at.is_some() || read_only.unwrap_or(known.is_read_only),
+            is_deferrable: !is_implicit
+                && self
+                    .settings
+                    .all()
+                    .get("default_transaction_deferrable")
+                    .is_some_and(|value| value == "on"),
             at,
             once,
         };
@@ -31,8 +38,16 @@ impl Session {
 
     /// Replaces the open transaction, which has not run a query yet.
     pub(super) async fn restart(&mut self, begin: Begin) -> Result<()> {
+        if self.transaction().store.locks.has_tables() {
+            return Err(SqlError::new(
+                state::ACTIVE_SQL_TRANSACTION,
+                "the transaction's modes must be set before LOCK TABLE",
+            ));
+        }
         let before = self.open.take();
-        if let Err(error) = self.open_transaction(begin, false).await {
+        if let Err(error) =
+            self.open_transaction(begin, before.as_ref().is_some_and(|open| open.is_implicit)).await
+        {
             self.open = before;
             return Err(error);
         }
@@ -49,7 +64,12 @@ impl Session {
         let mut store = self.shared.database.begin(begin).await?;
         if begin.at.is_some() {
             // An index that was made later has no entries of then.
-            catalog = Arc::new(Box::pin(load(&mut *store, &catalog)).await?.with_temporary_of(&catalog));
+            catalog = Arc::new(
+                Box::pin(load(&mut *store, &catalog))
+                    .await?
+                    .with_temporary_of(&catalog)
+                    .with_access_of(&catalog),
+            );
         }
         if begin.once.is_none() || !self.temporary.is_empty() {
             store = self.temporary.store(store, self.shared.statement_bytes_max);
@@ -57,6 +77,18 @@ impl Session {
         if begin.once.is_none() && self.shared.database.can_ingest() {
             store = Box::new(Ingesting::new(store, self.shared.database.clone()));
         }
+        self.adopt(store, begin, catalog, is_implicit);
+        Ok(())
+    }
+
+    /// Makes a new transaction the session's.
+    pub(super) fn adopt(
+        &mut self,
+        store: Box<dyn Store>,
+        begin: Begin,
+        catalog: Arc<Catalog>,
+        is_implicit: bool,
+    ) {
         self.open = Some(Open {
             store: self.recorded(store),
             begin,
@@ -77,6 +109,5 @@ impl Session {
             settings: self.settings.clone(),
             kept_settings: self.settings.clone(),
         });
-        Ok(())
     }
 }

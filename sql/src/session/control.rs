@@ -1,16 +1,14 @@
 //! Statements about the session itself: its transaction, its settings, and statements with names.
 
-use super::{Answer, Open, Prepared, Savepoint, Session, Status, text_field};
+use super::{Answer, Open, Prepared, Session, Status, text_field};
 use crate::bind::{Binder, Field, Scope};
 use crate::error::{Result, SqlError, state};
 use crate::eval::{Context, eval};
 use crate::functions::CastKind;
-use crate::functions::system::shown_setting;
-use crate::kv::Store;
-use crate::parse::ast::{self, Discard, IsolationLevel, SetValue, Statement, Transaction, TransactionModes};
-use crate::store::{Amendment, Begin, Isolation};
+use crate::parse::ast::{self, Discard, IsolationLevel, Statement, Transaction, TransactionModes};
+use crate::store::{Begin, Isolation};
 use crate::types::Modifier;
-use crate::value::{Interval, Value};
+use crate::value::Value;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +17,7 @@ use std::sync::Arc;
 pub(super) fn fields_of(statement: &Statement) -> Option<Vec<Field>> {
     match statement {
         Statement::Show(name) => Some(text_field(name)),
-        Statement::Explain { .. } => Some(text_field("QUERY PLAN")),
+        Statement::Explain { options, .. } => Some(super::explain::fields(options)),
         _ => None,
     }
 }
@@ -37,24 +35,27 @@ fn modes(modes: TransactionModes) -> Modes {
     (isolation, modes.read_only)
 }
 
-/// The POSIX name of the zone that is `offset` ahead of UTC.
-fn zone_of_interval(offset: &str) -> Result<String> {
-    let Some(Interval { months: 0, days: 0, micros }) = Interval::parse(offset) else {
-        let message = format!("invalid value for parameter \"TimeZone\": \"INTERVAL '{offset}'\"");
-        return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
-    };
-
-    let seconds = (micros / 1_000_000).unsigned_abs();
-    let clock = format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let clock = clock.trim_end_matches(":00");
-    Ok(if micros < 0 { format!("<-{clock}>+{clock}") } else { format!("<+{clock}>-{clock}") })
+/// `SET transaction_isolation` and `SET transaction_read_only` are other forms of `SET TRANSACTION`.
+fn modes_of_setting(name: &str, value: &str) -> Option<Modes> {
+    const LEVELS: [Isolation; 4] = [
+        Isolation::ReadUncommitted,
+        Isolation::ReadCommitted,
+        Isolation::RepeatableRead,
+        Isolation::Serializable,
+    ];
+    match name {
+        "transaction_isolation" => {
+            Some((Some(LEVELS.into_iter().find(|level| level.name().eq_ignore_ascii_case(value))?), None))
+        }
+        "transaction_read_only" => Some((
+            None,
+            Some(ast::NamedOption { name: String::new(), value: Some(value.to_owned()) }.is_on()?),
+        )),
+        _ => None,
+    }
 }
 
-fn no_savepoint(name: &str) -> SqlError {
-    SqlError::new(state::INVALID_SAVEPOINT, format!("savepoint \"{name}\" does not exist"))
-}
-
-fn done(tag: &str) -> Result<Answer> {
+pub(super) fn done(tag: &str) -> Result<Answer> {
     Ok(Answer::Done(tag.to_owned()))
 }
 
@@ -69,20 +70,26 @@ impl Session {
             Statement::Transaction(Transaction::Commit) => self.end_block(true).await,
             Statement::Transaction(Transaction::Rollback) => self.end_block(false).await,
             Statement::Transaction(Transaction::RollbackTo(name)) => self.back_to(&name.name).await,
+            Statement::Transaction(Transaction::CommitAndChain) => Box::pin(self.chain(true)).await,
+            Statement::Transaction(Transaction::RollbackAndChain) => Box::pin(self.chain(false)).await,
             _ if self.is_failed => return None,
             Statement::Transaction(Transaction::Savepoint(name)) => self.savepoint(&name.name).await,
             Statement::Transaction(Transaction::Release(name)) => self.release(&name.name).await,
             Statement::Transaction(Transaction::SetModes(wanted)) => {
+                self.set_deferrable(wanted.deferrable);
                 self.set_transaction(modes(*wanted)).await
             }
-            Statement::Transaction(Transaction::SetDefaultModes(wanted)) => {
-                self.set_default_modes(modes(*wanted))
-            }
+            Statement::Transaction(Transaction::SetDefaultModes(wanted)) => self.set_default_modes(*wanted),
             Statement::Transaction(Transaction::SetSnapshot(identifier)) => {
                 Box::pin(self.import_snapshot(identifier)).await
             }
             Statement::Transaction(Transaction::SetConstraints { names, is_deferred }) => {
                 Box::pin(self.set_constraints(names, *is_deferred)).await
+            }
+            Statement::Set { name, value: Some(ast::SetValue::Text(value)), .. }
+                if let Some(modes) = modes_of_setting(name, value) =>
+            {
+                self.set_transaction(modes).await
             }
             Statement::Set { name, value, is_local } => self.set_statement(name, value.as_ref(), *is_local),
             Statement::Show(name) => self.show(name),
@@ -96,7 +103,7 @@ impl Session {
             Statement::Fetch { cursor, direction, returns_rows } => {
                 self.fetch(&cursor.name, *direction, *returns_rows)
             }
-            Statement::Close(cursor) => self.close(cursor.as_ref()),
+            Statement::Close(cursor) => self.close(cursor.as_ref().map(|cursor| &*cursor.name)),
             Statement::Discard(what) => Box::pin(self.discard(*what)).await,
             Statement::Prepare { name, types, statement } => {
                 Box::pin(self.prepare_named(&name.name, types, statement)).await
@@ -134,6 +141,16 @@ impl Session {
         done("ROLLBACK")
     }
 
+    /// Ends the transaction, and begins one with the same modes.
+    async fn chain(&mut self, commits: bool) -> Result<Answer> {
+        let Begin { isolation, read_only, is_deferrable, .. } =
+            self.explicit(if commits { "COMMIT AND CHAIN" } else { "ROLLBACK AND CHAIN" })?.begin;
+        let answer = self.end_block(commits).await?;
+        self.begin(Some(isolation), Some(read_only), false, None).await?;
+        self.set_deferrable(Some(is_deferrable));
+        Ok(answer)
+    }
+
     async fn discard(&mut self, what: Discard) -> Result<Answer> {
         let tag = match what {
             Discard::All => "DISCARD ALL",
@@ -158,6 +175,7 @@ impl Session {
             self.channels.clear();
             self.locks.give_all_back().await;
             self.reset_settings();
+            self.settings.reset_identity();
         }
         done(tag)
     }
@@ -176,12 +194,17 @@ impl Session {
             }
             None => self.begin(isolation, read_only, false, None).await?,
         }
+        self.set_deferrable(wanted.deferrable);
         done("BEGIN")
     }
 
     /// Changes the transaction that is open. Before its first query it begins anew for that.
-    async fn set_transaction(&mut self, (isolation, read_only): Modes) -> Result<Answer> {
-        let open = self.explicit("SET TRANSACTION")?;
+    pub(super) async fn set_transaction(&mut self, (isolation, read_only): Modes) -> Result<Answer> {
+        let Some(open) = &mut self.open else {
+            self.notices
+                .push(("WARNING", "SET TRANSACTION can only be used in transaction blocks".to_owned()));
+            return done("SET");
+        };
         let isolation = isolation.unwrap_or(open.begin.isolation);
         let read_only = read_only.unwrap_or(open.begin.read_only);
         let too_late = |what: &str| {
@@ -202,7 +225,7 @@ impl Session {
         done("SET")
     }
 
-    fn explicit(&mut self, what: &str) -> Result<&mut Open> {
+    pub(super) fn explicit(&mut self, what: &str) -> Result<&mut Open> {
         let open = self.open.as_mut().filter(|open| !open.is_implicit);
         open.ok_or_else(|| {
             SqlError::new(
@@ -212,143 +235,23 @@ impl Session {
         })
     }
 
-    async fn savepoint(&mut self, name: &str) -> Result<Answer> {
-        let settings = self.settings.clone();
-        self.statement_catalog().await?;
-        let open = self.explicit("SAVEPOINT")?;
-        open.store.amend(Amendment::Savepoints(open.savepoints.len() + 1)).await?;
-        open.savepoints.push(Savepoint {
-            name: name.to_owned(),
-            written_by: open.written_by.clone(),
-            catalog: open.catalog.clone(),
-            has_new_catalog: open.has_new_catalog,
-            changed: open.changed.clone(),
-            unfilled: open.unfilled.len(),
-            wanted: open.wanted.mark(),
-            deferred: open.deferred.mark(),
-            read_only: open.begin.read_only,
-            keyspaces: open.keyspaces.clone(),
-            settings,
-            kept_settings: open.kept_settings.clone(),
-        });
-        done("SAVEPOINT")
-    }
-
-    async fn release(&mut self, name: &str) -> Result<Answer> {
-        self.statement_catalog().await?;
-        let open = self.explicit("RELEASE SAVEPOINT")?;
-        let at = open
-            .savepoints
-            .iter()
-            .rposition(|savepoint| savepoint.name == name)
-            .ok_or_else(|| no_savepoint(name))?;
-        open.store.amend(Amendment::Savepoints(at)).await?;
-        open.begin.read_only = open.savepoints[at].read_only;
-        open.savepoints.truncate(at);
-        done("RELEASE")
-    }
-
-    async fn back_to(&mut self, name: &str) -> Result<Answer> {
-        let open = self.explicit("ROLLBACK TO SAVEPOINT")?;
-        let at = open
-            .savepoints
-            .iter()
-            .rposition(|savepoint| savepoint.name == name)
-            .ok_or_else(|| no_savepoint(name))?;
-        let savepoint = &open.savepoints[at];
-        open.store.amend(Amendment::RollBack).await?;
-        if at + 1 < open.savepoints.len() {
-            open.store.amend(Amendment::Savepoints(at + 1)).await?;
-            open.store.amend(Amendment::RollBack).await?;
-        }
-        open.written_by = savepoint.written_by.clone();
-        open.catalog = savepoint.catalog.clone();
-        open.has_new_catalog = savepoint.has_new_catalog;
-        open.changed = savepoint.changed.clone();
-        open.unfilled.truncate(savepoint.unfilled);
-        open.wanted.back_to(savepoint.wanted);
-        open.deferred.back_to(&savepoint.deferred);
-        open.begin.read_only = savepoint.read_only;
-        open.keyspaces.back_to(&savepoint.keyspaces);
-        open.kept_settings = savepoint.kept_settings.clone();
-        let settings = savepoint.settings.clone();
-        open.savepoints.truncate(at + 1);
-        self.has_new_settings |= self.settings.all() != settings.all();
-        self.settings = settings;
-        self.is_failed = false;
-        done("ROLLBACK")
-    }
-
-    /// Changes a setting; a local one ends with the transaction.
-    pub(super) fn change_setting(&mut self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
-        if value.is_some() && self.modes().setting(&name.to_lowercase()).is_some() {
-            return Err(SqlError::unsupported(format!("SET {name}")).hint("Use SET TRANSACTION."));
-        }
-        if is_local && self.open.is_none() {
-            self.notices.push(("WARNING", "SET LOCAL can only be used in transaction blocks".to_owned()));
-            return self.settings.clone().set(name, value).map(drop);
-        }
-        self.has_new_settings |= self.settings.set(name, value)?;
-        match &mut self.open {
-            Some(open) if !is_local => open.kept_settings.set(name, value).map(drop),
-            _ => Ok(()),
+    fn set_deferrable(&mut self, wanted: Option<bool>) {
+        if let (Some(open), Some(wanted)) = (&mut self.open, wanted) {
+            open.begin.is_deferrable = wanted;
         }
     }
 
-    /// Restores the session's defaults.
-    fn reset_settings(&mut self) {
-        self.settings.reset_all();
-        self.has_new_settings = true;
-        if let Some(open) = &mut self.open {
-            open.kept_settings.reset_all();
-        }
-    }
-
-    fn set_statement(&mut self, name: &str, value: Option<&SetValue>, is_local: bool) -> Result<Answer> {
-        let value = match value {
-            None => None,
-            Some(SetValue::Interval(offset)) => Some(zone_of_interval(offset)?),
-            Some(SetValue::Text(text))
-                if name == "TimeZone" && ["default", "local"].contains(&&*text.to_lowercase()) =>
-            {
-                None
-            }
-            Some(SetValue::Text(text)) => Some(text.clone()),
-        };
-        self.change_setting(name, value.as_deref(), is_local).and_then(|()| done("SET"))
-    }
-
-    fn set_default_modes(&mut self, (isolation, read_only): Modes) -> Result<Answer> {
-        if let Some(level) = isolation {
-            self.change_setting("default_transaction_isolation", Some(level.name()), false)?;
-        }
-        if let Some(read_only) = read_only {
-            self.change_setting(
-                "default_transaction_read_only",
-                Some(if read_only { "on" } else { "off" }),
-                false,
-            )?;
+    fn set_default_modes(&mut self, wanted: TransactionModes) -> Result<Answer> {
+        let switch = |is_on| if is_on { "on" } else { "off" };
+        let values = [
+            ("isolation", modes(wanted).0.map(Isolation::name)),
+            ("read_only", wanted.read_only.map(switch)),
+            ("deferrable", wanted.deferrable.map(switch)),
+        ];
+        for (mode, value) in values.into_iter().filter(|(_, value)| value.is_some()) {
+            self.change_setting(&format!("default_transaction_{mode}"), value, false)?;
         }
         done("SET")
-    }
-
-    fn show(&mut self, name: &str) -> Result<Answer> {
-        if name.eq_ignore_ascii_case("all") {
-            return Err(SqlError::unsupported("SHOW ALL")
-                .hint("SELECT name, setting FROM pg_settings shows all settings."));
-        }
-        let Some(value) = self.modes().setting(&name.to_lowercase()).or_else(|| self.settings.get(name))
-        else {
-            let message = format!("unrecognized configuration parameter \"{name}\"");
-            return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
-        };
-        Ok(Answer::Rows {
-            fields: text_field(name),
-            rows: vec![vec![Value::text(shown_setting(name, value))]],
-            tag: "SHOW".to_owned(),
-            names: None,
-            taken: 0,
-        })
     }
 
     async fn prepare_named(

@@ -2,10 +2,11 @@
 
 use super::{Answer, Session, Status};
 use crate::bind::Field;
+use crate::catalog::ObjectId;
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
-use crate::parse::ast::{Declare, FetchDirection, Ident};
-use crate::value::Row;
+use crate::parse::ast::{Declare, FetchDirection, Statement};
+use crate::value::{Row, Value};
 use std::sync::Arc;
 
 /// Cursors of one session at the most.
@@ -20,13 +21,44 @@ pub(super) struct Cursor {
     at: usize,
     /// About how many bytes the rows take.
     bytes: usize,
+    /// The only table that it scans, and the key of each row there.
+    table: Option<ObjectId>,
+    keys: Vec<Value>,
     may_go_back: bool,
     is_held: bool,
     /// Its transaction has been committed.
-    is_kept: bool,
+    pub(super) is_kept: bool,
+    /// The number of cursors that the session has opened before it.
+    pub(super) number: u64,
 }
 
 impl Cursor {
+    pub(super) fn new(
+        (mut fields, mut rows): (Vec<Field>, Vec<Row>),
+        names: Option<Arc<Environment>>,
+        may_go_back: bool,
+    ) -> Self {
+        let bytes = rows.iter().flatten().map(Value::weight).sum();
+        let table = fields
+            .pop_if(|field| field.is_hidden && field.name.is_empty())
+            .and_then(|key| key.source)
+            .map(|(table, _)| table);
+        let keys = if table.is_some() { rows.iter_mut().filter_map(Vec::pop).collect() } else { Vec::new() };
+        Self {
+            table,
+            keys,
+            fields,
+            rows,
+            names,
+            at: 0,
+            bytes,
+            may_go_back,
+            is_held: false,
+            is_kept: false,
+            number: 0,
+        }
+    }
+
     /// All rows on a way of so many steps, back for a negative number.
     fn walk(&mut self, steps: i64) -> Result<Vec<Row>> {
         let (at, end) = (self.at as i64, self.rows.len() as i64 + 1);
@@ -59,7 +91,7 @@ impl Cursor {
         Ok(self.row(to).into_iter().collect())
     }
 
-    fn fetch(&mut self, direction: FetchDirection) -> Result<Vec<Row>> {
+    pub(super) fn fetch(&mut self, direction: FetchDirection) -> Result<Vec<Row>> {
         let (at, last) = (self.at as i64, self.rows.len() as i64);
         match direction {
             FetchDirection::Count(steps) => self.some(steps),
@@ -87,11 +119,52 @@ impl Session {
 
     /// Whether a cursor can be declared so.
     pub(super) fn check_declaration(&self, declared: &Declare) -> Result<()> {
-        let name = &declared.name.name;
-        if !declared.with_hold && self.status() == Status::Idle {
+        if !declared.with_hold && self.status() == Status::Idle && !self.is_nested() {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
             return Err(SqlError::new(state::NO_ACTIVE_SQL_TRANSACTION, message));
         }
+        self.check_cursor_name(&declared.name.name)
+    }
+
+    /// Finds the row of a statement's `WHERE CURRENT OF`.
+    pub(super) fn locate_cursor_row(&mut self, statement: &Statement, params: &[Value]) -> Result<()> {
+        self.nesting.frame.cursor_row = None;
+        let name = match statement {
+            Statement::Explain { statement, .. } => return self.locate_cursor_row(statement, params),
+            Statement::Dml(dml) if let Some(cursor) = &dml.current_of => &cursor.name,
+            _ => return Ok(()),
+        };
+        let variable = self
+            .nesting
+            .frame
+            .variables
+            .iter()
+            .flat_map(|all| &all.names)
+            .find(|(known, _)| known.name == *name);
+        let name = variable.and_then(|(known, _)| params[known.slot].as_text()).unwrap_or(name);
+
+        let cursor = self.cursor(name)?;
+        if cursor.is_held && cursor.is_kept || !(1..=cursor.rows.len()).contains(&cursor.at) {
+            return Err(SqlError::new(
+                state::INVALID_CURSOR_STATE,
+                format!("cursor \"{name}\" is not positioned on a row of this transaction"),
+            ));
+        }
+        self.nesting.frame.cursor_row =
+            Some((cursor.table, cursor.keys.get(cursor.at - 1).cloned().unwrap_or(Value::Null)));
+        Ok(())
+    }
+
+    pub(super) fn unnamed_cursor(&mut self) -> String {
+        self.routines.unnamed_cursors += 1;
+        format!("<unnamed portal {}>", self.routines.unnamed_cursors)
+    }
+
+    pub(super) fn cursor(&mut self, name: &str) -> Result<&mut Cursor> {
+        self.cursors.get_mut(name).ok_or_else(|| missing(name))
+    }
+
+    pub(super) fn check_cursor_name(&self, name: &str) -> Result<()> {
         if self.cursors.contains_key(name) {
             return Err(SqlError::new(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
         }
@@ -108,27 +181,24 @@ impl Session {
         (fields, rows): (Vec<Field>, Vec<Row>),
         names: Option<Arc<Environment>>,
     ) -> Result<Answer> {
-        let bytes = rows.iter().flatten().map(crate::value::Value::weight).sum();
+        let cursor =
+            Cursor { is_held: declared.with_hold, ..Cursor::new((fields, rows), names, declared.may_scroll) };
+        self.add_cursor(declared.name.name.clone(), cursor)?;
+        Ok(Answer::Done("DECLARE CURSOR".to_owned()))
+    }
+
+    pub(super) fn add_cursor(&mut self, name: String, cursor: Cursor) -> Result<()> {
         let others: usize = self.cursors.values().map(|cursor| cursor.bytes).sum();
         let limit = self.shared.statement_bytes_max;
-        if others + bytes > limit {
+        if others + cursor.bytes > limit {
             let detail = format!("The cursors of a session may hold up to {} MiB of rows.", limit >> 20);
             return Err(SqlError::new(state::OUT_OF_MEMORY, "out of memory")
                 .detail(detail)
                 .hint("Close cursors, or raise postgres.statement_bytes_max."));
         }
-        let cursor = Cursor {
-            fields,
-            rows,
-            names,
-            at: 0,
-            bytes,
-            may_go_back: declared.may_scroll,
-            is_held: declared.with_hold,
-            is_kept: false,
-        };
-        self.cursors.insert(declared.name.name.clone(), cursor);
-        Ok(Answer::Done("DECLARE CURSOR".to_owned()))
+        self.cursors.insert(name, Cursor { number: self.cursors_opened, ..cursor });
+        self.cursors_opened += 1;
+        Ok(())
     }
 
     pub(super) fn fetch(
@@ -137,7 +207,7 @@ impl Session {
         direction: FetchDirection,
         returns_rows: bool,
     ) -> Result<Answer> {
-        let cursor = self.cursors.get_mut(name).ok_or_else(|| missing(name))?;
+        let cursor = self.cursor(name)?;
         let rows = cursor.fetch(direction)?;
         if !returns_rows {
             return Ok(Answer::Done(format!("MOVE {}", rows.len())));
@@ -146,10 +216,10 @@ impl Session {
         Ok(Answer::Rows { fields: cursor.fields.clone(), rows, tag, names: cursor.names.clone(), taken: 0 })
     }
 
-    pub(super) fn close(&mut self, cursor: Option<&Ident>) -> Result<Answer> {
+    pub(super) fn close(&mut self, cursor: Option<&str>) -> Result<Answer> {
         match cursor {
             None => self.cursors.clear(),
-            Some(Ident { name, .. }) => drop(self.cursors.remove(name).ok_or_else(|| missing(name))?),
+            Some(name) => drop(self.cursors.remove(name).ok_or_else(|| missing(name))?),
         }
         Ok(Answer::Done("CLOSE CURSOR".to_owned()))
     }

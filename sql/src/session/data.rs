@@ -1,32 +1,26 @@
 //! Statements about data.
 
-use super::copy::Part;
 use super::define::Definition;
 use super::pause::{paused, paused_copy};
-use super::{Answer, CopyIn, Format, Planned, Prepared, Receiver, Session};
-use crate::bind::{Binder, Field, Query, object_name};
-use crate::catalog::Relation;
+use super::planning::reads_tables;
+use super::{Answer, Planned, Prepared, Receiver, Session};
+use crate::bind::{Field, Query, object_name};
+use crate::catalog::{Catalog, ObjectId, Relation, TEMPORARY};
 use crate::error::{Result, SqlError, state};
 use crate::exec::dml::run;
 use crate::exec::{Exec, Running};
 use crate::functions::Environment;
+use crate::functions::variables::TransitionTables;
 use crate::kv::Store;
-use crate::parse::ast::{self, CopyKind, Ident, QualifiedName, Statement};
-use crate::plan::{Change, ChangeKind, Expr, Plan};
+use crate::parse::ast::{Ddl, Ident, QualifiedName, Statement};
+use crate::plan::{Change, ChangeKind};
 use crate::store::Patience;
 use crate::types::Type;
 use crate::value::{Row, Value, weight};
-use futures_util::future::BoxFuture;
 use std::sync::{Arc, PoisonError};
-
-/// Bytes of a `COPY` that are looked at together.
-const COPIED_AT_ONCE: usize = 256 << 10;
 
 /// Bytes of rows from which on an answer is handed on while it is made. Smaller ones can be made again if something comes between.
 const HANDED_ON_FROM: usize = 4 << 20;
-
-/// By which the plan of a `COPY` knows the rows that have come in.
-const INCOMING: usize = usize::MAX;
 
 /// Fails unless a relation exists and has these columns.
 fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Environment) -> Result<()> {
@@ -39,19 +33,10 @@ fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Enviro
     })
 }
 
-/// Leaves out the generated columns of a table, which `COPY FROM` does not read.
-fn without_generated(Query { plan, fields }: Query, environment: &Environment) -> Query {
-    let is_generated = |(table, column)| {
-        environment
-            .catalog
-            .table(table)
-            .and_then(|table| table.column(column))
-            .is_some_and(|column| column.generated.is_some())
-    };
-    let kept = fields.into_iter().enumerate().filter(|(_, field)| !field.source.is_some_and(is_generated));
-    let (exprs, fields) =
-        kept.map(|(position, field)| (Expr::column(position, field.ty, field.modifier), field)).unzip();
-    Query { plan: plan.project(exprs), fields }
+/// The environment, if it is needed to show OIDs in these columns as names.
+fn names_for(fields: &[Field], environment: &Arc<Environment>) -> Option<Arc<Environment>> {
+    let has_names = |field: &Field| field.ty.contains(&Type::is_catalog_name);
+    fields.iter().any(has_names).then(|| environment.clone())
 }
 
 impl Session {
@@ -64,20 +49,22 @@ impl Session {
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
     ) -> Result<Answer> {
         // Who keeps others from changing what there is must not wait for them, and who sees one moment gains nothing by it.
-        let may_wait = self
-            .open
-            .as_ref()
-            .is_some_and(|open| !open.has_new_catalog && (!open.has_run || !open.store.sees_one_moment()));
-        if let Some(open) = &mut self.open {
-            open.store.patience = Patience::new(self.settings.all().get("lock_timeout"));
+        let open = self.open.as_mut().ok_or_else(super::without_transaction)?;
+        let may_wait = self.nesting.frame.depth == 0
+            && !open.has_new_catalog
+            && (!open.has_run || !open.store.sees_one_moment());
+        open.store.patience = Patience::new(self.settings.all().get("lock_timeout"));
+        if let Statement::Lock(lock) = statement {
+            return Box::pin(self.lock_tables(lock)).await;
         }
-        let (mut is_new, mut catalog) = (false, self.statement_catalog().await?);
-        if let Some(open) = &mut self.open {
-            is_new = open.has_new_catalog;
-            open.catalog = catalog.clone();
-            open.has_run = true;
-            open.store.begin_statement().await?;
+        let mut catalog = self.next_catalog().await?;
+        if !catalog.access.lockers.is_empty() {
+            catalog = Box::pin(self.lock_for_statement(prepared, statement, catalog)).await?;
+            self.transaction().catalog = catalog.clone();
         }
+        self.begin_statement().await?;
+        self.locate_cursor_row(statement, params)?;
+        let mut is_new = self.transaction().has_new_catalog;
         if let Some(usable) = self.without_later_indexes(&catalog) {
             (is_new, catalog) = (true, usable);
         }
@@ -87,63 +74,35 @@ impl Session {
                 if let Statement::Declare(declared) = statement {
                     self.check_declaration(declared)?;
                 }
-                let planned =
-                    self.plan_for(&*self.planned(prepared, &catalog, is_new)?, params, &environment)?;
+                let plans = self.planned(prepared, &catalog, is_new)?;
+                let planned = self.plan_for(&plans, params, &environment)?;
                 if may_wait && let Some(table) = paused(&planned, &catalog, environment.statement_time) {
                     return self.run_after_pause(table, prepared, statement, params, receiver).await;
                 }
-                match &*planned {
+                if catalog.has_routines() {
+                    self.describe_plan(&planned, plans.calls_stable);
+                }
+                let answer = match &*planned {
                     Planned::Query(query) => {
-                        let changes = !query.plan.changes().is_empty();
-                        let is_read_only = self.open.as_ref().is_some_and(|open| open.begin.read_only);
-                        if is_read_only && (changes || query.plan.locks_rows()) {
-                            self.refuse_read_only(statement)?;
-                        }
-                        let has_names = query.fields.iter().any(|field| {
-                            field.ty.is_object_number()
-                                || field.ty.element().is_some_and(Type::is_object_number)
-                        });
-                        let names = has_names.then(|| environment.clone());
-                        let mut exec = self.exec(&environment, params);
-                        let (rows, taken) =
-                            match receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes) {
-                                None => (exec.collect(&query.plan, &Arc::from([])).await?, 0),
-                                Some((receiver, taken)) => {
-                                    let rows =
-                                        hand_on(&mut exec, query, names.as_deref(), receiver, taken).await?;
-                                    (rows, *taken)
-                                }
-                            };
-                        let tag = format!("SELECT {}", taken + rows.len() as u64);
-                        self.do_as_told(&environment).await?;
-                        let fields = query.fields.clone();
-                        match statement {
-                            Statement::Declare(declared) => self.declare(declared, (fields, rows), names),
-                            _ => Ok(Answer::Rows { fields, rows, tag, names, taken }),
-                        }
+                        self.run_query(query, statement, params, &environment, receiver).await
                     }
                     Planned::Change(change, fields) => {
-                        self.refuse_read_only(statement)?;
-                        let changed = run(change, &mut self.exec(&environment, params)).await?;
-                        self.do_as_told(&environment).await?;
-                        let now = environment.statement_time;
-                        self.shared.of_node.note_changes(&change.table, changed.count, now);
-                        let tag = match &change.kind {
-                            ChangeKind::Insert { .. } => format!("INSERT 0 {}", changed.count),
-                            ChangeKind::Update { .. } => format!("UPDATE {}", changed.count),
-                            ChangeKind::Delete { .. } => format!("DELETE {}", changed.count),
-                            ChangeKind::Merge { .. } => format!("MERGE {}", changed.count),
-                        };
-                        Ok(match change.returning {
-                            Some(_) => {
-                                let fields = fields.clone();
-                                Answer::Rows { fields, rows: changed.rows, tag, names: None, taken: 0 }
-                            }
-                            None => Answer::Done(tag),
-                        })
+                        self.run_change((change, fields), statement, params, &environment).await
                     }
                     Planned::Other => Err(SqlError::internal("a statement has no plan")),
-                }
+                };
+                self.end_statement();
+                answer
+            }
+            Statement::Call(call) => {
+                Box::pin(self.call_procedure(call, (&prepared.params, params), &environment)).await
+            }
+            Statement::Do { language, body } => {
+                Box::pin(self.run_block(language.as_deref(), body, &environment)).await
+            }
+            Statement::Access(access) => {
+                self.refuse_read_only(statement)?;
+                Box::pin(self.run_access(access)).await
             }
             Statement::Explain { .. } => {
                 Box::pin(self.explain(prepared, statement, params, &environment, may_wait)).await
@@ -151,24 +110,7 @@ impl Session {
             Statement::Copy(copy) if may_wait && let Some(table) = paused_copy(&copy.kind, &environment) => {
                 self.run_after_pause(table, prepared, statement, params, receiver).await
             }
-            Statement::Copy(copy) => {
-                let format = Format::new(&copy.options)?;
-                match &copy.kind {
-                    CopyKind::FromStdin { table, columns } => {
-                        self.copy_in(table, columns, format, &environment)
-                    }
-                    CopyKind::ToStdout(query) => {
-                        Box::pin(self.copy_out((query, copy.is_whole_table), &format, &environment, receiver))
-                            .await
-                    }
-                    CopyKind::Server => Err(SqlError::new(
-                        state::INSUFFICIENT_PRIVILEGE,
-                        "COPY cannot read or write files on the server",
-                    )
-                    .hint("Use \\copy, or COPY ... FROM STDIN.")),
-                }
-            }
-            Statement::Lock(lock) => self.lock_tables(lock, &environment),
+            Statement::Copy(copy) => Box::pin(self.copy(copy, &environment, receiver)).await,
             Statement::Maintain { analyzes, tables, columns, .. } => {
                 tables
                     .iter()
@@ -181,23 +123,153 @@ impl Session {
             }
             Statement::Ddl(ddl) => {
                 self.refuse_read_only(statement)?;
-                Box::pin(self.define(Definition::Statement(ddl))).await
+                let answer = Box::pin(self.define(Definition::Statement(ddl))).await?;
+                match &**ddl {
+                    Ddl::CreateFunction(create) => self.check_function(create.name.name(), &catalog, true)?,
+                    Ddl::AlterFunction { function, .. } => {
+                        self.check_function(function.name.name(), &catalog, false)?
+                    }
+                    _ => {}
+                }
+                Ok(answer)
             }
             other => Err(SqlError::internal(format!("{} needs no transaction", other.command()))),
         }
+    }
+
+    /// Updates the transaction's catalog for the next statement.
+    async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
+        if !self.nesting.is_catalog_fixed {
+            self.transaction().catalog = self.statement_catalog().await?;
+        }
+        Ok(self.transaction().catalog.clone())
+    }
+
+    /// Takes a new snapshot, unless the statement shares that of its function's caller.
+    pub(super) async fn begin_statement(&mut self) -> Result<()> {
+        self.nesting.targets = None;
+        self.transaction().has_run = true;
+        if self.nesting.is_read_only { Ok(()) } else { self.transaction().store.begin_statement().await }
+    }
+
+    fn describe_plan(&mut self, planned: &Planned, calls_stable: bool) {
+        let (changes, reads) = match planned {
+            Planned::Query(query) => (query.plan.changes(), reads_tables(&query.plan)),
+            Planned::Change(change, _) => ([vec![&**change], change.source().changes()].concat(), true),
+            Planned::Other => return,
+        };
+        self.describe_statement(changes.iter().map(|change| change.table.id).collect(), reads, calls_stable);
+    }
+
+    /// Records what the functions that a statement calls must not disturb.
+    pub(super) fn describe_statement(&mut self, targets: Vec<ObjectId>, reads: bool, calls_stable: bool) {
+        self.nesting.targets = Some(targets);
+        if !self.nesting.is_read_only {
+            let view = &mut self.transaction().store.views.current;
+            (view.reads_nothing, view.hides_own_writes) = (!reads && !calls_stable, calls_stable);
+        }
+    }
+
+    pub(super) fn end_statement(&mut self) {
+        self.nesting.targets = None;
+        if !self.nesting.is_read_only {
+            self.transaction().store.views.reset();
+        }
+    }
+
+    async fn run_query(
+        &mut self,
+        query: &Query,
+        statement: &Statement,
+        params: &[Value],
+        environment: &Arc<Environment>,
+        receiver: Option<(&mut dyn Receiver, &mut u64)>,
+    ) -> Result<Answer> {
+        let changes = !query.plan.changes().is_empty();
+        if (self.is_nested() || environment.modes.read_only) && (changes || query.plan.locks_rows()) {
+            self.refuse_read_only(statement)?;
+        }
+        let names = names_for(&query.fields, environment);
+        let mut exec = self.exec(environment, params);
+        let (rows, taken) = match receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes) {
+            None => (exec.collect(&query.plan, &Arc::from([])).await?, 0),
+            Some((receiver, taken)) => {
+                (hand_on(&mut exec, query, names.as_deref(), receiver, taken).await?, *taken)
+            }
+        };
+        self.do_as_told(environment).await?;
+
+        let (fields, tag) = (query.fields.clone(), format!("SELECT {}", taken + rows.len() as u64));
+        match statement {
+            Statement::Declare(declared) => self.declare(declared, (fields, rows), names),
+            _ => Ok(Answer::Rows { fields, rows, tag, names, taken }),
+        }
+    }
+
+    async fn run_change(
+        &mut self,
+        (change, fields): (&Change, &[Field]),
+        statement: &Statement,
+        params: &[Value],
+        environment: &Arc<Environment>,
+    ) -> Result<Answer> {
+        let is_temporary =
+            change.table.schema == TEMPORARY && environment.catalog.table(change.table.id).is_some();
+        match is_temporary && change.source().changes().is_empty() && !change.source().locks_rows() {
+            true => self.refuse_nested_write(statement)?,
+            false => self.refuse_read_only(statement)?,
+        }
+        let changed = run(change, &mut self.exec(environment, params)).await?;
+        self.do_as_told(environment).await?;
+        self.shared.of_node.note_changes(&change.table, changed.count, environment.statement_time);
+
+        let tag = match &change.kind {
+            ChangeKind::Insert { .. } => format!("INSERT 0 {}", changed.count),
+            ChangeKind::Update { .. } => format!("UPDATE {}", changed.count),
+            ChangeKind::Delete { .. } => format!("DELETE {}", changed.count),
+            ChangeKind::Merge { .. } => format!("MERGE {}", changed.count),
+        };
+        Ok(match change.returning {
+            Some(_) => Answer::Rows {
+                fields: fields.to_vec(),
+                rows: changed.rows,
+                tag,
+                names: names_for(fields, environment),
+                taken: 0,
+            },
+            None => Answer::Done(tag),
+        })
     }
 
     /// Sets what functions of a statement have set, and tells channels what these have told them.
     pub(super) async fn do_as_told(&mut self, environment: &Environment) -> Result<()> {
         let wishes = std::mem::take(&mut *environment.wishes.lock().unwrap_or_else(PoisonError::into_inner));
         for (name, value, is_local) in wishes {
+            self.refuse_if_restricted("set_config")?;
             self.change_setting(&name, value.as_deref(), is_local)?;
         }
         let told = std::mem::take(&mut *environment.told.lock().unwrap_or_else(PoisonError::into_inner));
         self.notify(told).await
     }
 
+    fn refuse_nested_write(&self, statement: &Statement) -> Result<()> {
+        if self.is_nested() {
+            self.refuse_if_restricted(&statement.command())?;
+        }
+        if self.nesting.forbids_writes {
+            return Err(SqlError::unsupported("a function that writes during a schema change"));
+        }
+        if self.nesting.is_read_only {
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                "a non-volatile function cannot modify or lock rows",
+            ));
+        }
+        Ok(())
+    }
+
     pub(super) fn refuse_read_only(&self, statement: &Statement) -> Result<()> {
+        self.refuse_nested_write(statement)?;
         if self.open.as_ref().is_some_and(|open| open.begin.read_only) {
             let message = format!("cannot execute {} in a read-only transaction", statement.command());
             return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
@@ -205,219 +277,23 @@ impl Session {
         Ok(())
     }
 
-    /// Makes sure that tables are there. The weakest mode only holds off changes of the table itself, as reading it does; nothing else is
-    /// locked here but rows.
-    fn lock_tables(&self, tables: &[QualifiedName], environment: &Environment) -> Result<Answer> {
-        if self.open.as_ref().is_none_or(|open| open.is_implicit) {
-            let message = "LOCK TABLE can only be used in transaction blocks";
-            return Err(SqlError::new(state::NO_ACTIVE_SQL_TRANSACTION, message));
-        }
-        for table in tables {
-            environment.catalog.relation(&object_name(table)?, &environment.path)?;
-        }
-        Ok(Answer::Done("LOCK TABLE".to_owned()))
-    }
-
     pub(super) fn exec<'a>(&'a mut self, environment: &'a Environment, params: &'a [Value]) -> Exec<'a> {
-        let open = self.open.as_mut().unwrap_or_else(|| unreachable!("a transaction was begun"));
-        Exec::new(
-            &mut *open.store,
-            &*self.shared.database,
-            environment,
-            params,
-            &self.shared.sequences,
-            &mut self.given,
-            &self.locks,
-            &self.is_cancelled,
-            self.shared.statement_bytes_max,
-        )
-    }
-
-    fn copy_in(
-        &self,
-        table: &QualifiedName,
-        columns: &[Ident],
-        format: Format,
-        environment: &Environment,
-    ) -> Result<Answer> {
-        let name = object_name(table)?;
-        let table = match environment.catalog.relation(&name, &environment.path)? {
-            Relation::Table(table) if table.holds.is_none() => table,
-            _ => return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("cannot copy to \"{name}\""))),
-        };
-        if self.open.as_ref().is_some_and(|open| open.begin.read_only) {
-            return Err(SqlError::new(
-                state::READ_ONLY_SQL_TRANSACTION,
-                "cannot execute COPY FROM in a read-only transaction",
-            ));
+        let (database, sequences) = (self.shared.database.clone(), self.shared.sequences.clone());
+        let (locks, is_cancelled) = (self.locks.clone(), self.is_cancelled.clone());
+        let memory_max = self.shared.statement_bytes_max.saturating_sub(self.nesting.memory);
+        let mut exec =
+            Exec::new(self, database, environment, params, sequences, locks, is_cancelled, memory_max);
+        for (position, (_, rows)) in
+            environment.frame.transitions.iter().flat_map(|all| &all.tables).enumerate()
+        {
+            exec.share_rows(TransitionTables::id(position), rows.clone());
         }
-        let mut places = Vec::new();
-        for column in columns {
-            let name = column.name.clone();
-            let place = table.columns.iter().position(|column| column.is_visible() && column.name == name);
-            places.push(place.ok_or_else(|| {
-                SqlError::new(
-                    state::UNDEFINED_COLUMN,
-                    format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
-                )
-            })?);
-        }
-        if places.is_empty() {
-            places = (0..table.columns.len())
-                .filter(|place| {
-                    table.columns[*place].is_visible() && table.columns[*place].generated.is_none()
-                })
-                .collect();
-        }
-        Ok(Answer::CopyIn(Box::new(CopyIn::new(table, places, format))))
-    }
-
-    /// Takes bytes of a `COPY`; at the end answers what was done.
-    ///
-    /// # Errors
-    /// Those of rows and of constraints. Nothing was copied then.
-    pub async fn copy_data(
-        &mut self,
-        copy: &mut CopyIn,
-        bytes: &[u8],
-        is_last: bool,
-        is_alone: bool,
-    ) -> Result<Option<Answer>> {
-        copy.incoming.extend_from_slice(bytes);
-        if copy.incoming.len() < COPIED_AT_ONCE && !is_last {
-            return Ok(None);
-        }
-        let incoming = std::mem::take(&mut copy.incoming);
-        let result = self.copy_rows(copy, &incoming, is_last).await;
-        let result = match result {
-            Ok(()) if is_last && is_alone => self.end_implicit().await,
-            other => other,
-        };
-        if let Err(error) = result {
-            if self.open.as_ref().is_some_and(|open| open.is_implicit) {
-                self.roll_back().await;
-            }
-            return self.note_failure(Err(error));
-        }
-        Ok(is_last.then(|| Answer::Done(format!("COPY {}", copy.count))))
-    }
-
-    async fn copy_rows(&mut self, copy: &mut CopyIn, bytes: &[u8], is_last: bool) -> Result<()> {
-        let rows = copy.take(bytes, is_last)?;
-        if rows.is_empty() {
-            return Ok(());
-        }
-        copy.count += rows.len() as u64;
-        if !is_last {
-            self.plan_large_copy(copy, bytes.len()).await?;
-        }
-        let Some(open) = &self.open else { return Err(SqlError::internal("a COPY has no transaction")) };
-        let environment = self.environment(open.catalog.clone());
-        let change = {
-            let binder = Binder::new(&environment, Vec::new());
-            let mut defaults = Vec::new();
-            for (place, column) in copy.table.columns.iter().enumerate() {
-                if let Some(default) =
-                    column.default.as_ref().filter(|_| !copy.places.contains(&place) && !column.is_dropped)
-                {
-                    defaults.push((place, binder.default(default, column.ty(), column.modifier())?));
-                }
-            }
-            let kind = ChangeKind::Insert {
-                source: Plan::Named { id: INCOMING, width: copy.places.len() },
-                places: copy.places.clone(),
-                defaults,
-                conflict: None,
-            };
-            Change {
-                table: copy.table.clone(),
-                kind,
-                rules: crate::bind::rules(&copy.table, &environment)?,
-                returning: None,
-            }
-        };
-        let mut exec = self.exec(&environment, &[]);
-        exec.name_rows(INCOMING, rows);
-        let changed = run(&change, &mut exec).await?;
-        self.shared.of_node.note_changes(&copy.table, changed.count, environment.statement_time);
-        Ok(())
-    }
-
-    async fn copy_out(
-        &mut self,
-        (query, skips_generated): (&ast::Query, bool),
-        format: &Format,
-        environment: &Environment,
-        receiver: Option<(&mut dyn Receiver, &mut u64)>,
-    ) -> Result<Answer> {
-        let mut query = Binder::new(environment, Vec::new()).whole_query(query)?;
-        if skips_generated {
-            query = without_generated(query, environment);
-        }
-        self.optimizer(environment).query(&mut query.plan);
-        let types: Vec<Type> = query.fields.iter().map(|field| field.ty).collect();
-        let names: Vec<String> = query.fields.iter().map(|field| field.name.clone()).collect();
-        let mut exec = self.exec(environment, &[]);
-        // What changes rows may have to run again.
-        let receiver = receiver.filter(|_| query.plan.changes().is_empty());
-        let (rows, taken) = match receiver {
-            None => (exec.collect(&query.plan, &Arc::from([])).await?, 0),
-            Some((receiver, taken)) => {
-                let mut copied = Copied {
-                    format,
-                    names: &names,
-                    types: &types,
-                    objects: environment,
-                    receiver,
-                    has_begun: false,
-                };
-                (hand_on(&mut exec, &query, None, &mut copied, taken).await?, *taken)
-            }
-        };
-        let part = Part { is_first: taken == 0, is_last: true };
-        let messages = format.messages(&names, &types, &rows, part, environment)?;
-        let (width, is_binary) = (types.len(), format.is_binary);
-        let tag = format!("COPY {}", taken + rows.len() as u64);
-        Ok(Answer::CopyOut { width, is_binary, messages, tag, has_begun: taken > 0 })
-    }
-}
-
-/// Makes messages of rows, and hands these on.
-struct Copied<'a> {
-    format: &'a Format,
-    names: &'a [String],
-    types: &'a [Type],
-    objects: &'a Environment,
-    receiver: &'a mut dyn Receiver,
-    has_begun: bool,
-}
-
-impl Receiver for Copied<'_> {
-    fn take<'a>(
-        &'a mut self,
-        _: &'a [Field],
-        rows: Vec<Row>,
-        _: Option<&'a Environment>,
-    ) -> BoxFuture<'a, Result<()>> {
-        let part = Part { is_first: !std::mem::replace(&mut self.has_begun, true), is_last: false };
-        match self.format.messages(self.names, self.types, &rows, part, self.objects) {
-            Ok(messages) => self.take_copied(self.types.len(), self.format.is_binary, messages),
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-        }
-    }
-
-    fn take_copied(
-        &mut self,
-        width: usize,
-        is_binary: bool,
-        rows: Vec<Vec<u8>>,
-    ) -> BoxFuture<'_, Result<()>> {
-        self.receiver.take_copied(width, is_binary, rows)
+        exec
     }
 }
 
 /// Runs a query, and hands rows on as soon as they are many. Answers the last ones.
-async fn hand_on(
+pub(super) async fn hand_on(
     exec: &mut Exec<'_>,
     query: &Query,
     names: Option<&Environment>,

@@ -20,6 +20,12 @@ impl Session {
 
     /// Makes everything durable.
     pub(super) async fn commit(&mut self) -> Result<()> {
+        // Triggers may run for long, and may wait for running commits themselves.
+        if let Err(error) = self.fire_deferred_triggers(true).await {
+            self.roll_back().await;
+            return Err(error);
+        }
+
         // It counts as running before it looks at the catalog. So it either sees a schema change, or the change waits for it.
         let writes = self.open.as_ref().is_some_and(Open::writes);
         let running = writes.then(|| self.shared.database.begin_commit());

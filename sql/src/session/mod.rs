@@ -6,6 +6,8 @@
 //! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
 
 mod activity;
+mod analyze;
+mod answer;
 mod authorize;
 mod begin;
 mod building;
@@ -19,26 +21,37 @@ mod data;
 mod databases;
 mod define;
 mod ending;
+mod execute;
 mod explain;
 mod grants;
+mod identity;
 mod ingest;
 mod large_copy;
 mod migration;
+mod notices;
 mod orphans;
 mod pause;
 mod planning;
+mod plpgsql;
 mod prepared;
 mod recorded;
 mod roles;
+mod routines;
 mod rules;
+mod savepoints;
 mod schema_changes;
 mod settings;
+mod settings_statements;
 mod shared;
 mod snapshots;
 mod statement_cache;
+mod table_locks;
 mod table_steps;
 mod temporary;
+mod triggers;
+mod views;
 
+pub use answer::{Answer, Receiver, shown};
 pub use copy::{CopyIn, Format};
 pub use prepared::{OTHER_COLUMNS, Prepared};
 pub use settings::Settings;
@@ -52,33 +65,26 @@ use crate::deferred::Deferred;
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::functions::access::role_id;
-use crate::functions::names::{name_of, number_of};
+use crate::functions::names::number_of;
 use crate::kv::Store;
 use crate::locks::Locks;
-use crate::parse::ast::{Ddl, ObjectKind, Statement};
+use crate::parse::ast::Statement;
 use crate::sequences::Given;
-use crate::store::{Begin, Once};
+use crate::store::Begin;
 use crate::types::{Modifier, Type};
 use crate::value::zone::OwnZone;
-use crate::value::{DateOrder, OutputStyle, Row, Value, from_text};
+use crate::value::{DateOrder, OutputStyle, Value, from_text};
 use channels::Wanted;
-use futures_util::future::BoxFuture;
 use planning::Planned;
 use recorded::Recorded;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use temporary::Temporary;
 
-/// How often a statement that stands alone is run again when it meets others.
-const RUNS_MAX: usize = 1000;
-
 /// Statements that a session has prepared under a name at the most.
 const PREPARED_MAX: usize = 10_000;
-
-/// The SQLSTATE for data that a snapshot needs and that is no longer stored.
-const SNAPSHOT_TOO_OLD: &str = "72000";
 
 /// Where a session is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,71 +95,6 @@ pub enum Status {
     Open,
     /// In one that can only be rolled back.
     Failed,
-}
-
-/// Takes rows of a query while the others are still being looked for, so that an answer may be larger than memory.
-pub trait Receiver: Send {
-    /// Takes the next rows.
-    ///
-    /// # Errors
-    /// Why no more can be taken: the statement ends then.
-    fn take<'a>(
-        &'a mut self,
-        fields: &'a [Field],
-        rows: Vec<Row>,
-        names: Option<&'a Environment>,
-    ) -> BoxFuture<'a, Result<()>>;
-    /// Takes rows for a file, each as a message: so many columns in binary form or not.
-    ///
-    /// # Errors
-    /// The same.
-    fn take_copied(&mut self, width: usize, is_binary: bool, rows: Vec<Vec<u8>>)
-    -> BoxFuture<'_, Result<()>>;
-}
-
-/// What a statement answers.
-#[derive(Debug)]
-pub enum Answer {
-    /// Rows.
-    Rows {
-        /// Their columns.
-        fields: Vec<Field>,
-        /// The rows.
-        rows: Vec<Row>,
-        /// What was done, as clients are told.
-        tag: String,
-        /// What numbers of objects are called, where there are any.
-        names: Option<Arc<Environment>>,
-        /// How many rows before these a [`Receiver`] has taken.
-        taken: u64,
-    },
-    /// Something was done.
-    Done(String),
-    /// There was no statement.
-    Empty,
-    /// The client sends rows now, by [`Session::copy_data`].
-    CopyIn(Box<CopyIn>),
-    /// Rows for a file.
-    CopyOut {
-        /// How many columns they have.
-        width: usize,
-        /// Whether they are in binary form.
-        is_binary: bool,
-        /// Each row as a message of its own.
-        messages: Vec<Vec<u8>>,
-        /// What was done.
-        tag: String,
-        /// Whether a [`Receiver`] has taken rows before these.
-        has_begun: bool,
-    },
-}
-
-/// A value as text, with the names of objects instead of their numbers.
-pub fn shown(value: &Value, ty: Type, names: Option<&Environment>) -> String {
-    match value {
-        Value::Int(number) if ty.is_object_number() && ty != Type::Oid => name_of(*number, ty, names),
-        value => OutputStyle::current().text(value, ty),
-    }
 }
 
 /// An open transaction.
@@ -176,7 +117,7 @@ struct Open {
     keyspaces: Keyspaces,
     unfilled: Vec<(ObjectId, ObjectId)>,
     own: Vec<ObjectId>,
-    savepoints: Vec<Savepoint>,
+    savepoints: Vec<savepoints::Savepoint>,
     /// What it does to channels once it is committed.
     wanted: Wanted,
     deferred: Arc<Deferred>,
@@ -196,22 +137,6 @@ impl Open {
     fn writes(&self) -> bool {
         !self.store.is_clean() || self.changes_schema()
     }
-}
-
-/// A place in a transaction to go back to.
-struct Savepoint {
-    name: String,
-    written_by: Arc<Catalog>,
-    catalog: Arc<Catalog>,
-    has_new_catalog: bool,
-    changed: Arc<BTreeSet<ObjectId>>,
-    keyspaces: Keyspaces,
-    unfilled: usize,
-    wanted: (usize, usize),
-    deferred: crate::deferred::DeferredMark,
-    read_only: bool,
-    settings: Settings,
-    kept_settings: Settings,
 }
 
 /// See the [module](self).
@@ -234,7 +159,12 @@ pub struct Session {
     cursors: BTreeMap<String, cursors::Cursor>,
     /// Cancels the running statement. The caller clears it before each statement.
     pub is_cancelled: Arc<AtomicBool>,
-    notices: Vec<(&'static str, String)>,
+    cursors_opened: u64,
+    /// The role of the running function, if it is not the session's.
+    acting: Option<Arc<crate::privileges::Authority>>,
+    nesting: routines::Nesting,
+    routines: routines::Routines,
+    notices: notices::Notices,
     /// A setting has changed that clients are told of.
     has_new_settings: bool,
     /// Its time zone, within which it has to be polled.
@@ -265,7 +195,11 @@ impl Session {
             statement_cache: Default::default(),
             cursors: BTreeMap::new(),
             is_cancelled: Arc::default(),
-            notices: Vec::new(),
+            cursors_opened: 0,
+            acting: None,
+            nesting: Default::default(),
+            routines: Default::default(),
+            notices: Default::default(),
             has_new_settings: false,
             zone: OwnZone::default(),
             zone_name: String::new(),
@@ -336,8 +270,8 @@ impl Session {
     }
 
     /// What people are to be told since the last time, with a severity.
-    pub fn take_notices(&mut self) -> Vec<(&'static str, String)> {
-        std::mem::take(&mut self.notices)
+    pub fn take_notices(&mut self) -> Vec<(&'static str, SqlError)> {
+        self.notices.take()
     }
 
     /// Whether settings have changed that clients are told of, since the last time.
@@ -350,6 +284,7 @@ impl Session {
     /// # Errors
     /// As of [`Settings::set`].
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        self.authorize_setting(name, Some(value))?;
         self.settings.set(name, Some(value)).map(drop)?;
         self.follow_zone();
         Ok(())
@@ -365,20 +300,27 @@ impl Session {
     fn environment(&self, catalog: Arc<Catalog>) -> Environment {
         let now = self.shared.database.now();
         let seed = now as u64 ^ u64::from(self.connection as u32) << 32 ^ self.shared.database.random();
+        let (statement_time, rows_made) =
+            self.nesting.outermost.clone().unwrap_or_else(|| (now, Arc::default()));
+        let began = self.open.as_ref().map_or(now, |open| open.now);
+        self.zone.set_now(began);
         Environment {
+            clock: Some(self.shared.clone()),
+            path: self.search_path(&catalog),
             catalog,
             user: self.user.clone(),
             authority: self.authority(),
-            path: self.settings.known().path.clone(),
-            now: self.open.as_ref().map_or(now, |open| open.now),
+            now: began,
             modes: self.modes(),
-            statement_time: now,
+            statement_time,
             connection: self.connection,
             settings: self.settings.all().clone(),
             random: AtomicU64::new(seed),
             wishes: Mutex::default(),
             told: Mutex::default(),
-            rows_made: AtomicU64::new(0),
+            rows_made,
+            frame: self.nesting.frame.clone(),
+            calls: crate::functions::environment::Calls::new(routines::detached_session),
             deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
             builds: self.shared.of_node.builds.clone(),
             statements: self.shared.of_node.statements.clone(),
@@ -389,7 +331,7 @@ impl Session {
     /// All objects, as its transaction sees them.
     async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
         match &self.open {
-            Some(open) if open.has_new_catalog => Ok(open.catalog.clone()),
+            Some(open) if open.has_new_catalog || self.nesting.is_catalog_fixed => Ok(open.catalog.clone()),
             _ => self.committed_catalog(now).await,
         }
     }
@@ -454,123 +396,8 @@ impl Session {
         result.map_err(|error| self.redacted(error))
     }
 
-    /// Runs a statement. `is_alone`: nothing else belongs to its transaction, unless one was begun. A `receiver` gets the first rows of large
-    /// answers.
-    ///
-    /// # Errors
-    /// Those of the statement. A transaction that was begun has failed then.
-    pub async fn execute(
-        &mut self,
-        prepared: &Prepared,
-        params: &[Value],
-        is_alone: bool,
-        receiver: Option<&mut dyn Receiver>,
-    ) -> Result<Answer> {
-        self.follow_zone();
-        let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
-        let result = match self.control(statement).await {
-            Some(result) => result,
-            None if self.is_failed => Err(failed()),
-            None => self.in_transaction(prepared, statement, params, is_alone, receiver).await,
-        };
-        let result = match result {
-            Err(error) if self.open.as_ref().is_some_and(|open| open.is_implicit) => {
-                self.roll_back().await;
-                Err(error)
-            }
-            Err(error) => {
-                self.release_failed().await;
-                Err(error)
-            }
-            other => other,
-        };
-        self.follow_zone();
-        self.has_new_settings |= self.settings.set_superuser(self.authority().is_superuser());
-        self.note_failure(result)
-    }
-
     fn recorded(&self, store: Box<dyn Store>) -> Box<Recorded> {
         Box::new(Recorded::new(store, self.is_cancelled.clone(), self.locks.clone()))
-    }
-
-    async fn in_transaction(
-        &mut self,
-        prepared: &Prepared,
-        statement: &Statement,
-        params: &[Value],
-        is_alone: bool,
-        mut receiver: Option<&mut dyn Receiver>,
-    ) -> Result<Answer> {
-        let may_repeat = is_alone && self.open.is_none();
-        if may_repeat && matches!(statement.as_ddl(), Some(Ddl::Drop(drop)) if drop.kind == ObjectKind::Index)
-        {
-            Box::pin(self.retire_indexes(prepared, statement)).await?;
-        }
-        for run in 1.. {
-            if self.open.is_none() {
-                let once = if may_repeat && run == 1 { self.once(prepared, statement).await? } else { None };
-                self.begin(None, None, true, once).await?;
-                if let Some(open) = self.open.as_mut().filter(|_| may_repeat) {
-                    open.store.has_one_statement();
-                }
-            }
-            let mut taken = 0;
-            let receiver =
-                receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
-            let result = self.run(prepared, statement, params, receiver).await;
-            let result = result.map_err(|error| self.of_chosen_past(error));
-            let result = match crate::effort::check_refused().and(result) {
-                Ok(answer) if is_alone && !matches!(answer, Answer::CopyIn(_)) => {
-                    self.end_implicit().await.map(|()| answer)
-                }
-                other => other,
-            };
-            match result {
-                Err(error)
-                    if may_repeat
-                        && taken == 0
-                        && error.is_retryable()
-                        && run < RUNS_MAX
-                        && !self.is_cancelled.load(Ordering::Relaxed) =>
-                {
-                    self.roll_back().await;
-                    Box::pin(self.pause_writers(statement, run)).await?;
-                    if run > 1 {
-                        // A table may have been written to another place.
-                        self.shared.catalog(true).await?;
-                    }
-                }
-                Err(error) if may_repeat => {
-                    Box::pin(self.end_pause(statement, run)).await;
-                    let would_repeat = error.is_retryable() && self.is_cancelled.load(Ordering::Relaxed);
-                    return Err(if would_repeat { SqlError::canceled() } else { error });
-                }
-                other => return other,
-            }
-        }
-        unreachable!("the loop ends with an answer")
-    }
-
-    /// A transaction that reads the past has no conflicts. If its data is gone, a retry fails in the same way.
-    fn of_chosen_past(&self, error: SqlError) -> SqlError {
-        if !error.is_retryable() || self.open.as_ref().is_none_or(|open| open.begin.at.is_none()) {
-            return error;
-        }
-        SqlError::new(SNAPSHOT_TOO_OLD, "snapshot too old: the data as of that time is no longer stored")
-            .detail(error.fields().message.clone())
-            .hint("A table has no history from before it was truncated, rewritten or dropped.")
-    }
-
-    /// What a query reads that stands alone, if that is all it does.
-    async fn once(&self, prepared: &Prepared, statement: &Statement) -> Result<Option<Once>> {
-        if !matches!(statement, Statement::Query(_)) {
-            return Ok(None);
-        }
-        let catalog = self.catalog(false).await?;
-        Ok(match &*self.planned(prepared, &catalog, false)?.generic {
-            Planned::Query(query) => query.plan.once(),
-            _ => None,
-        })
     }
 }
 

@@ -4,6 +4,8 @@
 //! with the values of its parameters: they may allow a partial index, a prefix of `LIKE`, or a narrow range.
 
 use super::Session;
+use super::routines::Demand;
+use crate::bind::routines::add_row_key;
 use crate::bind::{Binder, Field, Query};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
@@ -30,6 +32,8 @@ pub(super) struct Plans {
     pub(super) generic: Arc<Planned>,
     /// The bound statement, if each execution optimizes it.
     logical: Option<Planned>,
+    /// It calls a function that reads at its snapshot.
+    pub(super) calls_stable: bool,
 }
 
 impl Planned {
@@ -54,7 +58,7 @@ impl Planned {
 impl Plans {
     /// Of a statement that needs none.
     pub(super) fn none() -> Self {
-        Self { generic: Arc::new(Planned::Other), logical: None }
+        Self { generic: Arc::new(Planned::Other), logical: None, calls_stable: false }
     }
 }
 
@@ -68,6 +72,14 @@ fn has_pattern_parameter(plan: &Plan) -> bool {
     };
     matches!(plan, Plan::Scan(scan) if !scan.reads_one_key() && scan.filter.as_ref().is_some_and(|filter| filter.any(&mut is_like)))
         || plan.parts().1.into_iter().any(|(input, _)| has_pattern_parameter(input))
+}
+
+/// Whether a plan or one of its subqueries scans a table.
+pub(super) fn reads_tables(plan: &Plan) -> bool {
+    let (exprs, inputs) = plan.parts();
+    matches!(plan, Plan::Scan(_) | Plan::Change(_))
+        || inputs.into_iter().any(|(input, _)| reads_tables(input))
+        || exprs.into_iter().any(|expr| expr.any(&mut |part| part.subplan().is_some_and(reads_tables)))
 }
 
 fn bind(statement: &Statement, binder: &Binder<'_>) -> Result<Planned> {
@@ -84,13 +96,11 @@ fn bind(statement: &Statement, binder: &Binder<'_>) -> Result<Planned> {
             Planned::Query(Box::new(query))
         }
         Statement::Dml(dml) => {
+            binder.body.cursor.set(dml.current_of.as_ref().map(|cursor| cursor.span));
             binder.change(dml).map(|(change, fields)| Planned::Change(Box::new(change), fields))?
         }
         _ => Planned::Other,
     };
-    if let Planned::Change(change, _) = &planned {
-        change.check()?;
-    }
     Ok(planned)
 }
 
@@ -115,14 +125,25 @@ impl Session {
         environment: &Environment,
         params: Vec<Type>,
     ) -> Result<(Plans, Vec<Type>)> {
-        let binder = Binder::new(environment, params);
+        let binder = Binder::new(environment, params).with_variables();
         let mut generic = bind(statement, &binder)?;
+        if let Planned::Query(query) = &mut generic {
+            match (statement, self.nesting.demand) {
+                (Statement::Declare(_), _) | (Statement::Query(_), Demand::Cursor) => add_row_key(query),
+                (Statement::Query(_), Demand::First(count)) if query.plan.changes().is_empty() => {
+                    query.plan = query.plan.take().limit(count.into())
+                }
+                _ => {}
+            }
+        }
         let mut params = binder.params.take();
         // As PostgreSQL does for parameters that can be anything.
         params.iter_mut().filter(|ty| **ty == Type::Unknown).for_each(|ty| *ty = Type::Text);
 
         let reads_table = !matches!(generic.rows_mut(), None | Some(Plan::Values(_)));
-        let logical = (!params.is_empty() && reads_table).then(|| generic.clone());
+        let has_variables =
+            environment.frame.variables.as_ref().is_some_and(|variables| !variables.names.is_empty());
+        let logical = ((has_variables || !params.is_empty()) && reads_table).then(|| generic.clone());
         let optimizer = self.optimizer(environment);
         generic.optimize(&optimizer)?;
         let logical = logical.filter(|_| {
@@ -130,7 +151,10 @@ impl Session {
                 has_pattern_parameter(plan) || optimizer.estimator().work(plan) > CUSTOM_FROM
             })
         });
-        Ok((Plans { generic: Arc::new(generic), logical }, params))
+        Ok((
+            Plans { generic: Arc::new(generic), logical, calls_stable: binder.body.calls_stable.get() },
+            params,
+        ))
     }
 
     /// The plan for one execution.

@@ -20,12 +20,14 @@ use std::time::Duration;
 pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
 
 /// The inputs that a cached plan depends on.
-struct PlanKey {
+pub(super) struct PlanKey {
     stamp: (i64, u64),
     path: Arc<[String]>,
     authority: Weak<Authority>,
     disabled_rules: RuleSet,
     style: OutputStyle,
+    row_security: bool,
+    reads_past: bool,
 }
 
 /// A statement that is ready to run, any number of times.
@@ -47,7 +49,7 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    fn new(statement: Option<Statement>, params: Vec<Type>, fields: Option<Vec<Field>>) -> Self {
+    pub(super) fn new(statement: Option<Statement>, params: Vec<Type>, fields: Option<Vec<Field>>) -> Self {
         let (plan, plans, text) = (Mutex::default(), AtomicU64::new(0), OnceLock::new());
         Self {
             statement,
@@ -137,7 +139,13 @@ impl Prepared {
 fn may_end_failure(statement: &Statement) -> bool {
     matches!(
         statement,
-        Statement::Transaction(Transaction::Commit | Transaction::Rollback | Transaction::RollbackTo(_))
+        Statement::Transaction(
+            Transaction::Commit
+                | Transaction::CommitAndChain
+                | Transaction::RollbackAndChain
+                | Transaction::Rollback
+                | Transaction::RollbackTo(_)
+        )
     )
 }
 
@@ -232,6 +240,11 @@ impl Session {
         if let Statement::Unsupported(error) = parsed {
             return Err((**error).clone().into());
         }
+        if let Statement::Call(call) = parsed {
+            let (params, fields) = Box::pin(self.describe_call(call, params)).await?;
+            return Ok(Prepared::new(statement, params, fields));
+        }
+        self.nesting.frame.cursor_row = None;
         let has_plan = matches!(
             parsed,
             Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_) | Statement::Explain { .. }
@@ -245,7 +258,9 @@ impl Session {
             };
             return Ok(Prepared::new(statement, params, fields));
         }
-        self.follow_other_changes().await?;
+        if !self.nesting.is_catalog_fixed {
+            self.follow_other_changes().await?;
+        }
         let mut catalog = self.catalog(false).await?;
         let mut authority = self.authority();
         let mut found = self.plan_as(parsed, &catalog, &authority, params.clone());
@@ -265,6 +280,7 @@ impl Session {
             }
         }
         let (planned, params) = found?;
+        let params = if super::explain::is_generic(parsed) { Vec::new() } else { params };
         let fields = match &*planned.generic {
             _ if matches!(parsed, Statement::Explain { .. }) => control::fields_of(parsed),
             Planned::Query(_) if matches!(parsed, Statement::Declare(_)) => None,
@@ -282,13 +298,15 @@ impl Session {
     }
 
     /// What a cached plan must have been made for.
-    fn plan_key(&self, catalog: &Catalog, authority: &Arc<Authority>) -> PlanKey {
+    pub(super) fn plan_key(&self, catalog: &Catalog, authority: &Arc<Authority>) -> PlanKey {
         PlanKey {
             stamp: catalog.stamp(),
             path: self.settings.known().path.clone(),
             authority: Arc::downgrade(authority),
             disabled_rules: self.settings.known().disabled_rules,
             style: self.settings.known().style,
+            row_security: self.settings.known().row_security,
+            reads_past: self.settings.known().as_of.is_some(),
         }
     }
 
@@ -310,6 +328,7 @@ impl Session {
         catalog: &Arc<Catalog>,
         is_new: bool,
     ) -> Result<Arc<Plans>> {
+        let is_new = is_new || self.nesting.frame.cursor_row.is_some();
         if let Some(plans) = self.cached_plans(prepared, catalog).filter(|_| !is_new) {
             return Ok(plans);
         }
@@ -330,13 +349,16 @@ impl Session {
 
     /// The plans of a statement, if they were made for this catalog and the session's current state.
     pub(super) fn cached_plans(&self, prepared: &Prepared, catalog: &Catalog) -> Option<Arc<Plans>> {
-        let (plan, known) =
-            (prepared.plan.lock().unwrap_or_else(PoisonError::into_inner), self.settings.known());
-        let (key, plans) = plan.as_ref()?;
-        let is_current = key.authority.as_ptr() == Arc::as_ptr(&self.authority())
+        let plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner);
+        plan.as_ref().filter(|(key, _)| self.is_current(key, catalog)).map(|(_, plans)| plans.clone())
+    }
+
+    pub(super) fn is_current(&self, key: &PlanKey, catalog: &Catalog) -> bool {
+        let known = self.settings.known();
+        key.authority.as_ptr() == Arc::as_ptr(&self.authority())
             && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
-            && key.stamp == catalog.stamp();
-        is_current.then(|| plans.clone())
+            && (key.stamp, key.row_security, key.reads_past)
+                == (catalog.stamp(), known.row_security, known.as_of.is_some())
     }
 
     /// Counts a run of a statement. Answers how often it had to be planned.

@@ -157,3 +157,9 @@ impl Default for CatalogCopy {
         Self(Arc::new(crate::system::empty_catalog()), None)
     }
 }
+
+impl crate::functions::environment::Clock for Shared {
+    fn now(&self) -> i64 {
+        self.database.now()
+    }
+}

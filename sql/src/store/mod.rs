@@ -9,7 +9,8 @@ mod notification;
 mod row;
 mod snapshot;
 
-pub use activity::{Activity, SessionState, Signal};
+pub use activity::{Activity, LockList, SessionState, Signal};
+pub(crate) use activity::{ListedLock, LockTarget};
 pub(crate) use key::each_key_column;
 pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
 pub use lease::{Lease, Renew};
@@ -88,6 +89,29 @@ pub struct Page {
     pub next: Option<Bytes>,
 }
 
+impl Page {
+    /// The start and the end of the part of its range that it covers.
+    pub fn bounds(&self, range: &Range, is_reverse: bool) -> (Bytes, Option<Bytes>) {
+        match &self.next {
+            Some(next) if is_reverse => (next.clone(), range.end.clone()),
+            next => (range.start.clone(), next.clone().or_else(|| range.end.clone())),
+        }
+    }
+
+    /// Sets or removes keys within its bounds.
+    #[must_use]
+    pub fn overlaid(self, changes: impl Iterator<Item = (Bytes, Option<Bytes>)>, is_reverse: bool) -> Self {
+        let mut all: std::collections::BTreeMap<_, _> =
+            self.entries.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        all.extend(changes);
+        let entries = all.into_iter().filter_map(|(key, value)| Some((key, value?)));
+        Self {
+            entries: if is_reverse { entries.rev().collect() } else { entries.collect() },
+            next: self.next,
+        }
+    }
+}
+
 /// See [`Store::amend`](crate::kv::Store::amend).
 #[derive(Debug, Clone)]
 pub enum Amendment {
@@ -95,6 +119,8 @@ pub enum Amendment {
     Savepoints(usize),
     /// Take back the writes and locks since the last savepoint, which stays.
     RollBack,
+    /// Read at the statement snapshot of this nesting level. A new statement replaces it and the deeper ones, and keeps the others.
+    Snapshot(usize),
     /// The transaction has created this keyspace, and no other session writes or reads it before the commit.
     Create(Arc<str>),
     /// The next batch of writes begins a large load, whatever its own size.
@@ -153,6 +179,8 @@ pub struct Begin {
     pub isolation: Isolation,
     /// It writes nothing.
     pub read_only: bool,
+    /// `DEFERRABLE`. A read-only transaction never fails to serialize, so it need not wait.
+    pub is_deferrable: bool,
     /// It is a single query, which takes no locks and is not repeated.
     pub once: Option<Once>,
     /// It reads this past state, and writes nothing.
@@ -164,6 +192,7 @@ impl Begin {
     pub(crate) fn setting(self, name: &str) -> Option<&'static str> {
         match name {
             "transaction_isolation" => Some(self.isolation.name()),
+            "transaction_deferrable" => Some(if self.is_deferrable { "on" } else { "off" }),
             "transaction_read_only" => Some(if self.read_only { "on" } else { "off" }),
             _ => None,
         }

@@ -2,37 +2,80 @@
 
 use super::rows::{flag, int, vector};
 use super::{id, text};
-use crate::catalog::{Routine, Volatility};
+use crate::bind::routines::variadic_element;
+use crate::catalog::routines::{Language, Mode};
+use crate::catalog::{BuiltInTrigger, PG_CATALOG, Routine, Volatility};
 use crate::functions::Environment;
+use crate::functions::access::{acl_value, owner_oid};
+use crate::functions::routines::standard_body;
 use crate::functions::system::OWNER;
+use crate::types::Type;
 use crate::value::{Array, Row, Value};
 use std::sync::Arc;
 
-/// The OID of the language SQL.
+/// The OIDs of the languages.
+const INTERNAL: u32 = 12;
 const SQL: u32 = 14;
+pub(super) const PLPGSQL: u32 = 13_540;
 
 pub(super) fn languages(_: &Environment) -> Vec<Row> {
-    vec![vec![id(SQL), text("sql"), id(OWNER), flag(false), flag(true), id(0), id(0), id(0), Value::Null]]
+    let row = |(oid, name)| {
+        vec![
+            id(oid),
+            text(name),
+            id(OWNER),
+            flag(oid == PLPGSQL),
+            flag(oid != INTERNAL),
+            id(0),
+            id(0),
+            id(0),
+            Value::Null,
+        ]
+    };
+    [(INTERNAL, "internal"), (SQL, "sql"), (PLPGSQL, "plpgsql")].map(row).into()
 }
 
-fn row(routine: &Routine) -> Row {
-    let names: Vec<Value> = routine.parameters.iter().map(|(name, _)| text(name.clone())).collect();
-    let has_names = routine.parameters.iter().any(|(name, _)| !name.is_empty());
+fn array_if(is_shown: bool, elements: impl Iterator<Item = Value>) -> Value {
+    if is_shown { Value::Array(Arc::new(Array::of(elements.collect()))) } else { Value::Null }
+}
+
+fn mode_code(mode: Mode) -> Value {
+    text(match mode {
+        Mode::In => "i",
+        Mode::Out => "o",
+        Mode::InOut => "b",
+        Mode::Variadic => "v",
+        Mode::Table => "t",
+    })
+}
+
+fn row(routine: &Routine, environment: &Environment) -> Row {
+    let (all, standard_body) = (routine.all_parameters(), standard_body(routine));
+    let has_modes = all.iter().any(|parameter| parameter.mode != Mode::In);
+    let defaults: Vec<&str> = all.iter().filter_map(|parameter| parameter.default.as_deref()).collect();
+    let variadic = all
+        .iter()
+        .find(|parameter| parameter.mode == Mode::Variadic)
+        .and_then(|last| environment.catalog.type_of(last.ty));
     vec![
         id(routine.id),
         text(routine.name.clone()),
         id(routine.schema),
-        id(OWNER),
-        id(SQL),
-        Value::Float(100.0),
-        Value::Float(0.0),
+        id(owner_oid(routine.id, environment)),
+        id(match routine.language {
+            _ if routine.aggregate.is_some() || routine.schema == PG_CATALOG => INTERNAL,
+            Language::PlPgSql => PLPGSQL,
+            _ => SQL,
+        }),
+        Value::Float(routine.cost.unwrap_or(100.0)),
+        Value::Float(routine.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 })),
+        id(variadic.and_then(variadic_element).map_or(0, Type::oid)),
         id(0),
-        id(0),
-        text("f"),
-        flag(false),
-        flag(false),
+        text(&routine.kind_name()[..1]),
+        flag(routine.is_security_definer),
+        flag(routine.is_leakproof),
         flag(routine.is_strict),
-        flag(false),
+        flag(routine.returns_set),
         text(match routine.volatility {
             Volatility::Immutable => "i",
             Volatility::Stable => "s",
@@ -40,23 +83,46 @@ fn row(routine: &Routine) -> Row {
         }),
         text(String::from_iter(routine.parallel.chars().next())),
         int(routine.parameters.len() as i64),
-        int(0),
+        int(defaults.len() as i64),
         id(routine.returns),
         vector(routine.parameters.iter().map(|(_, ty)| i64::from(*ty))),
+        array_if(has_modes, all.iter().map(|parameter| id(parameter.ty))),
+        array_if(has_modes, all.iter().map(|parameter| mode_code(parameter.mode))),
+        array_if(
+            all.iter().any(|parameter| !parameter.name.is_empty()),
+            all.iter().map(|parameter| text(&*parameter.name)),
+        ),
+        if defaults.is_empty() { Value::Null } else { text(defaults.join(", ")) },
         Value::Null,
+        text(if standard_body.is_some() { "" } else { &routine.body }),
         Value::Null,
-        if has_names { Value::Array(Arc::new(Array::of(names))) } else { Value::Null },
-        Value::Null,
-        Value::Null,
-        text(routine.body.clone()),
-        Value::Null,
-        Value::Null,
-        Value::Null,
-        Value::Null,
+        standard_body.map_or(Value::Null, text),
+        array_if(
+            !routine.settings.is_empty(),
+            routine.settings.iter().map(|(name, value)| text(format!("{name}={value}"))),
+        ),
+        acl_value(routine.id, environment),
     ]
 }
 
 pub(super) fn routines(environment: &Environment) -> Vec<Row> {
     let catalog = &environment.catalog;
-    catalog.objects().filter_map(|object| catalog.routine(object.id())).map(|routine| row(routine)).collect()
+    let built_in = BuiltInTrigger::ALL.map(|BuiltInTrigger { id, name }| {
+        let (name, body, parallel) = (name.to_owned(), name.to_owned(), "safe".to_owned());
+        Arc::new(Routine {
+            id,
+            schema: PG_CATALOG,
+            name,
+            body,
+            parallel,
+            returns: Type::Trigger.oid(),
+            ..Routine::default()
+        })
+    });
+    catalog
+        .objects()
+        .filter_map(|object| catalog.routine(object.id()))
+        .chain(&built_in)
+        .map(|routine| row(routine, environment))
+        .collect()
 }

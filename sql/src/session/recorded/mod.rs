@@ -5,20 +5,20 @@
 //!
 //! A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
 
+mod store;
+
 use super::migration::replaced;
+use super::views::Views;
 use crate::catalog::Table;
 use crate::error::{Result, SqlError};
 use crate::kv::Store;
 use crate::locks::{Locks, TransactionLocks};
-use crate::pushdown::{Answers, Fragment};
-use crate::store::{Amendment, Lease, Lock, Page, Patience, Put, Range, Reading, Snapshot, Taken, Values};
+use crate::store::{Lock, Patience, Put, Taken, Values};
 use bytes::Bytes;
 use foldhash::fast::FixedState;
-use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 /// Writes that wait at the most.
 const WAITING_MAX: usize = 1024;
@@ -40,9 +40,10 @@ pub(super) struct Recorded {
     inner: Box<dyn Store>,
     /// How long the present statement waits for a lock.
     pub(super) patience: Patience,
+    pub(super) views: Views,
     is_cancelled: Arc<AtomicBool>,
     session_locks: Locks,
-    advisory_locks: TransactionLocks,
+    pub(super) locks: TransactionLocks,
     /// New keys that were locked.
     locked_new: usize,
     waiting: Vec<(Put, Option<Taken>)>,
@@ -67,9 +68,10 @@ impl Recorded {
         Self {
             inner,
             patience: Patience::new(None),
+            views: Views::default(),
             is_cancelled,
+            locks: TransactionLocks::new(&session_locks),
             session_locks,
-            advisory_locks: TransactionLocks::default(),
             locked_new: 0,
             waiting,
             places,
@@ -98,6 +100,33 @@ impl Recorded {
         self.has_one_statement = true;
     }
 
+    pub(super) fn is_single_statement(&self) -> bool {
+        self.has_one_statement
+    }
+
+    /// Its first statement runs others.
+    pub(super) fn has_several_statements(&mut self) {
+        self.has_one_statement = false;
+    }
+
+    /// Suspends the running statement for a volatile function.
+    pub(super) async fn enter_function(&mut self) -> Result<()> {
+        self.has_several_statements();
+        self.views.enter(&mut *self.inner).await
+    }
+
+    pub(super) async fn leave_function(&mut self) -> Result<()> {
+        self.views.leave(&mut *self.inner).await
+    }
+
+    async fn read_before_images(&mut self) -> Result<()> {
+        if self.views.has_pending() {
+            Box::pin(self.views.read_pending(&mut *self.inner)).await
+        } else {
+            Ok(())
+        }
+    }
+
     /// Writes what waits, unless the commit can do that. Closes those among keyspaces that are dropped after it whose rows were written to
     /// another place: see [`Store::close`].
     pub(super) async fn prepare_commit(&mut self, dropped: &[String]) -> Result<()> {
@@ -118,7 +147,7 @@ impl Recorded {
 
     /// Fails if another session holds one of the transaction's advisory locks.
     pub(super) async fn require_advisory_locks(&mut self) -> Result<()> {
-        self.advisory_locks.require_held(&mut *self.inner).await
+        self.locks.require_held(&mut *self.inner).await
     }
 
     /// Whether it has written nothing.
@@ -162,6 +191,7 @@ impl Recorded {
     }
 
     async fn write_waiting(&mut self) -> Result<()> {
+        self.read_before_images().await?;
         let (mut puts, mut keys) = self.take_waiting();
         if self.locked_new < LOCKED_NEW_MAX {
             let free = self.lock_new(&mut puts).await?;
@@ -225,250 +255,11 @@ impl Recorded {
             }
             match values {
                 Some(values) => return Ok(values),
-                None => self.session_locks.stay().await,
-            }
-        }
-    }
-}
-
-impl Store for Recorded {
-    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
-        self.inner.begin_statement()
-    }
-
-    fn sees_one_moment(&self) -> bool {
-        self.inner.sees_one_moment()
-    }
-
-    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
-        self.inner.snapshot()
-    }
-
-    fn try_lock<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        keys: &'a [Bytes],
-        lock: Lock,
-        wait: Duration,
-    ) -> BoxFuture<'a, Result<Option<Values>>> {
-        Box::pin(async move {
-            self.settle_keys(keyspace, keys).await?;
-            let values = self.inner.try_lock(keyspace, keys, lock, wait).await?;
-            if values.is_some() {
-                self.advisory_locks.note(keyspace, keys);
-            }
-            Ok(values)
-        })
-    }
-
-    fn lock<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        keys: &'a [Bytes],
-        lock: Lock,
-    ) -> BoxFuture<'a, Result<Values>> {
-        Box::pin(async move {
-            self.settle_keys(keyspace, keys).await?;
-            let values = self.wait_for(keyspace, keys, lock).await?;
-            self.advisory_locks.note(keyspace, keys);
-            Ok(values)
-        })
-    }
-
-    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            self.advisory_locks.amend(&amendment);
-            match &amendment {
-                Amendment::Savepoints(_) => self.settle().await?,
-                Amendment::RollBack => self.forget_waiting(),
-                Amendment::Discard(keyspace) => {
-                    self.waiting.retain(|(put, _)| put.keyspace != *keyspace);
-                    let keys = self.waiting.iter().map(|(put, _)| (put.keyspace.clone(), put.key.clone()));
-                    self.places = keys.zip(0..).collect();
-                }
-                Amendment::Create(_)
-                | Amendment::ExpectBulk
-                | Amendment::ForbidReferences(..)
-                | Amendment::ForbidWrites { .. } => {}
-            }
-            self.inner.amend(amendment).await
-        })
-    }
-
-    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        Box::pin(async move {
-            self.settle().await?;
-            self.inner.written(range).await
-        })
-    }
-
-    fn get<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        key: Bytes,
-        how: Reading,
-    ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        Box::pin(async move {
-            self.check_access(keyspace)?;
-            let key = (keyspace.clone(), key);
-            if let Some(&place) = self.places.get(&key) {
-                if let (put, None) = &self.waiting[place] {
-                    return Ok(put.value.clone());
-                }
-                self.settle().await?;
-            }
-            self.inner.get(keyspace, key.1, how).await
-        })
-    }
-
-    fn get_all<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        keys: Vec<Bytes>,
-        how: Reading,
-    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
-        Box::pin(async move {
-            self.settle_keys(keyspace, &keys).await?;
-            self.inner.get_all(keyspace, keys, how).await
-        })
-    }
-
-    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        Box::pin(async move {
-            self.prepare_scan(&range.keyspace).await?;
-            if range.how == Reading::Checked && range.start.is_empty() && range.end.is_none() {
-                self.read_whole.insert(range.keyspace.clone());
-            }
-            self.inner.scan(range).await
-        })
-    }
-
-    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
-        Box::pin(async move {
-            self.prepare_scan(&range.keyspace).await?;
-            self.inner.scan_reverse(range).await
-        })
-    }
-
-    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
-        Box::pin(async move {
-            for range in &ranges {
-                self.prepare_scan(&range.keyspace).await?;
-            }
-            self.inner.scan_all(ranges).await
-        })
-    }
-
-    fn send(
-        &mut self,
-        range: Range,
-        fragment: Arc<Fragment>,
-    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
-        Box::pin(async move {
-            self.check_access(&range.keyspace)?;
-            if let Some(keyspace) = fragment.joined_keyspace() {
-                self.check_access(&Arc::from(keyspace))?;
-            }
-            self.settle().await?;
-            self.inner.send(range, fragment).await
-        })
-    }
-
-    fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
-        Box::pin(async move {
-            self.settle().await?;
-            self.inner.write_all(puts).await
-        })
-    }
-
-    fn write<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        key: Bytes,
-        value: Option<Bytes>,
-    ) -> BoxFuture<'a, Result<()>> {
-        self.put(keyspace, key, value, None)
-    }
-
-    fn put<'a>(
-        &'a mut self,
-        keyspace: &'a Arc<str>,
-        key: Bytes,
-        value: Option<Bytes>,
-        taken: Option<Taken>,
-    ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            self.check_access(keyspace)?;
-            if !self.written.contains(keyspace) {
-                self.written.insert(keyspace.clone());
-            }
-            let known = (keyspace.clone(), key.clone());
-            let place = self.places.get(&known).copied();
-            if let Some(place) = place
-                && let (waiting, None) = &mut self.waiting[place]
-                && taken.is_none()
-            {
-                waiting.value = value;
-                return Ok(());
-            }
-            let is_full = self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX;
-            if is_full || place.is_some() {
-                self.settle().await?;
-            }
-            self.places.insert(known, self.waiting.len());
-            let put = Put { keyspace: keyspace.clone(), key, value, is_new: taken.is_some() };
-            self.bytes += put.key.len() + put.value.as_ref().map_or(0, Bytes::len);
-            self.waiting.push((put, taken));
-            Ok(())
-        })
-    }
-
-    fn settle(&mut self) -> BoxFuture<'_, Result<()>> {
-        match self.waiting.is_empty() {
-            true => Box::pin(std::future::ready(Ok(()))),
-            false => Box::pin(self.write_waiting()),
-        }
-    }
-
-    fn settle_new(&mut self) -> BoxFuture<'_, Result<()>> {
-        match self.waiting.iter().any(|(_, taken)| taken.is_some()) {
-            true => self.settle(),
-            false => Box::pin(std::future::ready(Ok(()))),
-        }
-    }
-
-    fn settle_last(&mut self) -> BoxFuture<'_, Result<()>> {
-        match self.is_one_write() {
-            true => Box::pin(std::future::ready(Ok(()))),
-            false => self.settle_new(),
-        }
-    }
-
-    fn has_ingested(&self, keyspace: &str) -> bool {
-        self.inner.has_ingested(keyspace)
-    }
-
-    fn set_lease(&mut self, lease: Lease) {
-        self.inner.set_lease(lease);
-    }
-
-    fn stay(&mut self) -> BoxFuture<'_, ()> {
-        self.inner.stay()
-    }
-
-    fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
-        Box::pin(async move {
-            match self.write_last().await {
-                Ok(()) => self.inner.commit().await,
-                Err(error) => {
-                    self.inner.abort().await;
-                    Err(error)
+                None => {
+                    self.session_locks.stay().await;
+                    self.locks.stay().await;
                 }
             }
-        })
-    }
-
-    fn abort(self: Box<Self>) -> BoxFuture<'static, ()> {
-        self.inner.abort()
+        }
     }
 }
