@@ -53,15 +53,9 @@ pub(crate) fn entry_key(table: &Table, index: &Index, values: &[Value], row: &By
 /// Whether no other row may have the same entry.
 pub(crate) fn is_alone(table: &Table, index: &Index, values: &[Value]) -> bool {
     let is_null = |column: u32| table.place(column).is_none_or(|place| values[place].is_null());
-    index.is_unique && table.is_in(index, values) && !index.columns.iter().any(|part| is_null(part.column))
-}
-
-/// The key of the row that an entry of an index with these parts is for.
-pub(crate) fn row_of_entry(parts: &[Part], key: &Bytes, value: &Bytes) -> Result<Bytes> {
-    if !value.is_empty() {
-        return Ok(value.clone());
-    }
-    Ok(key.slice_ref(each_key_column(key, parts, |_, _| ())?))
+    index.is_unique
+        && table.is_in(index, values)
+        && (index.options.nulls_not_distinct || !index.columns.iter().any(|part| is_null(part.column)))
 }
 
 /// The value that a row is stored as.
@@ -199,47 +193,6 @@ pub(crate) enum Source {
     Value(Type),
     /// In this part of the key.
     Key(usize, Type),
-}
-
-/// Decodes the columns of an index-only scan from an entry's key and the row key that it holds.
-pub(crate) struct EntryReader {
-    width: usize,
-    /// For the entry's key and then the row's: the parts up to the last needed one, and their positions in the output.
-    keys: [(Vec<Part>, Vec<Option<usize>>); 2],
-}
-
-impl EntryReader {
-    /// A reader of the columns at these ordinals. None unless the entries of the index hold the exact values of all.
-    pub(crate) fn new(table: &Table, index: &Index, ordinals: &[usize]) -> Option<Self> {
-        let mut is_read = vec![false; ordinals.len()];
-        let keys = [index, &table.rows].map(|index| {
-            let mut parts = table.parts(index);
-            let position = |(column, part): (&IndexColumn, &Part)| {
-                let ordinal = table.place(column.column).filter(|_| is_exact(part.ty))?;
-                let position = ordinals.binary_search(&ordinal).ok()?;
-                (!std::mem::replace(&mut is_read[position], true)).then_some(position)
-            };
-            let positions: Vec<_> = index.columns.iter().zip(&parts).map(position).collect();
-            parts.truncate(positions.iter().rposition(Option::is_some).map_or(0, |last| last + 1));
-            (parts, positions)
-        });
-        is_read.iter().all(|is_read| *is_read).then_some(Self { width: ordinals.len(), keys })
-    }
-
-    pub(crate) fn read(&self, entry: &[u8], key: Bytes) -> Result<StoredRow> {
-        spend(entry.len())?;
-        let mut values = vec![Value::Null; self.width];
-        for (bytes, (parts, positions)) in [entry, &key].into_iter().zip(&self.keys) {
-            if !parts.is_empty() {
-                each_key_column(bytes, parts, |number, value| {
-                    if let Some(position) = positions[number] {
-                        values[position] = value;
-                    }
-                })?;
-            }
-        }
-        Ok(StoredRow { key, values, others: Vec::new() })
-    }
 }
 
 /// Reads a row with everything in it.

@@ -6,10 +6,11 @@ use super::scan::ScanState;
 use super::{Exec, Outer, place_of};
 use crate::catalog::{Index, Table};
 use crate::error::Result;
+use crate::index::{EntryReader, RowKeys};
 use crate::optimize::{Optimizer, Options};
 use crate::plan::{Access, Direction, Expr, Kind, Scan};
 use crate::store::{Range, Reading};
-use crate::stored::{EntryReader, StoredRow, entry_key, is_alone, read_row, row_of_entry};
+use crate::stored::{StoredRow, entry_key, is_alone, read_row};
 use crate::types::Type;
 use crate::value::{Comparison, Row, Value, as_in_column, without_blanks};
 use bytes::Bytes;
@@ -63,15 +64,11 @@ pub(super) async fn rows_of(
     if access.index.is_none() {
         return entries.into_iter().map(|(key, value)| read(key, value).map(Some)).collect();
     }
-    let parts = table.parts(index);
-    let keys = entries.iter().map(|(key, value)| row_of_entry(&parts, key, value));
+    let row_keys = RowKeys::new(table, index);
+    let keys = entries.iter().map(|(key, value)| row_keys.of(key, value));
     let reader = scan.reader.as_ref().filter(|_| access.is_index_only);
     if let Some(reader) = reader.and_then(|reader| EntryReader::new(table, index, &reader.places)) {
-        return entries
-            .iter()
-            .zip(keys)
-            .map(|((entry, _), key)| reader.read(entry, key?).map(Some))
-            .collect();
+        return entries.iter().zip(keys).map(|(entry, key)| reader.read(entry, key?).map(Some)).collect();
     }
     let keys: Vec<Bytes> = keys.collect::<Result<_>>()?;
     let values = get(&table.rows, keys.clone(), how, exec).await?;

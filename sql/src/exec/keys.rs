@@ -1,9 +1,10 @@
 //! Evaluates an access path into the keys and key ranges of its index.
 
 use super::{Exec, Outer};
-use crate::catalog::Table;
+use crate::catalog::{IndexMethod, Table};
 use crate::effort::{STEP, reserve};
 use crate::error::Result;
+use crate::index::hashed;
 use crate::plan::{Access, Bound, KeyValues};
 use crate::store::{KeyBuilder, Part};
 use crate::types::Type;
@@ -49,6 +50,9 @@ pub(super) async fn keys_of(
             }
         };
         prefixes.iter_mut().for_each(|prefix| prefix.push(&value, *part));
+    }
+    if access.index_of(table).options.method == IndexMethod::Hash && !access.prefix.is_empty() {
+        prefixes = prefixes.into_iter().map(hashed).collect();
     }
 
     let mut keys: Vec<Keys> = if access.is_whole_key(table) {
@@ -142,7 +146,7 @@ fn extended(prefix: &KeyBuilder, values: &[Value], parts: &[Part]) -> KeyBuilder
 }
 
 /// The first key after all that begin with these bytes.
-fn after(prefix: &[u8]) -> Option<Bytes> {
+pub(super) fn after(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|byte| *byte < 0xff)?;
     Some([&prefix[..last], &[prefix[last] + 1]].concat().into())
 }

@@ -65,11 +65,12 @@ impl Exec<'_> {
         outer: &'a Outer,
     ) -> BoxFuture<'a, Result<Option<Vec<StoredRow>>>> {
         Box::pin(async move {
-            let Access { prefix, lower, union, intersection, .. } = &scan.access;
+            let Access { prefix, lower, searches, union, intersection, .. } = &scan.access;
             let first = prefix.iter().filter(|values| !values.is_many()).flat_map(KeyValues::exprs);
             let others = union.iter().chain(intersection).flat_map(Access::exprs);
             if first
                 .chain(lower.iter().flat_map(|bound| &bound.exprs))
+                .chain(searches.iter().map(|search| &search.operand))
                 .chain(others)
                 .any(|expr| expr.reaches(1))
             {

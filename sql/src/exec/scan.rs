@@ -3,14 +3,16 @@
 use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
 use super::gather::Each;
 use super::keys::{Keys, keys_of};
+use super::postings::Postings;
 use super::pushdown::Pipeline;
 use super::sent::Sent;
 use super::{Exec, Outer, place_of};
 use crate::error::Result;
+use crate::index::RowKeys;
 use crate::plan::{Access, Direction, Expr, KeyValues, Scan};
 use crate::pushdown::{RuntimeFilter, Step};
 use crate::store::{Range, Reading};
-use crate::stored::{StoredRow, row_of_entry};
+use crate::stored::StoredRow;
 use crate::value::Row;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
@@ -37,6 +39,8 @@ pub(crate) struct ScanState<'p> {
     has_begun: bool,
     /// The keys that are still to be read, in order.
     unread: VecDeque<(&'p Access, Keys)>,
+    /// The unfinished searches of inverted indexes.
+    searches: Vec<(&'p Access, Postings)>,
     page_size: usize,
     pages: usize,
     /// The scan's filter with its constant parts evaluated, from the second page on.
@@ -59,6 +63,7 @@ impl<'p> ScanState<'p> {
             outer,
             has_begun: false,
             unread: VecDeque::new(),
+            searches: Vec::new(),
             page_size: scan.first_page.map_or(PAGE_MIN, |rows| rows.clamp(1, PAGE_MAX)),
             pages: 0,
             filter: None,
@@ -86,8 +91,25 @@ impl<'p> ScanState<'p> {
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let Scan { table, access, order, .. } = self.scan;
         for path in std::iter::once(access).chain(&access.union) {
-            let keys = keys_of(table, path, &[], &self.outer, exec).await?;
-            self.unread.extend(keys.into_iter().map(|keys| (path, keys)));
+            if path.searches.is_empty() {
+                let keys = keys_of(table, path, &[], &self.outer, exec).await?;
+                self.unread.extend(keys.into_iter().map(|keys| (path, keys)));
+            } else if let Some(postings) = Box::pin(Postings::begin(
+                table,
+                path,
+                key_set_max(exec) / (1 + access.union.len()),
+                &self.outer,
+                exec,
+            ))
+            .await?
+            {
+                self.searches.push((path, postings));
+                // The first page of keys is the only one of most searches.
+                self.page_size = self.scan.first_page.map_or(4 * PAGE_MIN, |_| self.page_size);
+            } else {
+                self.read_whole_table();
+                break;
+            }
         }
         if *order == Some(Direction::Backward) {
             self.unread.make_contiguous().reverse();
@@ -110,6 +132,7 @@ impl<'p> ScanState<'p> {
     }
 
     fn read_whole_table(&mut self) {
+        self.searches.clear();
         self.unread = [(&WHOLE_TABLE, Keys::Range(Bytes::new(), None))].into();
     }
 
@@ -122,11 +145,11 @@ impl<'p> ScanState<'p> {
             page_size: PAGE_MAX,
             ..Self::of_keys(self.scan, access, keys, self.outer.clone())
         };
-        let (parts, mut found) = (table.parts(access.index_of(table)), BTreeSet::new());
+        let (row_keys, mut found) = (RowKeys::new(table, access.index_of(table)), BTreeSet::new());
         while let Some((_, entries)) = path.next_entries(exec).await? {
             exec.pause(entries.len()).await?;
             for (key, value) in &entries {
-                found.insert(row_of_entry(&parts, key, value)?);
+                found.insert(row_keys.of(key, value)?);
             }
             if found.len() > key_set_max(exec) {
                 return Ok(None);
@@ -135,8 +158,24 @@ impl<'p> ScanState<'p> {
         Ok(Some(found))
     }
 
+    /// The next candidates of the searches, as entries whose values are row keys.
+    async fn next_candidates(&mut self, exec: &mut Exec<'_>) -> Result<Option<(&'p Access, Entries)>> {
+        while let Some((access, postings)) = self.searches.last_mut() {
+            if let Some(keys) = postings.next(self.page_size.min(KEYS_AT_ONCE), exec).await? {
+                self.page_size = (4 * self.page_size).clamp(PAGE_MIN, PAGE_MAX);
+                self.pages += 1;
+                return Ok(Some((*access, keys.into_iter().map(|key| (Bytes::new(), key)).collect())));
+            }
+            self.searches.pop();
+        }
+        Ok(None)
+    }
+
     /// Reads the next single keys, or the next page of one or several ranges.
     async fn next_entries(&mut self, exec: &mut Exec<'_>) -> Result<Option<(&'p Access, Entries)>> {
+        if self.unread.is_empty() && !self.searches.is_empty() {
+            return Box::pin(self.next_candidates(exec)).await;
+        }
         let Some(&(access, ref first)) = self.unread.front() else { return Ok(None) };
         let (index, how, limit) = (access.index_of(&self.scan.table), self.how, self.page_size);
         let is_point = matches!(first, Keys::One(_));
@@ -190,7 +229,7 @@ impl<'p> ScanState<'p> {
     async fn filter(&mut self, rows: Vec<StoredRow>, exec: &mut Exec<'_>) -> Result<Vec<StoredRow>> {
         let Some(filter) = &self.scan.filter else { return Ok(rows) };
         let filter = match self.pages {
-            0 | 1 => filter,
+            0 | 1 if self.searches.is_empty() => filter,
             _ => self.filter.get_or_insert_with(|| exec.computed_once(filter)),
         };
         let filter = Each::new([filter]);
@@ -217,10 +256,10 @@ impl<'p> ScanState<'p> {
             exec.check()?;
             let Some((access, mut entries)) = self.next_entries(exec).await? else { return Ok(None) };
             for required in &self.required {
-                let parts = self.scan.table.parts(access.index_of(&self.scan.table));
+                let row_keys = RowKeys::new(&self.scan.table, access.index_of(&self.scan.table));
                 // An entry that cannot be decoded is reported when its row is fetched.
                 entries.retain(|(key, value)| {
-                    row_of_entry(&parts, key, value).ok().is_none_or(|row| required.contains(&row))
+                    row_keys.of(key, value).ok().is_none_or(|row| required.contains(&row))
                 });
             }
             let mut rows: Vec<StoredRow> =

@@ -1,47 +1,50 @@
 //! Converts SQL values to JSON text, as PostgreSQL's `to_json` does.
 
-use super::{Environment, cast};
+use super::{ANY, Environment, Function, call_types, cast, f, local, stable, typed};
 use crate::effort::{STEP, spend};
 use crate::error::{Result, SqlError};
 use crate::types::{Modifier, Type};
-use crate::value::{Decimal, Json, Value, natural_type, size, to_text, write_json_string};
+use crate::value::{Array, Decimal, Json, Value, natural_type, size, to_text, write_json_string};
 use std::sync::Arc;
-
-/// What a value does not say about itself: its type, and the names and types of the fields of its records.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shape {
-    /// The type of the value.
-    pub ty: Type,
-    /// The fields of a record, or of the elements of an array of records.
-    pub fields: Fields,
-}
-
-/// See [`Shape::fields`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fields {
-    /// Their names and shapes.
-    Known(Arc<[(String, Shape)]>),
-    /// They are called `f1`, `f2` and so on, and their types are those of their values.
-    Anonymous,
-    /// They may have names that the binder could not trace.
-    Unknown,
-}
 
 struct Writer<'a> {
     out: String,
     environment: &'a Environment,
 }
 
-/// # Errors
-/// `0A000` for a record whose field names are unknown, `54000` if the text is too large.
-pub(crate) fn to_json_text(value: &Value, shape: &Shape, environment: &Environment) -> Result<String> {
+/// `separator` stands between the outermost elements or fields.
+fn to_json_text(value: &Value, ty: Type, separator: &str, environment: &Environment) -> Result<Value> {
     let mut writer = Writer { out: String::new(), environment };
-    writer.value(value, shape.ty, &shape.fields)?;
-    Ok(writer.out)
+    writer.value(value, ty, separator)?;
+    Ok(if value.is_null() { Value::Null } else { writer.out.into() })
+}
+
+/// `to_json`, `row_to_json` and `array_to_json`. A second argument asks for line breaks.
+pub(crate) static TO_JSON: Function = local(typed(f("to_json", &[ANY], Type::Json, |args, environment| {
+    let (args, types) = call_types(args);
+    to_json_text(
+        &args[0],
+        types.args[0],
+        if args.get(1).is_some_and(Value::is_true) { ",\n " } else { "," },
+        environment,
+    )
+})));
+
+/// Converts each element of an array.
+pub(crate) static ELEMENTS_TO_JSON: Function =
+    local(stable(typed(f("to_json", &[ANY], Type::Array(&Type::Json), elements_to_json))));
+
+fn elements_to_json(args: &[Value], environment: &Environment) -> Result<Value> {
+    let (Value::Array(array), Some(ty)) = (&args[0], call_types(args).1.args[0].element()) else {
+        return Ok(Value::Null);
+    };
+    let elements =
+        size::collect(array.elements.iter().map(|element| to_json_text(element, ty, ",", environment)))?;
+    Ok(Value::Array(Arc::new(Array::of(elements))))
 }
 
 impl Writer<'_> {
-    fn value(&mut self, value: &Value, ty: Type, fields: &Fields) -> Result<()> {
+    fn value(&mut self, value: &Value, ty: Type, separator: &str) -> Result<()> {
         let start = self.out.len();
         match value {
             Value::Array(array) if array.elements.is_empty() => self.out.push_str("[]"),
@@ -50,10 +53,10 @@ impl Writer<'_> {
                     &array.elements,
                     &array.dimensions,
                     ty.element().unwrap_or(Type::Text),
-                    fields,
+                    separator,
                 );
             }
-            Value::Record(values) => return self.record(values, fields),
+            Value::Record(values) => return self.record(values, ty, separator),
             Value::Null => self.out.push_str("null"),
             Value::Bool(value) => self.out.push_str(if *value { "true" } else { "false" }),
             Value::Int(_) if !ty.is_integer() => {
@@ -61,6 +64,9 @@ impl Writer<'_> {
                 write_json_string(name.as_text().unwrap_or_default(), &mut self.out);
             }
             Value::Float(number) if !number.is_finite() => {
+                write_json_string(&to_text(value, ty), &mut self.out)
+            }
+            Value::Numeric(number) if !number.is_finite() => {
                 write_json_string(&to_text(value, ty), &mut self.out)
             }
             Value::Int(_) | Value::Float(_) | Value::Numeric(_) | Value::Json(_) => {
@@ -79,39 +85,29 @@ impl Writer<'_> {
         elements: &[Value],
         dimensions: &[(usize, i32)],
         ty: Type,
-        fields: &Fields,
+        separator: &str,
     ) -> Result<()> {
-        let [(length, _), inner @ ..] = dimensions else { return self.value(&elements[0], ty, fields) };
+        let [(length, _), inner @ ..] = dimensions else { return self.value(&elements[0], ty, ",") };
         self.out.push('[');
         for (at, part) in elements.chunks(elements.len() / length).enumerate() {
-            self.out.extend((at > 0).then_some(','));
-            self.array(part, inner, ty, fields)?;
+            self.out.extend((at > 0).then_some(separator));
+            self.array(part, inner, ty, ",")?;
         }
         self.out.push(']');
         Ok(())
     }
 
-    fn record(&mut self, values: &[Value], fields: &Fields) -> Result<()> {
+    fn record(&mut self, values: &[Value], ty: Type, separator: &str) -> Result<()> {
+        let attributes = ty.attributes().ok_or_else(|| {
+            SqlError::unsupported("JSON of a record whose row type varies or is unknown")
+                .hint("Convert each row to JSON where it is selected.")
+        })?;
         self.out.push('{');
-        for (at, value) in values.iter().enumerate() {
-            self.out.extend((at > 0).then_some(','));
-            match fields {
-                Fields::Known(known) if let Some((name, shape)) = known.get(at) => {
-                    write_json_string(name, &mut self.out);
-                    self.out.push(':');
-                    self.value(value, shape.ty, &shape.fields)?;
-                }
-                Fields::Anonymous => {
-                    self.out += &format!("\"f{}\":", at + 1);
-                    self.value(value, natural_type(value), fields)?;
-                }
-                _ => {
-                    return Err(SqlError::unsupported(
-                        "JSON of a record whose row type varies or is unknown",
-                    )
-                    .hint("Convert each row to JSON where it is selected."));
-                }
-            }
+        for (at, (value, attribute)) in values.iter().zip(attributes).enumerate() {
+            self.out.extend((at > 0).then_some(separator));
+            write_json_string(&attribute.name, &mut self.out);
+            self.out.push(':');
+            self.value(value, attribute.ty, ",")?;
         }
         self.out.push('}');
         Ok(())
@@ -134,11 +130,13 @@ pub(crate) fn to_json(value: &Value, ty: Type) -> Json {
         Value::Bool(value) => Json::Bool(*value),
         Value::Int(_) if matches!(ty, Type::Enum(_)) => Json::Text(to_text(value, ty)),
         Value::Int(number) => Json::Number((*number).into()),
-        Value::Numeric(number) => Json::Number(number.clone()),
-        Value::Float(number) => match Decimal::parse(&to_text(&Value::Float(*number), ty)) {
-            Some(number) => Json::Number(number),
-            None => Json::Text(number.to_string()),
-        },
+        Value::Numeric(number) if number.is_finite() => Json::Number(number.clone()),
+        Value::Float(number) => {
+            match Decimal::parse(&to_text(&Value::Float(*number), ty)).filter(Decimal::is_finite) {
+                Some(number) => Json::Number(number),
+                None => Json::Text(number.to_string()),
+            }
+        }
         Value::Json(json) => (**json).clone(),
         Value::Text(text) if ty == Type::Json => Json::parse(text).unwrap_or(Json::Null),
         Value::Array(array) => {
@@ -148,8 +146,13 @@ pub(crate) fn to_json(value: &Value, ty: Type) -> Json {
         Value::Timestamp(_) => Json::Text(iso_timestamp(value, ty)),
         Value::Record(fields) => {
             let fields = fields.iter().enumerate();
-            let member =
-                |(at, value): (usize, &Value)| (format!("f{}", at + 1), to_json(value, natural_type(value)));
+            let member = |(at, value): (usize, &Value)| match ty
+                .attributes()
+                .and_then(|attributes| attributes.get(at))
+            {
+                Some(attribute) => (attribute.name.clone(), to_json(value, attribute.ty)),
+                None => (format!("f{}", at + 1), to_json(value, natural_type(value))),
+            };
             Json::Object(fields.map(member).collect())
         }
         other => Json::Text(to_text(other, ty)),

@@ -3,8 +3,9 @@
 use super::estimate::{Estimator, cost, scan_column, table_column, table_rows};
 use super::predicate::{implies, is_row_independent, rejects_nulls};
 use super::restriction::{Keys, Restriction, key_column, restrictions};
+use super::search::search;
 use super::selectivity::array_length;
-use crate::catalog::{Index, IndexColumn};
+use crate::catalog::{Index, IndexColumn, IndexMethod};
 use crate::effort::{STEP, spend};
 use crate::plan::{Access, Bound, Direction, Estimate, Expr, KeyValues, Kind, Scan, SortKey};
 
@@ -14,6 +15,9 @@ const SCANNED_ROWS_MIN: f64 = 3000.0;
 
 /// The most branches of an `OR` that become a union of paths.
 const UNION_MAX: usize = 2000;
+
+/// The highest selectivity that is assumed for a search. Its predicate is expensive, so a full scan seldom wins.
+const SEARCH_SELECTIVITY_MAX: f64 = 0.005;
 
 /// An access path with its cost.
 #[derive(Clone)]
@@ -31,6 +35,7 @@ pub(super) struct Paths<'a> {
     estimator: &'a Estimator<'a>,
     predicates: Vec<&'a Expr>,
     restrictions: Vec<Restriction<'a>>,
+    may_search: bool,
 }
 
 /// The predicate of a partial index.
@@ -47,7 +52,12 @@ impl<'a> Paths<'a> {
     pub(super) fn new(scan: &'a Scan, estimator: &'a Estimator<'a>) -> Self {
         let predicates = Expr::conjuncts_of(scan.filter.as_ref());
         let restrictions = predicates.iter().flat_map(|predicate| restrictions(scan, predicate)).collect();
-        Self { scan, estimator, predicates, restrictions }
+        Self { scan, estimator, predicates, restrictions, may_search: true }
+    }
+
+    /// Excludes inverted indexes, which are only read at the statement's snapshot.
+    pub(super) fn without_searches(self) -> Self {
+        Self { may_search: false, ..self }
     }
 
     /// The estimate of the scan with this path, after its filter.
@@ -69,7 +79,7 @@ impl<'a> Paths<'a> {
         let secondary: Vec<Path> = self.secondary().collect();
         let intersection = self.intersection(&secondary);
         let unions = self.predicates.iter().filter_map(|predicate| self.union(predicate));
-        let others = cheapest(secondary.into_iter().chain(intersection).chain(unions));
+        let others = cheapest(secondary.into_iter().chain(intersection).chain(unions).chain(self.searches()));
         others.filter(|other| other.estimate.total < primary.estimate.total).unwrap_or(primary)
     }
 
@@ -106,16 +116,48 @@ impl<'a> Paths<'a> {
         self.restrictions.iter().any(|restriction| restriction.column == column && fixes(&restriction.keys))
     }
 
-    /// The indexes that contain all rows of the scan, the primary one first.
-    fn usable(&self) -> impl Iterator<Item = Option<usize>> {
+    /// The secondary indexes that contain all rows of the scan, with their positions.
+    fn complete_indexes(&self) -> impl Iterator<Item = (usize, &'a Index)> {
         let covers = |index: &Index| {
             index.only_if.is_none()
                 || index_predicate(self.scan, index)
                     .is_some_and(|predicate| implies(&self.predicates, predicate))
         };
-        let indexes = self.scan.table.indexes.iter().enumerate();
-        let secondary = indexes.filter(move |(_, index)| !index.is_building && covers(index));
+        self.scan
+            .table
+            .indexes
+            .iter()
+            .enumerate()
+            .filter(move |(_, index)| !index.is_building && covers(index))
+    }
+
+    /// The indexes that have one entry for each row of the scan, the primary one first.
+    fn usable(&self) -> impl Iterator<Item = Option<usize>> {
+        let secondary = self.complete_indexes().filter(|(_, index)| !index.options.method.is_inverted());
         std::iter::once(None).chain(secondary.map(|(position, _)| Some(position)))
+    }
+
+    /// The paths through inverted indexes.
+    fn searches(&self) -> impl Iterator<Item = Path> {
+        let inverted = self
+            .complete_indexes()
+            .filter(|(_, index)| self.may_search && index.options.method.is_inverted());
+        inverted.filter_map(|(position, index)| {
+            let served = self
+                .predicates
+                .iter()
+                .filter_map(|predicate| Some((*predicate, search(self.scan, index, predicate)?)));
+            let (sources, searches): (Vec<&Expr>, Vec<_>) = served.unzip();
+            let selectivity =
+                self.estimator.scan_selectivity(self.scan, &sources).min(SEARCH_SELECTIVITY_MAX);
+            let rows = (table_rows(&self.scan.table) * selectivity).max(1.0);
+            let startup = 2.0 * self.estimator.round_trip() + cost::RANGE;
+            (!searches.is_empty()).then(|| Path {
+                access: Access { index: Some(position), searches, ..Access::default() },
+                estimate: Estimate { rows, startup, total: startup + rows * (1.0 + cost::FETCH) },
+                used: Vec::new(),
+            })
+        })
     }
 
     fn all(&self) -> impl Iterator<Item = Path> {
@@ -131,7 +173,7 @@ impl<'a> Paths<'a> {
 
     fn path(&self, position: Option<usize>) -> Path {
         let (mut access, mut used) = (Access { index: position, ..Access::default() }, Vec::new());
-        let columns = &access.index_of(&self.scan.table).columns;
+        let Index { columns, options, .. } = access.index_of(&self.scan.table);
         for (number, part) in columns.iter().enumerate() {
             let column = self.scan.table.place(part.column);
             let of_column = || {
@@ -151,7 +193,7 @@ impl<'a> Paths<'a> {
                 used.push(at);
                 continue;
             }
-            for (at, keys) in of_column() {
+            for (at, keys) in of_column().filter(|_| options.method != IndexMethod::Hash) {
                 match keys {
                     Keys::Range { is_lower, bound, further } => {
                         let end = if *is_lower { &mut access.lower } else { &mut access.upper };
@@ -247,7 +289,9 @@ impl<'a> Paths<'a> {
             predicates.extend(&self.predicates);
             let of_branch = Self { predicates, restrictions, ..*self };
             let primary = Some(of_branch.path(None)).filter(|path| !path.used.is_empty());
-            paths.push(cheapest(primary.into_iter().chain(of_branch.secondary()))?);
+            paths.push(cheapest(
+                primary.into_iter().chain(of_branch.secondary()).chain(of_branch.searches()),
+            )?);
         }
         let mut paths = paths.into_iter();
         let first = paths.next()?;
@@ -283,6 +327,9 @@ impl<'a> Paths<'a> {
     /// The direction in which an index provides leading sort keys, and their number.
     fn order(&self, position: Option<usize>, keys: &[SortKey]) -> Option<(Direction, usize)> {
         let table = &self.scan.table;
+        if position.is_some_and(|position| !table.indexes[position].options.method.is_ordered()) {
+            return None;
+        }
         // An entry of a secondary index ends with the primary key, unless it is unique without.
         let own = position.iter().flat_map(|position| &table.indexes[*position].columns);
         let mut parts =

@@ -4,14 +4,22 @@
 //! join methods by cost. No rule is needed for a correct result, so each can be disabled. See `docs/internals/sql.md`.
 
 mod access;
+mod advice;
+mod barrier;
 mod estimate;
 mod join_graph;
+mod partial_keys;
 mod predicate;
 mod restriction;
 mod rules;
+mod search;
 mod selectivity;
 
+pub(crate) use advice::suggested_index;
 pub(crate) use estimate::Estimator;
+pub(crate) use partial_keys::guard_partial_keys;
+pub(crate) use predicate::implies;
+pub(crate) use rules::simplify;
 
 use crate::effort::reserve;
 use crate::functions::Environment;
@@ -96,7 +104,7 @@ impl<'a> Optimizer<'a> {
 
     /// Chooses the access path of a scan that the executor has created.
     pub(crate) fn scan(&self, scan: &mut Scan) {
-        scan.access = access::Paths::new(scan, &self.estimator).best().access;
+        scan.access = access::Paths::new(scan, &self.estimator).without_searches().best().access;
     }
 }
 

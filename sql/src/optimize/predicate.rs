@@ -99,9 +99,7 @@ pub(super) fn not(expr: Expr) -> Expr {
 /// The two sides of an equality of scalars.
 pub(super) fn equality(expr: &Expr) -> Option<[&Expr; 2]> {
     match &expr.kind {
-        Kind::Compare { op: Comparison::Equal, left, right } if left.ty != Type::Record => {
-            Some([left, right])
-        }
+        Kind::Compare { op: Comparison::Equal, left, right } if !left.ty.is_record() => Some([left, right]),
         _ => None,
     }
 }
@@ -122,7 +120,7 @@ pub(super) fn strip_casts(expr: &Expr) -> &Expr {
     let is_text = |ty| matches!(ty, Type::Text | Type::Varchar);
     let widens = inner.ty.is_integer() && expr.ty.is_integer() && inner.ty.size() <= expr.ty.size();
     let keeps_text = is_text(inner.ty) && is_text(expr.ty) && expr.modifier == Modifier::NONE;
-    if widens || keeps_text { strip_casts(inner) } else { expr }
+    if widens && expr.modifier.domain().is_none() || keeps_text { strip_casts(inner) } else { expr }
 }
 
 /// Whether an expression is certainly NULL if the parts that `is_null` selects are.
@@ -152,7 +150,7 @@ pub(super) fn rejects_nulls(predicate: &Expr, is_null: &dyn Fn(&Expr) -> bool) -
 }
 
 /// Whether `conclusion` is true of every row of which all `premises` are. It may fail to see that.
-pub(super) fn implies(premises: &[&Expr], conclusion: &Expr) -> bool {
+pub(crate) fn implies(premises: &[&Expr], conclusion: &Expr) -> bool {
     premises.contains(&conclusion)
         || match &conclusion.kind {
             Kind::And(parts) => parts.iter().all(|part| implies(premises, part)),
@@ -176,9 +174,7 @@ fn implies_comparison(premise: &Expr, conclusion: &Expr) -> Option<bool> {
         Kind::In { expr, list } => (&**expr, Equal, &list[..]),
         _ => against_value(conclusion).map(|(same, op, value)| (same, op, std::slice::from_ref(value)))?,
     };
-    if strip_casts(tested) != strip_casts(same)
-        || tested.ty == Type::Record
-        || values.len() * limits.len() > 1000
+    if strip_casts(tested) != strip_casts(same) || tested.ty.is_record() || values.len() * limits.len() > 1000
     {
         return None;
     }

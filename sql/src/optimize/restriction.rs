@@ -53,7 +53,7 @@ pub(super) fn key_column(scan: &Scan, expr: &Expr) -> Option<usize> {
     }
 }
 
-fn is_key(expr: &Expr) -> bool {
+pub(super) fn is_key(expr: &Expr) -> bool {
     is_row_independent(expr) && !has_subqueries(expr, SUBQUERY_DEPTH_MAX)
 }
 
@@ -97,9 +97,11 @@ fn restrict(scan: &Scan, predicate: &Expr) -> Option<Vec<(usize, Keys)>> {
             values(tested, KeyValues::Subquery(subquery))
                 .filter(|_| !plan.reaches(1) && !has_subqueries(predicate, SUBQUERY_DEPTH_MAX))
         }
-        Kind::IsNull(tested) => values(tested, KeyValues::Null),
+        Kind::IsNull(tested) if !tested.ty.is_record() => values(tested, KeyValues::Null),
         Kind::Not(inner) => match &inner.kind {
-            Kind::IsNull(tested) => Some(vec![(key_column(scan, tested)?, Keys::NotNull)]),
+            Kind::IsNull(tested) if !tested.ty.is_record() => {
+                Some(vec![(key_column(scan, tested)?, Keys::NotNull)])
+            }
             _ => values(inner, boolean(false)),
         },
         Kind::Is(tested, wanted) => values(tested, boolean(*wanted)),

@@ -1,7 +1,8 @@
 //! The fraction of rows that pass predicates, from the statistics of `ANALYZE`.
 
 use super::predicate::{after_prefix, against_value, like_prefix};
-use crate::catalog::ColumnStatistics;
+use super::search::Operation;
+use crate::catalog::{ColumnStatistics, OperatorClass};
 use crate::eval::{Context, eval};
 use crate::functions::Environment;
 use crate::plan::{Expr, Kind, Test};
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 const UNKNOWN: f64 = 1.0 / 3.0;
 const EQUAL: f64 = 0.02;
 const PATTERN: f64 = 0.05;
+const SEARCH: f64 = 0.0005;
 const BETWEEN: f64 = 0.005;
 /// Of `<` or `>` on a table that was never analyzed. It is low enough that an index is used.
 const UNANALYZED_RANGE: f64 = 0.03;
@@ -172,6 +174,13 @@ impl Selectivity<'_, '_> {
             }
             Kind::Call { .. } if let Some((tested, prefix, is_whole)) = like_prefix(predicate) => {
                 self.pattern(tested, prefix, is_whole)
+            }
+            Kind::Call { .. }
+                if Operation::of(predicate)
+                    .and_then(|operation| operation.class())
+                    .is_some_and(|class| class != OperatorClass::Trigram) =>
+            {
+                SEARCH
             }
             _ => match (self.column)(predicate).and_then(|column| column.statistics) {
                 Some(statistics) => statistics.equal(Some(&Value::Bool(true)), Type::Bool),

@@ -2,6 +2,7 @@
 
 use super::{Estimate, Expr};
 use crate::catalog::{Index, Table};
+use crate::index::{SearchColumn, SearchOperator};
 use crate::stored::RowReader;
 use std::sync::Arc;
 
@@ -42,12 +43,25 @@ pub(crate) struct Access {
     pub(crate) upper: Option<Bound>,
     /// The column after the prefix is not NULL. A bound implies this.
     pub(crate) skips_nulls: bool,
+    /// The conditions on an inverted index, which has no prefix and no bounds.
+    pub(crate) searches: Vec<Search>,
     /// The entries hold all needed columns, so the rows are not fetched.
     pub(crate) is_index_only: bool,
     /// Paths whose rows are returned as well, each row once.
     pub(crate) union: Vec<Access>,
     /// Paths that a row must also be in to be fetched.
     pub(crate) intersection: Vec<Access>,
+}
+
+/// The predicate `column sign operand` on an inverted index. The index finds candidates, which the scan's filter must recheck.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Search {
+    pub(crate) column: SearchColumn,
+    pub(crate) operator: SearchOperator,
+    pub(crate) sign: &'static str,
+    pub(crate) operand: Expr,
+    /// The operand is an array of alternatives.
+    pub(crate) is_any: bool,
 }
 
 /// The values that a key column may have.
@@ -100,6 +114,7 @@ impl Access {
         lower: None,
         upper: None,
         skips_nulls: false,
+        searches: Vec::new(),
         is_index_only: false,
         union: Vec::new(),
         intersection: Vec::new(),
@@ -116,7 +131,11 @@ impl Access {
 
     /// Whether it reads its whole index.
     pub(crate) fn is_unbounded(&self) -> bool {
-        self.prefix.is_empty() && self.lower.is_none() && self.upper.is_none() && !self.skips_nulls
+        self.prefix.is_empty()
+            && self.lower.is_none()
+            && self.upper.is_none()
+            && !self.skips_nulls
+            && self.searches.is_empty()
     }
 
     /// Whether its own path names whole keys of a unique index.
@@ -133,13 +152,21 @@ impl Access {
     pub(crate) fn exprs(&self) -> Vec<&Expr> {
         let bounds = self.lower.iter().chain(&self.upper).flat_map(|bound| &bound.exprs);
         let others = self.union.iter().chain(&self.intersection).flat_map(Self::exprs);
-        self.prefix.iter().flat_map(KeyValues::exprs).chain(bounds).chain(others).collect()
+        let operands = self.searches.iter().map(|search| &search.operand);
+        self.prefix.iter().flat_map(KeyValues::exprs).chain(bounds).chain(operands).chain(others).collect()
     }
 
     pub(crate) fn exprs_mut(&mut self) -> Vec<&mut Expr> {
         let bounds = self.lower.iter_mut().chain(&mut self.upper).flat_map(|bound| &mut bound.exprs);
         let others = self.union.iter_mut().chain(&mut self.intersection).flat_map(Self::exprs_mut);
-        self.prefix.iter_mut().flat_map(KeyValues::exprs_mut).chain(bounds).chain(others).collect()
+        let operands = self.searches.iter_mut().map(|search| &mut search.operand);
+        self.prefix
+            .iter_mut()
+            .flat_map(KeyValues::exprs_mut)
+            .chain(bounds)
+            .chain(operands)
+            .chain(others)
+            .collect()
     }
 }
 

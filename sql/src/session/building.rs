@@ -10,9 +10,11 @@
 //! **Caveat:** a node takes over only after a statement of one of its clients.
 
 use super::{Answer, Prepared, Session};
+use crate::bind::computed;
 use crate::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table};
 use crate::ddl::{ROWS_AT_ONCE, duplicate, fill_next};
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, state};
+use crate::functions::Environment;
 use crate::functions::text::quote_name;
 use crate::kv::Store;
 
@@ -61,11 +63,13 @@ fn duplicates_query(catalog: &Catalog, table: &Table, index: &Index) -> String {
         Some(computed.map_or_else(|| quote_name(&column.name), |text| format!("({text})")))
     };
     let keys: Vec<String> = index.columns.iter().filter_map(|part| text(part.column)).collect();
-    let are_set = keys.iter().map(|key| format!("{key} IS NOT NULL"));
-    let conditions: Vec<String> = index.only_if.and_then(text).into_iter().chain(are_set).collect();
+    let are_set =
+        keys.iter().filter(|_| !index.options.nulls_not_distinct).map(|key| format!("{key} IS NOT NULL"));
+    let conditions: Vec<String> =
+        index.only_if.and_then(text).into_iter().chain(are_set).chain(["true".to_owned()]).collect();
     let numbers: Vec<String> = (1..=keys.len()).map(|number| number.to_string()).collect();
     format!(
-        "SELECT {} FROM {}.{} WHERE {} GROUP BY {} HAVING count(*) > 1 LIMIT 1",
+        "SELECT {} FROM ONLY {}.{} WHERE {} GROUP BY {} HAVING count(*) > 1 LIMIT 1",
         keys.join(", "),
         quote_name(&catalog.schema_name(table.schema)),
         quote_name(&table.name),
@@ -202,6 +206,7 @@ impl Session {
             return None;
         }
         let mut session = Self::new(self.shared.clone(), &self.user, 0);
+        session.database = self.database.clone();
         Some(Box::pin(async move {
             let mut locks = session.shared.database.begin(Begin::default()).await?;
             let done = session.take_over(builds, &mut *locks).await;
@@ -217,7 +222,10 @@ impl Session {
         for build in builds {
             if claim(locks, &[build]).await? {
                 // Only errors about the rows are final. After others, the next look tries again.
-                self.build(build, locks, |error| matches!(&error.state()[..2], "22" | "23" | "54")).await?;
+                self.build(build, locks, |error| {
+                    matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0")
+                })
+                .await?;
             }
         }
         Ok(())
@@ -240,10 +248,13 @@ impl Session {
 
     async fn fill_pages(&self, build: Build, locks: &mut dyn Store) -> Result<()> {
         let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
-        let mut rows = ROWS_AT_ONCE;
+        let (mut rows, mut rows_max) = (ROWS_AT_ONCE, ROWS_AT_ONCE);
         loop {
             self.go_on().await?;
-            let environment = self.environment(self.shared.catalog(done == 0).await?);
+            let catalog =
+                self.shared.of_database(self.shared.catalog(done == 0).await?, self.database.as_ref());
+            let mut environment = self.environment(catalog);
+            environment.authority = environment.authority.for_maintenance(build.0, &environment.catalog);
             // Another session has dropped the index, after this one committed it.
             let Some((table, index)) = find(&environment.catalog, build) else { return Ok(()) };
             if !index.is_building {
@@ -256,14 +267,40 @@ impl Session {
             self.shared.of_node.builds.all().insert(index.id, (table.id, done));
             // A lock ends with its partition's leader.
             drop(claim(locks, &[build]).await);
-            match fill_next(&*self.shared.database, table, index, (start.clone(), rows), &environment).await {
-                Ok(Some(next)) => (start, done, rows) = (next, done + rows, ROWS_AT_ONCE.min(2 * rows)),
+            match self.fill_page(table, index, (start.clone(), rows), &environment).await {
+                Ok(Some(next)) => (start, done, rows) = (next, done + rows, rows_max.min(2 * rows)),
                 Ok(None) => return Ok(()),
                 // A client has locked one of the rows, or the outcome is unknown: once more, with fewer rows.
                 Err(error) if error.is_retryable() || error.is_open() => rows = rows.div_ceil(4),
+                // The entries of large documents may exceed the size of a transaction.
+                Err(error) if error.state() == state::PROGRAM_LIMIT_EXCEEDED && rows > 1 => {
+                    rows_max = rows.div_ceil(4);
+                    rows = rows_max;
+                }
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// User-defined functions in index expressions run in a read-only transaction of their own.
+    async fn fill_page(
+        &self,
+        table: &Table,
+        index: &Index,
+        page: (Bytes, usize),
+        environment: &Environment,
+    ) -> Result<Option<Bytes>> {
+        let database = &*self.shared.database;
+        if !computed(table, environment)?.iter().any(|(_, expr)| expr.needs_database()) {
+            return fill_next(database, table, index, page, environment, None).await;
+        }
+        let mut reader = Box::new(Self::new(self.shared.clone(), &self.user, self.connection));
+        (reader.database, reader.settings) = (self.database.clone(), self.settings.clone());
+        reader.is_cancelled = self.is_cancelled.clone();
+        reader.begin(Some(Isolation::ReadCommitted), Some(true), true, None).await?;
+        let next = fill_next(database, table, index, page, environment, Some(&mut *reader)).await;
+        reader.roll_back().await;
+        next
     }
 
     /// Lets queries read an index that was filled, or removes one that was not.

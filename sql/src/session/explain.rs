@@ -1,12 +1,14 @@
 //! `EXPLAIN`: how a statement is done, and what that took.
 
 use super::pause::paused;
-use super::{Answer, Planned, Prepared, Session, text_field};
+use super::{Answer, Planned, Prepared, Session};
+use crate::bind::Field;
 use crate::error::{Result, SqlError, state};
 use crate::exec::dml::run;
-use crate::explain::Explain;
+use crate::explain::{Explain, Node, milliseconds};
 use crate::functions::Environment;
 use crate::parse::ast::{NamedOption, Statement};
+use crate::types::{Modifier, Type};
 use crate::value::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +26,7 @@ impl Session {
         let Statement::Explain { statement: shown, options } = statement else {
             return Err(SqlError::internal("there is no statement to explain"));
         };
-        let is_run = is_run(options)?;
+        let Options { is_run, is_generic, is_json } = Options::parse(options)?;
         let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
         let catalog = &environment.catalog;
         let (planned, shown, values) = match &**shown {
@@ -35,9 +37,10 @@ impl Session {
             }
             _ => (self.planned(prepared, catalog, is_new)?, (**shown).clone(), params.to_vec()),
         };
-        let planned = self.plan_for(&planned, &values, environment)?;
+        let planned =
+            if is_generic { planned.generic.clone() } else { self.plan_for(&planned, &values, environment)? };
         let nothing_to_show = || SqlError::unsupported(format!("EXPLAIN {}", shown.command()));
-        let (mut measured, mut done) = (BTreeMap::new(), Vec::new());
+        let (mut measured, mut done) = (BTreeMap::new(), None);
         if is_run {
             if may_wait && let Some(table) = paused(&planned, catalog, environment.statement_time) {
                 return self.run_after_pause(table, prepared, statement, params, None).await;
@@ -63,52 +66,95 @@ impl Session {
                 self.shared.of_node.note_changes(&change.table, rows, environment.statement_time);
             }
             self.do_as_told(environment).await?;
-            let took = self.shared.database.now() - began;
-            done.push(format!("Rows: {rows}"));
-            done.push(format!("Execution Time: {:.3} ms", took as f64 / 1000.0));
+            done = Some((rows, milliseconds(self.shared.database.now() - began)));
         }
         let optimizer = self.optimizer(environment);
         let explain = Explain::new(optimizer.estimator(), &measured);
-        let lines = match &*planned {
+        let root = match &*planned {
             Planned::Query(query) => explain.query(&query.plan),
             Planned::Change(change, _) => explain.change(change),
             Planned::Other => return Err(nothing_to_show()),
         };
-        let rows = lines.into_iter().chain(done).map(|line| vec![Value::text(line)]).collect();
-        let (fields, tag) = (text_field("QUERY PLAN"), "EXPLAIN".to_owned());
+        let lines = if is_json { vec![json_format(&root, done)] } else { text_format(&root, done) };
+        let rows = lines.into_iter().map(|line| vec![Value::text(line)]).collect();
+        let (fields, tag) = (fields(options), "EXPLAIN".to_owned());
         Ok(Answer::Rows { fields, rows, tag, names: None, taken: 0 })
     }
 }
 
-/// Options that are on or off.
-const SWITCHES: [&str; 8] =
-    ["analyze", "buffers", "costs", "settings", "summary", "timing", "verbose", "wal"];
-
-/// Whether the statement is run, too. All other options say how much is shown, and here that is always the same.
-fn is_run(options: &[NamedOption]) -> Result<bool> {
-    let mut is_run = false;
-    for NamedOption { name, value } in options {
-        let (name, value) = (name.as_str(), value.as_deref().map(str::to_lowercase));
-        let is_switch = SWITCHES.contains(&name);
-        let is_on = match value.as_deref() {
-            None | Some("true" | "on" | "1") if is_switch => true,
-            Some("false" | "off" | "0") if is_switch => false,
-            Some("text") if name == "format" => continue,
-            Some(format @ ("json" | "xml" | "yaml")) if name == "format" => {
-                return Err(SqlError::unsupported(format!("EXPLAIN (FORMAT {})", format.to_uppercase())));
-            }
-            _ if is_switch || name == "format" => {
-                let message = format!("unrecognized value for EXPLAIN option \"{name}\"");
-                return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
-            }
-            _ => {
-                let message = format!("unrecognized EXPLAIN option \"{name}\"");
-                return Err(SqlError::new(state::SYNTAX_ERROR, message));
-            }
-        };
-        if name == "analyze" {
-            is_run = is_on;
-        }
+/// `done` has the rows and the milliseconds of a statement that ran.
+fn text_format(root: &Node, done: Option<(u64, String)>) -> Vec<String> {
+    let mut lines = Vec::new();
+    root.write_text(0, &mut lines);
+    if let Some((rows, time)) = done {
+        lines.extend([format!("Rows: {rows}"), format!("Execution Time: {time} ms")]);
     }
-    Ok(is_run)
+    lines
+}
+
+fn json_format(root: &Node, done: Option<(u64, String)>) -> String {
+    let mut out = "[\n  {\n    \"Plan\": ".to_owned();
+    root.write_json(None, 4, &mut out);
+    if let Some((rows, time)) = done {
+        out += &format!(",\n    \"Rows\": {rows},\n    \"Execution Time\": {time}");
+    }
+    out + "\n  }\n]"
+}
+
+/// The result column of `EXPLAIN`.
+pub(super) fn fields(options: &[NamedOption]) -> Vec<Field> {
+    let is_json = Options::parse(options).is_ok_and(|options| options.is_json);
+    vec![Field::new("QUERY PLAN", if is_json { Type::Json } else { Type::Text }, Modifier::NONE)]
+}
+
+/// Whether a statement is `EXPLAIN (GENERIC_PLAN)`, which takes no values for its parameters.
+pub(super) fn is_generic(statement: &Statement) -> bool {
+    matches!(statement, Statement::Explain { options, .. } if Options::parse(options).is_ok_and(|options| options.is_generic))
+}
+
+#[derive(Default)]
+struct Options {
+    is_run: bool,
+    is_generic: bool,
+    is_json: bool,
+}
+
+impl Options {
+    fn parse(given: &[NamedOption]) -> Result<Self> {
+        let mut options = Self::default();
+        for option @ NamedOption { name, value } in given {
+            let invalid = || {
+                SqlError::new(
+                    state::INVALID_PARAMETER_VALUE,
+                    format!("unrecognized value for EXPLAIN option \"{name}\""),
+                )
+            };
+            match (name.as_str(), option.is_on(), value.as_deref().map(str::to_uppercase).as_deref()) {
+                ("analyze", is_on, _) => options.is_run = is_on.ok_or_else(invalid)?,
+                ("generic_plan", is_on, _) => options.is_generic = is_on.ok_or_else(invalid)?,
+                // These select the amount of detail, which is always the same.
+                ("buffers" | "costs" | "settings" | "summary" | "timing" | "verbose" | "wal", is_on, _) => {
+                    is_on.map(drop).ok_or_else(invalid)?
+                }
+                ("format", _, Some(format @ ("TEXT" | "JSON"))) => options.is_json = format == "JSON",
+                ("format", _, Some(format @ ("XML" | "YAML"))) => {
+                    return Err(SqlError::unsupported(format!("EXPLAIN (FORMAT {format})")));
+                }
+                ("format", ..) => return Err(invalid()),
+                _ => {
+                    return Err(SqlError::new(
+                        state::SYNTAX_ERROR,
+                        format!("unrecognized EXPLAIN option \"{name}\""),
+                    ));
+                }
+            }
+        }
+        if options.is_run && options.is_generic {
+            return Err(SqlError::new(
+                state::INVALID_PARAMETER_VALUE,
+                "EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together",
+            ));
+        }
+        Ok(options)
+    }
 }

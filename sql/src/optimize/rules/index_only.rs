@@ -1,8 +1,8 @@
 //! Skips fetching the rows of a scan if the entries of its index hold all columns that it returns.
 
+use crate::index::EntryReader;
 use crate::optimize::Context;
 use crate::plan::{Access, KeyValues, Plan, Scan};
-use crate::stored::EntryReader;
 
 pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {
     plan.visit_up(&mut |node| match node {

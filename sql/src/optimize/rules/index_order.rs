@@ -36,6 +36,7 @@ fn for_each_input_with_goal(
     visit: &mut dyn FnMut(&mut Plan, Option<f64>),
 ) {
     match plan {
+        Plan::Limit { input, count: None, skip: None } => visit(input, goal),
         Plan::Limit { input, count, skip } => visit(input, rows_read_by_limit(count.as_ref(), skip.as_ref())),
         Plan::Project { input, .. } | Plan::Lock { input, .. } => visit(input, goal),
         Plan::Filter { input, .. } => visit(input, goal.map(|rows| 3.0 * rows)),
@@ -120,6 +121,10 @@ pub(super) fn in_order(
         Plan::Filter { input, condition } => {
             let (input, count) = in_order(input, keys, goal, context)?;
             Some((input.filter(vec![condition.clone()]), count))
+        }
+        Plan::Limit { input, count: None, skip: None } => {
+            let (input, count) = in_order(input, keys, goal, context)?;
+            Some((Plan::Limit { input: Box::new(input), count: None, skip: None }, count))
         }
         Plan::Project { input, exprs } if !returns_sets(exprs) => {
             let (input, count) =

@@ -1,6 +1,6 @@
 //! Replaces the only reference to a CTE by its query, so that other rules see through it, and removes unused CTEs.
 //!
-//! A CTE stays if it is `MATERIALIZED`, volatile or recursive, or if it would run more than once.
+//! A CTE stays if it is `MATERIALIZED` or volatile, or if it would run more than once.
 
 use crate::optimize::Context;
 use crate::plan::Plan;
@@ -13,7 +13,7 @@ pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
         }
         let is_inlined = match input.cte_references(*id) {
             0 => true,
-            1 => !*is_materialized && !matches!(**rows, Plan::Recursive { .. }) && inline(input, *id, rows),
+            1 => !*is_materialized && inline(input, *id, rows),
             _ => false,
         };
         if is_inlined {

@@ -9,11 +9,14 @@ mod join_order;
 mod min_max;
 mod outer_joins;
 mod prune_columns;
+mod prune_partitions;
 mod push_limits;
 mod push_predicates;
 mod residual_filters;
 mod semi_joins;
 mod simplify;
+
+pub(crate) use simplify::simplify;
 
 use super::Context;
 use crate::plan::Plan;
@@ -29,7 +32,7 @@ macro_rules! rules {
 
 /// Rewrites that need no costs.
 pub(super) const LOGICAL: &[Rule] =
-    rules![simplify, semi_joins, inline_ctes, outer_joins, push_predicates, push_limits];
+    rules![simplify, semi_joins, inline_ctes, outer_joins, push_predicates, prune_partitions, push_limits];
 
 /// Cost-based choices, and the cleanup that must follow them. After `prune_columns`, scans no longer return whole rows.
 pub(super) const PHYSICAL: &[Rule] = rules![

@@ -4,10 +4,12 @@ use super::simplify::simplify;
 use crate::effort::reserve;
 use crate::functions::Environment;
 use crate::optimize::Context;
+use crate::optimize::barrier::{is_filtered_scan, is_leakproof};
 use crate::optimize::predicate::{
     against_value, comparison, equality, extent, is_pushable, size, strip_casts, try_substitute, uses_only,
 };
-use crate::plan::{Expr, Join, JoinKind, Kind, Plan};
+use crate::plan::{Expr, Join, JoinKind, Kind, Plan, returns_sets};
+use crate::types::Type;
 use crate::value::Comparison;
 
 /// The largest `OR` from which predicates for single relations are derived.
@@ -65,6 +67,16 @@ fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Environment) {
         Plan::Window { input, calls } => {
             push(input, on_groups(&mut predicates, &calls[0].partition), environment)
         }
+        Plan::Limit { input, count: None, skip: None } => {
+            push(
+                input,
+                predicates.extract_if(.., |predicate| is_leakproof(predicate)).collect(),
+                environment,
+            );
+            if predicates.is_empty() && is_filtered_scan(input) {
+                *plan = input.take();
+            }
+        }
         Plan::Sort { input, .. } => push(input, std::mem::take(&mut predicates), environment),
         Plan::With { rows, input, .. } => {
             push(rows, Vec::new(), environment);
@@ -89,6 +101,10 @@ fn push_into_join(join: &mut Join, above: &mut Vec<Expr>, environment: &Environm
     let is_of_left = |predicate: &Expr| extent(predicate).is_none_or(|(_, high)| high < width);
     let is_of_right = |predicate: &Expr| extent(predicate).is_none_or(|(low, _)| low >= width);
     let mut on: Vec<Expr> = join.on.take().into_iter().flat_map(Expr::conjuncts).collect();
+
+    if kind == JoinKind::Inner && !join.is_lateral {
+        on.iter_mut().chain(&mut *above).for_each(|predicate| inline_query(predicate, join));
+    }
 
     // The condition may filter a side whose unmatched rows are discarded.
     let mut left: Vec<Expr> =
@@ -130,6 +146,21 @@ fn push_into_join(join: &mut Join, above: &mut Vec<Expr>, environment: &Environm
     push(&mut join.left, left, environment);
     push(&mut join.right, right, environment);
     join.on = Expr::all(on);
+}
+
+/// In `FROM t, to_tsquery(…) q WHERE t.v @@ q`, replaces `q` by its expression, so that an index of `t` can search for it.
+fn inline_query(predicate: &mut Expr, join: &Join) {
+    predicate.replace(0, &mut |part, depth| {
+        let column = part.as_column().filter(|_| depth == 0 && part.ty == Type::Tsquery)?;
+        let (side, column) =
+            column.checked_sub(join.left_width).map_or((&join.left, column), |column| (&join.right, column));
+        let row = match side {
+            Plan::Values(rows) if rows.len() == 1 => &rows[0],
+            Plan::Project { input, exprs } if **input == Plan::Nothing && !returns_sets(exprs) => exprs,
+            _ => return None,
+        };
+        row.get(column).filter(|value| value.is_movable()).cloned()
+    });
 }
 
 /// From `a1 AND b1 OR a2 AND b2` follows `a1 OR a2`, which uses only one side of a join.

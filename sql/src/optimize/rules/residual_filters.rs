@@ -35,7 +35,7 @@ fn is_guaranteed(scan: &Scan, predicate: &Expr) -> bool {
     let (access, index) = (&scan.access, scan.access.index_of(&scan.table));
     // For these, the executor may read more rows than the path names.
     let is_dynamic = access.exprs().into_iter().any(|expr| expr.reaches(1) || expr.needs_database());
-    if is_dynamic || !access.union.is_empty() {
+    if is_dynamic || !access.union.is_empty() || !access.searches.is_empty() {
         return false;
     }
     let is_list = |(values, part): (&KeyValues, &crate::catalog::IndexColumn)| {

@@ -74,7 +74,7 @@ fn to_join(predicate: &Expr, width: usize, context: Context<'_>) -> Option<(Join
         }
         _ => return None,
     };
-    if predicate.is_volatile() || tested.iter().any(|expr| !expr.is_movable() || expr.ty == Type::Record) {
+    if predicate.is_volatile() || tested.iter().any(|expr| !expr.is_movable() || expr.ty.is_record()) {
         return None;
     }
 

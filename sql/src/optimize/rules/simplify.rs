@@ -37,8 +37,12 @@ fn is_foldable(expr: &Expr) -> bool {
     match &expr.kind {
         Kind::Cast { expr: inner, .. } => {
             is_const(inner)
+                && expr.modifier.domain().is_none()
                 && (is_simple(inner.ty) || inner.ty == Type::Unknown)
                 && (is_simple(expr.ty) || expr.ty.is_number())
+        }
+        Kind::Call { function, args } if expr.ty == Type::Tsquery => {
+            function.is_immutable() && args.iter().all(is_const)
         }
         Kind::Call { function, args } => {
             args.iter().all(|arg| is_const(arg) && is_simple(arg.ty)) && FOLDED.contains(&function.name)
@@ -50,7 +54,7 @@ fn is_foldable(expr: &Expr) -> bool {
     }
 }
 
-pub(super) fn simplify(expr: &mut Expr, environment: &Environment) {
+pub(crate) fn simplify(expr: &mut Expr, environment: &Environment) {
     expr.for_each_child_mut(&mut |child| simplify(child, environment));
     if is_foldable(expr) {
         let context = eval::Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment };
@@ -96,7 +100,7 @@ fn negation(expr: Expr) -> Expr {
     match expr.kind {
         Kind::Not(inner) => *inner,
         Kind::Or(parts) => conjunction(parts.into_iter().map(negation).collect()),
-        Kind::Compare { op, left, right } if left.ty != Type::Record => {
+        Kind::Compare { op, left, right } if !left.ty.is_record() => {
             let op = match op {
                 Equal => NotEqual,
                 NotEqual => Equal,
@@ -140,7 +144,7 @@ fn disjunction(parts: Vec<Expr>) -> Expr {
 
 /// `a = 1 OR a = 2` is `a IN (1, 2)`.
 fn as_list(branches: &[Expr]) -> Option<Expr> {
-    let (tested, ..) = against_value(&branches[0]).filter(|(tested, ..)| tested.ty != Type::Record)?;
+    let (tested, ..) = against_value(&branches[0]).filter(|(tested, ..)| !tested.ty.is_record())?;
     let value = |branch: &Expr| match against_value(branch)? {
         (same, Comparison::Equal, value) if same == tested && branch.is_movable() => Some(value.clone()),
         _ => None,

@@ -1,11 +1,12 @@
 //! Values of `jsonb`: numbers keep all their digits, and the members of an object are in one order, each once.
 
+mod parser;
+
+pub(crate) use parser::JsonParts;
+
 use super::Decimal;
-use crate::effort::{STEP, reserve, spend};
+use crate::effort::{STEP, spend};
 use crate::error::{Result, SqlError, state};
-use serde::de::{MapAccess, Visitor};
-use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
 use std::cmp::Ordering;
 use std::fmt;
 
@@ -29,117 +30,7 @@ pub enum Json {
     Object(Vec<(String, Json)>),
 }
 
-/// An object's members as they stand, none of them read yet.
-struct Members<'a>(Vec<(String, &'a RawValue)>);
-
-impl<'de> Deserialize<'de> for Members<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Reader;
-        impl<'de> Visitor<'de> for Reader {
-            type Value = Members<'de>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-                let mut members = Vec::new();
-                while let Some(member) = map.next_entry()? {
-                    members.push(member);
-                }
-                Ok(Members(members))
-            }
-        }
-        deserializer.deserialize_map(Reader)
-    }
-}
-
-/// The outermost level of a `json` value. Its parts keep their text, their order and their duplicates.
-pub(crate) enum JsonParts<'a> {
-    Object(Vec<(String, &'a str)>),
-    Array(Vec<&'a str>),
-    Scalar,
-}
-
-impl<'a> JsonParts<'a> {
-    pub(crate) fn of(text: &'a str) -> Result<Self> {
-        reserve(text.len() * size_of::<&str>())?;
-        Ok(match text.trim_start().as_bytes().first() {
-            Some(b'[') => {
-                let elements: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid)?;
-                Self::Array(elements.into_iter().map(RawValue::get).collect())
-            }
-            Some(b'{') => {
-                let members: Members<'_> = serde_json::from_str(text).map_err(invalid)?;
-                Self::Object(members.0.into_iter().map(|(name, raw)| (name, raw.get())).collect())
-            }
-            _ => Self::Scalar,
-        })
-    }
-
-    /// The last member of that name.
-    pub(crate) fn member(&self, name: &str) -> Option<&'a str> {
-        let Self::Object(members) = self else { return None };
-        members.iter().rfind(|(other, _)| other == name).map(|(_, text)| *text)
-    }
-
-    /// The element of that number, from the end where it is negative.
-    pub(crate) fn element(&self, number: i64) -> Option<&'a str> {
-        let Self::Array(elements) = self else { return None };
-        let at = if number < 0 { number + elements.len() as i64 } else { number };
-        elements.get(usize::try_from(at).ok()?).copied()
-    }
-
-    /// A part as SQL text: a string without its quotes, and none for `null`.
-    pub(crate) fn unquoted(text: &str) -> Result<Option<String>> {
-        match text.trim() {
-            "null" => Ok(None),
-            string if string.starts_with('"') => serde_json::from_str(string).map(Some).map_err(invalid),
-            other => Ok(Some(other.to_owned())),
-        }
-    }
-}
-
 impl Json {
-    /// Reads a text.
-    ///
-    /// # Errors
-    /// `22P02` with the reason, `54001` if it is nested too deep.
-    pub fn parse(text: &str) -> Result<Self> {
-        // The elements of an array are listed before the first one is counted.
-        reserve(text.len() * size_of::<&RawValue>() / 2)?;
-        let raw: &RawValue = serde_json::from_str(text).map_err(invalid)?;
-        Self::of_raw(raw, 0)
-    }
-
-    fn of_raw(raw: &RawValue, depth: usize) -> Result<Self> {
-        let (text, inner) = (raw.get(), |raw| Self::of_raw(raw, depth + 1));
-        spend(size_of::<Self>() + text.len())?;
-        Ok(match text.as_bytes().first() {
-            Some(b'[' | b'{') if depth == DEPTH_MAX => return Err(too_deep()),
-            Some(b'n') => Self::Null,
-            Some(b't') => Self::Bool(true),
-            Some(b'f') => Self::Bool(false),
-            Some(b'"') => Self::Text(serde_json::from_str(text).map_err(invalid)?),
-            Some(b'[') => {
-                let elements: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid)?;
-                Self::Array(elements.into_iter().map(inner).collect::<Result<_>>()?)
-            }
-            Some(b'{') => {
-                let members: Members<'_> = serde_json::from_str(text).map_err(invalid)?;
-                let members = members.0.into_iter().map(|(name, raw)| Ok((name, inner(raw)?)));
-                Self::object(members.collect::<Result<_>>()?)
-            }
-            _ => {
-                let number = Decimal::parse(text).ok_or_else(|| {
-                    SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "the number is too long for jsonb")
-                })?;
-                spend(number.weight())?;
-                Self::Number(number)
-            }
-        })
-    }
-
     /// How many arrays and objects lie within each other.
     pub(crate) fn depth(&self) -> usize {
         match self {
@@ -156,6 +47,9 @@ impl Json {
 
     /// An object of these members. Of those with the same name the last one counts.
     pub fn object(members: Vec<(String, Self)>) -> Self {
+        if members.is_sorted_by(|(left, _), (right, _)| by_length(left, right).is_lt()) {
+            return Self::Object(members);
+        }
         let mut sorted: Vec<(String, Self)> = members;
         sorted.sort_by(|(left, _), (right, _)| by_length(left, right));
         let mut unique: Vec<(String, Self)> = Vec::with_capacity(sorted.len());
@@ -193,18 +87,80 @@ impl Json {
 
     /// Whether everything in `other` is in here, at its place. The order of elements does not count.
     pub fn contains(&self, other: &Self) -> bool {
+        match self {
+            // Only at the top level does an array contain a bare scalar.
+            Self::Array(elements) if other.is_scalar() => {
+                elements.iter().any(|element| element.includes(other))
+            }
+            _ => self.includes(other),
+        }
+    }
+
+    fn includes(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Object(_), Self::Object(wanted)) => wanted
                 .iter()
-                .all(|(name, wanted)| self.member(name).is_some_and(|found| found.contains(wanted))),
+                .all(|(name, wanted)| self.member(name).is_some_and(|found| found.includes(wanted))),
             (Self::Array(found), Self::Array(wanted)) => {
                 // After a refusal the answer does not matter: the statement ends.
                 let may_go_on = || spend(found.len() * STEP).is_ok();
-                wanted.iter().all(|wanted| may_go_on() && found.iter().any(|found| found.contains(wanted)))
+                wanted.iter().all(|wanted| may_go_on() && found.iter().any(|found| found.includes(wanted)))
             }
-            // An array contains a value that stands in it by itself.
-            (Self::Array(found), wanted) if !matches!(wanted, Self::Object(_)) => found.contains(wanted),
-            (found, wanted) => found == wanted || found.compare(wanted) == Ordering::Equal,
+            (found, wanted) => found.compare(wanted).is_eq(),
+        }
+    }
+
+    /// Whether it is neither an array nor an object.
+    pub(crate) fn is_scalar(&self) -> bool {
+        !matches!(self, Self::Array(_) | Self::Object(_))
+    }
+
+    /// The content of a string.
+    pub(crate) fn as_str(&self) -> Option<&str> {
+        if let Self::Text(text) = self { Some(text) } else { None }
+    }
+
+    /// The strings that the operator `?` finds.
+    pub(crate) fn top_level_keys(&self) -> Vec<&str> {
+        match self {
+            Self::Object(members) => members.iter().map(|(name, _)| name.as_str()).collect(),
+            Self::Array(elements) => elements.iter().filter_map(Self::as_str).collect(),
+            scalar => scalar.as_str().into_iter().collect(),
+        }
+    }
+
+    /// Appends bytes in the order of [`Self::compare`]. Indexes store them.
+    pub(crate) fn write_key(&self, out: &mut Vec<u8>) {
+        // UTF-8 has no byte 0xff, so adding one frees zero for the terminator.
+        let write_string =
+            |text: &str, out: &mut Vec<u8>| out.extend(text.bytes().map(|byte| byte + 1).chain([0]));
+        out.push(self.rank());
+        match self {
+            Self::Null => {}
+            Self::Bool(value) => out.push(u8::from(*value)),
+            Self::Text(text) => write_string(text, out),
+            Self::Number(number) if number.is_zero() => out.push(1),
+            Self::Number(number) => {
+                let ((weight, groups), mask) =
+                    (number.groups(), if number.signum() < 0 { u16::MAX } else { 0 });
+                let words = [weight as u16 ^ 0x8000]
+                    .into_iter()
+                    .chain(groups.iter().map(|group| group + 1))
+                    .chain([0]);
+                out.push((number.signum() + 1) as u8);
+                out.extend(words.flat_map(|word| (word ^ mask).to_be_bytes()));
+            }
+            Self::Array(elements) => {
+                out.extend((elements.len() as u32).to_be_bytes());
+                elements.iter().for_each(|element| element.write_key(out));
+            }
+            Self::Object(members) => {
+                out.extend((members.len() as u32).to_be_bytes());
+                for (name, value) in members {
+                    write_string(name, out);
+                    value.write_key(out);
+                }
+            }
         }
     }
 
@@ -285,11 +241,6 @@ fn too_deep() -> SqlError {
 
 fn by_length(left: &str, right: &str) -> Ordering {
     left.len().cmp(&right.len()).then_with(|| left.cmp(right))
-}
-
-fn invalid(error: serde_json::Error) -> SqlError {
-    SqlError::new(state::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type json")
-        .detail(error.to_string())
 }
 
 /// Writes a text with its quotes.

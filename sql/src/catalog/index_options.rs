@@ -1,0 +1,133 @@
+//! The access method of an index, its operator classes, and the other clauses of `CREATE INDEX`.
+
+use serde::{Deserialize, Serialize};
+
+/// The properties that distinguish an index from a plain B-tree. Any but the default needs cluster version 6.
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct IndexOptions {
+    /// The access method.
+    pub method: IndexMethod,
+    /// The operator class of each key column. Empty if all have the default class of `btree` or `hash`.
+    pub classes: Vec<OperatorClass>,
+    /// The columns of `INCLUDE`, by number.
+    pub include: Vec<u32>,
+    /// NULLs are equal for the uniqueness check.
+    pub nulls_not_distinct: bool,
+    /// The storage parameters of `WITH`. They are performance hints, which are only shown.
+    pub parameters: Vec<(String, String)>,
+}
+
+impl IndexOptions {
+    /// Whether it describes a plain B-tree.
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The operator class of the key column at this position.
+    pub fn class(&self, position: usize) -> OperatorClass {
+        self.classes.get(position).copied().unwrap_or_default()
+    }
+
+    /// The class as a definition shows it. None for the default class of the column's type.
+    pub fn shown_class(&self, position: usize) -> Option<&'static str> {
+        use OperatorClass::{Array, Jsonb, Tsvector};
+        let class = self.class(position);
+        class.name(self.method).filter(|_| !matches!(class, Array | Jsonb | Tsvector))
+    }
+}
+
+/// The name after `USING`.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum IndexMethod {
+    /// One entry per row, in the order of the key.
+    #[default]
+    Btree,
+    /// One entry per row, under a digest of the key.
+    Hash,
+    /// One entry per token of a row.
+    Gin,
+    /// Stored like [`Self::Gin`].
+    Gist,
+    /// Stored like [`Self::Btree`].
+    Brin,
+}
+
+impl IndexMethod {
+    /// All methods.
+    pub const ALL: [Self; 5] = [Self::Btree, Self::Hash, Self::Gin, Self::Gist, Self::Brin];
+
+    /// Its name in SQL.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Btree => "btree",
+            Self::Hash => "hash",
+            Self::Gin => "gin",
+            Self::Gist => "gist",
+            Self::Brin => "brin",
+        }
+    }
+
+    /// Its OID in `pg_am`.
+    pub fn oid(self) -> u32 {
+        match self {
+            Self::Btree => 403,
+            Self::Hash => 405,
+            Self::Gin => 2742,
+            Self::Gist => 783,
+            Self::Brin => 3580,
+        }
+    }
+
+    /// Whether the entries are sorted by the values of the key columns.
+    pub fn is_ordered(self) -> bool {
+        matches!(self, Self::Btree | Self::Brin)
+    }
+
+    /// Whether a row has one entry per token.
+    pub fn is_inverted(self) -> bool {
+        matches!(self, Self::Gin | Self::Gist)
+    }
+}
+
+/// How the values of a key column are indexed.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OperatorClass {
+    /// The whole value, by the comparison of its type.
+    #[default]
+    Scalar,
+    /// `text_pattern_ops`. Text is ordered by its bytes, so this and the next two behave like [`Self::Scalar`].
+    TextPattern,
+    /// `varchar_pattern_ops`
+    VarcharPattern,
+    /// `bpchar_pattern_ops`
+    CharPattern,
+    /// The elements of an array.
+    Array,
+    /// The top-level keys of a document, and its scalars with their paths.
+    Jsonb,
+    /// The scalars of a document with their paths.
+    JsonbPath,
+    /// The lexemes of a `tsvector`.
+    Tsvector,
+    /// The trigrams of a text.
+    Trigram,
+}
+
+impl OperatorClass {
+    /// Its name in SQL. None for [`Self::Scalar`], which is named after the column's type.
+    pub fn name(self, method: IndexMethod) -> Option<&'static str> {
+        Some(match self {
+            Self::Scalar => return None,
+            Self::TextPattern => "text_pattern_ops",
+            Self::VarcharPattern => "varchar_pattern_ops",
+            Self::CharPattern => "bpchar_pattern_ops",
+            Self::Array => "array_ops",
+            Self::Jsonb => "jsonb_ops",
+            Self::JsonbPath => "jsonb_path_ops",
+            Self::Tsvector => "tsvector_ops",
+            Self::Trigram if method == IndexMethod::Gist => "gist_trgm_ops",
+            Self::Trigram => "gin_trgm_ops",
+        })
+    }
+}

@@ -1,0 +1,86 @@
+//! Decodes index entries.
+
+use super::{DIGEST, stored_columns};
+use crate::catalog::{Index, IndexColumn, IndexMethod, Table};
+use crate::effort::spend;
+use crate::error::Result;
+use crate::store::{Part, decode_columns, each_key_column, is_exact};
+use crate::stored::StoredRow;
+use crate::types::Type;
+use crate::value::Value;
+use bytes::Bytes;
+
+/// Finds the row keys in the entries of one index.
+pub(crate) struct RowKeys {
+    parts: Vec<Part>,
+    stores_columns: bool,
+}
+
+impl RowKeys {
+    pub(crate) fn new(table: &Table, index: &Index) -> Self {
+        let parts = if index.options.method == IndexMethod::Hash { vec![DIGEST] } else { table.parts(index) };
+        Self { parts, stores_columns: !stored_columns(index).is_empty() }
+    }
+
+    pub(crate) fn of(&self, key: &Bytes, value: &Bytes) -> Result<Bytes> {
+        if !value.is_empty() && !self.stores_columns {
+            return Ok(value.clone());
+        }
+        Ok(key.slice_ref(each_key_column(key, &self.parts, |_, _| ())?))
+    }
+}
+
+/// Decodes the columns of an index-only scan from an entry's key and the row key that it holds.
+pub(crate) struct EntryReader {
+    width: usize,
+    /// For the entry's key and then the row's: the parts up to the last needed one, and their positions in the output.
+    keys: [(Vec<Part>, Vec<Option<usize>>); 2],
+    /// The output position and type of each included column, at its number.
+    included: Vec<Option<(usize, Type)>>,
+}
+
+impl EntryReader {
+    /// A reader of the columns at these ordinals. None unless the entries of the index hold the exact values of all.
+    pub(crate) fn new(table: &Table, index: &Index, ordinals: &[usize]) -> Option<Self> {
+        if !index.options.method.is_ordered() {
+            return None;
+        }
+        let mut is_read = vec![false; ordinals.len()];
+        let keys = [index, &table.rows].map(|index| {
+            let mut parts = table.parts(index);
+            let position = |(column, part): (&IndexColumn, &Part)| {
+                let ordinal = table.place(column.column).filter(|_| is_exact(part.ty))?;
+                let position = ordinals.binary_search(&ordinal).ok()?;
+                (!std::mem::replace(&mut is_read[position], true)).then_some(position)
+            };
+            let positions: Vec<_> = index.columns.iter().zip(&parts).map(position).collect();
+            parts.truncate(positions.iter().rposition(Option::is_some).map_or(0, |last| last + 1));
+            (parts, positions)
+        });
+
+        let mut included = Vec::new();
+        for position in (0..ordinals.len()).filter(|position| !is_read[*position]) {
+            let column = Some(&table.columns[ordinals[position]])
+                .filter(|column| stored_columns(index).contains(&column.id))?;
+            included.resize(included.len().max(column.id as usize + 1), None);
+            included[column.id as usize] = Some((position, column.ty()));
+        }
+        Some(Self { width: ordinals.len(), keys, included })
+    }
+
+    pub(crate) fn read(&self, (entry, value): &(Bytes, Bytes), key: Bytes) -> Result<StoredRow> {
+        spend(entry.len())?;
+        let mut values = vec![Value::Null; self.width];
+        decode_columns((value, value), &mut values, &self.included)?;
+        for (bytes, (parts, positions)) in [entry, &key].into_iter().zip(&self.keys) {
+            if !parts.is_empty() {
+                each_key_column(bytes, parts, |number, value| {
+                    if let Some(position) = positions[number] {
+                        values[position] = value;
+                    }
+                })?;
+            }
+        }
+        Ok(StoredRow { key, values, others: Vec::new() })
+    }
+}
