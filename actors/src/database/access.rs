@@ -14,8 +14,8 @@ use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, ScanRequest};
-use trandb_cluster::{EncodedKey, Error, Key};
-use trandb_gateway::Place;
+use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId};
+use trandb_gateway::{Place, has_row_security};
 use trandb_runtime::password;
 use trandb_runtime::peer::Token;
 
@@ -190,7 +190,8 @@ impl Database {
         }
     }
 
-    /// Whether the user may change users, roles or tokens. Through SQL, a user who signed in with a password may replace it.
+    /// Whether the user may change users, roles or tokens. SQL authorizes its own statements, but does not know how a user signed in: a token
+    /// is not enough to replace the password.
     pub(super) fn allow_access(
         &self,
         context: &RequestContext,
@@ -198,14 +199,14 @@ impl Database {
     ) -> Result<(), Error> {
         let rules = self.current_rules()?;
         let user = self.user(&rules, context);
-        let is_own_password = self.is_sql
-            && matches!(context.user, Some(SignedIn { proof: Proof::Password(_), .. }))
-            && matches!(
-                request,
-                AccessRequest::PutUser { name, password: Some(_), roles: None, external: None, limits: None }
-                    if user.and_then(|user| rules.about(user)).is_some_and(|(own, _)| own == name)
-            );
-        rules.check(user, if is_own_password { &Need::SignedIn } else { &Need::Users })
+        let is_own_password = matches!(
+            request,
+            AccessRequest::PutUser { name, password: Some(_), .. }
+                if user.and_then(|user| rules.about(user)).is_some_and(|(own, _)| own == name)
+        );
+        let knows_password = matches!(context.user, Some(SignedIn { proof: Proof::Password(_), .. }));
+        let is_authorized = self.is_sql && (knows_password || !is_own_password);
+        rules.check(user, if is_authorized { &Need::SignedIn } else { &Need::Users })
     }
 
     /// Does what somebody asks about the cluster, if that is `allowed`, and tells the audit log. A question is worth a line there only if it
@@ -240,6 +241,7 @@ impl Database {
     /// The same for an operation on a key.
     pub(super) fn allow_op(&self, rules: &Rules, user: Option<UserId>, op: &KeyOp) -> Result<(), Error> {
         if self.is_sql { rules.check(user, &Need::SignedIn) } else { rules.check_op(user, op) }?;
+        self.protect_rows(rules, user, op.key().keyspace())?;
         if op.is_write() { rules.check_writable() } else { Ok(()) }
     }
 
@@ -255,7 +257,30 @@ impl Database {
             return Ok(());
         }
         let keyspace = self.keyspace(scan.keyspace.as_deref())?;
-        rules.check(user, &Need::Range(keyspace, &scan.prefix))
+        self.allow_range(rules, user, keyspace, &scan.prefix)
+    }
+
+    pub(super) fn allow_range(
+        &self,
+        rules: &Rules,
+        user: Option<UserId>,
+        keyspace: KeyspaceId,
+        prefix: &[u8],
+    ) -> Result<(), Error> {
+        rules.check(user, &Need::Range(keyspace, prefix))?;
+        self.protect_rows(rules, user, keyspace)
+    }
+
+    /// Key-value requests know no policies, so only a superuser reads a table with row-level security in this way.
+    fn protect_rows(&self, rules: &Rules, user: Option<UserId>, keyspace: KeyspaceId) -> Result<(), Error> {
+        let is_raw_sql = !self.is_sql && rules.protect_sql(keyspace).is_err();
+        if is_raw_sql
+            && rules.check(user, &Need::Administrator).is_err()
+            && has_row_security(&self.keyspace_name(keyspace), rules)
+        {
+            return Err(Error::denied("permission denied: the keyspace holds data with row-level security"));
+        }
+        Ok(())
     }
 
     /// The same for what is asked of a transaction.
@@ -292,7 +317,8 @@ impl Database {
         let check = |key: &TxnKey, rights: &[Right]| {
             let keyspace = self.keyspace(key.keyspace.as_deref())?;
             let key = EncodedKey::new(keyspace, &Key::of(keyspace, key.key.clone())?);
-            rules.check(user, &Need::Key(rights, &key))
+            rules.check(user, &Need::Key(rights, &key))?;
+            self.protect_rows(rules, user, keyspace)
         };
         let write =
             |write: &TxnWrite| check(&write.key, if write.value.is_none() { &[Delete] } else { &[Write] });

@@ -272,7 +272,8 @@ impl Backend for Database {
     ) -> BoxFuture<'static, Result<(), Error>> {
         let database = self.clone();
         Box::pin(async move {
-            let allowed = database.allow(&context, &Need::Users);
+            let allowed =
+                database.allow(&context, if database.is_sql { &Need::SignedIn } else { &Need::Users });
             let asked = Asked { action: "users", on: describe_acls(&changes), is_write: true };
             let run = Database::change_acls(&database, changes, &context);
             database.operate(&context, allowed, asked, run).await

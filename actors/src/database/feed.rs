@@ -107,7 +107,10 @@ impl Database {
         context: &RequestContext,
     ) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
         let keyspace = self.keyspace(name)?;
-        let allow = || self.allow(context, &Need::Range(keyspace, prefix));
+        let allow = || {
+            let rules = self.current_rules()?;
+            self.allow_range(&rules, self.user(&rules, context), keyspace, prefix)
+        };
         allow()?;
         self.check_readable(keyspace, from.resolved())?;
         let range = Range::of(&ScanRequest { prefix: prefix.clone(), ..ScanRequest::default() }, keyspace)?;

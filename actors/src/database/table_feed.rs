@@ -11,7 +11,7 @@ use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 use trandb_cluster::wire::{Entry, KeyOp, KeyResult, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
 use trandb_gateway::{
-    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, TableRows, from_sql, readable_table,
+    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DATABASE, TableRows, from_sql, readable_table,
 };
 
 fn replaced(table: &str) -> Error {
@@ -28,9 +28,10 @@ impl Database {
         now: Timestamp,
         context: &RequestContext,
     ) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
+        let current = self.catalog_at(now, context).await?;
         let find = |catalog: &CatalogSnapshot| {
             let rules = self.rules();
-            readable_table(catalog, table, &rules, self.user(&rules, context))
+            readable_table((catalog, &current), table, &rules, self.user(&rules, context))
         };
         let gone = |error: Error| if error.code == ErrorCode::NotFound { replaced(table.1) } else { error };
         let before = self.catalog_at(from.resolved(), context).await?;
@@ -40,6 +41,9 @@ impl Database {
             None => (before.clone(), now),
         };
         let absent = |error: Error| match error.code {
+            ErrorCode::NotFound if before.table(table.0.unwrap_or(DATABASE), table.1).is_ok() => {
+                replaced(table.1)
+            }
             ErrorCode::NotFound => Error::not_found(format!("{} at the cursor", error.message)),
             _ => error,
         };

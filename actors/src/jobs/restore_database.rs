@@ -34,15 +34,16 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
     let (catalog, definition) = source.keyspace(SQL_CATALOG).map_err(no_sql)?;
     let entries = source.entries(catalog).await?;
     let snapshot = CatalogSnapshot::parse(&entries).map_err(from_sql)?;
-    let copy = |counter| snapshot.copy_database(&entries, (name, new_name), counter).map_err(from_sql);
-    let oids = copy(0)?.ids.len() as i64;
 
     if run.database.keyspace(Some(SQL_CATALOG)).is_err() {
         let create = &KeyspaceRequest::Make(definition.clone());
         persist(|context| Box::pin(async move { run.database.keyspaces(create.clone(), &context).await }))
             .await?;
     }
-    persist(|_| Box::pin(check_name_is_free(run, new_name))).await?;
+    let target = persist(|_| Box::pin(check_name_is_free(run, new_name))).await?;
+    let copy =
+        |counter| snapshot.copy_database(&entries, (name, new_name), &target, counter).map_err(from_sql);
+    let oids = copy(0)?.ids.len() as i64;
     let copy = copy(allocate_oids(run, oids).await? - oids)?;
 
     let mut keyspaces = BTreeMap::new();
@@ -62,13 +63,14 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
     commit_catalog(run, new_name, &copy).await
 }
 
-async fn check_name_is_free(run: &Run, name: &str) -> Result<(), Error> {
+/// Returns the current catalog.
+async fn check_name_is_free(run: &Run, name: &str) -> Result<CatalogSnapshot, Error> {
     let entries = run.database.catalog_objects(run.now().await?, &request()).await?;
     let catalog =
         CatalogSnapshot::parse(entries.iter().map(|entry| (&entry.key, &entry.value))).map_err(from_sql)?;
     match catalog.has_database(name) {
         true => Err(Error::invalid(format!("database \"{name}\" already exists"))),
-        false => Ok(()),
+        false => Ok(catalog),
     }
 }
 

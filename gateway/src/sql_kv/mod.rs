@@ -7,6 +7,7 @@ pub(crate) mod pushdown;
 mod roles;
 mod scratch;
 pub(crate) mod sessions;
+mod snapshots;
 pub(crate) mod store;
 mod transaction;
 pub(crate) mod watch;

@@ -34,14 +34,24 @@ impl Source {
     }
 
     pub(crate) async fn apply_role_change(&self, change: RoleChange) -> Result<()> {
+        let (rules, _) = self.backend.rules_for(None);
+        let users = &rules.access().users;
         let request = match change {
+            RoleChange::PutUser { name, roles, .. } if roles.is_some() == users.contains_key(&name) => {
+                return Err(changed_concurrently(&name));
+            }
             RoleChange::PutUser { name, password, roles, connections } => {
-                let (rules, _) = self.backend.rules_for(None);
-                let had = rules.access().users.get(&name).map(|user| user.limits).unwrap_or_default();
+                let had = users.get(&name).map(|user| user.limits).unwrap_or_default();
                 let limits = connections.map(|connections| access::UserLimits { connections, ..had });
                 let (password, roles) =
                     (password.map(Hidden), roles.map(|roles| roles.into_iter().collect()));
                 AccessRequest::PutUser { name, password, roles, external: None, limits }
+            }
+            RoleChange::Membership { user: name, role, is_member } => {
+                let mut roles = users.get(&name).ok_or_else(|| changed_concurrently(&name))?.roles.clone();
+                roles.remove(&role);
+                let roles = Some(roles.into_iter().chain(is_member.then_some(role)).collect());
+                AccessRequest::PutUser { name, password: None, roles, external: None, limits: None }
             }
             RoleChange::DropUser(name) => AccessRequest::DropUser { name },
             RoleChange::PutRole { name, grants, was } => AccessRequest::PutRole {
@@ -49,6 +59,8 @@ impl Source {
                 grants: stored_grants(grants)?,
                 was: Some(stored_grants(was)?),
             },
+            // A user's own role may have been dropped with it.
+            RoleChange::DropRole(name) if !rules.access().has_role(&name) => return Ok(()),
             RoleChange::DropRole(name) => AccessRequest::DropRole { name },
             RoleChange::Acls(changes) => {
                 let changes = changes.into_iter().map(stored_change).collect::<Result<Vec<_>>>()?;
@@ -73,6 +85,13 @@ pub(super) fn authority_of(rules: &Arc<Rules>, user: Option<UserId>) -> Authorit
         None if rules.are_open() => Authority::unrestricted(all),
         None => Authority::signed_out(),
     }
+}
+
+fn changed_concurrently(name: &str) -> SqlError {
+    SqlError::new(
+        state::SERIALIZATION_FAILURE,
+        format!("the user \"{name}\" was created or dropped concurrently"),
+    )
 }
 
 fn refused(error: Error) -> SqlError {

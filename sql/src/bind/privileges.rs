@@ -1,70 +1,102 @@
-//! The privileges that a query needs. A cached plan is valid only for the [`Authority`](crate::privileges::Authority) that it was bound for.
+//! The privileges that a query needs. A cached plan is valid only for the [`Authority`] that it was bound for.
 
-use super::Binder;
-use crate::catalog::{ObjectId, Relation, SequenceFunction, TEMPORARY, View};
+use super::{Binder, Query};
+use crate::catalog::{Name, ObjectId, PolicyCommand, Relation, SequenceFunction, View};
 use crate::error::Result;
-use crate::plan::{AheadKind, Change, ChangeKind, Expr, Kind, MergeAction};
-use crate::privileges::Privileges;
+use crate::plan::{AheadKind, Expr, Kind};
+use crate::privileges::{Authority, Privileges};
+use std::cell::RefCell;
 use std::sync::Arc;
 
+/// The stored definitions that the binder is expanding.
+#[derive(Default)]
+pub(super) struct Security {
+    /// Within a view, the role whose privileges and policies apply to its relations.
+    in_view: RefCell<Option<Arc<Authority>>>,
+    /// The tables whose policies are being bound.
+    pub(super) in_policies: RefCell<Vec<ObjectId>>,
+}
+
 impl Binder<'_> {
-    /// Requires at least one of these privileges, unless the object is reached through a permanent view.
+    /// The role that accesses relations here. None if nothing needs a check.
+    pub(super) fn accessor(&self) -> Option<Arc<Authority>> {
+        let (own, in_view) = (&self.environment.authority, self.security.in_view.borrow());
+        let accessor = in_view.as_ref().unwrap_or(own);
+        (own.runs_queries() && !accessor.is_superuser()).then(|| accessor.clone())
+    }
+
+    /// Requires at least one of these privileges on a relation.
     pub(super) fn require(&self, id: ObjectId, any_of: Privileges) -> Result<()> {
-        if self.is_in_view.get() {
-            return Ok(());
-        }
-        self.environment.authority.require(id, any_of, &self.environment.catalog)
+        self.accessor().map_or(Ok(()), |role| role.require(id, any_of, &self.environment.catalog))
     }
 
-    pub(super) fn require_select(&self, relation: &Relation) -> Result<()> {
+    /// Requires a privilege on a relation, or on all of these columns. No columns stand for any one.
+    pub(crate) fn require_columns(&self, id: ObjectId, privilege: Privileges, columns: &[u32]) -> Result<()> {
+        self.accessor()
+            .map_or(Ok(()), |role| role.require_columns(id, privilege, columns, &self.environment.catalog))
+    }
+
+    /// Whether the text comes from the catalog, so that its names were resolved when it was stored.
+    pub(super) fn is_in_view_or_policy(&self) -> bool {
+        self.security.in_view.borrow().is_some() || !self.security.in_policies.borrow().is_empty()
+    }
+
+    /// Requires `USAGE` on the schema of a qualified name. The search path holds only usable schemas.
+    pub(crate) fn require_schema(&self, name: &Name) -> Result<()> {
+        let (authority, catalog) = (&self.environment.authority, &self.environment.catalog);
+        let schema = name
+            .schema
+            .as_ref()
+            .filter(|_| !authority.is_superuser() && !self.is_stored.get() && !self.is_in_view_or_policy());
+        match schema.and_then(|schema| catalog.schema(schema)) {
+            Some(schema) if authority.is_signed_in() => authority.require(schema, Privileges::USAGE, catalog),
+            _ => Ok(()),
+        }
+    }
+
+    /// Restricts a relation in `FROM` to the rows and columns that may be read.
+    pub(super) fn secured(&self, relation: &Relation, mut query: Query) -> Result<Query> {
+        let (id, catalog) = (relation.id(), &self.environment.catalog);
+        if !matches!(relation, Relation::System(_))
+            && let Err(denied) = self.require(id, Privileges::SELECT)
+        {
+            self.require_columns(id, Privileges::SELECT, &[])?;
+            let rights = self.accessor().map(|role| role.rights(catalog));
+            let is_readable = |(_, column)| {
+                rights.iter().all(|rights| rights.has_columns(id, Privileges::SELECT, &[column], catalog))
+            };
+            for field in query.fields.iter_mut().filter(|field| !field.source.is_some_and(is_readable)) {
+                field.denied = Some(denied.clone());
+            }
+        }
+
         match relation {
-            Relation::System(_) => Ok(()),
-            _ => self.require(relation.id(), Privileges::SELECT),
+            Relation::Table(table) => {
+                let policies = self.policies(table, PolicyCommand::Select, false)?;
+                if !policies.is_empty() {
+                    query.plan = self
+                        .barrier(query.plan, policies.into_iter().map(|(_, condition)| condition).collect());
+                }
+            }
+            Relation::View(view) if view.option("security_barrier") == Some("true") => {
+                query.plan = self.barrier(query.plan, Vec::new())
+            }
+            _ => {}
         }
+        Ok(query)
     }
 
-    /// Binds a view's query with its owner's privileges. A temporary view belongs to the session's user, all others to a superuser.
+    /// Binds a view's query with its owner's privileges, or with the current user's if it has `security_invoker`.
     pub(super) fn as_owner_of<T>(&self, view: &View, bind: impl FnOnce() -> T) -> T {
-        let outside = self.is_in_view.replace(view.schema != TEMPORARY);
+        let authority = &self.environment.authority;
+        let accessor = match view.option("security_invoker") == Some("true") || !authority.runs_queries() {
+            true => authority.clone(),
+            false => authority.as_owner_of(view.id, &self.environment.catalog),
+        };
+        let outside = self.security.in_view.replace(Some(accessor));
         let bound = bind();
-        self.is_in_view.set(outside);
+        self.security.in_view.replace(outside);
         bound
-    }
-
-    /// Requires the privileges on the target of `INSERT`, `UPDATE`, `DELETE` or `MERGE`: one for each action, and `SELECT` if any
-    /// expression reads a column of the target.
-    pub(super) fn require_change(&self, change: &Change) -> Result<()> {
-        let (id, width) = (change.table.id, change.table.columns.len());
-        let mut reads = false;
-        for expr in change.exprs() {
-            expr.columns(0, &mut |column| reads |= column < width);
-        }
-
-        match &change.kind {
-            ChangeKind::Insert { conflict, .. } => {
-                self.require(id, Privileges::INSERT)?;
-                // A conflict target names columns.
-                reads |= conflict.as_ref().is_some_and(|conflict| conflict.index.is_some());
-                if conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()) {
-                    self.require(id, Privileges::UPDATE)?;
-                }
-            }
-            ChangeKind::Update { .. } => self.require(id, Privileges::UPDATE)?,
-            ChangeKind::Delete { .. } => self.require(id, Privileges::DELETE)?,
-            ChangeKind::Merge { clauses, .. } => {
-                for clause in clauses {
-                    let needed = match clause.action {
-                        MergeAction::Insert(_) => Privileges::INSERT,
-                        MergeAction::Update(_) => Privileges::UPDATE,
-                        MergeAction::Delete => Privileges::DELETE,
-                        MergeAction::Nothing => Privileges::SELECT,
-                    };
-                    self.require(id, needed)?;
-                }
-            }
-        }
-
-        if reads { self.require(id, Privileges::SELECT) } else { Ok(()) }
     }
 }
 

@@ -2,30 +2,46 @@
 
 use super::Schema;
 use crate::bind::is_bytewise;
-use crate::catalog::{Object, Schema as Named};
+use crate::catalog::{DatabaseAccess, Object, Schema as Named};
 use crate::error::{Result, SqlError, state};
-use crate::parse::ast::{NamedOption, QualifiedName};
+use crate::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
+use crate::types::Type;
+use crate::value::from_text;
 use std::sync::Arc;
 
 fn is_built_in(name: &str) -> bool {
     name == crate::DATABASE || name == "postgres"
 }
 
-/// Accepts the options of `CREATE DATABASE` that describe every database. The session checks the owner.
-fn check_option(NamedOption { name, value }: &NamedOption) -> Result<()> {
+/// Stores an option other than the owner, or accepts one that describes every database.
+fn set_option(database: &mut DatabaseAccess, NamedOption { name, value }: &NamedOption) -> Result<()> {
     let Some(value) = value else { return Ok(()) };
-    let holds = match name.as_str() {
-        "owner" => true,
-        "encoding" => ["utf8", "utf-8", "unicode"].iter().any(|known| value.eq_ignore_ascii_case(known)),
-        "template" => matches!(value.as_str(), "template0" | "template1"),
-        "locale" | "lc_collate" | "lc_ctype" => is_bytewise(value),
-        _ => false,
-    };
-    if holds {
-        Ok(())
-    } else {
-        Err(SqlError::unsupported(format!("a database with {} {value}", name.to_uppercase())))
+    let is_true = || from_text(value, Type::Bool).map(|value| value.is_true());
+    match (name.as_str(), value.to_lowercase().as_str()) {
+        ("owner", _)
+        | ("encoding", "utf8" | "utf-8" | "unicode")
+        | ("template", "template0" | "template1")
+        | ("locale_provider", "libc")
+        | ("tablespace", "pg_default")
+        | ("strategy", "wal_log" | "file_copy") => {}
+        ("is_template", _) if !is_true()? => {}
+        ("allow_connections", _) => database.refuses_connections = !is_true()?,
+        ("connection_limit", "-1") => database.connection_limit = None,
+        ("connection_limit", limit) => {
+            let invalid = |_| {
+                SqlError::new(state::INVALID_PARAMETER_VALUE, format!("invalid connection limit: {limit}"))
+            };
+            database.connection_limit = Some(limit.parse().map_err(invalid)?);
+        }
+        ("locale", _) if is_bytewise(value) => {
+            database.locale.0.get_or_insert_with(|| value.clone());
+            database.locale.1.get_or_insert_with(|| value.clone());
+        }
+        ("lc_collate", _) if is_bytewise(value) => database.locale.0 = Some(value.clone()),
+        ("lc_ctype", _) if is_bytewise(value) => database.locale.1 = Some(value.clone()),
+        _ => return Err(SqlError::unsupported(format!("a database with {} {value}", name.to_uppercase()))),
     }
+    Ok(())
 }
 
 impl Schema<'_> {
@@ -39,7 +55,9 @@ impl Schema<'_> {
         if_not_exists: bool,
         options: &[NamedOption],
     ) -> Result<()> {
-        options.iter().try_for_each(check_option)?;
+        self.require_createdb("create database")?;
+        let mut database = DatabaseAccess::default();
+        options.iter().try_for_each(|option| set_option(&mut database, option))?;
         let name = name.to_owned();
         let is_there = self.has_database(&name);
         if is_there && if_not_exists {
@@ -51,7 +69,75 @@ impl Schema<'_> {
             return Err(SqlError::new(state::DUPLICATE_DATABASE, message));
         }
         let id = self.next_id().await?;
-        self.put(Object::Schema(Arc::new(Named { id, name: "public".to_owned(), database: Some(name) })));
+        self.put(Object::Schema(Arc::new(Named {
+            id,
+            name: "public".to_owned(),
+            database: Some(name),
+            ..Named::default()
+        })));
+
+        let owner =
+            options.iter().rfind(|option| option.name == "owner").and_then(|option| option.value.as_deref());
+        let mut editor = self.editor();
+        if editor.has_catalog {
+            database.access.owner = editor.stored_id("current_user").await?;
+        } else {
+            database.locale = (None, None);
+        }
+        if let Some(owner) = owner
+            && let Some(owner) = editor.new_owner(owner).await?
+        {
+            database.access.owner = owner;
+        }
+        editor.put_database(id, database);
+        Ok(())
+    }
+
+    fn require_createdb(&mut self, action: &str) -> Result<()> {
+        let editor = self.editor();
+        editor.require(editor.rights().creates_databases, &format!("permission denied to {action}"))
+    }
+
+    pub(crate) async fn alter_database(&mut self, name: &Ident, action: &AlterDatabase) -> Result<()> {
+        let mut editor = self.editor();
+        let options = match action {
+            AlterDatabase::Setting(change) => return editor.alter_setting(None, Some(name), change).await,
+            AlterDatabase::Options(options) => options,
+        };
+        let key = editor.owned_database(&name.name)?;
+        let mut database = editor.database_access(key);
+        for option in options {
+            if !matches!(
+                &*option.name,
+                "allow_connections" | "connection_limit" | "is_template" | "tablespace"
+            ) {
+                return Err(SqlError::new(
+                    state::SYNTAX_ERROR,
+                    format!("option \"{}\" not recognized", option.name),
+                ));
+            }
+            set_option(&mut database, option)?;
+        }
+        if database.refuses_connections
+            && (is_built_in(&name.name) || name.name == editor.catalog.database_name())
+        {
+            let message = "cannot disallow connections for the current or the built-in database";
+            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
+        }
+        editor.put_database(key, database);
+        Ok(())
+    }
+
+    pub(crate) async fn change_database_owner(&mut self, name: &str, owner: &Ident) -> Result<()> {
+        let key = self.editor().owned_database(name)?;
+        let mut database = self.editor().database_access(key);
+        if let Some(owner) =
+            self.editor().new_owner(&owner.name).await?.filter(|owner| *owner != database.access.owner)
+        {
+            self.require_createdb("change owner of database")?;
+            database.access.set_owner(owner);
+            self.editor().put_database(key, database);
+        }
         Ok(())
     }
 
@@ -65,12 +151,8 @@ impl Schema<'_> {
     /// `3D000` if there is none, `42P04` if the name is taken, `0A000` for the session's own and the built-in one.
     pub async fn rename_database(&mut self, old: &str, new: &str) -> Result<()> {
         let [old, new] = [old, new].map(str::to_owned);
-        if !self.has_database(&old) {
-            return Err(SqlError::new(
-                state::INVALID_CATALOG_NAME,
-                format!("database \"{old}\" does not exist"),
-            ));
-        }
+        self.editor().owned_database(&old)?;
+        self.require_createdb("rename database")?;
         if self.has_database(&new) {
             return Err(SqlError::new(
                 state::DUPLICATE_DATABASE,
@@ -81,8 +163,13 @@ impl Schema<'_> {
             return Err(SqlError::unsupported("renaming the current or the built-in database"));
         }
         let renamed = self.catalog.of_database(Some(old));
-        for (id, name) in renamed.schemas().into_iter().filter(|(id, _)| renamed.object(*id).is_some()) {
-            self.put(Object::Schema(Arc::new(Named { id, name, database: Some(new.clone()) })));
+        for object in renamed.objects() {
+            if let Object::Schema(schema) = object {
+                self.put(Object::Schema(Arc::new(Named {
+                    database: Some(new.clone()),
+                    ..Named::clone(schema)
+                })));
+            }
         }
         Ok(())
     }
@@ -108,6 +195,7 @@ impl Schema<'_> {
             }
             return Err(SqlError::new(state::INVALID_CATALOG_NAME, message));
         }
+        self.editor().owned_database(&name)?;
         let own = self.catalog.database.replace(name);
         let objects = self.catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();
         let dropped = self.drop_together(objects, true).await;

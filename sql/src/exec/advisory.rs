@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::kv::Store;
 use crate::locks::{EXCLUSIVE, Numbers, key_of};
 use crate::plan::LockWait;
-use crate::store::{Begin, CATALOG, Patience};
+use crate::store::{Begin, CATALOG, LockTarget, Patience};
 use std::time::Duration;
 
 /// Takes a lock for the statement's transaction. Whether it has it.
@@ -13,6 +13,7 @@ use std::time::Duration;
 /// # Errors
 /// As of [`Exec::lock`].
 pub(crate) async fn take(exec: &mut Exec<'_>, numbers: &Numbers, wait: LockWait) -> Result<bool> {
+    let _waiting = exec.locks.list.add(LockTarget::Advisory(numbers.clone()), false);
     Ok(exec.try_lock(&CATALOG.into(), &key_of(numbers), EXCLUSIVE, wait).await?.is_some())
 }
 
@@ -23,6 +24,7 @@ async fn take_in(
     numbers: &Numbers,
     wait: LockWait,
 ) -> Result<bool> {
+    let _waiting = exec.locks.list.add(LockTarget::Advisory(numbers.clone()), false);
     let mut patience = Patience::new(exec.environment.settings.get("lock_timeout"));
     loop {
         let step = if wait == LockWait::Wait { patience.step()? } else { Duration::ZERO };

@@ -1,5 +1,6 @@
 //! The catalog and rows for change feeds and restores, which read SQL's keyspaces without a session.
 
+mod access_copy;
 mod database_copy;
 mod table_rows;
 

@@ -1,7 +1,7 @@
 //! Converts the stored rows of a table to JSON, as `to_jsonb` would.
 
 use super::CatalogSnapshot;
-use crate::catalog::{Column, Relation, Table};
+use crate::catalog::{Column, Object, Relation, Table};
 use crate::error::{Result, SqlError, state};
 use crate::functions::names::parse_name;
 use crate::functions::to_json::to_json;
@@ -17,19 +17,55 @@ use std::sync::Arc;
 pub struct TableRows(Arc<Table>);
 
 impl CatalogSnapshot {
-    /// Finds a table that the user may read.
+    /// Finds a table.
     ///
     /// # Errors
-    /// `3D000` or `42P01` if it does not exist, `42501` without the `SELECT` privilege.
-    pub fn table(&self, database: &str, name: &str, authority: &Authority) -> Result<TableRows> {
+    /// `3D000` or `42P01` if it does not exist.
+    pub fn table(&self, database: &str, name: &str) -> Result<TableRows> {
         let catalog = self.database(database).ok_or_else(|| {
             SqlError::new(state::INVALID_CATALOG_NAME, format!("database \"{database}\" does not exist"))
         })?;
         let Relation::Table(table) = catalog.relation(&parse_name(name)?, &["public".to_owned()])? else {
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table")));
         };
-        authority.require(table.id, Privileges::SELECT, &catalog)?;
+        if table.is_partitioned() {
+            return Err(SqlError::unsupported(
+                "a change feed of a partitioned table instead of its partitions",
+            ));
+        }
         Ok(TableRows(table))
+    }
+
+    /// Checks that a user may read all rows and columns of a table, which an earlier catalog may have defined.
+    ///
+    /// # Errors
+    /// `42501`, or `42P01` if the table was dropped.
+    pub fn authorize(&self, rows: &TableRows, authority: &Authority) -> Result<()> {
+        let Some(table) = self.0.table(rows.0.id) else {
+            return Err(SqlError::new(
+                state::UNDEFINED_TABLE,
+                format!("table \"{}\" was dropped", rows.0.name),
+            ));
+        };
+        let catalog = self.0.of_database(match self.0.object(table.schema) {
+            Some(Object::Schema(schema)) => schema.database.clone(),
+            _ => None,
+        });
+
+        if authority.directory(&catalog).named(authority.user()).is_ok_and(|entry| entry.role.no_login) {
+            return Err(
+                authority.refusal(format!("role \"{}\" is not permitted to log in", authority.user()))
+            );
+        }
+        authority.require_on_database(Privileges::CONNECT, &catalog)?;
+        authority.require(table.schema, Privileges::USAGE, &catalog)?;
+        authority.require(table.id, Privileges::SELECT, &catalog)?;
+        if authority.is_subject_to_policies(table, &catalog) {
+            return Err(
+                authority.refusal(format!("permission denied: table {} has row-level security", table.name))
+            );
+        }
+        Ok(())
     }
 }
 

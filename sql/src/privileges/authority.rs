@@ -1,189 +1,285 @@
-//! A user's effective privileges at one moment.
+//! The role that a statement runs as.
 
-use super::{Acl, Grantee, Privileges, Roles, key_value, merge};
-use crate::catalog::{Catalog, Object, ObjectId, Sequence, SequenceFunction};
-use crate::error::{Result, SqlError, state};
-use std::collections::BTreeSet;
+use super::rights::GlobalRights;
+use super::{Directory, Rights, Roles};
+use crate::catalog::{Catalog, ObjectId};
 use std::fmt;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
-/// The privileges of a user or role, with those of its roles and of `PUBLIC`.
-#[derive(Debug, Default)]
-pub(crate) struct Rights {
-    /// May run any DDL, and has all privileges on all objects.
-    pub(crate) is_owner: bool,
-    /// May operate the cluster, which includes seeing and ending the sessions of others.
-    pub(crate) is_operator: bool,
-    /// May manage users, roles and privileges.
-    pub(crate) manages_roles: bool,
-    everywhere: Privileges,
-    acl: Acl,
-    from_key_value: Acl,
+/// The derived authorities that one keeps. Beyond this the oldest is dropped, which only invalidates its cached plans.
+const DERIVED_MAX: usize = 64;
+
+/// No role can have this name, so it has no rights.
+const NOBODY: &str = "no role";
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Rights {
-    /// The rights of the user with this name, or else of the role. An unknown name has those of `PUBLIC`.
-    pub(crate) fn of(name: &str, roles: &Roles) -> Self {
-        let mut grantees = vec![Grantee::Public];
-        let member_of: Vec<&str> = match roles.users.get(name) {
-            Some(user) => {
-                grantees.push(Grantee::User(name.to_owned()));
-                user.roles.iter().map(String::as_str).collect()
-            }
-            None => vec![name],
-        };
-        grantees.extend(member_of.iter().map(|&role| Grantee::Role(role.to_owned())));
-
-        let mut acl = Acl::new();
-        grantees.iter().filter_map(|grantee| roles.acls.get(grantee)).for_each(|own| merge(&mut acl, own));
-
-        let grants = || member_of.iter().filter_map(|&role| roles.roles.get(role)).flatten();
-        let global: BTreeSet<String> = grants()
-            .filter(|grant| grant.keyspace.is_none() && grant.prefix.is_empty())
-            .flat_map(|grant| grant.rights.iter().cloned())
-            .collect();
-        let has_all_data = key_value::DATA_RIGHTS.iter().all(|right| global.contains(*right));
-        Self {
-            is_owner: has_all_data && global.contains("admin"),
-            is_operator: global.contains("admin"),
-            manages_roles: global.contains("users"),
-            everywhere: key_value::everywhere(&global),
-            acl,
-            from_key_value: key_value::acl_of(grants()),
-        }
-    }
-
-    pub(crate) fn is_superuser(&self) -> bool {
-        self.is_owner && self.manages_roles
-    }
-
-    /// Whether it may write to every table.
-    pub(crate) fn writes_everywhere(&self) -> bool {
-        self.is_owner || self.everywhere.contains(Privileges::DML)
-    }
-
-    /// Its privileges on an object. A session owns its temporary objects.
-    pub(crate) fn on(&self, id: ObjectId, catalog: &Catalog) -> Privileges {
-        let Some(object) = catalog.object(id) else { return Privileges::NONE };
-        if self.is_owner || object.is_temporary() {
-            return Privileges::of(object);
-        }
-
-        let listed = |acl: &Acl| acl.get(&id).copied().unwrap_or_default();
-        let mut held = self.everywhere | listed(&self.acl) | listed(&self.from_key_value);
-        if matches!(object, Object::View(_)) && key_value::allows_view(&self.from_key_value, id, catalog) {
-            held |= Privileges::SELECT;
-        }
-        held & Privileges::of(object)
-    }
+/// How a session was authenticated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Login {
+    /// The database itself.
+    Internal,
+    /// The cluster has no users.
+    Open,
+    Superuser,
+    User,
+    SignedOut,
 }
 
-/// The privileges of a session's user. The database hands out a new one whenever users or privileges may have changed.
+/// The cluster's users at one moment.
+struct Cluster {
+    login: Login,
+    /// Not copied for the ordinary statements of a superuser.
+    roles: LazyLock<Arc<Roles>, Box<dyn FnOnce() -> Arc<Roles> + Send>>,
+    directory: Mutex<Option<Arc<Directory>>>,
+}
+
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+struct Identity {
+    /// The authenticated user.
+    login: String,
+    /// Differs after `SET SESSION AUTHORIZATION`.
+    session_user: String,
+    current_user: String,
+    /// The current user is the owner of an object, and not the session's choice.
+    is_switched: bool,
+    /// See [`Authority::is_restricted`].
+    is_restricted: bool,
+    /// During a schema change, the role that functions run as. See [`Authority::for_definitions`].
+    defines_for: Option<String>,
+}
+
+/// A current role and the users of the cluster. The database hands out a new one whenever these may have changed, and the same role
+/// otherwise keeps the same `Arc`, so a cached plan is valid as long as that pointer and the catalog are.
 pub struct Authority {
-    own: Rights,
-    is_signed_in: bool,
-    /// Copied only for statements that look at other users.
-    roles: LazyLock<Roles, Box<dyn FnOnce() -> Roles + Send>>,
+    cluster: Arc<Cluster>,
+    identity: Identity,
+    /// With the generation of the catalog's access records.
+    rights: Mutex<Option<(Arc<()>, Arc<Rights>)>>,
+    derived: Mutex<Vec<Arc<Self>>>,
 }
 
 impl fmt::Debug for Authority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.own.fmt(f)
+        self.identity.fmt(f)
+    }
+}
+
+impl Identity {
+    fn of(names: [&str; 3]) -> Self {
+        let [login, session_user, current_user] = names.map(str::to_owned);
+        Self { login, session_user, current_user, ..Self::default() }
+    }
+
+    fn names(&self) -> [&str; 3] {
+        [&self.login, &self.session_user, &self.current_user]
     }
 }
 
 impl Authority {
-    /// For a user. `own` needs to contain only that user, its roles and their lists; `all` returns every user and role.
+    fn new(login: Login, name: &str, all: impl FnOnce() -> Roles + Send + 'static) -> Self {
+        let cluster = Cluster {
+            login,
+            roles: LazyLock::new(Box::new(|| Arc::new(all()))),
+            directory: Mutex::default(),
+        };
+        Self::with_identity(Arc::new(cluster), Identity::of([name; 3]))
+    }
+
+    fn with_identity(cluster: Arc<Cluster>, identity: Identity) -> Self {
+        Self { cluster, identity, rights: Mutex::default(), derived: Mutex::default() }
+    }
+
+    /// For a user. `own` needs to contain only that user and its roles; `all` returns every user and role.
     pub fn of_user(name: &str, own: &Roles, all: impl FnOnce() -> Roles + Send + 'static) -> Self {
-        Self { own: Rights::of(name, own), is_signed_in: true, roles: LazyLock::new(Box::new(all)) }
+        let roles: Vec<&str> =
+            own.users.get(name).into_iter().flat_map(|user| &user.roles).map(String::as_str).collect();
+        let rights = GlobalRights::of(&roles, own);
+        Self::new(
+            if rights.owns_everything() && rights.manages_roles() { Login::Superuser } else { Login::User },
+            name,
+            all,
+        )
     }
 
     /// For a cluster without users, where everybody is a superuser.
     pub fn unrestricted(all: impl FnOnce() -> Roles + Send + 'static) -> Self {
-        let own = Rights { is_owner: true, is_operator: true, manages_roles: true, ..Rights::default() };
-        Self { own, is_signed_in: true, roles: LazyLock::new(Box::new(all)) }
+        Self::new(Login::Open, "", all)
     }
 
     /// For a session whose user was dropped, whose credentials are no longer valid, or that began before there were users.
     pub fn signed_out() -> Self {
-        Self { own: Rights::default(), is_signed_in: false, roles: LazyLock::new(Box::new(Roles::default)) }
+        Self::new(Login::SignedOut, "", Roles::default)
     }
 
-    /// The authority of the database itself.
+    /// The authority of the database itself. It binds stored definitions without any check or policy.
     pub fn internal() -> Arc<Self> {
         static INTERNAL: LazyLock<Arc<Authority>> =
-            LazyLock::new(|| Arc::new(Authority::unrestricted(Roles::default)));
+            LazyLock::new(|| Arc::new(Authority::new(Login::Internal, "", Roles::default)));
         INTERNAL.clone()
+    }
+
+    fn derive(&self, identity: Identity) -> Arc<Self> {
+        let mut derived = lock(&self.derived);
+        if let Some(known) = derived.iter().find(|known| known.identity == identity) {
+            return known.clone();
+        }
+        if derived.len() == DERIVED_MAX {
+            derived.remove(0);
+        }
+        let new = Arc::new(Self::with_identity(self.cluster.clone(), identity));
+        derived.push(new.clone());
+        new
+    }
+
+    /// For the roles that a session has chosen. If it may not choose them, the result has no rights.
+    pub(crate) fn for_session(
+        self: Arc<Self>,
+        login: &str,
+        session_user: &str,
+        current_user: &str,
+    ) -> Arc<Self> {
+        let login = if self.identity.login.is_empty() { login } else { &self.identity.login };
+        let names = [login, session_user, current_user];
+        let is_it = |identity: &Identity| {
+            identity.names() == names && !identity.is_switched && identity.defines_for.is_none()
+        };
+        if is_it(&self.identity) {
+            return self;
+        }
+        let known = lock(&self.derived).iter().find(|known| is_it(&known.identity)).cloned();
+        known.unwrap_or_else(|| self.derive(Identity::of(names)))
+    }
+
+    fn switch_to(self: &Arc<Self>, current_user: String) -> Arc<Self> {
+        let identity =
+            Identity { current_user, is_switched: true, defines_for: None, ..self.identity.clone() };
+        if identity == self.identity { self.clone() } else { self.derive(identity) }
+    }
+
+    /// With the owner of an object as the current user, which `SET ROLE` cannot change.
+    pub(crate) fn as_owner_of(self: &Arc<Self>, id: ObjectId, catalog: &Catalog) -> Arc<Self> {
+        let directory = self.directory(catalog);
+        self.switch_to(directory.name(directory.owner(id, catalog)))
+    }
+
+    /// The same for the maintenance of an object.
+    pub(crate) fn for_maintenance(self: &Arc<Self>, id: ObjectId, catalog: &Catalog) -> Arc<Self> {
+        let owner = self.as_owner_of(id, catalog);
+        if owner.user() == self.user() {
+            owner
+        } else {
+            self.derive(Identity { is_restricted: true, ..owner.identity.clone() })
+        }
+    }
+
+    /// Whether the session maintains an object of another role. That role's functions must leave nothing behind that the session would
+    /// later run with its own rights, such as a deferred trigger, a search path or a prepared statement.
+    pub(crate) fn is_restricted(&self) -> bool {
+        self.identity.is_restricted
+    }
+
+    /// The authority for the body of a routine. None: that of the session.
+    pub(crate) fn for_call(
+        self: &Arc<Self>,
+        routine: ObjectId,
+        is_security_definer: bool,
+        catalog: &Catalog,
+    ) -> Option<Arc<Self>> {
+        match &self.identity.defines_for {
+            _ if is_security_definer => Some(self.as_owner_of(routine, catalog)),
+            _ if self.cluster.login == Login::Internal => Some(self.switch_to(NOBODY.to_owned())),
+            Some(role) => Some(self.switch_to(role.clone())),
+            None => self.identity.is_switched.then(|| self.clone()),
+        }
+    }
+
+    /// For a schema change. Its queries are stored and not run, so they need no privileges on relations and get no policies. The functions
+    /// that it evaluates on the rows of `table` run as the table's owner.
+    pub(crate) fn for_definitions(&self, table: Option<ObjectId>, catalog: &Catalog) -> Arc<Self> {
+        let directory = self.directory(catalog);
+        let role =
+            table.map_or_else(|| self.user().to_owned(), |id| directory.name(directory.owner(id, catalog)));
+        self.derive(Identity {
+            is_restricted: self.is_restricted() || role != self.user(),
+            defines_for: Some(role),
+            ..self.identity.clone()
+        })
+    }
+
+    /// Whether the binder checks relations and applies policies.
+    pub(crate) fn runs_queries(&self) -> bool {
+        self.identity.defines_for.is_none()
+            && (self.cluster.login != Login::Internal || self.identity.is_switched)
+    }
+
+    /// `current_user`.
+    pub(crate) fn user(&self) -> &str {
+        &self.identity.current_user
+    }
+
+    /// `session_user`.
+    pub(crate) fn session_user(&self) -> &str {
+        &self.identity.session_user
     }
 
     /// Whether the session's credentials are still valid.
     pub fn is_signed_in(&self) -> bool {
-        self.is_signed_in
+        self.cluster.login != Login::SignedOut
     }
 
-    /// Whether the user may do everything.
+    /// Whether the cluster has no users.
+    pub(crate) fn is_open(&self) -> bool {
+        matches!(self.cluster.login, Login::Internal | Login::Open)
+    }
+
+    pub(crate) fn is_authenticated_as_superuser(&self) -> bool {
+        self.is_open() || self.cluster.login == Login::Superuser
+    }
+
+    /// Whether the current user is the authenticated one, and a superuser. It needs no catalog, and passes every check.
     pub fn is_superuser(&self) -> bool {
-        self.own.is_superuser()
+        self.is_authenticated_as_superuser() && self.identity.current_user == self.identity.login
     }
 
-    pub(crate) fn rights(&self) -> &Rights {
-        &self.own
-    }
-
+    /// The cluster's users, without the pending changes of a transaction.
     pub(crate) fn roles(&self) -> &Roles {
-        &self.roles
+        &self.cluster.roles
     }
 
-    /// Requires at least one of these privileges on an object.
-    pub(crate) fn require(&self, id: ObjectId, any_of: Privileges, catalog: &Catalog) -> Result<()> {
-        if self.own.is_owner || self.own.on(id, catalog).intersects(any_of) {
-            return Ok(());
-        }
-        let object = catalog.object(id);
-        let name = object.and_then(Object::qualified_name).map_or_else(|| id.to_string(), |(_, name)| name);
-        let kind = object.map_or("relation", Object::kind);
-        Err(self.refusal(format!("permission denied for {kind} {name}")).table(name))
+    pub(crate) fn directory(&self, catalog: &Catalog) -> Arc<Directory> {
+        let (mut cached, login) = (lock(&self.cluster.directory), &self.identity.login);
+        cached.take_if(|directory| !directory.is_for(login, catalog));
+        let new =
+            || Arc::new(Directory::new(Arc::clone(&self.cluster.roles), self.is_open(), login, catalog));
+        cached.get_or_insert_with(new).clone()
     }
 
-    /// Requires the privilege for a sequence function.
-    ///
-    /// The default of an identity column needs none on its sequence. Neither do the default and `currval` of a `serial` column for a
-    /// user who may read and change its table in every way: such a grant has always included them.
-    pub(crate) fn require_sequence(
-        &self,
-        function: SequenceFunction,
-        sequence: &Sequence,
-        catalog: &Catalog,
-    ) -> Result<()> {
-        if self.own.is_owner {
-            return Ok(());
-        }
-        let (on_table, is_identity) = sequence.owner.map_or((Privileges::NONE, false), |(table, column)| {
-            let column = catalog.table(table).and_then(|table| table.column(column));
-            (self.own.on(table, catalog), column.is_some_and(|column| column.identity.is_some()))
+    /// The rights of the current user.
+    pub(crate) fn rights(&self, catalog: &Catalog) -> Arc<Rights> {
+        let mut cached = lock(&self.rights);
+        cached.take_if(|(generation, rights)| {
+            !Arc::ptr_eq(generation, &catalog.access.generation)
+                || !rights.directory.is_for(&self.identity.login, catalog)
         });
-        let has_table = on_table.contains(Privileges::DML);
-        let writes_identity = is_identity && on_table.intersects(Privileges::INSERT | Privileges::UPDATE);
-
-        let any_of = match function {
-            SequenceFunction::Default if has_table || writes_identity => return Ok(()),
-            SequenceFunction::Current | SequenceFunction::Last if has_table => return Ok(()),
-            SequenceFunction::Default | SequenceFunction::Next => Privileges::USAGE | Privileges::UPDATE,
-            SequenceFunction::Current | SequenceFunction::Last => Privileges::USAGE | Privileges::SELECT,
-            SequenceFunction::Set => Privileges::UPDATE,
+        let new = || {
+            let directory = self.directory(catalog);
+            let rights = self.chosen_rights(&directory).unwrap_or_else(|| Rights::none(&directory));
+            (catalog.access.generation.clone(), Arc::new(rights))
         };
-        self.require(sequence.id, any_of, catalog)
+        cached.get_or_insert_with(new).1.clone()
     }
 
-    /// The error for a missing privilege, or for invalid credentials if those are the cause.
-    pub(crate) fn refusal(&self, message: impl Into<String>) -> SqlError {
-        if self.is_signed_in {
-            return SqlError::new(state::INSUFFICIENT_PRIVILEGE, message);
-        }
-        SqlError::new(
-            state::INVALID_AUTHORIZATION,
-            "authentication required: provide a user and password, or a token",
-        )
-        .hint("Reconnect: this session has no valid credentials.")
+    /// None if the role was dropped, or the session may no longer use it.
+    fn chosen_rights(&self, directory: &Arc<Directory>) -> Option<Rights> {
+        let Identity { login, session_user, current_user, is_switched, .. } = &self.identity;
+        let id = directory.named(current_user).ok()?.id;
+        let is_member =
+            || directory.named(login).is_ok_and(|login| directory.memberships(login.id, false).contains(&id));
+        let may_choose =
+            *is_switched || self.is_authenticated_as_superuser() || session_user == login && is_member();
+        (self.is_signed_in() && may_choose).then(|| Rights::of(id, directory))
     }
 }

@@ -5,7 +5,7 @@
 //! until the next `GRANT` or `REVOKE` for their role converts them.
 
 use super::{Acl, Grant, Privileges};
-use crate::catalog::{Catalog, Object, ObjectId};
+use crate::catalog::{BOOTSTRAP_ROLE, Catalog, Object, ObjectId};
 use crate::error::{Result, SqlError};
 use crate::store::CATALOG;
 use std::collections::BTreeSet;
@@ -63,11 +63,17 @@ pub(crate) fn acl_of<'a>(grants: impl IntoIterator<Item = &'a Grant>) -> Acl {
 
 /// Whether key-value grants allow reading a view. Views cannot be named in them, so it depends on the tables under the view.
 pub(super) fn allows_view(acl: &Acl, view: ObjectId, catalog: &Catalog) -> bool {
+    // A view of another owner is newer than such grants.
+    if acl.is_empty() || catalog.stored_access(view).is_some_and(|access| access.owner != BOOTSTRAP_ROLE) {
+        return false;
+    }
     let (mut pending, mut seen, mut reads_data) = (vec![view], BTreeSet::new(), false);
     while let Some(id) = pending.pop() {
         match catalog.object(id) {
             _ if !seen.insert(id) => {}
             Some(Object::View(view)) => pending.extend(&view.needs),
+            // The view would bypass its policies.
+            Some(Object::Table(table)) if table.security.is_enabled => return false,
             Some(Object::Table(_) | Object::Sequence(_)) => {
                 if !acl.get(&id).is_some_and(|held| held.contains(Privileges::SELECT)) {
                     return false;
@@ -78,6 +84,12 @@ pub(super) fn allows_view(acl: &Acl, view: ObjectId, catalog: &Catalog) -> bool 
         }
     }
     reads_data
+}
+
+/// The privileges that grants imply on one object.
+pub(crate) fn on_object(grants: &[Grant], id: ObjectId, catalog: &Catalog) -> Option<Privileges> {
+    let acl = acl_of(grants);
+    acl.get(&id).copied().or_else(|| allows_view(&acl, id, catalog).then_some(Privileges::SELECT))
 }
 
 /// Splits grants into a list for the objects of the catalog's database, views included, and the grants that remain.
@@ -130,7 +142,7 @@ pub(crate) fn encode(object: &Object, privileges: Privileges) -> Result<Grant> {
     Ok(Grant { rights, keyspace: Some(keyspace), prefix })
 }
 
-/// The error for privileges that cluster version 1 cannot store.
+/// The error for privileges that the cluster's version cannot store.
 pub(crate) fn needs_upgrade(what: &str) -> SqlError {
     SqlError::unsupported(format!("until the cluster's upgrade is finalized, {what}"))
         .hint("Run `trandb cluster upgrade finalize` once all nodes are upgraded.")

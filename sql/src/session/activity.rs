@@ -2,7 +2,7 @@
 
 use super::{Answer, Prepared, Session, Status};
 use crate::error::{Result, state};
-use crate::parse::ast::{Access, Statement};
+use crate::parse::ast::Statement;
 use crate::store::{Activity, SessionState};
 use std::sync::Arc;
 
@@ -26,6 +26,7 @@ impl Session {
             user: self.user.clone(),
             client,
             started: now,
+            locks: self.locks.list.clone(),
             ..Activity::default()
         };
         self.update_activity(&mut activity, None);
@@ -60,14 +61,7 @@ impl Session {
             {
                 Some(error)
             }
-            Ok(_)
-                if matches!(
-                    prepared.statement,
-                    Some(Statement::Access(Access::Membership { .. } | Access::Privileges { .. }))
-                ) =>
-            {
-                None
-            }
+            Ok(_) if matches!(prepared.statement, Some(Statement::Access(_))) => None,
             _ => return,
         };
         self.shared.database.audit(&shortened(prepared), refusal);

@@ -7,7 +7,7 @@ use crate::bind::object_name;
 use crate::catalog::{Catalog, ForeignKey, ObjectId, Relation, Table};
 use crate::error::{Result, SqlError};
 use crate::functions::Environment;
-use crate::parse::ast::{CopyKind, Ddl, Statement};
+use crate::parse::ast::{AlterTableAction, CopyKind, Ddl, ObjectKind, QualifiedName, Statement};
 use crate::plan::{Change, ChangeKind};
 use crate::value::Value;
 use std::collections::BTreeSet;
@@ -36,11 +36,21 @@ pub(super) fn paused(planned: &Planned, catalog: &Catalog, now: i64) -> Option<O
         return None;
     }
     let is_written = |table: &Table| changes.iter().any(|change| writes_to(change, table, catalog));
-    catalog.tables().find(|table| table.is_paused(now) && is_written(table)).map(|table| table.id)
+    catalog
+        .tables()
+        .find(|table| {
+            table.is_paused(now)
+                && catalog
+                    .descendants(table.id)
+                    .iter()
+                    .chain(&catalog.ancestors(table))
+                    .any(|related| is_written(related))
+        })
+        .map(|table| table.id)
 }
 
 /// Whether a change may write to a table, be it by way of foreign keys.
-fn writes_to(change: &Change, table: &Table, catalog: &Catalog) -> bool {
+pub(super) fn writes_to(change: &Change, table: &Table, catalog: &Catalog) -> bool {
     let only_adds = matches!(change.kind, ChangeKind::Insert { conflict: None, .. });
     let (mut known, mut next) = (BTreeSet::from([table.id]), vec![table]);
     while let Some(table) = next.pop() {
@@ -64,10 +74,23 @@ pub(super) fn paused_copy(copy: &CopyKind, environment: &Environment) -> Option<
     }
 }
 
+/// The tables that a statement may rewrite, with their descendants.
+fn rewritten(statement: &Statement) -> Vec<&QualifiedName> {
+    match statement.as_ddl() {
+        Some(Ddl::AlterTable(alter)) => match &alter.actions[..] {
+            [AlterTableAction::AttachPartition { name, .. }] => vec![&alter.name, name],
+            _ => vec![&alter.name],
+        },
+        Some(Ddl::CreateTable(create)) => create.partition_of.iter().map(|(parent, _)| parent).collect(),
+        Some(Ddl::Reindex { kind: ObjectKind::Table, name }) => vec![name],
+        _ => Vec::new(),
+    }
+}
+
 impl Session {
     /// Has writers of a table wait if a change of it has come to nothing again and again.
     pub(super) async fn pause_writers(&self, statement: &Statement, runs: usize) -> Result<()> {
-        if runs < RUNS_BEFORE || !matches!(statement.as_ddl(), Some(Ddl::AlterTable(_))) {
+        if runs < RUNS_BEFORE || rewritten(statement).is_empty() {
             return Ok(());
         }
         let pause = PAUSE_MICROS << (runs - RUNS_BEFORE).min(DOUBLED_MAX);
@@ -78,7 +101,7 @@ impl Session {
 
     /// Lets them go on after a change that has failed. One that is done has done that.
     pub(super) async fn end_pause(&mut self, statement: &Statement, runs: usize) {
-        if runs > RUNS_BEFORE && matches!(statement.as_ddl(), Some(Ddl::AlterTable(_))) {
+        if runs > RUNS_BEFORE && !rewritten(statement).is_empty() {
             // It still keeps others from changing what there is.
             self.roll_back().await;
             // Should this fail as well, writers go on when their time is up.
@@ -87,14 +110,17 @@ impl Session {
     }
 
     async fn set_pause(&self, statement: &Statement, until: Option<i64>) -> Result<()> {
-        let Some(Ddl::AlterTable(alter)) = statement.as_ddl() else { return Ok(()) };
         let environment = self.environment(self.catalog(true).await?);
-        match environment.catalog.relation(&object_name(&alter.name)?, &environment.path) {
-            Ok(Relation::Table(table)) if table.paused_until != until => {
-                self.change_table(table.id, |table| table.paused_until = until).await
+        statement.as_ddl().map(|ddl| crate::ddl::access::authorize(ddl, &environment)).transpose()?;
+        for name in rewritten(statement) {
+            if let Ok(Relation::Table(table)) =
+                environment.catalog.relation(&object_name(name)?, &environment.path)
+                && table.paused_until != until
+            {
+                self.change_table(table.id, |table| table.paused_until = until).await?;
             }
-            _ => Ok(()),
         }
+        Ok(())
     }
 
     /// Runs a statement once its table may be written to.

@@ -1,217 +1,214 @@
-//! `CREATE`, `ALTER` and `DROP ROLE`, and role membership.
+//! Runs the statements about roles and privileges.
 //!
-//! The cluster distinguishes users, who sign in, from roles, which hold rights. In SQL both are roles, and one with `LOGIN` is a user.
-//! They are stored outside the catalog, so changes take effect at once and cannot be part of a transaction.
+//! They are schema changes. Their changes to the cluster's users wait in the transaction's catalog, and are made just before it commits.
+//! Two kinds run outside of any transaction instead: all below cluster version 6, and those that end the session's own credentials.
+//!
+//! **Caveat:** if a commit fails after it has changed the cluster's users, those changes remain.
 
-use super::{Answer, Session};
+use super::catalog_changes::concurrent_change;
+use super::define::Definition;
+use super::{Answer, Session, without_transaction};
+use crate::catalog::{AccessData, Catalog, ObjectId};
+use crate::ddl::access::{Editor, needs_catalog, role_name};
 use crate::error::{Result, SqlError, state};
-use crate::parse::ast::{Access, Ident, RoleOptions, Statement};
-use crate::privileges::{Rights, RoleChange, Roles};
+use crate::parse::ast::{Access, AlterDatabase, Ddl, Ident, ObjectKind, SetValue, SettingChange, Statement};
+use crate::privileges::{Acl, AclChange, Grantee, Privileges, RoleChange, Roles};
+use crate::store::Signal;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-const RESERVED_NAME: &str = "42939";
-
-/// The options of `CREATE ROLE` and `ALTER ROLE`.
-struct Options {
-    login: Option<bool>,
-    password: Option<String>,
-    connections: Option<Option<u32>>,
-    is_admin: Option<bool>,
-    member_of: Vec<String>,
-}
-
-fn unsupported(is_there: bool, what: &str) -> Result<()> {
-    if is_there { Err(SqlError::unsupported(format!("a role with {what}"))) } else { Ok(()) }
-}
-
-impl Options {
-    fn of(written: &RoleOptions) -> Result<Self> {
-        if let Some(limit) = written.connection_limit.filter(|limit| !(-1..1 << 31).contains(limit)) {
-            return Err(SqlError::new(
-                state::INVALID_PARAMETER_VALUE,
-                format!("invalid connection limit: {limit}"),
-            ));
+/// The pending changes in the order of their statements, each with the OID of its record.
+fn pending(catalog: &Catalog) -> Vec<(ObjectId, RoleChange)> {
+    let mut all = Vec::new();
+    for record in catalog.access.shared.values() {
+        if let AccessData::Pending(changes) = &record.data {
+            all.extend(changes.iter().map(|change| (record.id, change.clone())));
         }
-        Ok(Self {
-            login: written.login,
-            password: written.password.clone(),
-            connections: written.connection_limit.map(|limit| u32::try_from(limit).ok()),
-            is_admin: written.superuser,
-            member_of: written.member_of.iter().map(|role| role.name.clone()).collect(),
-        })
     }
-
-    /// A user's memberships after these options are applied.
-    fn roles(&self, mut had: BTreeSet<String>) -> BTreeSet<String> {
-        match self.is_admin {
-            Some(true) => drop(had.insert("admin".to_owned())),
-            Some(false) => drop(had.remove("admin")),
-            None => {}
-        }
-        had.extend(self.member_of.iter().cloned());
-        had
-    }
+    all
 }
 
-pub(super) fn missing(name: &str) -> SqlError {
-    SqlError::new(state::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
-}
+/// Closes the tables with row-level security to key-value clients. One that has lost it is opened by a later commit, since this one
+/// may still fail. A marker without a table stays: a restore may be about to create that.
+fn row_security_markers(
+    [before, after]: [&Catalog; 2],
+    changed: &BTreeSet<ObjectId>,
+    cluster: &Roles,
+) -> Option<RoleChange> {
+    let marker = Privileges::ROW_SECURITY_MARKER;
+    let is_enabled = |catalog: &Catalog, id| catalog.table(id).map(|table| table.security.is_enabled);
+    let is_marked = |id| cluster.has_marker(&Grantee::Public, id, marker);
+    let is_new =
+        |id: &&ObjectId| is_enabled(after, **id) == Some(true) && is_enabled(before, **id) != Some(true);
+    let is_over = |id: &&ObjectId| {
+        is_marked(**id) && is_enabled(before, **id) == Some(false) && is_enabled(after, **id) != Some(true)
+    };
 
-pub(super) fn is_current_user(name: &str) -> bool {
-    matches!(name, "current_user" | "current_role" | "session_user")
+    let grant: Acl = changed.iter().filter(is_new).map(|id| (*id, marker)).collect();
+    let revoke: Acl = cluster
+        .acls
+        .get(&Grantee::Public)
+        .into_iter()
+        .flat_map(Acl::keys)
+        .filter(is_over)
+        .map(|id| (*id, marker))
+        .collect();
+    let has_changes = !grant.is_empty() || !revoke.is_empty();
+    has_changes.then(|| {
+        RoleChange::Acls(vec![AclChange { grantee: Grantee::Public, grant, revoke, converted: None }])
+    })
 }
 
 impl Session {
-    /// Runs a statement about roles or privileges, and authorizes any other. None: it is another one, and may run.
+    /// Does the part of a statement that needs the session, and not its transaction. None: the statement still has to run.
     pub(super) async fn about_roles(&mut self, statement: &Statement) -> Option<Result<Answer>> {
-        if self.is_failed {
-            return None;
+        match (statement, statement.as_ddl()) {
+            _ if self.is_failed => None,
+            (Statement::Query(_) | Statement::Call(_) | Statement::Do { .. } | Statement::Show(_), _) => None,
+            _ if self.acting.is_some()
+                && let Err(error) = self.refuse_if_restricted(&statement.command()) =>
+            {
+                Some(Err(error))
+            }
+            (Statement::Access(Access::AlterRoleSetting { change, .. }), _)
+            | (_, Some(Ddl::AlterDatabase { action: AlterDatabase::Setting(change), .. })) => {
+                self.check_default(change).err().map(Err)
+            }
+            (Statement::Access(access), _)
+                if !self.shared.database.has_extended_catalog() || self.ends_credentials(access) =>
+            {
+                Some(
+                    Box::pin(self.change_cluster(access))
+                        .await
+                        .map(|()| Answer::Done(access.command().to_owned())),
+                )
+            }
+            // The role may have been created on another node.
+            (Statement::Set { name, .. }, _) if name == "role" || name == "session_authorization" => {
+                Box::pin(self.catalog(false)).await.err().map(Err)
+            }
+            (_, Some(ddl @ Ddl::Drop(drop))) if drop.kind == ObjectKind::Database && drop.cascade => {
+                Box::pin(self.disconnect_others(ddl, drop.names.first()?.name())).await.err().map(Err)
+            }
+            _ => None,
         }
-        let Statement::Access(statement) = statement else {
-            return self.authorize(statement).await.transpose();
+    }
+
+    pub(super) async fn run_access(&mut self, statement: &Access) -> Result<Answer> {
+        self.define(Definition::Access(statement)).await
+    }
+
+    /// `DROP DATABASE … WITH (FORCE)`.
+    async fn disconnect_others(&self, ddl: &Ddl, name: &str) -> Result<()> {
+        let (environment, database) = (self.environment(self.catalog(true).await?), &*self.shared.database);
+        crate::ddl::access::authorize(ddl, &environment)?;
+        if ![environment.catalog.database_name(), crate::DATABASE].contains(&name) {
+            for other in database.sessions().await.into_iter().filter(|other| other.database == name) {
+                crate::system::signal(other.pid, Signal::Terminate, &environment, database).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A stored setting must be one that the user could make.
+    fn check_default(&self, change: &SettingChange) -> Result<()> {
+        let (name, value) = match change {
+            SettingChange::Set { name, value: SetValue::Text(value) } => (name, Some(value.as_str())),
+            SettingChange::Set { .. } => {
+                return Err(SqlError::unsupported("an interval as a stored time zone"));
+            }
+            SettingChange::FromCurrent(name) => (name, self.settings.get(name)),
+            SettingChange::Reset(_) => return Ok(()),
         };
-        let tag = statement.command();
-        if self.open.is_some() {
-            let message = format!("{tag} cannot run inside a transaction block");
-            return Some(Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message)));
-        }
-        Some(Box::pin(self.change_roles(statement, tag)).await.map(|()| Answer::Done(tag.to_owned())))
-    }
-
-    async fn change_roles(&mut self, statement: &Access, tag: &str) -> Result<()> {
-        // Also waits until this node knows the current users.
-        self.catalog(true).await?;
-        let authority = self.authority();
-        if !authority.rights().manages_roles && !self.is_own_password(statement) {
-            return Err(authority.refusal(format!("must be superuser to run {tag}")));
-        }
-
-        let roles = authority.roles();
-        match statement {
-            Access::CreateRole { name, options } => {
-                self.create_role(name.name.clone(), Options::of(options)?, roles).await
-            }
-            Access::AlterRole { name, options } => {
-                self.alter_role(self.role_name(name), Options::of(options)?, roles).await
-            }
-            Access::DropRoles { names, if_exists } => self.drop_roles(names, *if_exists, roles).await,
-            Access::Membership { is_grant, roles, members } => {
-                self.change_membership(roles, self.grantees(members), *is_grant).await
-            }
-            Access::Privileges { is_grant, privileges, objects, grantees } => {
-                self.change_privileges(privileges.as_deref(), objects, &self.grantees(grantees), *is_grant)
-                    .await
-            }
-        }
-    }
-
-    fn role_name(&self, Ident { name, .. }: &Ident) -> String {
-        if is_current_user(name) { self.user.clone() } else { name.clone() }
-    }
-
-    /// None stands for `PUBLIC`.
-    fn grantees(&self, names: &[Ident]) -> Vec<Option<String>> {
-        names.iter().map(|name| Some(self.role_name(name)).filter(|name| name != "public")).collect()
-    }
-
-    /// Whether a statement changes only the user's own password.
-    fn is_own_password(&self, statement: &Access) -> bool {
-        let Access::AlterRole { name, options } = statement else { return false };
-        self.role_name(name) == self.user
-            && options.password.is_some()
-            && RoleOptions { password: None, ..options.clone() } == RoleOptions::default()
-    }
-
-    async fn create_role(&mut self, name: String, options: Options, roles: &Roles) -> Result<()> {
-        if name == "public" || name.starts_with("pg_") || is_current_user(&name) {
-            return Err(SqlError::new(RESERVED_NAME, format!("role name \"{name}\" is reserved")));
-        }
-        if roles.has(&name) {
-            let message = format!("role \"{name}\" already exists");
-            return Err(SqlError::new(state::DUPLICATE_OBJECT, message));
-        }
-        let change = if options.login == Some(true) {
-            RoleChange::PutUser {
-                name,
-                password: options.password.clone(),
-                roles: Some(options.roles(BTreeSet::new())),
-                connections: options.connections,
-            }
-        } else {
-            let is_plain = options.password.is_none()
-                && options.connections.is_none()
-                && options.is_admin != Some(true)
-                && options.member_of.is_empty();
-            unsupported(!is_plain, "these options and without LOGIN")?;
-            RoleChange::PutRole { name, grants: Vec::new(), was: Vec::new() }
-        };
-        self.shared.database.change_role(change).await
-    }
-
-    async fn alter_role(&mut self, name: String, options: Options, roles: &Roles) -> Result<()> {
-        let user = roles.users.get(&name).ok_or_else(|| match roles.has(&name) {
-            true => SqlError::unsupported("options of a role that cannot log in"),
-            false => missing(&name),
-        })?;
-        unsupported(options.login == Some(false), "NOLOGIN instead of LOGIN")?;
-
-        let member_of = options.is_admin.map(|_| options.roles(user.roles.clone()));
-        let is_superuser = |role: &&String| Rights::of(role, roles).is_superuser();
-        if options.is_admin == Some(false)
-            && let Some(role) = member_of.iter().flatten().filter(|role| **role != name).find(is_superuser)
+        if name.eq_ignore_ascii_case("session_authorization")
+            || self.modes().setting(&name.to_lowercase()).is_some()
         {
-            let message = format!("user \"{name}\" is a superuser as a member of the role \"{role}\"");
-            return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+            return Err(SqlError::unsupported(format!("a stored value for {name}")));
         }
-        let Options { password, connections, .. } = options;
-        let change = RoleChange::PutUser { name, password, roles: member_of, connections };
-        self.shared.database.change_role(change).await
+        self.authorize_setting(name, value)?;
+        self.settings.clone().set(name, value).map(drop)
     }
 
-    async fn drop_roles(&mut self, names: &[Ident], if_exists: bool, roles: &Roles) -> Result<()> {
-        let names: BTreeSet<String> = names.iter().map(|role| role.name.clone()).collect();
-        if let Some(name) = names.iter().find(|name| !roles.has(name) && !if_exists) {
-            return Err(missing(name));
-        }
-
-        for name in names.iter().filter(|name| roles.users.contains_key(*name)) {
-            self.shared.database.change_role(RoleChange::DropUser(name.clone())).await?;
-        }
-        // A user's own role may have gone with it.
+    /// Whether the session could not commit after a statement: it creates the first user, or drops its own or changes its password.
+    fn ends_credentials(&self, statement: &Access) -> bool {
         let authority = self.authority();
-        for name in names.into_iter().filter(|name| authority.roles().roles.contains_key(name)) {
-            self.shared.database.change_role(RoleChange::DropRole(name)).await?;
+        let is_own = |role: &Ident| !authority.is_open() && role_name(&role.name, &authority) == self.user;
+        match statement {
+            Access::CreateRole { name, options } | Access::AlterRole { name, options } => {
+                options.password.is_some()
+                    && (is_own(name) || authority.is_open() && authority.roles().users.is_empty())
+            }
+            Access::DropRoles { names, .. } => names.iter().any(is_own),
+            _ => false,
         }
-        Ok(())
     }
 
-    async fn change_membership(
-        &mut self,
-        granted: &[Ident],
-        members: Vec<Option<String>>,
-        is_grant: bool,
-    ) -> Result<()> {
-        let authority = self.authority();
-        let roles = authority.roles();
-        let role = |Ident { name, .. }: &Ident| match name {
-            _ if roles.roles.contains_key(name) => Ok(name.clone()),
-            _ if roles.has(name) => Err(SqlError::unsupported("membership in a user")),
-            _ => Err(missing(name)),
+    /// Runs a statement that may change only the cluster's users.
+    async fn change_cluster(&mut self, statement: &Access) -> Result<()> {
+        if self.open.is_some() {
+            return Err(SqlError::new(
+                state::ACTIVE_SQL_TRANSACTION,
+                format!("this {} cannot run inside a transaction block", statement.command()),
+            ).hint("The first user and the session's own password need a statement of their own, as do all roles below cluster version 6."));
+        }
+        // Also waits until this node knows the current users.
+        let environment = self.environment(self.catalog(true).await?);
+        if let Access::Privileges { grant, objects } = statement {
+            return self.change_privileges(grant, objects).await;
+        }
+
+        let database = &*self.shared.database;
+        let (mut catalog, mut changed, mut notices) =
+            (Catalog::clone(&environment.catalog), BTreeSet::new(), Vec::new());
+        let mut editor = Editor {
+            database,
+            environment: &environment,
+            catalog: &mut catalog,
+            changed: &mut changed,
+            notices: &mut notices,
+            has_catalog: false,
         };
-        let granted: BTreeSet<String> = granted.iter().map(role).collect::<Result<_>>()?;
-        let mut changes = Vec::new();
-        for name in members {
-            let name = name.ok_or_else(|| missing("public"))?;
-            let user = roles.users.get(&name).ok_or_else(|| match roles.has(&name) {
-                true => SqlError::unsupported("a role that is a member of another one"),
-                false => missing(&name),
-            })?;
-            let roles = Some(if is_grant { &user.roles | &granted } else { &user.roles - &granted });
-            changes.push(RoleChange::PutUser { name, password: None, roles, connections: None });
+        editor.run(statement).await?;
+        let changes = pending(&catalog);
+        if changes.len() < changed.len() {
+            return Err(needs_catalog(database));
         }
-        for change in changes {
-            self.shared.database.change_role(change).await?;
+        for (_, change) in changes {
+            database.change_role(change).await?;
+        }
+        for notice in notices {
+            self.notices.push(
+                notice
+                    .strip_prefix("WARNING: ")
+                    .map_or(("NOTICE", notice.clone()), |text| ("WARNING", text.to_owned())),
+            );
         }
         Ok(())
+    }
+
+    /// Makes the transaction's changes to the cluster's users. The catalog's version is locked.
+    pub(super) async fn apply_role_changes(&mut self) -> Result<()> {
+        let (database, open) = (&self.shared.database, self.open.as_mut().ok_or_else(without_transaction)?);
+        if let Some(change) = row_security_markers(
+            [&open.written_by, &open.catalog],
+            &open.changed,
+            database.authority().roles(),
+        ) {
+            database.change_role(change).await?;
+        }
+        for (record, change) in pending(&open.catalog) {
+            Arc::make_mut(&mut open.catalog).remove(record);
+            database.change_role(change).await?;
+            crate::kv::Store::stay(&mut *open.store).await;
+        }
+
+        // A node that lags behind the cluster may have taken a role's record for that of a dropped one.
+        let authority = database.authority();
+        let is_in_use = |id: &ObjectId| matches!(open.written_by.access_data(*id), Some(AccessData::Role(role)) if authority.roles().has_record(&role.name, *id));
+        if open.changed.iter().filter(|id| open.catalog.object(**id).is_none()).any(is_in_use) {
+            Err(concurrent_change())
+        } else {
+            Ok(())
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! The sessions of the cluster, as `pg_stat_activity` shows them.
 
+use crate::parse::ast::LockMode;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The state of a session.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +44,52 @@ pub struct Activity {
     pub state_changed: i64,
     /// The beginning of its latest statement, without constants.
     pub query: Option<Arc<str>>,
+    /// Its advisory and table locks.
+    pub locks: LockList,
+}
+
+/// The object and mode of a lock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LockTarget {
+    Advisory(Vec<i64>),
+    /// The OID, and the mode as `pg_locks` names it.
+    Table(u32, String),
+}
+
+impl LockTarget {
+    pub(crate) fn table(id: u32, mode: LockMode) -> Self {
+        Self::Table(id, format!("{mode:?}Lock"))
+    }
+}
+
+/// The locks of a session, each with whether it is granted. All clones show the current state.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+pub struct LockList(Arc<Mutex<Vec<(LockTarget, bool)>>>);
+
+impl LockList {
+    pub(crate) fn entries(&self) -> MutexGuard<'_, Vec<(LockTarget, bool)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn add(&self, target: LockTarget, is_granted: bool) -> ListedLock {
+        self.entries().push((target.clone(), is_granted));
+        ListedLock { list: self.clone(), entry: (target, is_granted) }
+    }
+}
+
+/// An entry of a [`LockList`], which is removed when this is dropped.
+pub(crate) struct ListedLock {
+    list: LockList,
+    entry: (LockTarget, bool),
+}
+
+impl Drop for ListedLock {
+    fn drop(&mut self) {
+        let mut entries = self.list.entries();
+        if let Some(at) = entries.iter().rposition(|entry| *entry == self.entry) {
+            entries.swap_remove(at);
+        }
+    }
 }
 
 /// What one session can do to another.

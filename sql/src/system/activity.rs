@@ -1,43 +1,69 @@
-//! `pg_stat_activity`, and who may signal whom. The sessions are on all nodes, so the executor fetches them.
+//! `pg_stat_activity`, `pg_locks`, and who may signal whom. The sessions are on all nodes, so the executor fetches them.
 
-use super::pg::table;
-use super::rows::{DATABASE_ID, int};
+use super::pg::{none, table};
+use super::rows::{flag, int};
 use super::{Definition, id, optional, text};
+use crate::catalog::BUILT_IN_DATABASE_OID;
 use crate::error::Result;
 use crate::functions::Environment;
-use crate::functions::access::all_roles;
+use crate::functions::access::role_id;
 use crate::kv::Database;
-use crate::privileges::Rights;
-use crate::store::{Activity, SessionState, Signal};
-use crate::types::Type::{Int4, Name, Oid, Text, Timestamptz};
+use crate::privileges::{READ_ALL_STATS, Rights, SIGNAL_BACKEND};
+use crate::store::{Activity, LockTarget, SessionState, Signal};
+use crate::types::Type::{Bool, Int2, Int4, Name, Oid, Text, Timestamptz, Xid};
 use crate::value::Value;
-use std::collections::BTreeMap;
 
 const ID: u32 = 12_007;
+const LOCKS_ID: u32 = 12_704;
 
-pub(super) const TABLES: &[Definition] = &[table(
-    ID,
-    "pg_stat_activity",
-    &[
-        ("datid", Oid),
-        ("datname", Name),
-        ("pid", Int4),
-        ("usesysid", Oid),
-        ("usename", Name),
-        ("application_name", Text),
-        ("client_addr", Text),
-        ("backend_start", Timestamptz),
-        ("xact_start", Timestamptz),
-        ("query_start", Timestamptz),
-        ("state_change", Timestamptz),
-        ("wait_event_type", Text),
-        ("wait_event", Text),
-        ("state", Text),
-        ("query", Text),
-        ("backend_type", Text),
-    ],
-    own_row,
-)];
+pub(super) const TABLES: &[Definition] = &[
+    table(
+        ID,
+        "pg_stat_activity",
+        &[
+            ("datid", Oid),
+            ("datname", Name),
+            ("pid", Int4),
+            ("usesysid", Oid),
+            ("usename", Name),
+            ("application_name", Text),
+            ("client_addr", Text),
+            ("backend_start", Timestamptz),
+            ("xact_start", Timestamptz),
+            ("query_start", Timestamptz),
+            ("state_change", Timestamptz),
+            ("wait_event_type", Text),
+            ("wait_event", Text),
+            ("state", Text),
+            ("query", Text),
+            ("backend_type", Text),
+        ],
+        own_row,
+    ),
+    table(
+        LOCKS_ID,
+        "pg_locks",
+        &[
+            ("locktype", Text),
+            ("database", Oid),
+            ("relation", Oid),
+            ("page", Int4),
+            ("tuple", Int2),
+            ("virtualxid", Text),
+            ("transactionid", Xid),
+            ("classid", Oid),
+            ("objid", Oid),
+            ("objsubid", Int2),
+            ("virtualtransaction", Text),
+            ("pid", Int4),
+            ("mode", Text),
+            ("granted", Bool),
+            ("fastpath", Bool),
+            ("waitstart", Timestamptz),
+        ],
+        none,
+    ),
+];
 
 /// The rows of any system table.
 pub(crate) async fn rows_of(
@@ -45,6 +71,14 @@ pub(crate) async fn rows_of(
     environment: &Environment,
     database: &dyn Database,
 ) -> Result<Vec<Vec<Value>>> {
+    if table.id == LOCKS_ID {
+        return Ok(database
+            .sessions()
+            .await
+            .iter()
+            .flat_map(|session| locks(session, environment))
+            .collect());
+    }
     let sessions = if table.id == ID { database.sessions().await } else { Vec::new() };
     Ok(if sessions.is_empty() { environment.system_rows(table) } else { rows(sessions, environment) })
 }
@@ -64,21 +98,52 @@ fn own_row(environment: &Environment) -> Vec<Vec<Value>> {
     rows(vec![own], environment)
 }
 
+fn database_id(session: &Activity, environment: &Environment) -> Value {
+    let database = environment.catalog.databases().into_iter().find(|(_, name)| *name == session.database);
+    id(database.map_or(BUILT_IN_DATABASE_OID, |(id, _)| id))
+}
+
+fn locks(session: &Activity, environment: &Environment) -> Vec<Vec<Value>> {
+    let nulls = |count| std::iter::repeat_n(Value::Null, count);
+    let row = |(target, is_granted): &(LockTarget, bool)| {
+        let (kind, relation, key, mode) = match target {
+            LockTarget::Table(table, mode) => ("relation", id(*table), nulls(3).collect(), mode.as_str()),
+            LockTarget::Advisory(numbers) => {
+                let low = numbers.last().copied().unwrap_or_default();
+                let high = if let [high, _] = numbers[..] { high } else { low >> 32 };
+                (
+                    "advisory",
+                    Value::Null,
+                    vec![id(high as u32), id(low as u32), int(numbers.len() as i64)],
+                    "ExclusiveLock",
+                )
+            }
+        };
+        let state =
+            [Value::Null, int(session.pid.into()), text(mode), flag(*is_granted), flag(false), Value::Null];
+        [text(kind), database_id(session, environment), relation]
+            .into_iter()
+            .chain(nulls(4))
+            .chain(key)
+            .chain(state)
+            .collect()
+    };
+    session.locks.entries().iter().map(row).collect()
+}
+
 fn rows(sessions: Vec<Activity>, environment: &Environment) -> Vec<Vec<Value>> {
-    let roles: BTreeMap<String, u32> =
-        all_roles(environment).into_iter().map(|(id, name)| (name, id)).collect();
-    let databases = environment.catalog.databases();
+    let rights = environment.rights();
     let row = |session: Activity| {
-        let database = databases.iter().find(|(_, name)| *name == session.database);
+        let role = role_id(&session.user, environment).ok();
         let mut row = vec![
-            id(database.map_or(DATABASE_ID, |(id, _)| *id)),
+            database_id(&session, environment),
             text(&session.database),
             int(session.pid.into()),
-            roles.get(&session.user).copied().map_or(Value::Null, id),
+            role.map_or(Value::Null, id),
             text(&session.user),
             text(&session.application),
         ];
-        if session.user == environment.user || environment.authority.rights().is_operator {
+        if rights.is_operator || role.into_iter().chain([READ_ALL_STATS]).any(|role| rights.inherits(role)) {
             row.extend(details(session));
         } else {
             row.extend(std::iter::repeat_n(Value::Null, 8));
@@ -92,15 +157,19 @@ fn rows(sessions: Vec<Activity>, environment: &Environment) -> Vec<Vec<Value>> {
 /// The columns that only the same user and operators see.
 fn details(session: Activity) -> [Value; 10] {
     let time = |time: Option<i64>| time.map_or(Value::Null, Value::Timestamp);
-    let waits = session.state != SessionState::Active;
+    let wait = match session.locks.entries().iter().find(|(_, is_granted)| !is_granted) {
+        Some((LockTarget::Advisory(..), _)) => Some(("Lock", "advisory")),
+        Some((LockTarget::Table(..), _)) => Some(("Lock", "relation")),
+        None => (session.state != SessionState::Active).then_some(("Client", "ClientRead")),
+    };
     [
         text(session.client),
         time(Some(session.started)),
         time(session.transaction_started),
         time(session.query_started),
         time(Some(session.state_changed)),
-        optional(waits.then_some("Client")),
-        optional(waits.then_some("ClientRead")),
+        optional(wait.map(|(kind, _)| kind)),
+        optional(wait.map(|(_, event)| event)),
         text(match session.state {
             SessionState::Idle => "idle",
             SessionState::Active => "active",
@@ -114,7 +183,7 @@ fn details(session: Activity) -> [Value; 10] {
 
 /// Signals a session, and returns whether there is one with this process ID.
 ///
-/// A user may signal its own sessions, an operator all but those of superusers, and a superuser all.
+/// A user may signal the sessions of its own roles, an operator all but those of superusers, and a superuser all.
 pub(crate) async fn signal(
     pid: i32,
     signal: Signal,
@@ -125,11 +194,14 @@ pub(crate) async fn signal(
     let authority = &environment.authority;
     let verb = if signal == Signal::Cancel { "cancel" } else { "terminate" };
 
-    if !authority.is_superuser() && (target.user != environment.user || !authority.is_signed_in()) {
-        if Rights::of(&target.user, authority.roles()).is_superuser() {
+    let (rights, role) = (environment.rights(), role_id(&target.user, environment).ok());
+    if !rights.is_superuser() {
+        if authority.is_open() || role.is_some_and(|role| Rights::of(role, &rights.directory).is_superuser())
+        {
             return Err(authority.refusal(format!("must be a superuser to {verb} a superuser's session")));
         }
-        if !authority.rights().is_operator {
+        if !rights.is_operator && !role.into_iter().chain([SIGNAL_BACKEND]).any(|role| rights.inherits(role))
+        {
             return Err(authority.refusal(format!("must be an operator to {verb} another user's session")));
         }
     }

@@ -1,162 +1,161 @@
-//! The system tables and columns that show roles and privileges.
+//! The system tables that show roles.
 
+use super::pg::{TEXTS, table};
 use super::rows::{flag, int};
-use super::{Definition, id, text};
-use crate::catalog::{INFORMATION_SCHEMA, Object, ObjectId};
+use super::{Definition, id, standard, text};
+use crate::catalog::{BOOTSTRAP_ROLE, SessionDefaults};
 use crate::functions::Environment;
-use crate::functions::access::{all_roles, owner_name, rights};
-use crate::functions::system::OWNER;
-use crate::privileges::{Acl, Grantee, Privileges, Rights, key_value, merge};
-use crate::types::Type::{self, Name, Text};
-use crate::value::Value;
+use crate::privileges::{Directory, Entry, Rights};
+use crate::types::Type::{self, Bool, Int4, Name, Oid, Text, Timestamptz};
+use crate::value::{Array, Row, Value};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// `pg_authid`.
-pub(super) fn roles(environment: &Environment) -> Vec<Vec<Value>> {
-    let all = environment.authority.roles();
-    let row = |(number, name): (u32, String)| {
-        let (user, rights) = (all.users.get(&name), Rights::of(&name, all));
-        // In a cluster without users it is the session's own.
-        let is_implicit = number == OWNER && all.users.is_empty();
+/// The position of `rolcanlogin` in `pg_roles`.
+const CAN_LOG_IN: usize = 6;
+
+pub(super) fn array(values: impl Iterator<Item = Value>) -> Value {
+    Value::Array(Arc::new(Array::of(values.collect())))
+}
+
+pub(super) fn settings(settings: &SessionDefaults) -> Value {
+    if settings.is_empty() {
+        Value::Null
+    } else {
+        array(settings.iter().map(|(name, value)| text(format!("{name}={value}"))))
+    }
+}
+
+/// `pg_roles`. No table shows passwords.
+fn roles(environment: &Environment) -> Vec<Row> {
+    let directory = environment.directory();
+    let row = |Entry { id: number, role, .. }: &Entry| {
+        let (user, rights) = (directory.cluster.users.get(&role.name), Rights::of(*number, &directory));
         vec![
-            id(number),
-            text(name),
-            flag(is_implicit || rights.is_superuser()),
-            flag(true),
-            flag(is_implicit || rights.manages_roles),
-            flag(is_implicit || rights.is_owner),
-            flag(is_implicit || user.is_some()),
+            id(*number),
+            text(&role.name),
+            flag(rights.is_superuser()),
+            flag(!role.no_inherit),
+            flag(rights.creates_roles),
+            flag(rights.creates_databases),
+            flag(!role.no_login && (user.is_some() || *number == BOOTSTRAP_ROLE)),
             flag(false),
-            flag(false),
+            flag(role.bypasses_row_security),
             int(user.and_then(|user| user.connections).map_or(-1, i64::from)),
             Value::Null,
-            Value::Null,
+            role.valid_until.map_or(Value::Null, Value::Timestamp),
+            settings(&role.settings),
         ]
     };
-    all_roles(environment).into_iter().map(row).collect()
+    directory.entries().map(row).collect()
 }
 
-/// `pg_user`.
-pub(super) fn users(environment: &Environment) -> Vec<Vec<Value>> {
-    let row = |role: Vec<Value>| match &role[..] {
-        [oid, name, is_superuser, _, _, creates_databases, Value::Bool(true), ..] => {
-            Some([name, oid, creates_databases, is_superuser].map(Value::clone).to_vec())
-        }
-        _ => None,
+fn users(environment: &Environment) -> Vec<Row> {
+    let users = roles(environment).into_iter().filter(|role| role[CAN_LOG_IN].is_true());
+    users.map(|role| [1, 0, 5, 2, 7, 8, 10, 11, 12].map(|column| role[column].clone()).to_vec()).collect()
+}
+
+/// Each role with each of its direct members, and whether that has the admin option.
+fn memberships(directory: &Directory) -> impl Iterator<Item = (&Entry, &Entry, bool)> {
+    directory.entries().flat_map(|member| {
+        let in_cluster =
+            directory.cluster.users.get(&member.role.name).into_iter().flat_map(|user| &user.roles);
+        let all = in_cluster.filter_map(|name| directory.named(name).ok()).chain(directory.parents(member));
+        let roles: BTreeMap<_, _> =
+            all.filter(|role| role.id != member.id).map(|role| (role.id, role)).collect();
+        roles.into_values().map(move |role| (role, member, member.role.administers.contains(&role.id)))
+    })
+}
+
+fn groups(environment: &Environment) -> Vec<Row> {
+    let directory = environment.directory();
+    let all: Vec<_> = memberships(&directory).collect();
+    let row = |group: Row| {
+        let members =
+            all.iter().filter(|(role, ..)| id(role.id) == group[0]).map(|(_, member, _)| id(member.id));
+        vec![group[1].clone(), group[0].clone(), array(members)]
     };
-    roles(environment).into_iter().filter_map(row).collect()
+    roles(environment).into_iter().filter(|role| !role[CAN_LOG_IN].is_true()).map(row).collect()
 }
 
-/// `pg_auth_members`.
-pub(super) fn members(environment: &Environment) -> Vec<Vec<Value>> {
-    let ids: BTreeMap<String, u32> =
-        all_roles(environment).into_iter().map(|(id, name)| (name, id)).collect();
-    let mut rows = Vec::new();
-    for (name, user) in &environment.authority.roles().users {
-        for role in user.roles.iter().filter(|role| *role != name) {
-            if let (Some(role), Some(member)) = (ids.get(role), ids.get(name)) {
-                rows.push(vec![id(*role), id(*member), id(OWNER), flag(false)]);
-            }
-        }
-    }
-    rows
+pub(super) fn yes_or_no(value: bool) -> Value {
+    text(if value { "YES" } else { "NO" })
 }
 
-/// The granted privileges by object and grantee. `PUBLIC` has an empty name.
-fn granted(environment: &Environment) -> BTreeMap<ObjectId, Vec<(&str, Privileges)>> {
-    let roles = environment.authority.roles();
-    let mut by_name: BTreeMap<&str, Acl> = BTreeMap::new();
-    for (name, grants) in &roles.roles {
-        by_name.insert(name, key_value::convert(grants, &environment.catalog).0);
-    }
-    for (grantee, acl) in &roles.acls {
-        let name = match grantee {
-            Grantee::Public => "",
-            Grantee::User(name) | Grantee::Role(name) => name,
-        };
-        merge(by_name.entry(name).or_default(), acl);
-    }
+const ROLES: &[(&str, Type)] = &[
+    ("oid", Oid),
+    ("rolname", Name),
+    ("rolsuper", Bool),
+    ("rolinherit", Bool),
+    ("rolcreaterole", Bool),
+    ("rolcreatedb", Bool),
+    ("rolcanlogin", Bool),
+    ("rolreplication", Bool),
+    ("rolbypassrls", Bool),
+    ("rolconnlimit", Int4),
+    ("rolpassword", Text),
+    ("rolvaliduntil", Timestamptz),
+    ("rolconfig", TEXTS),
+];
 
-    let mut by_object: BTreeMap<ObjectId, Vec<_>> = BTreeMap::new();
-    for (name, acl) in by_name {
-        for (object, privileges) in acl.into_iter().filter(|(_, privileges)| !privileges.is_empty()) {
-            by_object.entry(object).or_default().push((name, privileges));
-        }
-    }
-    by_object
-}
+const USERS: &[(&str, Type)] = &[
+    ("usename", Name),
+    ("usesysid", Oid),
+    ("usecreatedb", Bool),
+    ("usesuper", Bool),
+    ("userepl", Bool),
+    ("usebypassrls", Bool),
+    ("passwd", Text),
+    ("valuntil", Timestamptz),
+    ("useconfig", TEXTS),
+];
 
-/// The rows of `pg_class` with `relacl`, which stays NULL while nothing is granted.
-pub(super) fn classes(environment: &Environment) -> Vec<Vec<Value>> {
-    const RELACL: usize = 30;
-    let (granted, owner) = (granted(environment), owner_name(environment));
-    let mut rows = super::rows::classes(environment);
-    for row in &mut rows {
-        let object = row[0].as_int().and_then(|id| environment.catalog.object(id as ObjectId));
-        let Some((object, grantees)) = object.and_then(|object| Some((object, granted.get(&object.id())?)))
-        else {
-            continue;
-        };
-
-        let others = grantees.iter().copied().filter(|(name, _)| *name != owner);
-        let all = [(owner.as_str(), Privileges::of(object))].into_iter().chain(others);
-        let letters: Vec<(&str, String)> = all.map(|(name, held)| (name, held.letters())).collect();
-        let items: Vec<(&str, &str)> = letters.iter().map(|(name, held)| (*name, held.as_str())).collect();
-        row[RELACL] = rights(&items, &owner);
-    }
-    rows
-}
-
-/// `information_schema.table_privileges`: an ordinary user sees those that apply to it.
-fn table_privileges(environment: &Environment) -> Vec<Vec<Value>> {
-    let Environment { authority, catalog, user, .. } = environment;
-    let (granted, owner) = (granted(environment), owner_name(environment));
-    let is_visible = |name: &str| {
-        authority.rights().is_owner
-            || name.is_empty()
-            || name == user
-            || authority.roles().users.get(user).is_some_and(|user| user.roles.contains(name))
-    };
-
-    let mut rows = Vec::new();
-    for object in catalog.objects().filter(|object| matches!(object, Object::Table(_) | Object::View(_))) {
-        let Some((schema, table)) = object.qualified_name() else { continue };
-        let others = granted.get(&object.id()).into_iter().flatten().filter(|(name, _)| *name != owner);
-        let all = [(owner.as_str(), Privileges::OF_TABLE)].into_iter().chain(others.copied());
-        for (name, privileges) in all.filter(|(name, _)| is_visible(name)) {
-            rows.extend(privileges.keywords().map(|keyword| {
-                vec![
-                    text(&owner),
-                    text(if name.is_empty() { "PUBLIC" } else { name }),
-                    text(catalog.database_name()),
-                    text(catalog.schema_name(schema)),
-                    text(&table),
-                    text(keyword),
-                    text(if name == owner { "YES" } else { "NO" }),
-                    text(if keyword == "SELECT" { "YES" } else { "NO" }),
-                ]
-            }));
-        }
-    }
-    rows
-}
-
-const fn privileges_table(id: ObjectId, name: &'static str) -> Definition {
-    const COLUMNS: &[(&str, Type)] = &[
-        ("grantor", Name),
-        ("grantee", Name),
-        ("table_catalog", Name),
-        ("table_schema", Name),
-        ("table_name", Name),
-        ("privilege_type", Text),
-        ("is_grantable", Text),
-        ("with_hierarchy", Text),
-    ];
-    Definition {
-        table: crate::catalog::SystemTable { id, schema: INFORMATION_SCHEMA, name, columns: COLUMNS },
-        rows: table_privileges,
-    }
-}
-
-pub(super) const TABLES: &[Definition] =
-    &[privileges_table(13_050, "table_privileges"), privileges_table(13_051, "role_table_grants")];
+pub(super) const TABLES: &[Definition] = &[
+    table(12_013, "pg_roles", ROLES, roles),
+    table(1260, "pg_authid", ROLES.split_at(ROLES.len() - 1).0, |environment| {
+        roles(environment).into_iter().map(|role| role[..ROLES.len() - 1].to_vec()).collect()
+    }),
+    table(12_700, "pg_user", USERS, users),
+    table(12_701, "pg_shadow", USERS, users),
+    table(
+        12_702,
+        "pg_group",
+        &[("groname", Name), ("grosysid", Oid), ("grolist", Type::Array(&Oid))],
+        groups,
+    ),
+    table(
+        1261,
+        "pg_auth_members",
+        &[("roleid", Oid), ("member", Oid), ("grantor", Oid), ("admin_option", Bool)],
+        |environment| {
+            let directory = environment.directory();
+            memberships(&directory)
+                .map(|(role, member, is_admin)| {
+                    vec![id(role.id), id(member.id), id(BOOTSTRAP_ROLE), flag(is_admin)]
+                })
+                .collect()
+        },
+    ),
+    standard::table(13_700, "enabled_roles", &[("role_name", Name)], |environment| {
+        let rights = environment.rights();
+        rights
+            .directory
+            .entries()
+            .filter(|entry| rights.inherits(entry.id))
+            .map(|entry| vec![text(&entry.role.name)])
+            .collect()
+    }),
+    standard::table(
+        13_701,
+        "applicable_roles",
+        &[("grantee", Name), ("role_name", Name), ("is_grantable", Text)],
+        |environment| {
+            let rights = environment.rights();
+            let own = memberships(&rights.directory).filter(|(_, member, _)| rights.inherits(member.id));
+            own.map(|(role, member, is_admin)| {
+                vec![text(&member.role.name), text(&role.role.name), yes_or_no(is_admin)]
+            })
+            .collect()
+        },
+    ),
+];

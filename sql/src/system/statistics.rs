@@ -1,10 +1,9 @@
-//! `pg_stats`: what `ANALYZE` has found out. It holds values, so it shows only tables that the user may read.
+//! `pg_stats`: what `ANALYZE` has found out. It holds values, so it shows only columns that the user may read in all rows.
 
 use super::pg::{TEXTS, table};
 use super::{Definition, text};
 use crate::catalog::{Catalog, ColumnStatistics, Table};
 use crate::functions::Environment;
-use crate::privileges::Privileges;
 use crate::types::Type;
 use crate::types::Type::{Bool, Float4, Int4, Name, Text};
 use crate::value::{Array, Value};
@@ -40,12 +39,15 @@ fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -
 
 fn rows(environment: &Environment) -> Vec<Vec<Value>> {
     let catalog = &environment.catalog;
-    let rights = environment.authority.rights();
-    let readable = catalog.tables().filter(|table| rights.on(table.id, catalog).contains(Privileges::SELECT));
-    let known = readable.filter_map(|table| Some((table, table.statistics.as_ref()?)));
+    let rights = &environment.rights();
+    let known = catalog.tables().filter_map(|table| Some((table, table.statistics.as_ref()?)));
     known
         .flat_map(|(table, found)| {
-            found.columns.iter().filter_map(move |column| row(catalog, table, found.rows, column))
+            let readable = found
+                .columns
+                .iter()
+                .filter(move |column| rights.sees_values(table, &[column.column], catalog));
+            readable.filter_map(move |column| row(catalog, table, found.rows, column))
         })
         .collect()
 }

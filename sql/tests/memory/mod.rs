@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use trandb_sql::kv::{Database, Scratch, Store};
+use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
 use trandb_sql::store::{Amendment, Begin, Lock, Notification, Page, Placement, Put, Range, Reading, Values};
 use trandb_sql::{Result, SqlError, state};
@@ -34,6 +35,9 @@ struct State {
     changed: BTreeMap<Key, u64>,
     numbers: BTreeMap<Bytes, i64>,
     version: u64,
+    /// Every session is a superuser, as in a cluster without users.
+    roles: Roles,
+    authority: Option<Arc<Authority>>,
 }
 
 /// See the module.
@@ -45,6 +49,8 @@ pub(crate) struct Memory {
     pub(crate) fragments: Arc<AtomicU64>,
     /// The cluster has version 1.
     is_old: bool,
+    /// The cluster has version 5.
+    lacks_extended_catalog: bool,
 }
 
 impl Memory {
@@ -52,6 +58,12 @@ impl Memory {
     #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn before_upgrade(&self) -> Self {
         Self { is_old: true, ..self.clone() }
+    }
+
+    /// The same data in a cluster of version 5.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn at_version_5(&self) -> Self {
+        Self { lacks_extended_catalog: true, ..self.clone() }
     }
 
     /// The number of stored records that contain this text.
@@ -155,6 +167,7 @@ impl Store for Txn {
             Amendment::RollBack => self.written = self.savepoints.last().expect("there is one").clone(),
             Amendment::Discard(keyspace) => self.written.retain(|key, _| key.0 != keyspace),
             Amendment::Create(_)
+            | Amendment::Snapshot(_)
             | Amendment::ExpectBulk
             | Amendment::ForbidReferences(..)
             | Amendment::ForbidWrites { .. } => {}
@@ -282,6 +295,22 @@ impl Scratch for Elsewhere {
 }
 
 impl Database for Memory {
+    fn authority(&self) -> Arc<Authority> {
+        let State { roles, authority, .. } = &mut *self.state();
+        let derive = || {
+            let roles = Roles { supports_acls: true, ..roles.clone() };
+            Arc::new(Authority::unrestricted(move || roles))
+        };
+        authority.get_or_insert_with(derive).clone()
+    }
+
+    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>> {
+        let mut state = self.state();
+        state.roles.apply(change);
+        state.authority = None;
+        ready(Ok(()))
+    }
+
     fn notify(&self, _: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
         ready(Ok(()))
     }
@@ -361,6 +390,10 @@ impl Database for Memory {
 
     fn is_upgraded(&self) -> bool {
         !self.is_old
+    }
+
+    fn has_extended_catalog(&self) -> bool {
+        !self.is_old && !self.lacks_extended_catalog
     }
 
     fn random(&self) -> u64 {

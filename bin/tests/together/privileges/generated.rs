@@ -53,6 +53,16 @@ const PRIVILEGES: &[&str] = &[
     "DELETE, REFERENCES, TRIGGER",
 ];
 
+/// Privileges with their objects, where not every combination is valid.
+const OTHERS: &[&str] = &[
+    "SELECT (id) ON parent, child, v",
+    "SELECT (n), UPDATE (n) ON parent",
+    "INSERT (n) ON shop.t",
+    "ALL (id) ON parent",
+    "CREATE ON SCHEMA shop",
+    "USAGE ON SCHEMA shop",
+];
+
 const GRANTEES: &[&str] = &["bob", "eve", "bob, eve", "sales", "PUBLIC"];
 
 /// Each runs in a transaction that is rolled back, and returns the same rows on both servers.
@@ -94,6 +104,11 @@ const PROBES: &[&str] = &[
     "WITH gone AS (DELETE FROM child RETURNING 1) SELECT count(*) FROM gone",
     "MERGE INTO parent USING (SELECT 1 AS k) x ON id = k WHEN MATCHED THEN DELETE",
     "MERGE INTO parent USING (SELECT 3 AS k) x ON false WHEN NOT MATCHED THEN INSERT VALUES (k, k)",
+    "UPDATE v SET id = 5 WHERE id = 2",
+    "SELECT parent FROM parent WHERE id = 1",
+    "LOCK TABLE v IN SHARE MODE",
+    "CREATE TABLE shop.own (id int REFERENCES parent)",
+    "SET LOCAL ROLE sales; SELECT count(n) FROM parent",
     "TRUNCATE child",
     "TRUNCATE parent CASCADE",
     "SELECT nextval('s') > 0",
@@ -122,7 +137,8 @@ impl Dice {
     fn change(&mut self) -> String {
         let verb = self.pick(&["GRANT", "REVOKE"]);
         let direction = if verb == "GRANT" { "TO" } else { "FROM" };
-        match self.pick(&["object", "object", "object", "object", "object", "object", "role"]) {
+        match self.pick(&["object", "object", "object", "object", "object", "other", "other", "role"]) {
+            "other" => format!("{verb} {} {direction} {}", self.pick(OTHERS), self.pick(GRANTEES)),
             "role" => format!("{verb} sales {direction} {}", self.pick(&USERS)),
             _ => format!(
                 "{verb} {} ON {} {direction} {}",

@@ -1,7 +1,9 @@
 //! SQL privileges. `generated` compares them with PostgreSQL; the tests here cover what it cannot judge.
 
 mod generated;
+mod owners;
 mod storage;
+mod table_locks;
 
 use crate::harness::{Cluster, Node, eventually};
 use postgres::fallible_iterator::FallibleIterator;
@@ -10,10 +12,16 @@ use postgres::{Client, NoTls, SimpleQueryMessage};
 /// Every user's password.
 const PASSWORD: &str = "example";
 
-pub(crate) fn sign_in(node: &Node, user: &str) -> Client {
+fn connect(node: &Node, user: &str, database: &str) -> Result<Client, postgres::Error> {
     let (host, port) = node.ports.postgres.rsplit_once(':').expect("an address has a port");
-    let text = format!("host={host} port={port} user={user} password={PASSWORD} dbname=trandb");
-    eventually("the node knows the user", || Client::connect(&text, NoTls))
+    Client::connect(
+        &format!("host={host} port={port} user={user} password={PASSWORD} dbname={database}"),
+        NoTls,
+    )
+}
+
+pub(crate) fn sign_in(node: &Node, user: &str) -> Client {
+    eventually("the node knows the user", || connect(node, user, "trandb"))
 }
 
 /// Creates the first user, and signs in as it.
@@ -61,22 +69,10 @@ const PAY: &str = "CREATE TABLE pay (id serial PRIMARY KEY, card text NOT NULL);
     CREATE VIEW ids AS SELECT id FROM pay; CREATE USER eve PASSWORD 'example'; CREATE USER bob PASSWORD 'example'";
 
 #[test]
-fn views_and_statement_statistics_expose_nothing() {
+fn statement_statistics_expose_nothing() {
     let cluster = Cluster::start(1, &[]);
     let mut ada = superuser(&cluster.nodes[0]);
     run(&mut ada, PAY);
-    for (options, expected) in [
-        ("security_invoker = true", "0A000"),
-        ("security_barrier = 'on'", "0A000"),
-        ("security_barrier = false, check_option = local", "0A000"),
-        ("nonsense = 1", "22023"),
-        ("security_invoker = false", ""),
-    ] {
-        expect(
-            &mut ada,
-            &[(&format!("CREATE VIEW cards WITH ({options}) AS SELECT card FROM pay"), expected)],
-        );
-    }
 
     let mut eve = sign_in(&cluster.nodes[0], "eve");
     run(&mut eve, "SELECT 1 AS own");
@@ -146,7 +142,6 @@ fn ordinary_users_change_only_their_temporary_objects() {
         "CREATE TYPE mood AS ENUM ('low')",
         "COMMENT ON TABLE pay IS 'mine'",
         "TRUNCATE pay RESTART IDENTITY",
-        "GRANT SELECT ON pay TO eve",
         "ALTER USER eve PASSWORD 'mine'",
         "ALTER USER bob SUPERUSER",
         "SELECT pg_stat_statements_reset()",
@@ -161,7 +156,14 @@ fn ordinary_users_change_only_their_temporary_objects() {
             ("SELECT indisvalid FROM pg_index WHERE NOT indisunique", "t"),
         ],
     );
-    expect(&mut bob, &[("TRUNCATE pay", ""), ("ALTER USER bob PASSWORD 'another'", "")]);
+    expect(
+        &mut bob,
+        &[
+            ("GRANT SELECT ON pay TO eve", ""),
+            ("TRUNCATE pay", ""),
+            ("ALTER USER bob PASSWORD 'another'", ""),
+        ],
+    );
 
     expect(
         &mut sign_in(node, "eve"),
@@ -172,11 +174,12 @@ fn ordinary_users_change_only_their_temporary_objects() {
             ("INSERT INTO notes (note) VALUES ('mine') RETURNING id", "1"),
             ("DROP TABLE notes", ""),
             ("CREATE TEMP TABLE copy AS SELECT * FROM pay", "42501"),
-            ("CREATE TEMP VIEW peek AS SELECT * FROM pay", "42501"),
+            ("CREATE TEMP VIEW peek AS SELECT * FROM pay", ""),
+            ("SELECT * FROM peek", "42501"),
             ("SELECT setval('pay_id_seq', 1)", "42501"),
             ("RESET ALL", ""),
             ("SELECT current_setting('is_superuser')", "off"),
-            ("SET session_authorization = 'ada'", "0A000"),
+            ("SET session_authorization = 'ada'", "42501"),
         ],
     );
 }
@@ -194,21 +197,16 @@ fn statements_without_effect_are_refused_and_privileges_can_be_reviewed() {
         &[
             ("ALTER TABLE pay OWNER TO nobody", "42704"),
             ("ALTER VIEW ids OWNER TO nobody", "42704"),
-            ("ALTER DATABASE trandb OWNER TO bob", "0A000"),
-            ("CREATE SCHEMA bobs AUTHORIZATION bob", "0A000"),
             ("ALTER TABLE pay OWNER TO ada", ""),
-            ("GRANT SELECT (card) ON pay TO bob", "0A000"),
             ("GRANT SELECT ON pg_class TO bob", "0A000"),
-            ("GRANT CREATE ON SCHEMA public TO bob", "0A000"),
             ("GRANT USAGE ON SCHEMA missing TO bob", "3F000"),
             ("GRANT SELECT ON ids TO bob, nobody", "42704"),
             ("SELECT has_table_privilege('bob', 'ids', 'SELECT')", "f"),
-            ("REVOKE reader FROM sales", "0A000"),
             ("REVOKE missing FROM bob", "42704"),
             // As `pg_dump` writes it.
             ("SET check_function_bodies = false", ""),
             ("ALTER TABLE pay OWNER TO nobody", ""),
-            (acl, "{ada=arwdDxt/ada,bob=rd/ada,sales=rd/ada}"),
+            (acl, "{ada=arwdDxt/ada,sales=rd/ada,bob=rd/ada}"),
         ],
     );
     let mut eve = sign_in(node, "eve");

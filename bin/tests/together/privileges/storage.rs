@@ -10,7 +10,7 @@ use trandb_client::{Batch, ErrorCode};
 /// The exit code for a refusal.
 const DENIED: i32 = 77;
 
-fn http(node: &Node, user: &str, method: &str, path: &str, body: &str) -> u16 {
+pub(super) fn http(node: &Node, user: &str, method: &str, path: &str, body: &str) -> u16 {
     let basic = format!("Basic {}", STANDARD.encode(format!("{user}:{PASSWORD}")));
     node.http(method, path, &[("authorization", &basic)], body.as_bytes()).status
 }

@@ -1,6 +1,6 @@
 //! Users, roles and privileges, as the cluster stores them.
 
-use super::Acl;
+use super::{Acl, ObjectId, Privileges, merge_acl};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Key-value rights on a keyspace.
@@ -54,10 +54,60 @@ impl Roles {
     pub fn has(&self, name: &str) -> bool {
         self.users.contains_key(name) || self.roles.contains_key(name)
     }
+
+    pub(crate) fn has_marker(&self, grantee: &Grantee, id: ObjectId, marker: Privileges) -> bool {
+        self.acls.get(grantee).and_then(|acl| acl.get(&id)).is_some_and(|bits| bits.contains(marker))
+    }
+
+    /// Whether a record of the catalog belongs to the present user or role of this name.
+    pub(crate) fn has_record(&self, name: &str, id: ObjectId) -> bool {
+        let grantees = [Grantee::User(name.to_owned()), Grantee::Role(name.to_owned())];
+        grantees.iter().any(|grantee| self.has_marker(grantee, id, Privileges::ROLE_MARKER))
+    }
+
+    /// Applies a change as the cluster would, without its checks.
+    pub fn apply(&mut self, change: RoleChange) {
+        match change {
+            RoleChange::PutUser { name, roles, connections, .. } => {
+                let id = self.users.values().map(|user| user.id).max().unwrap_or(0) + 1;
+                let new = User { id, roles: roles.unwrap_or_default(), connections: None };
+                let user = self.users.entry(name).or_insert(new);
+                user.connections = connections.unwrap_or(user.connections);
+            }
+            RoleChange::Membership { user, role, is_member } => {
+                if let Some(user) = self.users.get_mut(&user) {
+                    user.roles.remove(&role);
+                    user.roles.extend(is_member.then_some(role));
+                }
+            }
+            RoleChange::DropUser(name) => {
+                self.users.remove(&name);
+                self.acls.remove(&Grantee::User(name));
+            }
+            RoleChange::PutRole { name, grants, .. } => drop(self.roles.insert(name, grants)),
+            RoleChange::DropRole(name) => {
+                self.roles.remove(&name);
+                self.acls.remove(&Grantee::Role(name));
+            }
+            RoleChange::Acls(changes) => changes.into_iter().for_each(|change| self.change_acl(change)),
+        }
+    }
+
+    fn change_acl(&mut self, AclChange { grantee, grant, revoke, converted }: AclChange) {
+        if let (Grantee::Role(name), Some((_, grants))) = (&grantee, converted) {
+            self.roles.insert(name.clone(), grants);
+        }
+        let acl = self.acls.entry(grantee).or_default();
+        merge_acl(acl, &grant);
+        acl.retain(|id, held| {
+            *held = *held - revoke.get(id).copied().unwrap_or_default();
+            !held.is_empty()
+        });
+    }
 }
 
 /// A change to the access control list of one grantee. Revocations are applied last.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct AclChange {
     /// Whose list changes.
     pub grantee: Grantee,
@@ -70,7 +120,7 @@ pub struct AclChange {
 }
 
 /// A change to users, roles or privileges.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum RoleChange {
     /// Creates or alters a user.
     PutUser {
@@ -78,10 +128,19 @@ pub enum RoleChange {
         name: String,
         /// Its password; none: unchanged.
         password: Option<String>,
-        /// All of its roles; none: unchanged.
+        /// The roles of a new user; none: the user exists.
         roles: Option<BTreeSet<String>>,
         /// Its connection limit; none: unchanged.
         connections: Option<Option<u32>>,
+    },
+    /// Adds a user to a role, or removes it.
+    Membership {
+        /// The user's name.
+        user: String,
+        /// The role's name.
+        role: String,
+        /// Whether it is a member afterwards.
+        is_member: bool,
     },
     /// Drops a user.
     DropUser(String),

@@ -10,7 +10,7 @@
 
 use crate::error::{Result, SqlError, state};
 use crate::kv::{Database, Store};
-use crate::store::{Amendment, CATALOG, Lock, LockMode};
+use crate::store::{CATALOG, ListedLock, Lock, LockList, LockMode, LockTarget};
 
 use bytes::Bytes;
 use futures_util::lock::Mutex;
@@ -29,10 +29,12 @@ struct Held {
     times: usize,
     /// The [`Database::catalog_epoch`] in which it was last known to be held.
     verified: u64,
+    listed: Option<ListedLock>,
 }
 
 impl Held {
     async fn release(&mut self) {
+        self.listed = None;
         if let Some(store) = self.store.take() {
             store.abort().await;
         }
@@ -41,24 +43,27 @@ impl Held {
 
 /// The locks that a session holds. Its transaction has a handle too, and keeps them alive while it waits.
 #[derive(Default, Clone)]
-pub struct Locks(Arc<Mutex<BTreeMap<Numbers, Held>>>);
+pub struct Locks {
+    held: Arc<Mutex<BTreeMap<Numbers, Held>>>,
+    pub(crate) list: LockList,
+}
 
 pub(crate) const EXCLUSIVE: Lock = Lock::Any(LockMode::Exclusive);
 
 /// The prefix of the locks' keys.
 const PREFIX: &str = "advisory/";
 
-fn lost() -> SqlError {
+pub(super) fn lost() -> SqlError {
     SqlError::new(state::LOCK_NOT_AVAILABLE, "an advisory lock of this session was lost")
         .detail("The lock expired while the session's node was unreachable.")
         .hint("Writes fail until the session takes the lock again or releases it.")
 }
 
 /// Takes locks again without waiting. False if another transaction holds one, or if this one has ended.
-async fn is_held(store: &mut dyn Store, keys: &[Bytes]) -> Result<bool> {
+pub(super) async fn is_held(store: &mut dyn Store, keys: &[Bytes], lock: Lock) -> Result<bool> {
     // A leader that was frozen may grant the first request before it learns of its successor. Reading the keys' values tells it.
     for _ in 0..2 {
-        match store.try_lock(&CATALOG.into(), keys, EXCLUSIVE, Duration::ZERO).await {
+        match store.try_lock(&CATALOG.into(), keys, lock, Duration::ZERO).await {
             Ok(Some(_)) => {}
             Err(error) if !error.is_retryable() => return Err(error),
             Ok(None) | Err(_) => return Ok(false),
@@ -67,40 +72,14 @@ async fn is_held(store: &mut dyn Store, keys: &[Bytes]) -> Result<bool> {
     Ok(true)
 }
 
-/// The advisory locks of a transaction.
-#[derive(Default)]
-pub(crate) struct TransactionLocks {
-    /// Each lock's key, and the number of savepoints when it was taken.
-    held: BTreeMap<Bytes, usize>,
-    savepoints: usize,
-}
-
-impl TransactionLocks {
-    /// Remembers the advisory locks among keys that were locked.
-    pub(crate) fn note(&mut self, keyspace: &str, keys: &[Bytes]) {
-        if keyspace == CATALOG {
-            for key in keys.iter().filter(|key| key.starts_with(PREFIX.as_bytes())) {
-                self.held.entry(key.clone()).or_insert(self.savepoints);
-            }
-        }
-    }
-
-    /// Follows the transaction's savepoints.
-    pub(crate) fn amend(&mut self, amendment: &Amendment) {
-        match *amendment {
-            Amendment::Savepoints(count) => {
-                self.savepoints = count;
-                self.held.values_mut().for_each(|depth| *depth = count.min(*depth));
-            }
-            Amendment::RollBack => self.held.retain(|_, depth| *depth < self.savepoints),
-            _ => {}
-        }
-    }
-
-    pub(crate) async fn require_held(&self, store: &mut dyn Store) -> Result<()> {
-        let keys: Vec<Bytes> = self.held.keys().cloned().collect();
-        if keys.is_empty() || is_held(store, &keys).await? { Ok(()) } else { Err(lost()) }
-    }
+/// The inverse of [`key_of`].
+pub(super) fn numbers_of(key: &[u8]) -> Option<Numbers> {
+    std::str::from_utf8(key)
+        .ok()?
+        .strip_prefix(PREFIX)?
+        .split('/')
+        .map(|number| number.parse().ok())
+        .collect()
 }
 
 pub(crate) fn key_of(numbers: &Numbers) -> Bytes {
@@ -111,7 +90,7 @@ pub(crate) fn key_of(numbers: &Numbers) -> Bytes {
 impl Locks {
     /// Counts another acquisition of a lock. False unless the session holds it.
     pub(crate) async fn reenter(&self, numbers: &Numbers) -> bool {
-        let mut all = self.0.lock().await;
+        let mut all = self.held.lock().await;
         let Some(Held { store: Some(_), times, .. }) = all.get_mut(numbers) else { return false };
         *times += 1;
         true
@@ -119,12 +98,13 @@ impl Locks {
 
     /// Adds a lock that `store` acquired in the catalog epoch `verified`.
     pub(crate) async fn add(&self, numbers: Numbers, store: Box<dyn Store>, verified: u64) {
-        self.0.lock().await.insert(numbers, Held { store: Some(store), times: 1, verified });
+        let listed = Some(self.list.add(LockTarget::Advisory(numbers.clone()), true));
+        self.held.lock().await.insert(numbers, Held { store: Some(store), times: 1, verified, listed });
     }
 
     /// Gives one back, after as many times as it was taken. Whether the session had it.
     pub(crate) async fn give_back(&self, numbers: &Numbers) -> bool {
-        let mut all = self.0.lock().await;
+        let mut all = self.held.lock().await;
         let Some(held) = all.get_mut(numbers) else { return false };
         let was_held = held.store.is_some();
         held.times -= 1;
@@ -137,7 +117,7 @@ impl Locks {
 
     /// Gives all back.
     pub(crate) async fn give_all_back(&self) {
-        while let Some((_, mut held)) = self.0.lock().await.pop_first() {
+        while let Some((_, mut held)) = self.held.lock().await.pop_first() {
             held.release().await;
         }
     }
@@ -145,9 +125,9 @@ impl Locks {
     /// Fails once for each lock that turns out to be lost.
     pub(crate) async fn verify(&self, database: &dyn Database) -> Result<()> {
         let epoch = database.catalog_epoch();
-        for (numbers, held) in self.0.lock().await.iter_mut().filter(|(_, held)| held.verified != epoch) {
+        for (numbers, held) in self.held.lock().await.iter_mut().filter(|(_, held)| held.verified != epoch) {
             if let Some(store) = &mut held.store
-                && !is_held(&mut **store, &[key_of(numbers)]).await?
+                && !is_held(&mut **store, &[key_of(numbers)], EXCLUSIVE).await?
             {
                 held.release().await;
                 return Err(lost());
@@ -160,17 +140,17 @@ impl Locks {
     /// Fails for as long as the session believes in a lock that is lost.
     pub(crate) async fn require_held(&self, database: &dyn Database) -> Result<()> {
         self.verify(database).await?;
-        if self.0.lock().await.values().all(|held| held.store.is_some()) { Ok(()) } else { Err(lost()) }
+        if self.held.lock().await.values().all(|held| held.store.is_some()) { Ok(()) } else { Err(lost()) }
     }
 
     /// Whether there are any.
     pub(crate) fn are_held(&self) -> bool {
-        self.0.try_lock().is_none_or(|all| !all.is_empty())
+        self.held.try_lock().is_none_or(|all| !all.is_empty())
     }
 
     /// Keeps them from being lost while the client does nothing.
     pub(crate) async fn stay(&self) {
-        for store in self.0.lock().await.values_mut().filter_map(|held| held.store.as_mut()) {
+        for store in self.held.lock().await.values_mut().filter_map(|held| held.store.as_mut()) {
             store.stay().await;
         }
     }
