@@ -83,7 +83,7 @@ fn compare(dump: &str, expected: &str) {
     assert_eq!(found.len(), wanted.len(), "{dump}");
 }
 
-/// `drivers/dump-check` restores the expected dumps into PostgreSQL.
+/// `differential/dumps.rs` restores the expected dumps into PostgreSQL.
 #[test]
 #[ignore = "needs pg_dump of PostgreSQL 15: .ci/run drivers"]
 fn pg_dump() {
