@@ -2,6 +2,7 @@
 
 mod fuzz;
 mod limits;
+mod plpgsql;
 mod precedence;
 mod stored;
 mod syntax;
