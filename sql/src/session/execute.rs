@@ -55,6 +55,7 @@ impl Session {
             other => other,
         };
         self.follow_zone();
+        self.routines.environments.clear();
         self.follow_role();
         self.note_failure(result)
     }

@@ -116,6 +116,8 @@ impl Session {
         self.has_new_settings |= self.settings.all() != settings.all();
         self.settings = settings;
         self.follow_zone();
+        // A failed expression may have left pending settings and notifications there.
+        self.routines.environments.clear();
         self.cursors.retain(|_, cursor| cursor.number < cursors_opened);
         Ok(())
     }

@@ -45,14 +45,23 @@ impl Views {
     }
 
     pub(super) async fn enter(&mut self, store: &mut dyn Store) -> Result<()> {
-        let snapshot = self.current.snapshot + usize::from(self.current.is_reading());
+        let is_reading = self.current.is_reading();
+        let snapshot = self.current.snapshot + usize::from(is_reading);
         self.enclosing.push(std::mem::replace(&mut self.current, View { snapshot, ..View::default() }));
-        store.amend(Amendment::Snapshot(snapshot)).await
+        if is_reading { store.amend(Amendment::Snapshot(snapshot)).await } else { Ok(()) }
     }
 
     pub(super) async fn leave(&mut self, store: &mut dyn Store) -> Result<()> {
         self.current = self.enclosing.pop().unwrap_or_default();
-        store.amend(Amendment::Snapshot(self.current.snapshot)).await
+        if self.current.is_reading() {
+            store.amend(Amendment::Snapshot(self.current.snapshot)).await
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) fn is_in_function(&self) -> bool {
+        !self.enclosing.is_empty()
     }
 
     /// Records that a key is about to be written. `buffered` is its value in the write buffer.

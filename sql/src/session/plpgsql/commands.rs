@@ -36,7 +36,7 @@ impl Interpreter<'_> {
     /// Returns all rows of a query, and their type.
     pub(super) async fn query(&mut self, query: &Command) -> Result<(Type, Vec<Row>)> {
         let (fields, rows) = self.command(query, Demand::All).await?.0.into_rows()?;
-        Ok((record_of(&fields), rows))
+        Ok((record_of(&fields)?, rows))
     }
 
     pub(super) async fn run_command(&mut self, command: &Command, into: Option<&IntoClause>) -> Result<()> {
@@ -85,7 +85,10 @@ impl Interpreter<'_> {
             2.. if is_static => self.call.session.extra_check("too_many_rows", too_many())?,
             _ => {}
         }
-        self.assign_row(&into.targets, rows.into_iter().next(), record_of(&fields))
+        match (rows.into_iter().next(), self.row_variable(&into.targets)) {
+            (Some(row), None) => self.assign_fields(&into.targets, row, fields.iter().map(|field| field.ty)),
+            (row, _) => self.assign_row(&into.targets, row, record_of(&fields)?),
+        }
     }
 
     /// Adds the detail of `print_strict_params`.

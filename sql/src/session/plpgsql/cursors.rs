@@ -64,7 +64,7 @@ impl Interpreter<'_> {
         targets: &[Target],
     ) -> Result<u64> {
         let cursor = self.call.session.cursor(name)?;
-        let (mut rows, row_type) = (cursor.fetch(direction)?, record_of(&cursor.fields));
+        let (mut rows, row_type) = (cursor.fetch(direction)?, record_of(&cursor.fields)?);
         let count = rows.len() as u64;
         if !targets.is_empty() {
             self.assign_row(targets, rows.pop(), row_type)?;

@@ -1,9 +1,10 @@
 //! The result of a function.
 
 use super::{Flow, Interpreter};
+use crate::bind::Field;
 use crate::error::{Result, SqlError, state};
 use crate::parse::plpgsql::{Command, Sql};
-use crate::session::routines::{Typed, check_structure};
+use crate::session::routines::{Typed, check_structure, record_of};
 use crate::types::Type;
 use crate::value::{Array, Value};
 use std::sync::Arc;
@@ -69,7 +70,7 @@ impl Interpreter<'_> {
 
     pub(super) async fn return_query(&mut self, query: &Command) -> Result<()> {
         let ((row_type, rows), (ty, modifier)) = (self.query(query).await?, self.returns);
-        let expected = if ty.is_record() { ty } else { Type::record([(String::new(), ty, modifier)]) };
+        let expected = if ty.is_record() { ty } else { record_of(&[Field::new("", ty, modifier)])? };
         check_structure(row_type, expected, "structure of query does not match function result type")?;
         self.set_row_count(rows.len() as u64);
         for mut row in rows {

@@ -13,7 +13,7 @@ use crate::plan::{Expr, Kind};
 use crate::session::routines::{Activation, TRIGGER_VARIABLES, Typed, convert, with_field_types};
 use crate::session::{Session, shown};
 use crate::types::{Modifier, Type};
-use crate::value::{Array, Value};
+use crate::value::{Array, Value, natural_type};
 use std::sync::Arc;
 
 /// The deepest nesting of rows in a record variable. A loop could otherwise build a value that overflows the stack.
@@ -198,18 +198,33 @@ impl Interpreter<'_> {
     ) -> Result<()> {
         let attributes = row_type.attributes().unwrap_or_default();
         let row = row.unwrap_or_else(|| vec![Value::Null; attributes.len()]);
-        if let [Target { slot, field: None }] = targets
-            && self.call.types[*slot].0.is_record()
-        {
-            let expected = self.call.types[*slot].0.attributes().filter(|_| !self.is_record[*slot]);
-            self.check_field_count(row.len(), expected.map_or(row.len(), <[_]>::len))?;
-            return self.assign_variable(*slot, (Value::Record(row.into()), row_type));
-        }
+        let Some(slot) = self.row_variable(targets) else {
+            let types: Vec<Type> = row
+                .iter()
+                .enumerate()
+                .map(|(at, value)| attributes.get(at).map_or_else(|| natural_type(value), |field| field.ty))
+                .collect();
+            return self.assign_fields(targets, row, types.into_iter());
+        };
+        let expected = self.call.types[slot].0.attributes().filter(|_| !self.is_record[slot]);
+        self.check_field_count(row.len(), expected.map_or(row.len(), <[_]>::len))?;
+        self.assign_variable(slot, (Value::Record(row.into()), row_type))
+    }
+
+    /// The only target, if it takes a whole row.
+    pub(super) fn row_variable(&self, targets: &[Target]) -> Option<Slot> {
+        let [Target { slot, field: None }] = targets else { return None };
+        self.call.types[*slot].0.is_record().then_some(*slot)
+    }
+
+    pub(super) fn assign_fields(
+        &mut self,
+        targets: &[Target],
+        row: Vec<Value>,
+        types: impl Iterator<Item = Type>,
+    ) -> Result<()> {
         self.check_field_count(row.len(), targets.len())?;
-        let values = row
-            .into_iter()
-            .zip(attributes.iter().map(|field| field.ty))
-            .chain(std::iter::repeat((Value::Null, Type::Unknown)));
+        let values = row.into_iter().zip(types).chain(std::iter::repeat((Value::Null, Type::Unknown)));
         targets.iter().zip(values).try_for_each(|(target, value)| self.assign(target, value))
     }
 

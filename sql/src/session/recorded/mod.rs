@@ -26,6 +26,9 @@ const WAITING_MAX: usize = 1024;
 /// Bytes of them.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
+/// Bytes that stay buffered after an `INSERT` in a function. A value that is too large must fail within its statement.
+const DEFERRED_BYTES_MAX: usize = 32 << 10;
+
 /// New keys that a transaction locks. A large `COPY` would need much memory for more. Further keys are only checked, again at the commit.
 const LOCKED_NEW_MAX: usize = 10_000;
 
@@ -200,6 +203,29 @@ impl Recorded {
         }
         let done = self.inner.write_all(puts).await?;
         self.note_written(keys, done)
+    }
+
+    /// Whether [`Self::check_new`] may replace a flush. A function's next statement usually adds to the buffer.
+    fn defers_flush(&self) -> bool {
+        self.views.is_in_function() && self.bytes < DEFERRED_BYTES_MAX && self.locked_new < LOCKED_NEW_MAX
+    }
+
+    /// Locks the buffered keys that must be new. Their writes stay buffered, and can no longer be duplicates.
+    async fn check_new(&mut self) -> Result<()> {
+        let mut new: Vec<Put> =
+            self.waiting.iter().filter(|(put, _)| put.is_new).map(|(put, _)| put.clone()).collect();
+        let checked = self.lock_new(&mut new).await.and_then(|free| {
+            self.waiting
+                .iter()
+                .filter_map(|(_, taken)| taken.as_ref())
+                .nth(free)
+                .map_or(Ok(()), |taken| Err(taken()))
+        });
+        match checked {
+            Ok(()) => self.waiting.iter_mut().for_each(|(put, taken)| (put.is_new, *taken) = (false, None)),
+            Err(_) => self.forget_waiting(),
+        }
+        checked
     }
 
     fn note_written(&mut self, mut keys: Vec<(Key, Option<Taken>)>, done: usize) -> Result<()> {

@@ -237,6 +237,7 @@ impl Store for Recorded {
 
     fn settle_new(&mut self) -> BoxFuture<'_, Result<()>> {
         match self.waiting.iter().any(|(_, taken)| taken.is_some()) {
+            true if self.defers_flush() => Box::pin(self.check_new()),
             true => self.settle(),
             false => Box::pin(std::future::ready(Ok(()))),
         }

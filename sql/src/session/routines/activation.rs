@@ -57,6 +57,11 @@ pub(super) struct PlanCache {
     by_id: Mutex<BTreeMap<usize, Vec<Arc<Cached>>>>,
 }
 
+/// Whether it may leave work in the environment for the session.
+fn has_session_effect(expr: &Expr) -> bool {
+    matches!(&expr.kind, Kind::Call { function, .. } if function.is_volatile() && !["random", "clock_timestamp", "gen_random_uuid"].contains(&function.name))
+}
+
 /// Returns the entry that fits. Otherwise a new one replaces the oldest.
 fn find_or_add<T>(entries: &mut Vec<Arc<T>>, fits: impl Fn(&T) -> bool, new: impl FnOnce() -> T) -> Arc<T> {
     if let Some(found) = entries.iter().find(|entry| fits(entry)) {
@@ -67,13 +72,43 @@ fn find_or_add<T>(entries: &mut Vec<Arc<T>>, fits: impl Fn(&T) -> bool, new: imp
     entries[0].clone()
 }
 
+impl Session {
+    /// Whether an environment has the current transaction, catalog and settings.
+    fn is_unchanged_since(&self, environment: &Environment) -> bool {
+        self.open.as_ref().is_some_and(|open| {
+            Arc::ptr_eq(&open.deferred, &environment.deferred)
+                && Arc::ptr_eq(&open.catalog, &environment.catalog)
+                && Arc::ptr_eq(self.settings.all(), &environment.settings)
+                && open.begin == environment.modes
+        })
+    }
+
+    /// The environment for the expressions of the running function.
+    fn function_environment(&mut self, catalog: Arc<Catalog>) -> Arc<Environment> {
+        let frame = &self.nesting.frame;
+        let fits = |known: &&Arc<Environment>| {
+            self.is_unchanged_since(known)
+                && known.frame.trigger_depth == frame.trigger_depth
+                && known.frame.transitions.is_none()
+                && frame.transitions.is_none()
+                && Arc::ptr_eq(&known.authority, &self.authority())
+        };
+        if let Some(known) = self.routines.environments.get(&frame.depth).filter(fits) {
+            return known.clone();
+        }
+        let environment = Arc::new(self.environment(catalog));
+        self.routines.environments.insert(frame.depth, environment.clone());
+        environment
+    }
+}
+
 pub(in crate::session) struct Activation<'a> {
     pub(in crate::session) session: &'a mut Session,
     pub(in crate::session) code: &'a Code,
     /// The value and the type of each variable.
     pub(in crate::session) values: Vec<Value>,
     pub(in crate::session) types: Vec<Declared>,
-    /// None after anything that may have changed the session.
+    /// It is replaced when the session changes.
     state: Option<(Arc<Environment>, Arc<Generation>)>,
 }
 
@@ -103,6 +138,7 @@ impl<'a> Activation<'a> {
 
     fn state(&mut self) -> &(Arc<Environment>, Arc<Generation>) {
         let Self { session, code, state, .. } = self;
+        state.take_if(|(environment, _)| !session.is_unchanged_since(environment));
         state.get_or_insert_with(|| {
             let catalog = session.transaction().catalog.clone();
             let transitions = session.nesting.frame.transitions.as_ref();
@@ -121,7 +157,7 @@ impl<'a> Activation<'a> {
                     transitions: transitions.clone(),
                 },
             );
-            (Arc::new(session.environment(catalog)), generation)
+            (session.function_environment(catalog), generation)
         })
     }
 
@@ -167,7 +203,7 @@ impl<'a> Activation<'a> {
             part.subplan().is_some()
                 || matches!(part.kind, Kind::Rows(_) | Kind::Aggregate(_) | Kind::Window(_))
         });
-        let needs_executor = bound.needs_database() || !bound.is_repeatable();
+        let needs_executor = bound.needs_database() || bound.any(&mut has_session_effect);
         (!is_query).then_some((bound, needs_executor))
     }
 
@@ -203,7 +239,7 @@ impl<'a> Activation<'a> {
     /// Evaluates an expression that may call functions or have effects.
     pub(in crate::session) async fn compute(&mut self, expr: &Expr) -> Result<Value> {
         let environment = self.environment();
-        let session = self.change_session();
+        let session = &mut *self.session;
         session.begin_statement().await?;
         session.describe_statement(
             Vec::new(),

@@ -10,8 +10,13 @@ use crate::types::{Modifier, Type};
 use crate::value::{Value, natural_type};
 
 /// The type of a query's rows.
-pub(in crate::session) fn record_of(fields: &[Field]) -> Type {
-    Type::record(fields.iter().map(|field| (field.name.clone(), field.ty, field.modifier)))
+pub(in crate::session) fn record_of(fields: &[Field]) -> Result<Type> {
+    match Type::record(fields.iter().map(|field| (field.name.clone(), field.ty, field.modifier))) {
+        Type::Record => {
+            Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "too many or too complex row types"))
+        }
+        ty => Ok(ty),
+    }
 }
 
 /// Derives the field types of a plain `record` from its value.

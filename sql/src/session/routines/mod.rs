@@ -25,8 +25,10 @@ pub(super) use detached::detached_session;
 pub(super) use statements::Outcome;
 
 use crate::catalog::ObjectId;
+use crate::functions::Environment;
 use crate::functions::variables::Frame;
 use crate::types::Type;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -69,6 +71,8 @@ pub(super) type Location = (Arc<str>, usize, &'static str);
 #[derive(Default)]
 pub(super) struct Routines {
     pub(super) cache: CodeCache,
+    /// The last environment at each depth, for the next call within the client's statement.
+    pub(super) environments: BTreeMap<usize, Arc<Environment>>,
     pub(super) stack: Vec<Location>,
     /// The client's statement has ended a transaction, so it cannot be retried.
     pub(super) has_committed: bool,

@@ -93,7 +93,7 @@ impl Activation<'_> {
 
         let is_whole_row = returns_whole_row(last.as_ref().map(|(fields, _)| &fields[..]), returns.0)?;
         let ((fields, rows), environment) = (last.unwrap_or_default(), self.environment());
-        let ty = if is_whole_row { record_of(&fields) } else { fields[0].ty };
+        let ty = if is_whole_row { record_of(&fields)? } else { fields[0].ty };
         self.session.routines.record_type = Some(ty);
         let value = |mut row: Row| if is_whole_row { Value::Record(row.into()) } else { row.swap_remove(0) };
         let mut values = rows.into_iter().map(|row| convert((value(row), ty), returns, &environment));

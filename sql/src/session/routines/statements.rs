@@ -90,13 +90,14 @@ impl Session {
             | Statement::Call(_) => Some(variables.clone()),
             _ => None,
         };
-        let answer = match self.control(statement).await {
+        let is_change = matches!(statement, Statement::Dml(_));
+        let answer = if is_query || is_change { None } else { Box::pin(self.control(statement)).await };
+        let answer = match answer {
             Some(answer) => answer,
             None => self.run(prepared, statement, values, None).await,
         };
         (self.nesting.frame.variables, self.nesting.demand) = (None, Demand::All);
 
-        let is_change = matches!(statement, Statement::Dml(_));
         Ok(match answer? {
             Answer::Rows { fields, rows, .. } => {
                 Outcome { count: Some(rows.len() as u64), rows: Some((fields, rows)), is_change }
@@ -128,7 +129,6 @@ impl Activation<'_> {
                     cached.prepared.get_or_init(|| Prepared::new(statement, Vec::new(), None))
                 }
             };
-            self.change_session();
             let outcome = self.session.run_nested(prepared, &cached.variables, &self.values, demand).await;
             self.session.follow_zone();
             outcome.map_err(|error| {
