@@ -327,6 +327,8 @@ pub struct Rules {
     pub generated: Vec<(usize, Expr)>,
     /// Names and conditions of checks.
     pub checks: Vec<(String, Expr)>,
+    /// No foreign key refers to the table. Unless this is known, each execution searches the catalog.
+    pub(crate) is_unreferenced: bool,
     /// The partition constraint.
     pub(crate) partition: Option<Expr>,
     /// The `WHEN` condition of each trigger that has one, over the old row and then the new one.

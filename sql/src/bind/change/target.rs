@@ -176,8 +176,11 @@ impl Binder<'_> {
 
         let Draft { mut change, arbiter, filters, checks, .. } = draft;
         let has_new_rows = !matches!(change.kind, ChangeKind::Delete { .. });
-        (change.checks, change.rules) =
-            (checks, Arc::new(write_rules(&target.table, has_new_rows, self.environment)?));
+        let mut rules = write_rules(&target.table, has_new_rows, self.environment)?;
+        rules.is_unreferenced = !matches!(change.kind, ChangeKind::Insert { conflict: None, .. })
+            && !target.table.is_partition()
+            && self.environment.catalog.references_to(target.table.id).is_empty();
+        (change.checks, change.rules) = (checks, Arc::new(rules));
         match &mut change.kind {
             ChangeKind::Insert { places, defaults, conflict, .. } => {
                 self.add_defaults(&target.table, places, defaults)?;

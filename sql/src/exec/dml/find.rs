@@ -32,6 +32,8 @@ pub(super) struct ToChange {
     lock: Option<Lock>,
     found: std::vec::IntoIter<Candidate>,
     locked: std::vec::IntoIter<Candidate>,
+    /// The row of a lookup by primary key, which needs no recheck.
+    only: Option<Locked>,
     /// See [`Locked::rewrites`].
     rewrites: u64,
 }
@@ -45,14 +47,14 @@ impl ToChange {
     ) -> Result<Self> {
         let (root, lock) =
             (members.root.clone(), (members.kind != TargetKind::View).then_some(Lock::Present(mode)));
-        let (mut found, mut locked, rewrites) = (Vec::new(), Vec::new(), exec.nested_rewrites());
+        let (mut found, mut only, rewrites) = (Vec::new(), None, exec.nested_rewrites());
         match plan {
             Plan::Scan(scan)
                 if members.kind == TargetKind::Table
                     && scan.reads_one_key()
                     && !exec.store.sees_one_moment() =>
             {
-                locked.extend(lock_one(scan, root, mode, exec).await?);
+                only = lock_one(scan, mode, exec).await?.map(|row| Locked { member: root, row, rewrites });
             }
             _ => {
                 let mut seen = BTreeSet::new();
@@ -69,7 +71,7 @@ impl ToChange {
                 }
             }
         }
-        Ok(Self { lock, found: found.into_iter(), locked: locked.into_iter(), rewrites })
+        Ok(Self { lock, found: found.into_iter(), locked: Vec::new().into_iter(), only, rewrites })
     }
 
     /// Returns the next row that still meets the condition once it is locked, and the row of the plan for it.
@@ -78,6 +80,9 @@ impl ToChange {
         condition: Option<&Expr>,
         exec: &mut Exec<'_>,
     ) -> Result<Option<(Row, Locked)>> {
+        if let Some(only) = self.only.take() {
+            return Ok(Some((only.row.values.clone(), only)));
+        }
         loop {
             let Some(Candidate { member, key, mut found, value }) = self.locked.next() else {
                 if self.found.len() == 0 {
@@ -118,17 +123,13 @@ impl ToChange {
 }
 
 /// Finds and locks the only row that a scan can return, in one step.
-async fn lock_one(
-    scan: &Scan,
-    member: Arc<Member>,
-    mode: LockMode,
-    exec: &mut Exec<'_>,
-) -> Result<Option<Candidate>> {
+async fn lock_one(scan: &Scan, mode: LockMode, exec: &mut Exec<'_>) -> Result<Option<StoredRow>> {
     let Some(key) = key_of(scan, &Outer::default(), exec).await? else { return Ok(None) };
     let Some(value) = exec.lock(&scan.table.rows.keyspace, &key, Lock::Present(mode)).await? else {
         return Ok(None);
     };
-    let found = read_row(&scan.table, key.clone(), value.clone())?.values;
-    let fits = exec.is_met(scan.filter.as_ref(), &found).await?;
-    Ok(fits.then_some(Candidate { member, key, found, value: Some(value) }))
+    let row = read_row(&scan.table, key, value)?;
+    let fits = !exec.pending().has_touched(&scan.table, &row.key)
+        && exec.is_met(scan.filter.as_ref(), &row.values).await?;
+    Ok(fits.then_some(row))
 }

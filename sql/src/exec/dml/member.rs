@@ -103,6 +103,9 @@ impl Member {
 
     /// The foreign keys that refer to its rows.
     pub(super) fn references(&self, catalog: &Catalog) -> &[Arc<Reference>] {
+        if self.rules.is_unreferenced {
+            return &[];
+        }
         self.references.get_or_init(|| Reference::all_to(self.table(), catalog))
     }
 }

@@ -10,7 +10,7 @@ use crate::plan::Expr;
 use crate::value::{Row, Value};
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// The state that all changes of one statement share.
 #[derive(Debug, Default)]
@@ -46,7 +46,8 @@ impl Exec<'_> {
 
     /// Evaluates an expression of a change, which has no enclosing query.
     pub(super) async fn of_row(&mut self, expr: &Expr, row: &[Value]) -> Result<Value> {
-        self.compute(expr, row, &Outer::default()).await
+        static NONE: LazyLock<Outer> = LazyLock::new(Outer::default);
+        self.compute(expr, row, &NONE).await
     }
 
     /// Whether a condition is true, or absent.

@@ -198,6 +198,14 @@ pub(super) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_
     Ok(())
 }
 
+/// Whether two values certainly have the same encoding.
+fn is_identical(old: &Value, new: &Value) -> bool {
+    matches!(
+        old,
+        Value::Null | Value::Bool(_) | Value::Int(_) | Value::Text(_) | Value::Uuid(_) | Value::Timestamp(_)
+    ) && old == new
+}
+
 /// Writes other values over a row that is locked.
 ///
 /// # Errors
@@ -208,24 +216,34 @@ pub(super) async fn update(
     row: &[Value],
     exec: &mut Exec<'_>,
 ) -> Result<()> {
-    let (key, row) = (row_key(table, row), Arc::from(row));
-    let value = row_value(table, &row, &before.others)?;
+    let is_kept = |index: &Index| {
+        index
+            .needs()
+            .all(|id| table.place(id).is_some_and(|place| is_identical(&before.values[place], &row[place])))
+    };
+    let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
+    let value = row_value(table, row, &before.others)?;
     let is_moved = key != before.key;
     if is_moved {
         exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
     }
-    let taken = is_moved.then(|| taken(table, None, &row));
+    let taken = is_moved.then(|| taken(table, None, &Arc::from(row)));
     exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
     for (place, index) in table.indexes.iter().enumerate() {
+        if !is_moved && is_kept(index) {
+            continue;
+        }
         if index.options.method.is_inverted() && exec.database.is_planted(Fault::InvertedIndexIgnoresUpdates)
         {
             continue;
         }
         let mut old = entries(table, index, &before.values, &before.key);
-        let mut new = entries(table, index, &row, &key);
+        let mut new = entries(table, index, row, &key);
         remove_common(&mut old, &mut new);
         delete_entries(index, old, exec).await?;
-        insert_entries(table, place, &row, new, exec).await?;
+        if !new.is_empty() {
+            insert_entries(table, place, &Arc::from(row), new, exec).await?;
+        }
     }
     Ok(())
 }
