@@ -1,11 +1,10 @@
 //! Derives the dependencies of stored definitions by binding their text.
 
+mod version_gate;
+
 use super::stored::Stored;
-use super::{Binder, of_row};
 use crate::catalog::{Catalog, Column, Dependency, Dependent, FIRST_ID, Object, ObjectId, Table};
-use crate::functions::{Environment, is_legacy_name};
-use crate::parse::stored_query;
-use crate::plan::{Kind, Plan};
+use crate::functions::Environment;
 use crate::types::Type;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -103,35 +102,4 @@ pub(crate) fn migrate_dependencies(environment: &Environment) -> Catalog {
 /// Returns an object's recorded dependencies, or derives them.
 pub(crate) fn dependencies<'a>(object: &'a Object, environment: &Environment) -> Cow<'a, [Dependency]> {
     object.dependencies().map_or_else(|| derive_dependencies(object, environment).into(), Cow::from)
-}
-
-impl Object {
-    /// Returns a built-in function, operator or type of cluster version 6 that one of its stored definitions uses.
-    pub(crate) fn later_built_in(&self, environment: &Environment) -> Option<String> {
-        let mut found = None;
-        map_definitions(self, &environment.catalog, |_, text, kind| {
-            let mut plan = match kind {
-                Stored::Query => {
-                    Binder::stored(environment).query(&stored_query(text).ok()?, None).ok()?.plan
-                }
-                Stored::OfRow(table) | Stored::Generated(table, _) => {
-                    Plan::Values(vec![vec![of_row(table, text, None, environment).ok()?]])
-                }
-                _ => Plan::Values(vec![vec![of_row(&Table::default(), text, None, environment).ok()?]]),
-            };
-            // The binder also uses new functions for old syntax, so only those count that the text names.
-            let text = text.to_lowercase();
-            plan.replace(0, &mut |expr, _| {
-                let name = match &expr.kind {
-                    Kind::Call { function, .. } if !is_legacy_name(function.name) => function.name.to_owned(),
-                    _ if expr.ty.is_extended() && !expr.ty.is_record() => expr.ty.to_string(),
-                    _ => return None,
-                };
-                found = found.take().or(text.contains(&name).then_some(name));
-                None
-            });
-            None
-        });
-        found
-    }
 }

@@ -353,6 +353,10 @@ impl Binder<'_> {
     /// A literal has become a value of this type.
     pub(super) fn mention_constant(&self, literal: &Value, value: &Value, ty: Type) {
         let Value::Text(text) = literal else { return };
+        // In `INTERVAL '1' DAY` the number must stay as it is.
+        if ty == Type::Interval && text.trim().parse::<f64>().is_ok() {
+            return;
+        }
         self.record(|record| {
             if let Some(literal) = record.literals.iter_mut().rfind(|other| Arc::ptr_eq(&other.text, text)) {
                 literal.absolute.push(super::literals::depends_on_session(ty).then(|| to_text(value, ty)));

@@ -58,6 +58,16 @@ fn jsonb_key(object: &Object) -> Option<String> {
     parts.any(|part| part.ty.contains(&|ty| ty == Type::Jsonb)).then(|| "a key of type jsonb".to_owned())
 }
 
+/// Version 5 would not restrict the values. The upper half of the modifier has a bit for each field.
+fn interval_fields(object: &Object) -> Option<String> {
+    let Object::Table(table) = object else { return None };
+    let mut intervals =
+        table.visible_columns().filter(|column| column.ty().contains(&|ty| ty == Type::Interval));
+    intervals
+        .any(|column| (1..0x7fff).contains(&(column.modifier >> 16)))
+        .then(|| "an interval with fields".to_owned())
+}
+
 impl Catalog {
     /// Fails with `0A000` if a record needs cluster version 6. `in_text` is such a feature that the binder has found in its definitions.
     pub(crate) fn require_version_5(&self, object: &Object, in_text: Option<String>) -> Result<()> {
@@ -66,6 +76,7 @@ impl Catalog {
         let Some(feature) = field
             .or(in_text)
             .or_else(|| jsonb_key(object))
+            .or_else(|| interval_fields(object))
             .or_else(|| self.later_type(object))
             .or_else(|| self.called_function(object))
         else {

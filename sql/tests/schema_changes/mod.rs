@@ -20,6 +20,7 @@ const OF_VERSION_5: &[&str] = &[
     "CREATE VIEW v AS SELECT id FROM t",
     "CREATE MATERIALIZED VIEW m AS SELECT id FROM t",
     "CREATE VIEW w AS SELECT to_json(t), extract(year FROM now()), a LIKE 'x' OR a || 'b' ~ 'c', row_number() OVER () FROM t",
+    "CREATE TABLE waits (a interval(3) DEFAULT INTERVAL '1' DAY, b text DEFAULT 'ROWS WITH TIES')",
     "COMMENT ON TABLE t IS 'x'",
     "ALTER SEQUENCE t_id_seq RESTART",
 ];
@@ -32,6 +33,9 @@ const OF_VERSION_6: &[&str] = &[
     "CREATE TABLE documents (a jsonb UNIQUE)",
     "CREATE VIEW searching AS SELECT 1 FROM t WHERE to_tsvector('simple', a) @@ 'x'",
     "ALTER TABLE t ADD CHECK (a::inet IS NOT NULL)",
+    "CREATE TABLE ages (a interval year)",
+    "CREATE VIEW ties AS SELECT id FROM t ORDER BY 1 FETCH FIRST 1 ROW WITH TIES",
+    "CREATE VIEW paths AS SELECT jsonb_path_query('1', '$')",
     "CREATE UNLOGGED SEQUENCE q",
     "CREATE DOMAIN d AS mood DEFAULT 'sad' CHECK (one() = 1)",
     "CREATE TYPE pair AS (a int, b mood)",
@@ -61,6 +65,7 @@ fn new_records_need_cluster_version_6() {
     let mut old = Session::new(node(memory.at_version_5()), "trandb", 1);
     run_all(&mut old, OF_VERSION_5);
     run_all(&mut old, &["ANALYZE"]);
+    assert_eq!(memory.records_with("INTERVAL '1' DAY"), 1, "version 5 reads only a number before a field");
     for text in OF_VERSION_6 {
         assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
     }

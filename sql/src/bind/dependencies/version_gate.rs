@@ -1,0 +1,70 @@
+//! Finds the stored text that a node of cluster version 5 could not bind. `catalog/version_gate.rs` checks the rest of a record.
+
+use super::map_definitions;
+use crate::bind::{Binder, Stored, of_row};
+use crate::catalog::{Object, Table};
+use crate::functions::rows::rows_named;
+use crate::functions::{Environment, is_legacy_name};
+use crate::parse::stored_query;
+use crate::parse::token::{Token, tokens};
+use crate::plan::{Kind, Plan};
+use crate::value::{Value, to_text};
+use regex::Regex;
+use std::sync::LazyLock;
+
+/// The clauses and aggregates of version 6, as the printer writes them: keywords in upper case, and names in lower case.
+const LATER_SYNTAX: &[&str] = &[
+    r"ROWS WITH TIES|ROWS FROM \(|TABLESAMPLE|GROUP BY DISTINCT|VARIADIC|\)\.\*",
+    r"EXCLUDE (CURRENT ROW|GROUP|TIES)|SEARCH \w+ FIRST BY|CYCLE [\w, ]+ SET|USING \([\w, ]+\) AS",
+    r"\binterval (year|month|day|hour|minute|second)\b|\w+ TO (MONTH|HOUR|MINUTE|SECOND)\b",
+    // A column definition list.
+    r"\) AS [a-z0-9_]+ \(\w+ \w+",
+    r"\b(corr|covar_\w+|regr_\w+|bit_xor)\(",
+];
+
+fn later_syntax(text: &str) -> Option<String> {
+    static PATTERN: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(&LATER_SYNTAX.join("|")).expect("the patterns are valid"));
+    let tokens: Vec<Token<'_>> = tokens(text).collect();
+    let is_quoted = |token: &Token<'_>| token.string().is_some() || token.text.ends_with('"');
+    let masked: String = tokens.iter().map(|token| if is_quoted(token) { "x" } else { token.text }).collect();
+
+    let mut calls = tokens.windows(2).filter(|pair| pair[1].text == "(").filter_map(|pair| pair[0].name());
+    let returns_set = calls.find(|name| rows_named(name).next().is_some() && !is_legacy_name(name));
+    returns_set.or_else(|| PATTERN.find(&masked).map(|found| format!("\"{}\"", found.as_str())))
+}
+
+impl Object {
+    /// Returns a clause, built-in function, operator or type of cluster version 6 that one of its stored definitions uses.
+    pub(crate) fn later_built_in(&self, environment: &Environment) -> Option<String> {
+        let mut found = None;
+        map_definitions(self, &environment.catalog, |_, text, kind| {
+            found = found.take().or_else(|| later_syntax(text));
+            let mut plan = match kind {
+                Stored::Query => {
+                    Binder::stored(environment).query(&stored_query(text).ok()?, None).ok()?.plan
+                }
+                Stored::OfRow(table) | Stored::Generated(table, _) => {
+                    Plan::Values(vec![vec![of_row(table, text, None, environment).ok()?]])
+                }
+                _ => Plan::Values(vec![vec![of_row(&Table::default(), text, None, environment).ok()?]]),
+            };
+            // The binder also uses new functions for old syntax, so only those count that the text names.
+            let text = text.to_lowercase();
+            plan.replace(0, &mut |expr, _| {
+                let name = match &expr.kind {
+                    Kind::Call { function, .. } if !is_legacy_name(function.name) => function.name.to_owned(),
+                    Kind::Const(value @ Value::Numeric(number)) if !number.is_finite() => {
+                        to_text(value, expr.ty).to_lowercase()
+                    }
+                    _ if expr.ty.is_extended() && !expr.ty.is_record() => expr.ty.to_string(),
+                    _ => return None,
+                };
+                found = found.take().or(text.contains(&name).then_some(name));
+                None
+            });
+            None
+        });
+        found
+    }
+}
