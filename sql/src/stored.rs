@@ -126,7 +126,7 @@ impl RowReader {
         };
         let in_key: Vec<Option<usize>> = index.columns.iter().zip(&parts).map(output).collect();
         let is_complete = (0..places.len()).all(|position| in_key.contains(&Some(position)));
-        is_complete.then(|| Self {
+        (is_complete && index.options.method.is_ordered()).then(|| Self {
             places: places.to_vec(),
             empty: vec![Value::Null; places.len()],
             columns: Vec::new(),

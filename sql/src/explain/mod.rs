@@ -167,7 +167,7 @@ fn describe_access(scan: &Scan, access: &Access, names: Names<'_>) -> Node {
             Node::new(if access.union.is_empty() { "Index Intersection" } else { "Index Union" })
         }
         _ if access.finds_one_row(table) => using(Node::new("Point Lookup")),
-        _ if !access.searches.is_empty() => using(Node::new("Inverted Index Scan")),
+        _ if !access.searches.is_empty() => using(Node::new(&format!("Inverted {kind}"))),
         Some(Direction::Backward) => using(Node {
             title: format!("{kind} Backward"),
             ..Node::new(kind).with("Scan Direction", "Backward")

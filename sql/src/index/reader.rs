@@ -42,12 +42,10 @@ pub(crate) struct EntryReader {
 impl EntryReader {
     /// A reader of the columns at these ordinals. None unless the entries of the index hold the exact values of all.
     pub(crate) fn new(table: &Table, index: &Index, ordinals: &[usize]) -> Option<Self> {
-        if !index.options.method.is_ordered() {
-            return None;
-        }
         let mut is_read = vec![false; ordinals.len()];
         let keys = [index, &table.rows].map(|index| {
-            let mut parts = table.parts(index);
+            // Tokens and digests do not tell the values.
+            let mut parts = if index.options.method.is_ordered() { table.parts(index) } else { Vec::new() };
             let position = |(column, part): (&IndexColumn, &Part)| {
                 let ordinal = table.place(column.column).filter(|_| is_exact(part.ty))?;
                 let position = ordinals.binary_search(&ordinal).ok()?;

@@ -11,6 +11,9 @@ use bytes::Bytes;
 /// The most conjuncts that are looked up. The recheck tests the others.
 const CONJUNCTS_MAX: usize = 16;
 
+/// The most nodes of an exact query. The executor never replaces so small a search by a scan of the table.
+const EXACT_NODES_MAX: usize = 64;
+
 /// An operator that an inverted index serves, with the indexed column on its left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SearchOperator {
@@ -30,6 +33,20 @@ pub(crate) enum SearchOperator {
 }
 
 impl SearchOperator {
+    /// Whether every candidate is a match. That holds for alternatives of plain lexemes, whose lists are read completely.
+    pub(crate) fn is_exact(self, operand: &Value) -> bool {
+        let is_exact = |node: &Query| match node {
+            Query::Term(term) => {
+                term.weights == 0 && !term.is_prefix && tokens::is_unambiguous(term.text.as_bytes())
+            }
+            _ => matches!(node, Query::Binary(Operator::Or, ..)),
+        };
+        let query = operand
+            .as_scalar::<TsQuery>()
+            .filter(|query| self == Self::TextMatches && query.node_count() <= EXACT_NODES_MAX);
+        query.is_some_and(|query| query.0.iter().flat_map(Query::nodes).all(is_exact))
+    }
+
     /// The operator with this sign, if the class supports it.
     pub(crate) fn of(class: OperatorClass, sign: &str) -> Option<Self> {
         use OperatorClass::{Array, Jsonb, JsonbPath, Scalar, Trigram, Tsvector};

@@ -4,7 +4,7 @@
 //! entry key:  position of the key column, token │ '/' │ row key          entry value: empty
 //! ```
 //!
-//! Different values may share a token, because every search rechecks its rows.
+//! Different values may share a token, so a search rechecks its rows unless it is [exact](super::SearchOperator::is_exact).
 
 use crate::catalog::OperatorClass;
 use crate::store::{KeyBuilder, Part, SEPARATOR};
@@ -70,6 +70,11 @@ pub(super) fn of_scalar(value: &Value, ty: Type) -> Token {
 
 pub(super) fn of_lexeme(lexeme: &[u8]) -> Token {
     lexeme[..lexeme.len().min(LEXEME_BYTES_MAX)].into()
+}
+
+/// Whether no other lexeme has the same entry keys.
+pub(super) fn is_unambiguous(lexeme: &[u8]) -> bool {
+    lexeme.len() < LEXEME_BYTES_MAX && !lexeme.contains(&SEPARATOR) && !lexeme.contains(&(SEPARATOR - 1))
 }
 
 /// Letters with several lower-case forms, such as sigma, get one token, because case-insensitive patterns equate them.

@@ -53,7 +53,7 @@ pub(crate) struct Access {
     pub(crate) intersection: Vec<Access>,
 }
 
-/// The predicate `column sign operand` on an inverted index. The index finds candidates, which the scan's filter must recheck.
+/// The predicate `column sign operand` on an inverted index. The index finds candidates, which the scan's filter rechecks unless the search is exact.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Search {
     pub(crate) column: SearchColumn,

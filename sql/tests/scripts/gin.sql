@@ -32,6 +32,11 @@ select q, (select sum(id) from items where words @@ q), (select sum(id) from ite
   from unnest(array['all', 'all & x1', 'half0 & half1', 'half0 & late & all', 'x1 | x2 | late', '(x1 | mine) & !half0', '!x1', 'late | !all', 'y1:*', 'y:* & x3', 'all <-> x4:A', 'x4:B', 'none & all', 'x1 & all | half1 & late']::tsquery[]) q;
 select q, (select count(*) from items where body like q), (select count(*) from items where body ilike q), (select count(*) from items where body ~* q), (select count(*) from items where body % q), (select count(*) from items where q <% body)
   from unnest(array['%', 'lamp1%', '%mp2 _a%', '%pmaL', '^lampa? ', 'amp3.*f$', 'mp1|mp2', 'lampb 1', '']) q;
+insert into items (id, words) values (5000, 'a/b'), (5001, 'a.b');
+select count(*), sum(id) from items where words @@ 'late | mine | x1';
+select count(*) from items where words @@ 'all';
+select count(*) from items where words @@ 'all' and words @@ 'mine' and shelf > 0;
+select id from items where words @@ 'a.b' union all select id from items where words @@ 'x1:B';
 select count(*) from items where tags && '{1}' or doc ? 'b' or id = 5;
 select count(*) from items where tags @> '{}' or words @@ 'late';
 select count(*) from items where body ilike any (array['%mp1%', '%mp2%']);

@@ -4,6 +4,7 @@
 use crate::optimize::Context;
 use crate::optimize::access::index_predicate;
 use crate::optimize::restriction::{Keys, restrictions};
+use crate::optimize::search::search;
 use crate::plan::{Expr, KeyValues, Plan, Scan};
 use crate::store::is_exact;
 
@@ -35,8 +36,13 @@ fn is_guaranteed(scan: &Scan, predicate: &Expr) -> bool {
     let (access, index) = (&scan.access, scan.access.index_of(&scan.table));
     // For these, the executor may read more rows than the path names.
     let is_dynamic = access.exprs().into_iter().any(|expr| expr.reaches(1) || expr.needs_database());
-    if is_dynamic || !access.union.is_empty() || !access.searches.is_empty() {
+    if is_dynamic || !access.union.is_empty() {
         return false;
+    }
+    if let [first, others @ ..] = &access.searches[..] {
+        let is_exact = others.is_empty()
+            && first.operand.as_const().is_some_and(|operand| first.operator.is_exact(operand));
+        return is_exact && search(scan, index, predicate).as_ref() == Some(first);
     }
     let is_list = |(values, part): (&KeyValues, &crate::catalog::IndexColumn)| {
         values.is_many()

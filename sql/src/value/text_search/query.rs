@@ -14,7 +14,7 @@ pub(crate) const DISTANCE_MAX: u16 = 1 << 14;
 pub(crate) struct Term {
     pub(crate) text: String,
     /// A bit for each accepted weight. Zero accepts all.
-    pub(super) weights: u8,
+    pub(crate) weights: u8,
     pub(crate) is_prefix: bool,
 }
 
