@@ -7,7 +7,7 @@ use crate::error::{Result, SqlError, state};
 use crate::kv::{Fault, Store};
 use crate::locks::{excluded_by, table_keys};
 use crate::parse::ast::{CopyKind, Ddl, LockMode, LockTables, ObjectKind, QualifiedName, Statement};
-use crate::plan::{Change, Plan};
+use crate::plan::{Change, Expr, Plan};
 use crate::privileges::{Authority, Privileges, key_value};
 use crate::store::{Begin, CATALOG, Lock, LockTarget, Patience};
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,22 +61,33 @@ impl<'a> Needed<'a> {
         }
     }
 
+    /// The statements of a function lock their own tables.
     fn plan(&mut self, plan: &Plan) {
-        for &table in self.catalog.access.lockers.keys().filter(|table| plan.may_read(**table)) {
-            self.add(table, if plan.locks_rows() { LockMode::RowShare } else { LockMode::AccessShare });
+        match plan {
+            Plan::Change(change) => return self.change(change),
+            Plan::Scan(scan) => self.add(scan.table.id, LockMode::AccessShare),
+            Plan::Lock { tables, .. } => {
+                tables.iter().for_each(|locked| self.add_tree(locked.table.id, LockMode::RowShare))
+            }
+            _ => {}
         }
-        plan.changes().into_iter().for_each(|change| self.writes(change));
+        let (exprs, inputs) = plan.parts();
+        self.subqueries(exprs);
+        inputs.into_iter().for_each(|(input, _)| self.plan(input));
+    }
+
+    fn subqueries(&mut self, exprs: Vec<&Expr>) {
+        for expr in exprs {
+            expr.any(&mut |part| {
+                part.subplan().into_iter().for_each(|plan| self.plan(plan));
+                false
+            });
+        }
     }
 
     fn change(&mut self, change: &Change) {
         self.plan(change.source());
-        if self.catalog.access.lockers.values().any(|lockers| *lockers == Lockers::All) {
-            self.plan(&Plan::Values(vec![change.exprs().into_iter().cloned().collect()]));
-        }
-        self.writes(change);
-    }
-
-    fn writes(&mut self, change: &Change) {
+        self.subqueries(change.exprs());
         self.add_tree(change.table.id, LockMode::RowExclusive);
         for table in self.catalog.access.lockers.keys().filter_map(|id| self.catalog.table(*id)) {
             if super::pause::writes_to(change, table, self.catalog) {

@@ -53,14 +53,14 @@ const PRIVILEGES: &[&str] = &[
     "DELETE, REFERENCES, TRIGGER",
 ];
 
-/// Privileges with their objects, where not every combination is valid.
+/// Privileges with their objects, where not every combination is valid. `USAGE` on the schema is left out: `nextval` does not need it here.
 const OTHERS: &[&str] = &[
     "SELECT (id) ON parent, child, v",
     "SELECT (n), UPDATE (n) ON parent",
     "INSERT (n) ON shop.t",
     "ALL (id) ON parent",
     "CREATE ON SCHEMA shop",
-    "USAGE ON SCHEMA shop",
+    "REFERENCES (id) ON parent",
 ];
 
 const GRANTEES: &[&str] = &["bob", "eve", "bob, eve", "sales", "PUBLIC"];

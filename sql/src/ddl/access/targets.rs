@@ -142,6 +142,9 @@ pub(crate) fn targets(
     objects: &GrantObjects,
     environment: &Environment,
 ) -> Result<Vec<(ObjectId, AclKind)>> {
+    if objects.kind == GrantKind::Sequences {
+        Requested::of(grant, objects.kind, AclKind::Sequence)?;
+    }
     // Everybody may use the system schemas and the languages, and that cannot be revoked.
     let is_plain_usage = grant.is_grant
         && !grant.grant_option
