@@ -65,14 +65,13 @@ impl Binder<'_> {
     /// All rows of a relation.
     fn relation(&self, relation: Relation, only: bool) -> Result<Query> {
         Ok(match relation {
-            Relation::Table(table) => {
-                if table.holds.as_ref().is_some_and(|held| !held.is_there) {
-                    let message = format!("materialized view \"{}\" has not been populated", table.name);
-                    return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                        .hint("Use the REFRESH MATERIALIZED VIEW command."));
-                }
-                self.table_rows(table, only)?
+            // Definitions may refer to an unpopulated materialized view, so the error waits until it is read.
+            Relation::Table(table) if table.holds.as_ref().is_some_and(|held| !held.is_there) => {
+                let count = Some(self.call_bound("::unpopulated", vec![super::unknown(&table.name)])?);
+                let Query { plan, fields } = self.table_rows(table, only)?;
+                Query { plan: Plan::Limit { input: Box::new(plan), count, skip: None }, fields }
             }
+            Relation::Table(table) => self.table_rows(table, only)?,
             Relation::System(table) => {
                 let fields = (1..).zip(table.columns).map(|(number, (name, ty))| Field {
                     source: Some((table.id, number)),

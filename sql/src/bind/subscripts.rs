@@ -7,7 +7,7 @@ use crate::functions::overload::array_type;
 use crate::parse::ast::{self, Accessor};
 use crate::plan::{AheadKind, Expr, Kind};
 use crate::types::{Modifier, Type};
-use crate::value::{Array, Value};
+use crate::value::Value;
 
 /// Splits off the first step of a chain: a field, or consecutive subscripts.
 pub(super) fn split_step(chain: &[Accessor]) -> (&[Accessor], &[Accessor]) {
@@ -111,9 +111,6 @@ impl Binder<'_> {
         omitted: [i64; 2],
         scope: &Scope<'_>,
     ) -> Result<Vec<Expr>> {
-        if container != Type::Jsonb {
-            Array::check_dimensions(&vec![(1, 1); step.len()])?;
-        }
         let (is_slice, mut values) = (has_slice(step), Vec::new());
         let bind = |written: &ast::Expr| self.subscript_value(container, self.expr(written, scope)?);
         for access in step {

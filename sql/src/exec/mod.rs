@@ -336,6 +336,7 @@ impl<'a> Exec<'a> {
     async fn first(&mut self, plan: &Plan, outer: &Outer, count: usize) -> Result<Vec<Row>> {
         let mut running = Running::new(plan, outer.clone());
         let mut all = Vec::new();
+        running.compute_no_more_than_asked();
         while all.len() < count
             && let Some(rows) = running.next(self).await?
         {

@@ -120,8 +120,8 @@ impl<'p> Running<'p> {
         Self { place: place_of(plan), has_begun: false, outer, state: State::Scan(Box::new(scan)) }
     }
 
-    /// Below a `LIMIT`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
-    fn compute_no_more_than_asked(&mut self) {
+    /// Below a `LIMIT` or `EXISTS`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
+    pub(super) fn compute_no_more_than_asked(&mut self) {
         let (input, exprs) = match &mut self.state {
             State::Filter(input, condition) => (&mut **input, std::slice::from_ref(*condition)),
             State::Project(project) => (&mut project.input, project.exprs),

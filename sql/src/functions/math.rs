@@ -1,12 +1,11 @@
-//! Trigonometry, number theory, histograms and sampling.
+//! Trigonometry, number theory and histograms.
 
 use super::arithmetic::{decimal, numeric, out_of_range, quotient};
-use super::{ANY, Environment, Function, f, float_at, int_at, variadic, volatile};
+use super::{Environment, Function, f, float_at, int_at};
 use crate::effort::spend;
 use crate::error::{Result, SqlError, state};
-use crate::types::Type::{self, Bool, Float8, Int4, Int8, Numeric};
-use crate::value::{Decimal, Value, bounds, pack};
-use md5::{Digest, Md5};
+use crate::types::Type::{self, Float8, Int4, Int8, Numeric};
+use crate::value::{Decimal, Value, bounds};
 
 /// The largest number whose factorial is a `numeric`.
 const FACTORIAL_MAX: i64 = 32_177;
@@ -112,25 +111,6 @@ fn min_scale(number: &Decimal) -> u32 {
     number.to_string().split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len() as u32)
 }
 
-/// Whether a row is in a `TABLESAMPLE`. The arguments are the percentage and, for `REPEATABLE`, the seed and the row's key.
-fn is_sampled(args: &[Value], environment: &Environment) -> Result<Value> {
-    let Value::Float(percentage @ 0.0..=100.0) = args[0] else {
-        return Err(SqlError::new("2202H", "sample percentage must be between 0 and 100"));
-    };
-    let draw = match &args[1..] {
-        [] => environment.random() as u32,
-        [Value::Null, ..] => {
-            return Err(SqlError::new("2202G", "TABLESAMPLE REPEATABLE parameter cannot be null"));
-        }
-        seeded => {
-            let mut bytes = Vec::new();
-            pack(seeded, &mut bytes);
-            Md5::digest(bytes)[..4].iter().fold(0, |draw, byte| draw << 8 | u32::from(*byte))
-        }
-    };
-    Ok(Value::Bool(f64::from(draw) < percentage / 100.0 * 2_f64.powi(32)))
-}
-
 pub(super) const FUNCTIONS: &[Function] = &[
     partial!("sin", f64::sin),
     partial!("cos", f64::cos),
@@ -182,5 +162,4 @@ pub(super) const FUNCTIONS: &[Function] = &[
         let number = decimal(args, 0);
         numeric(number.with_scale(min_scale(&number)))
     }),
-    volatile(variadic("::tablesample", &[Float8, ANY], Bool, is_sampled)),
 ];

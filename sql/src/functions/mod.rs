@@ -26,6 +26,7 @@ mod digits;
 mod enums;
 pub(crate) mod environment;
 mod format;
+mod from_clause;
 mod hashes;
 pub(crate) mod json;
 pub(crate) mod jsonpath;
@@ -186,7 +187,7 @@ const fn same(name: &'static str, args: &'static [Type], returns: Returns, run: 
 /// The order breaks ties between overloads.
 const TABLES: &[&[&[Function]]] = &[
     &[arithmetic::FUNCTIONS, text::FUNCTIONS, bytes::FUNCTIONS, pattern::FUNCTIONS],
-    &[math::FUNCTIONS, format::FUNCTIONS, hashes::FUNCTIONS],
+    &[math::FUNCTIONS, format::FUNCTIONS, from_clause::FUNCTIONS, hashes::FUNCTIONS],
     time::TABLES,
     &[digits::FUNCTIONS, json::FUNCTIONS, array::FUNCTIONS, array_shape::FUNCTIONS, array_strings::FUNCTIONS],
     &[system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS],

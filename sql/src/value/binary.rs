@@ -33,6 +33,9 @@ pub fn from_binary(mut bytes: Bytes, ty: Type) -> Result<Value> {
             fixed(4)?;
             Value::Int(bytes.get_i32().into())
         }
+        Type::Xid8 if bytes.first().is_some_and(|first| *first >= 0x80) => {
+            return Err(SqlError::new(state::NUMERIC_VALUE_OUT_OF_RANGE, "xid8 out of range"));
+        }
         Type::Int8 | Type::Xid8 => {
             fixed(8)?;
             Value::Int(bytes.get_i64())

@@ -21,3 +21,14 @@ select (select count(*) from road tablesample system (100)), (select count(*) fr
 select * from road tablesample bernoulli (50) repeatable (7) except select * from road tablesample bernoulli (50) repeatable (7);
 select * from road tablesample system (101);
 select distinct on (a) a, b, generate_series(1, 2) from road order by a, b desc;
+create sequence calls;
+select exists (select from road where nextval('calls') > 0);
+select currval('calls');
+create materialized view empty as select 1 as i with no data;
+create materialized view stacked as select * from empty with no data;
+create view shown as select * from empty;
+select * from shown;
+select * from road where exists (select from empty where i = a);
+refresh materialized view stacked;
+refresh materialized view empty;
+select * from shown;
