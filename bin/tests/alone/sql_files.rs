@@ -98,7 +98,13 @@ fn a_file_that_fails_leaves_nothing_or_says_what_it_left() {
     failed(database.file("CREATE ROLE halfway;\nCOPY missing FROM STDIN;\n", &[]), "42P01");
     database.query("CREATE ROLE halfway");
     failed(database.file("\nDROP ROLE halfway;\nSELECT 1/0;", &[]), "were not undone: line 2");
-    let mixed = "INSERT INTO t VALUES (1);\nCREATE ROLE later;\n";
+    succeeded(
+        database.file(
+            "CREATE PROCEDURE p() BEGIN ATOMIC\nINSERT INTO t VALUES (1);\nEND;\nCREATE ROLE later;",
+            &[],
+        ),
+    );
+    let mixed = "CALL p();\nDO $$BEGIN COMMIT; END$$;\n";
     failed(database.file(mixed, &[]), "--autocommit");
     succeeded(database.file(mixed, &["--autocommit"]));
     succeeded(database.run(&["-c", "BEGIN", "-c", "INSERT INTO t VALUES (2)", "-c", "COMMIT"], b""));

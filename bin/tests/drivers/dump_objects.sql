@@ -36,6 +36,13 @@ CREATE TYPE public.weights AS RANGE (
     subtype = double precision,
     multirange_type_name = public.weights_multirange
 );
+CREATE FUNCTION public.plus(a integer, b integer) RETURNS integer
+    LANGUAGE sql IMMUTABLE
+    RETURN (a + b);
+COMMENT ON FUNCTION public.plus(a integer, b integer) IS 'a function';
+CREATE FUNCTION public.add_one(n integer DEFAULT public.plus(1, 2)) RETURNS integer
+    LANGUAGE sql
+    RETURN public.plus(n, 1);
 SET default_tablespace = '';
 SET default_table_access_method = heap;
 CREATE TABLE public.notes (
@@ -45,6 +52,15 @@ CREATE TABLE public.notes (
 CREATE FUNCTION public.all_notes(VARIADIC ids integer[]) RETURNS SETOF public.notes
     LANGUAGE sql STABLE ROWS 5
     AS $$SELECT * FROM public.notes$$;
+CREATE TABLE public.tags (
+    tag text
+)
+PARTITION BY LIST (lower(tag));
+CREATE FUNCTION public.count_tags() RETURNS bigint
+    LANGUAGE sql STABLE
+    BEGIN ATOMIC
+ SELECT count(tag) FROM public.tags;
+END;
 CREATE FUNCTION public.halves(n public.pair, by integer DEFAULT 2) RETURNS TABLE(half integer)
     LANGUAGE plpgsql COST 5
     AS $$BEGIN RETURN QUERY SELECT n / 2; END$$;
@@ -52,10 +68,6 @@ CREATE FUNCTION public.pass() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'shop', 'pg_temp'
     AS $$BEGIN RETURN NEW; END$$;
-CREATE FUNCTION public.plus(a integer, b integer) RETURNS integer
-    LANGUAGE sql IMMUTABLE
-    RETURN (a + b);
-COMMENT ON FUNCTION public.plus(a integer, b integer) IS 'a function';
 CREATE PROCEDURE shop.restock(INOUT n integer)
     LANGUAGE plpgsql
     AS $$BEGIN n := n + 1; END$$;
@@ -135,10 +147,6 @@ SELECT notes.id FROM ONLY public.notes WHERE public.is_even(notes.id)
   WITH LOCAL CHECK OPTION;
 COMMENT ON VIEW public.recent IS 'a view';
 COMMENT ON COLUMN public.recent.id IS 'a column';
-CREATE TABLE public.tags (
-    tag text
-)
-PARTITION BY LIST (lower(tag));
 CREATE TABLE public.tags_a (
     tag text
 );

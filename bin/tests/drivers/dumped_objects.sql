@@ -63,6 +63,8 @@ CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET sea
 CREATE FUNCTION all_notes(VARIADIC ids int[]) RETURNS SETOF notes LANGUAGE sql STABLE ROWS 5 AS 'SELECT * FROM public.notes';
 CREATE FUNCTION halves(n pair, by int DEFAULT 2) RETURNS TABLE (half int) LANGUAGE plpgsql COST 5 AS $$BEGIN RETURN QUERY SELECT n / 2; END$$;
 CREATE FUNCTION plus(a int, b int) RETURNS int IMMUTABLE RETURN (a + b);
+CREATE FUNCTION count_tags() RETURNS bigint STABLE BEGIN ATOMIC SELECT count(tag) FROM tags; END;
+CREATE FUNCTION add_one(n int DEFAULT plus(1, 2)) RETURNS int RETURN plus(n, 1);
 CREATE PROCEDURE shop.restock(INOUT n int) LANGUAGE plpgsql AS $$BEGIN n := n + 1; END$$;
 CREATE AGGREGATE total(int) (SFUNC = plus, STYPE = int, INITCOND = '0');
 

@@ -236,6 +236,8 @@ impl Dependencies<'_> {
             Object::Type(own) => self.user_type(own),
             Object::Function(routine) => {
                 routine.type_ids().for_each(|ty| self.add_type(place, ty));
+                self.add_recorded(place, Dependent::Query, &[Kind::Normal]);
+                self.add_recorded(place, Dependent::Default(0), &[]);
                 routine.needs.iter().for_each(|id| self.add_object(place, *id));
             }
             _ => {}

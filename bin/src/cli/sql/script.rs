@@ -1,4 +1,4 @@
-//! Splits SQL text into statements, as `psql` does: at semicolons outside of quotes, comments and parentheses.
+//! Splits SQL text into statements, as `psql` does: at semicolons outside of quotes, comments, parentheses and `BEGIN ATOMIC` bodies.
 //!
 //! The text is read as it is needed, so a dump of any size takes the memory of one statement.
 
@@ -18,6 +18,34 @@ pub(super) struct Statement {
     pub(super) line: u64,
     /// Its first keywords, names and commas outside of parentheses; in upper case unless quoted.
     pub(super) words: Vec<String>,
+}
+
+/// Follows the keywords of a routine's `BEGIN ATOMIC … END`.
+#[derive(Default)]
+struct AtomicBody {
+    is_open: bool,
+    previous: Vec<u8>,
+}
+
+impl AtomicBody {
+    /// Takes the next token outside of parentheses. Unlike that of `CASE`, the body's `END` stands where a statement could begin.
+    fn follow(&mut self, token: &[u8]) {
+        let token = token.to_ascii_uppercase();
+        match (&self.previous[..], &token[..]) {
+            (b"BEGIN", b"ATOMIC") if !self.is_open => {
+                (self.is_open, self.previous) = (true, b";".to_vec());
+                return;
+            }
+            (b";", b"END") => self.is_open = false,
+            _ => {}
+        }
+        self.previous = token;
+    }
+}
+
+fn defines_routine(words: &[String]) -> bool {
+    let mut words = words.iter().map(String::as_str).filter(|word| !matches!(*word, "OR" | "REPLACE"));
+    words.next() == Some("CREATE") && matches!(words.next(), Some("FUNCTION" | "PROCEDURE"))
 }
 
 /// See the module.
@@ -40,6 +68,7 @@ impl<R: BufRead> Script<R> {
     /// The next statement; none at the end.
     pub(super) fn next(&mut self) -> io::Result<Option<Statement>> {
         let (mut line, mut words, mut depth) = (None, Vec::new(), 0_usize);
+        let mut body = AtomicBody::default();
         loop {
             if line.is_none() {
                 self.text.clear();
@@ -47,6 +76,7 @@ impl<R: BufRead> Script<R> {
             let (start, start_line) = (self.text.len(), self.line);
             let Some(byte) = self.take_if(|_| true)? else { break };
             match byte {
+                b';' if body.is_open => {}
                 b';' if depth == 0 && line.is_some() => {
                     self.text.pop();
                     break;
@@ -74,12 +104,18 @@ impl<R: BufRead> Script<R> {
                 _ => {}
             }
             line.get_or_insert(start_line);
+            if depth == 0 && defines_routine(&words) {
+                body.follow(&self.text[start..]);
+            }
             if depth == 0 && words.len() < WORDS_MAX && (is_name_start(byte) || b"\",".contains(&byte)) {
                 let word = String::from_utf8_lossy(&self.text[start..]);
                 words.push(if byte == b'"' { word.into_owned() } else { word.to_ascii_uppercase() });
             }
         }
         let Some(line) = line else { return Ok(None) };
+        if body.is_open {
+            return Err(invalid(&format!("BEGIN ATOMIC in the statement on line {line} has no END")));
+        }
         let text = String::from_utf8(std::mem::take(&mut self.text))
             .map_err(|_| invalid("the statement is not UTF-8: save the file as UTF-8"))?;
         if text.contains('\0') {
@@ -222,6 +258,9 @@ mod tests {
             "SELECT $$;$$, $a$ $$; $a$, $1, a$b$",
             "SELECT /* ; /* ; */ ; */ 1 - 2 / 3",
             "SELECT (1; 2)",
+            "SELECT begin atomic",
+            "CREATE PROCEDURE p() BEGIN ATOMIC END",
+            "create or replace function f() returns int begin /**/ atomic select case when a then atomic end; select 1 as end; end",
         ] {
             let expected = vec![(1, first.to_owned()), (1, "SELECT 2".to_owned())];
             assert_eq!(split(&format!("{first}; ;SELECT 2")), Ok(expected));
@@ -236,6 +275,7 @@ mod tests {
             let lines: Vec<u64> = split(&text).expect("is closed").iter().map(|(line, _)| *line).collect();
             assert_eq!(lines, [2, 3, 6], "{end:?}");
         }
+        assert!(split("CREATE PROCEDURE p() BEGIN ATOMIC SELECT 1;").is_err());
         assert_eq!(split("SELECT 1;\nSELECT 'a;\n\n"), Err("the quote on line 2 is never closed".to_owned()));
     }
 

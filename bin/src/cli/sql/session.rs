@@ -1,7 +1,8 @@
 //! Runs scripts statement by statement, and tracks the state of the transaction.
 //!
 //! A script of several statements is one transaction unless it has its own `BEGIN` and `COMMIT`. Statements about roles are not
-//! transactional, so they run only before the transaction begins. If the script then fails, the roles that it created are dropped, and the
+//! transactional below cluster version 6, so those at the start run before the transaction.
+//! If the script then fails, the roles that it created are dropped, and the
 //! other changes are named.
 
 use super::super::args::Format;
@@ -31,7 +32,7 @@ enum Kind {
     Commit,
     Rollback,
     RollbackToSavepoint,
-    /// Changes users, roles or privileges at once.
+    /// Changes users, roles or privileges. It begins no transaction, which below cluster version 6 would refuse it.
     Access,
     /// Changes only the session.
     Setting,
@@ -135,7 +136,7 @@ impl Session {
         }
         if !remaining.is_empty() {
             failure.message +=
-                "\ntrandb: changes of roles and privileges are not transactional, and were not undone: line ";
+                "\ntrandb: changes of roles and privileges before the transaction were not undone: line ";
             failure.message += &remaining.join(", ");
         }
     }
@@ -216,7 +217,7 @@ impl Session {
             self.client.batch_execute("BEGIN").map_err(in_server)?;
             (self.transaction, self.has_changes) = (Transaction::Implicit, false);
         }
-        self.has_changes |= matches!(kind, Kind::CopyIn | Kind::Other);
+        self.has_changes |= matches!(kind, Kind::CopyIn | Kind::Access | Kind::Other);
 
         match kind {
             Kind::Begin if self.transaction == Transaction::Implicit => {
@@ -235,8 +236,12 @@ impl Session {
             }
             _ => {
                 let answers = self.client.simple_query(&statement.text).map_err(|error| {
+                    let needs_autocommit =
+                        error.code().is_some_and(|state| matches!(state.code(), "25001" | "2D000"));
                     let (mut failure, position) = in_server(error);
-                    if kind == Kind::Access && self.transaction == Transaction::Implicit {
+                    // The statement cannot run in a transaction block, or is a procedure that commits.
+                    if (needs_autocommit || kind == Kind::Access) && self.transaction == Transaction::Implicit
+                    {
                         failure.message +=
                             "\nhint: With --autocommit, each statement is its own transaction.";
                     }
