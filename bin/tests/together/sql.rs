@@ -155,8 +155,8 @@ fn users_may_do_what_was_granted_to_them() {
 
     refused(&mut ada, "CREATE USER bob", &SqlState::DUPLICATE_OBJECT);
     refused(&mut ada, "GRANT SELECT ON shop TO nobody", &SqlState::UNDEFINED_OBJECT);
-    refused(&mut ada, "BEGIN; CREATE USER late PASSWORD 'x'", &SqlState::ACTIVE_SQL_TRANSACTION);
-    does(&mut ada, "ROLLBACK");
+    does(&mut ada, "BEGIN; CREATE USER late PASSWORD 'four'; ROLLBACK");
+    assert!(sign_in(addr, "late", "four").is_err());
     does(&mut ada, "ALTER USER bob PASSWORD 'three'");
     assert!(sign_in(addr, "bob", "two").is_err());
     sign_in(addr, "bob", "three").expect("has the new password");

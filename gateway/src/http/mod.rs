@@ -49,13 +49,13 @@ use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
-use ractor::{ActorCell, ActorRef};
+use ractor::ActorRef;
 use serde::Serialize;
 use session::Sessions;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -106,8 +106,6 @@ struct Http {
     sessions: Sessions,
     /// None while the node starts.
     sql: Option<SqlEngine>,
-    /// The supervisor of SQL sessions.
-    listener: OnceLock<ActorCell>,
     /// Limits the concurrent SQL requests.
     sql_requests: Semaphore,
 }
@@ -123,7 +121,7 @@ impl Http {
             options,
             sessions: Sessions::default(),
             sql: None,
-            listener: OnceLock::new(),
+
             sql_requests: Semaphore::new(sql::REQUESTS_MAX),
         }
     }
@@ -193,10 +191,12 @@ impl Protocol for HttpProtocol {
     }
 
     fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> {
-        if let Some(listener) = actor.try_get_supervisor() {
-            self.http.listener.get_or_init(|| listener);
-        }
-        Box::pin(server::serve(connection, Arc::clone(&self.http), self.router.clone()))
+        Box::pin(server::serve(
+            connection,
+            Arc::clone(&self.http),
+            self.router.clone(),
+            Some(actor.get_cell()),
+        ))
     }
 
     fn refuse(&self, stream: BoxedStream, error: Error) -> BoxFuture<'static, ()> {

@@ -14,6 +14,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::Service;
 use hyper_util::rt::TokioIo;
+use ractor::ActorCell;
 use std::convert::Infallible;
 use std::error::Error as _;
 use std::future::{Future, poll_fn};
@@ -46,6 +47,8 @@ pub(super) struct Client {
     pub(super) from: IpAddr,
     /// The user that its certificate names; none without TLS.
     pub(super) certified: Option<CertifiedUser>,
+    /// The connection's actor.
+    pub(super) actor: Option<ActorCell>,
 }
 
 impl Service<Request<Incoming>> for OnConnection {
@@ -75,9 +78,14 @@ impl Service<Request<Incoming>> for OnConnection {
 }
 
 /// Serves one connection to its end.
-pub(super) async fn serve(connection: Connection, http: Arc<Http>, router: Router) -> Closed {
+pub(super) async fn serve(
+    connection: Connection,
+    http: Arc<Http>,
+    router: Router,
+    actor: Option<ActorCell>,
+) -> Closed {
     let Connection { stream, from, certified, mut close, slot } = connection;
-    let client = Client { from, certified };
+    let client = Client { from, certified, actor };
     let turn = Turn::default();
     let stream = TokioIo::new(PacedStream::new(stream, turn.clone()));
     let mut served = http1::Builder::new()

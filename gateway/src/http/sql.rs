@@ -3,6 +3,7 @@
 use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::Query;
+use super::server::Client;
 use super::txn::parse;
 use super::{Http, RequestInfo, json};
 use crate::postgres::Embedding;
@@ -101,6 +102,8 @@ struct Reply {
 pub(super) async fn run(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
     let info = RequestInfo::of(&request);
+    let listener =
+        request.extensions().get::<Client>().and_then(|client| client.actor.as_ref()?.try_get_supervisor());
     let body = body::read(request.into_body(), Purpose::Batch, &http).await?;
     let script: Script = parse(&body.bytes)?;
 
@@ -112,7 +115,7 @@ pub(super) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
         .try_acquire()
         .map_err(|_| Error::overloaded(format!("{REQUESTS_MAX} SQL requests are running")))?;
     let embedding = Embedding { user: info.user, trace: info.trace, prepares_copy: false };
-    let mut pipe = Pipe::open(engine, embedding, "http", from, http.listener.get().cloned()).await?;
+    let mut pipe = Pipe::open(engine, embedding, "http", from, listener).await?;
 
     let database = script.database.as_deref().unwrap_or(trandb_sql::DATABASE);
     let settings = [("database", database), ("statement_timeout", STATEMENT_TIMEOUT)];

@@ -506,6 +506,7 @@ fn served() -> (tokio::io::DuplexStream, tokio::task::JoinHandle<Closed>) {
             },
             http,
             router,
+            None,
         )
         .await
     });

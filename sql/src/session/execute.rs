@@ -126,7 +126,12 @@ impl Session {
 
     /// A transaction that reads the past has no conflicts. If its data is gone, a retry fails in the same way.
     fn of_chosen_past(&self, error: SqlError) -> SqlError {
-        if !error.is_retryable() || self.open.as_ref().is_none_or(|open| open.begin.at.is_none()) {
+        // The coordinator may also have ended the transaction, for example during a long failover.
+        let is_transient = error.fields().message.contains(" was aborted: ");
+        if !error.is_retryable()
+            || is_transient
+            || self.open.as_ref().is_none_or(|open| open.begin.at.is_none())
+        {
             return error;
         }
         SqlError::new(SNAPSHOT_TOO_OLD, "snapshot too old: the data as of that time is no longer stored")

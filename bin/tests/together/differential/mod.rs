@@ -11,6 +11,7 @@
 //! | `POSTGRES_BIN_DIR` | the directory of `initdb` and `postgres` | Debian's |
 
 mod documents;
+mod dumps;
 mod pair;
 pub(crate) mod reference;
 mod templates;
