@@ -33,6 +33,6 @@ mod tests {
         let is_extended = |name, args| resolve(name, args).expect(name).is_extended();
         assert!(!is_extended("+", &[Int4, Int4][..]));
         assert!(is_extended("<<", &[crate::types::Type::Bit, Int4]));
-        assert!(is_extended("regexp_count", &[Text, Text]));
+        assert!(is_extended("regexp_like", &[Text, Text]));
     }
 }
