@@ -221,8 +221,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
 mod tests {
     use super::*;
 
+    #[allow(clippy::disallowed_methods, reason = "a test's own thread has less stack than a node's")]
     fn check(schema: &str, instance: &str) -> String {
-        match matches(&[schema.into(), instance.into()], &Environment::of_times((0, 0))) {
+        let args = [Value::text(schema), Value::text(instance)];
+        let thread = std::thread::Builder::new().stack_size(crate::STACK_BYTES);
+        match thread.spawn(move || matches(&args, &Environment::of_times((0, 0)))).unwrap().join().unwrap() {
             Ok(value) => value.is_true().to_string(),
             Err(error) => error.state().to_owned(),
         }
