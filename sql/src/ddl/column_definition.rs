@@ -1,7 +1,7 @@
 //! Column definitions: types, defaults and generation expressions.
 
 use super::Schema;
-use super::errors::{fail, invalid_table, mismatch};
+use super::errors::{fail, invalid_table};
 use super::table::plain_column;
 use crate::bind::{Binder, Scope, check_collation, kept_default};
 use crate::catalog::{Column, Table};
@@ -56,12 +56,12 @@ impl Schema<'_> {
         Ok(Column { id: table.next_column_id(), collation, ..plain_column(name.clone(), ty, modifier) })
     }
 
-    /// Returns the collation to store. Earlier releases accept the clause, and cannot store it.
+    /// Returns the collation to store. Earlier releases accept the clause for any type, and cannot store it.
     pub(super) fn collation(&self, written: Option<&QualifiedName>, ty: Type) -> Result<Option<String>> {
         written.map(check_collation).transpose()?;
         let ty = ty.element().unwrap_or(ty);
-        if written.is_some() && !ty.is_text() && ty != Type::Citext {
-            return mismatch(format!("collations are not supported by type {ty}"));
+        if !ty.is_text() && ty != Type::Citext {
+            return Ok(None);
         }
         Ok(written
             .map(|name| name.name().to_owned())
@@ -80,7 +80,7 @@ impl Schema<'_> {
         match &definition.value {
             None if is_serial => self.number(table, column, &[]).await?,
             None => {}
-            Some(_) if is_serial => {
+            Some(ColumnValue::Default(_) | ColumnValue::Generated(_)) if is_serial => {
                 let message = format!(
                     "multiple default values specified for column \"{}\" of table \"{}\"",
                     column.name, table.name

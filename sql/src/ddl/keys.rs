@@ -10,6 +10,7 @@ use crate::error::{Result, SqlError, state};
 use crate::functions::system::constraint_of;
 use crate::parse::ast::{Constraint, ConstraintKind, Ident};
 use crate::store::{Placement, check_type};
+use std::collections::BTreeSet;
 
 /// Returns the numbers of the columns that a constraint names.
 pub(super) fn key_columns(table: &Table, names: &[Ident]) -> Result<Vec<u32>> {
@@ -62,16 +63,13 @@ impl Schema<'_> {
 
     /// Returns the index for a primary key or unique constraint, without a keyspace.
     pub(super) async fn key_index(&mut self, table: &Table, constraint: &Constraint) -> Result<Index> {
-        let (columns, options) = (key_columns(table, &constraint.columns)?, &constraint.options);
+        let (mut columns, options) = (key_columns(table, &constraint.columns)?, &constraint.options);
         if options.using_index.is_some() {
             return Err(SqlError::unsupported("an existing index in CREATE TABLE"));
         }
-        if let Some(at) = (0..columns.len()).find(|&at| columns[..at].contains(&columns[at])) {
-            return fail(
-                state::DUPLICATE_COLUMN,
-                format!("column \"{}\" appears twice in a key", constraint.columns[at].name),
-            );
-        }
+        // Earlier releases accept a repeated column.
+        let mut seen = BTreeSet::new();
+        columns.retain(|column| seen.insert(*column));
 
         let deferral = deferral(options.is_deferrable, options.is_initially_deferred);
         let mut index = Index {
