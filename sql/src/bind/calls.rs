@@ -225,13 +225,17 @@ impl Binder<'_> {
                 )
             }
             // The value of a `real` does not tell how many of its digits to show.
-            ("concat" | "concat_ws" | "format" | "quote_literal" | "quote_nullable", _) => {
+            ("concat" | "concat_ws" | "format", _) => {
                 let shown = |arg: Expr| match arg.ty.element().unwrap_or(arg.ty) {
                     Type::Float4 => self.coerce(arg, Type::Text, Modifier::NONE, CastKind::Explicit),
                     _ => Ok(arg),
                 };
                 self.call_bound(name, args.into_iter().map(shown).collect::<Result<_>>()?)
             }
+            ("quote_literal" | "quote_nullable", 1) => self.call_bound(
+                name,
+                vec![self.coerce(args.remove(0), Type::Text, Modifier::NONE, CastKind::Explicit)?],
+            ),
             ("pg_typeof", 1) => {
                 Ok(Expr::value(Value::Int(args[0].modifier.type_oid(args[0].ty).into()), Type::Regtype))
             }

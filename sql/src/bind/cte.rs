@@ -18,10 +18,18 @@ pub(super) struct Cte {
 
 /// Runs the queries of a `WITH` clause before a plan. A volatile `SELECT` is left out if neither the plan nor `outside` reads it.
 pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan, outside: &[&Expr]) -> Plan {
-    ctes.into_iter().rfold(plan, |input, Cte { id, rows, is_materialized }| {
+    ctes.into_iter().rfold(plan, |mut input, Cte { id, mut rows, is_materialized }| {
         let is_read =
             || input.cte_references(id) > 0 || outside.iter().any(|expr| expr.cte_references(id) > 0);
         if rows.is_volatile() && rows.changes().is_empty() && !is_read() {
+            return input;
+        }
+        // A recursive query may end only through its reader's `LIMIT`, so this cannot be left to the optimizer.
+        let may_stream = matches!(rows, Plan::Recursive { .. })
+            && !is_materialized
+            && outside.is_empty()
+            && !rows.is_volatile();
+        if may_stream && input.cte_references(id) == 1 && input.inline_cte(id, &mut rows) {
             return input;
         }
         Plan::With { id, rows: Box::new(rows), input: Box::new(input), is_materialized }

@@ -51,14 +51,6 @@ pub(super) fn shown(value: &Value) -> String {
     }
 }
 
-fn quote_any(value: &Value) -> String {
-    match value {
-        Value::Null => "NULL".to_owned(),
-        Value::Bool(value) => quote_text(&value.to_string()),
-        value => quote_text(&shown(value)),
-    }
-}
-
 fn ends(args: &[Value], is_left: bool) -> Result<Value> {
     let (text, count) = (text_at(args, 0), int_at(args, 1));
     let length = text.chars().count() as i64;
@@ -286,8 +278,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     lax("quote_nullable", &[Text], Text, |args, _| {
         Ok(Value::text(args[0].as_text().map_or_else(|| "NULL".to_owned(), quote_text)))
     }),
-    f("quote_literal", &[ANY], Text, |args, _| Ok(Value::text(quote_any(&args[0])))),
-    lax("quote_nullable", &[ANY], Text, |args, _| Ok(Value::text(quote_any(&args[0])))),
     variadic("concat", &[ANY], Text, |args, _| {
         joined(args.iter().filter(|arg| !arg.is_null()).map(shown), "")
     }),

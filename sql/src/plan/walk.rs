@@ -92,6 +92,18 @@ impl Plan {
         exprs.into_iter().map(|expr| expr.cte_references(cte)).chain(below).sum()
     }
 
+    /// Moves `rows` to the reference to a CTE, unless that is in a subquery or in another part that may run repeatedly.
+    pub(crate) fn inline_cte(&mut self, cte: usize, rows: &mut Self) -> bool {
+        match self {
+            Self::Named { id, .. } if *id == cte => {
+                *self = rows.take();
+                true
+            }
+            Self::Recursive { start, .. } => start.inline_cte(cte, rows),
+            _ => self.inputs_mut().any(|(input, depth)| depth == 0 && input.inline_cte(cte, rows)),
+        }
+    }
+
     /// Whether it has a `FOR UPDATE` outside of its expressions.
     pub fn locks_rows(&self) -> bool {
         matches!(self, Self::Lock { .. }) || self.parts().1.into_iter().any(|(plan, _)| plan.locks_rows())
