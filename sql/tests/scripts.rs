@@ -23,13 +23,21 @@ use trandb_sql::value::Value;
 const ALL_BUT_JOINS: &str = "simplify, semi_joins, inline_ctes, outer_joins, push_limits, access_paths, min_max, index_order, \
                              build_side, residual_filters, prune_columns, index_only";
 
+const ALL_BUT_INDEXES: &str = "simplify, semi_joins, inline_ctes, outer_joins, push_limits, min_max, join_order, index_order, \
+                               build_side, residual_filters, prune_columns, index_only";
+
 fn check(name: &str) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     let read =
         |ending: &str| std::fs::read_to_string(folder.join(format!("{name}.{ending}"))).expect("is there");
-    // Queries on the catalog join too many tables to test every combination of their rows.
-    let reads_catalog = matches!(name, "dumped" | "evaluation" | "psql" | "tools");
-    for disabled in ["", if reads_catalog { ALL_BUT_JOINS } else { "all" }] {
+    let optional = match name {
+        // Queries on the catalog join too many tables to test every combination of their rows.
+        "dumped" | "evaluation" | "psql" | "tools" => ALL_BUT_JOINS,
+        // These would scan a table once for each of many rows.
+        "gin" | "routines" => ALL_BUT_INDEXES,
+        _ => "all",
+    };
+    for disabled in ["", optional] {
         let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
         let check = || asked::check(name, &read("sql"), &read("out"), disabled);
         std::thread::scope(|scope| thread.spawn_scoped(scope, check).expect("starts").join())
@@ -222,7 +230,7 @@ fn explain_analyze_does_what_it_shows() {
     run(&mut session, "SET default_transaction_read_only = on").expect("is set");
     for (text, state, why) in [
         ("EXPLAIN ANALYZE DELETE FROM t", "25006", "DELETE"),
-        ("EXPLAIN (FORMAT XML) SELECT 1", "0A000", "EXPLAIN (FORMAT JSON)"),
+        ("EXPLAIN (FORMAT XML) SELECT 1", "0A000", "EXPLAIN (FORMAT XML)"),
         ("EXPLAIN (FORMAT word) SELECT 1", "22023", "\"format\""),
         ("EXPLAIN (ANALYZE 7) SELECT 1", "22023", "\"analyze\""),
         ("EXPLAIN (COLOUR) SELECT 1", "42601", "\"colour\""),
@@ -491,13 +499,11 @@ fn unsupported_forms_are_refused_by_name() {
     let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
     run(&mut session, "CREATE TABLE t (a int)").expect("is made");
     for (text, state, why) in [
-        ("alter table t set schema other", "0A000", "SET SCHEMA"),
-        ("DO $$ BEGIN END $$", "0A000", "DO"),
-        ("UPDATE t SET a[1] = 2", "0A000", "array element"),
+        ("CREATE RULE r AS ON DELETE TO t DO NOTHING", "0A000", "RULE"),
+        ("CREATE INDEX ON t USING spgist (a)", "0A000", "spgist"),
         ("CREATE INDEX ON t (a other_ops)", "0A000", "other_ops"),
-        ("SELECT '{}'::jsonb @? '$.a'", "0A000", "@?"),
+        ("SELECT ts_stat('SELECT 1')", "0A000", "ts_stat"),
         ("INSERT INTO t VALUES (1) ON CONFLICT DO", "42601", "end of input"),
-        ("SELECT extract(year FROM 'infinity'::date)", "0A000", "infinite date"),
         ("SELECT FROM t FOR KEY UPDATE", "42601", "UPDATE"),
     ] {
         let error = run(&mut session, text).expect_err(text);

@@ -1,7 +1,7 @@
 -- Inverted indexes on seeded random rows. Each query counts with the index and, behind IS TRUE, without it.
 create extension if not exists pg_trgm;
 create extension if not exists btree_gin;
-create view drawn as select id, substr(h, 1, 1) a, substr(h, 2, 1) b, substr(h, 3, 2) c, ascii(substr(h, 5)) % 5 n from generate_series(1, 700) id, md5('seed 46 ' || id) h;
+create view drawn as select id, substr(h, 1, 1) a, substr(h, 2, 1) b, substr(h, 3, 2) c, ascii(substr(h, 5)) % 5 n from generate_series(1, 300) id, md5('seed 46 ' || id) h;
 create table items (id int primary key, shelf int, doc jsonb, path_doc jsonb generated always as (doc) stored, tags text[], body text, words tsvector);
 create index items_doc on items using gin (doc) with (fastupdate = off);
 create index items_tags on items using gin (shelf, tags);

@@ -13,23 +13,11 @@ pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
         }
         let is_inlined = match input.cte_references(*id) {
             0 => true,
-            1 => !*is_materialized && inline(input, *id, rows),
+            1 => !*is_materialized && input.inline_cte(*id, rows),
             _ => false,
         };
         if is_inlined {
             *node = input.take();
         }
     });
-}
-
-/// Moves `rows` to their reference, unless that is in a subquery or in another part that may run repeatedly.
-fn inline(plan: &mut Plan, cte: usize, rows: &mut Plan) -> bool {
-    match plan {
-        Plan::Named { id, .. } if *id == cte => {
-            *plan = rows.take();
-            true
-        }
-        Plan::Recursive { start, .. } => inline(start, cte, rows),
-        _ => plan.inputs_mut().any(|(input, depth)| depth == 0 && inline(input, cte, rows)),
-    }
 }
