@@ -39,10 +39,10 @@ fn scripts_over_http_are_atomic_bounded_and_authorized() {
     assert_eq!(run("DELETE FROM t\0 WHERE false").0, 400);
     assert_eq!(run("SELECT count(*) FROM t").1["results"][0]["rows"], json!([["1500"]]));
 
-    assert_eq!(run("CREATE USER admin SUPERUSER PASSWORD 'password'").0, 200);
+    assert_eq!(run("CREATE USER root SUPERUSER PASSWORD 'password'").0, 200);
     assert_eq!(run("SELECT 1").0, 401);
     let [admin, guest] =
-        ["Basic YWRtaW46cGFzc3dvcmQ=", "Basic Z3Vlc3Q6cGFzc3dvcmQ="].map(|basic| [("Authorization", basic)]);
+        ["Basic cm9vdDpwYXNzd29yZA==", "Basic Z3Vlc3Q6cGFzc3dvcmQ="].map(|basic| [("Authorization", basic)]);
     assert_eq!(post(&cluster, &admin, json!({ "sql": "CREATE USER guest PASSWORD 'password'" })).0, 200);
     assert_eq!(post(&cluster, &guest, json!({ "sql": "TABLE t" })).1["error"]["state"], "42501");
 }

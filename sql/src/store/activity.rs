@@ -1,5 +1,6 @@
 //! The sessions of the cluster, as `pg_stat_activity` shows them.
 
+use super::lock::{Lock, LockMode as RowMode};
 use crate::parse::ast::LockMode;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -44,7 +45,7 @@ pub struct Activity {
     pub state_changed: i64,
     /// The beginning of its latest statement, without constants.
     pub query: Option<Arc<str>>,
-    /// Its advisory and table locks.
+    /// Its advisory and table locks, and the row lock that it waits for.
     pub locks: LockList,
 }
 
@@ -54,11 +55,29 @@ pub(crate) enum LockTarget {
     Advisory(Vec<i64>),
     /// The OID, and the mode as `pg_locks` names it.
     Table(u32, String),
+    /// A row or unique key of this table. It is listed only while it is awaited.
+    Row(u32, String),
 }
 
 impl LockTarget {
     pub(crate) fn table(id: u32, mode: LockMode) -> Self {
         Self::Table(id, format!("{mode:?}Lock"))
+    }
+
+    /// None unless the keyspace belongs to a table. The modes are those of PostgreSQL's tuple locks.
+    pub(crate) fn row(keyspace: &str, lock: Lock) -> Option<Self> {
+        let table: u32 = keyspace.strip_prefix("sql-")?.split('.').next()?.parse().ok()?;
+        let mode = match lock {
+            Lock::Present(mode) | Lock::Any(mode) => mode,
+            Lock::Absent => RowMode::Update,
+        };
+        let name = match mode {
+            RowMode::KeyShare => "AccessShareLock",
+            RowMode::Share => "RowShareLock",
+            RowMode::Update => "ExclusiveLock",
+            RowMode::Exclusive => "AccessExclusiveLock",
+        };
+        Some(Self::Row(table, name.to_owned()))
     }
 }
 

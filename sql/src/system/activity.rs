@@ -108,6 +108,7 @@ fn locks(session: &Activity, environment: &Environment) -> Vec<Vec<Value>> {
     let row = |(target, is_granted): &(LockTarget, bool)| {
         let (kind, relation, key, mode) = match target {
             LockTarget::Table(table, mode) => ("relation", id(*table), nulls(3).collect(), mode.as_str()),
+            LockTarget::Row(table, mode) => ("tuple", id(*table), nulls(3).collect(), mode.as_str()),
             LockTarget::Advisory(numbers) => {
                 let low = numbers.last().copied().unwrap_or_default();
                 let high = if let [high, _] = numbers[..] { high } else { low >> 32 };
@@ -160,6 +161,7 @@ fn details(session: Activity) -> [Value; 10] {
     let wait = match session.locks.entries().iter().find(|(_, is_granted)| !is_granted) {
         Some((LockTarget::Advisory(..), _)) => Some(("Lock", "advisory")),
         Some((LockTarget::Table(..), _)) => Some(("Lock", "relation")),
+        Some((LockTarget::Row(..), _)) => Some(("Lock", "tuple")),
         None => (session.state != SessionState::Active).then_some(("Client", "ClientRead")),
     };
     [

@@ -69,6 +69,18 @@ impl<'a> Entry<'a> {
         })
     }
 
+    /// The type of its elements. Some built-in types have one without being true arrays.
+    fn subscripted(&self) -> u32 {
+        match self.ty {
+            _ if self.element != 0 || self.domain.is_some() => self.element,
+            Type::Int2Vector => Int2.oid(),
+            Type::OidVector => Oid.oid(),
+            Name => OneChar.oid(),
+            Type::Point => Type::Float8.oid(),
+            _ => 0,
+        }
+    }
+
     fn kind(&self) -> char {
         match self.ty {
             _ if self.domain.is_some() => 'd',
@@ -156,7 +168,7 @@ pub(super) const TABLES: &[Definition] = &[
         typisdefined: Bool = true,
         typdelim: OneChar = ',',
         typrelid: Oid = entry.object.filter(|_| entry.kind() == 'c').map_or(0, relation_of),
-        typelem: Oid = entry.element,
+        typelem: Oid = entry.subscripted(),
         typarray: Oid = entry.identity.array_id,
         typnotnull: Bool = entry.domain.is_some_and(|domain| domain.not_null),
         typbasetype: Oid = entry.domain.map_or(0, |domain| domain.base.oid()),

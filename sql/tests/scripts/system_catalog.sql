@@ -45,3 +45,4 @@ COMMENT ON TYPE place IS 'not mine';
 SELECT count(*) FROM information_schema.tables WHERE table_schema = 'public';
 RESET ROLE;
 DROP ROLE surveyor;
+SELECT typname, typcategory, typelem, typinput = 'array_in'::regproc FROM pg_type WHERE typname IN ('int2vector', '_int2vector', 'oidvector', 'name', 'point') ORDER BY 1;

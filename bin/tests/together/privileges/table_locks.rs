@@ -73,3 +73,19 @@ fn table_locks_exclude_statements_on_other_nodes() {
         run(&mut holder, "SELECT FROM t FOR UPDATE; UPDATE t SET n = n + 1; COMMIT");
     }
 }
+
+#[test]
+fn a_wait_for_a_row_is_listed_on_other_nodes() {
+    let cluster = Cluster::start(3, &["--partitions", "2"]);
+    let [mut holder, mut other] = [0, 1].map(|node| sign_in(&cluster.nodes[node], "ada"));
+    run(&mut holder, "CREATE TABLE t (n int); INSERT INTO t VALUES (1)");
+    run(&mut holder, "BEGIN; UPDATE t SET n = 2");
+    run(&mut other, "SET lock_timeout = '60s'");
+    std::thread::scope(|scope| {
+        scope.spawn(|| run(&mut other, "UPDATE t SET n = 3"));
+        wait_for_locks(&mut holder, "ExclusiveLock|f");
+        let waits = "SELECT locktype, relation::regclass, wait_event_type FROM pg_locks JOIN pg_stat_activity USING (pid)";
+        expect(&mut holder, &[(waits, "tuple|t|Lock"), ("COMMIT", "")]);
+    });
+    wait_for_locks(&mut holder, "");
+}

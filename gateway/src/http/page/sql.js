@@ -151,6 +151,15 @@ async function showRelations() {
 /** @param {PlanNode} node @returns {HTMLElement[]} */
 const allSuggestions = (node) => [...indexSuggestion(node), ...(node.Plans ?? []).flatMap(allSuggestions)];
 
+/** Makes the text from `pg_stat_statements`, in which `?` stands for a constant, valid SQL again. @param {string} text */
+function withParameters(text) {
+  let number = Math.max(0, ...[...text.matchAll(/\$(\d+)/g)].map(([, digits]) => Number(digits)));
+  return text
+    .replace(/\b(order|group) by \?/gi, '$1 by 1')
+    .replace(/\b(interval|date|timestamp|timestamptz) \?/gi, '?::$1')
+    .replace(/\?(?![|&] |\s*[?$])/g, () => `$${++number}`);
+}
+
 async function showSlowest() {
   if (!find('slowest').hasAttribute('open')) return;
   const { results: [slowest], error } = await sendSql({ sql: `
@@ -160,7 +169,7 @@ async function showSlowest() {
   find('statements').replaceChildren(table);
   // A statement of another database cannot be planned, and gets no suggestion.
   for (const cell of table.querySelectorAll('td:first-child')) {
-    const sql = cell.textContent ?? '';
+    const sql = withParameters(cell.textContent ?? '');
     if (/^(select|with|update|delete)\b/i.test(sql)) cell.append(...plansOf((await sendSql({ sql, explain: 'plan' })).results).flatMap(allSuggestions));
   }
 }

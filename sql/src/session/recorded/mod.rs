@@ -13,7 +13,7 @@ use crate::catalog::Table;
 use crate::error::{Result, SqlError};
 use crate::kv::Store;
 use crate::locks::{Locks, TransactionLocks};
-use crate::store::{Lock, Patience, Put, Taken, Values};
+use crate::store::{ListedLock, Lock, LockTarget, Patience, Put, Taken, Values};
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -274,6 +274,7 @@ impl Recorded {
 
     async fn wait_for(&mut self, keyspace: &Arc<str>, keys: &[Bytes], lock: Lock) -> Result<Values> {
         let mut patience = self.patience;
+        let mut listed: Option<ListedLock> = None;
         loop {
             let values = self.inner.try_lock(keyspace, keys, lock, patience.step()?).await?;
             if self.is_cancelled.load(Ordering::Relaxed) {
@@ -282,6 +283,10 @@ impl Recorded {
             match values {
                 Some(values) => return Ok(values),
                 None => {
+                    if listed.is_none() {
+                        listed = LockTarget::row(keyspace, lock)
+                            .map(|row| self.session_locks.list.add(row, false));
+                    }
                     self.session_locks.stay().await;
                     self.locks.stay().await;
                 }
