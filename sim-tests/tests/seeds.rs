@@ -50,7 +50,7 @@ fn a_partition_and_a_crash_lose_nothing_and_the_same_seed_does_the_same() {
 #[test]
 fn a_storm_with_sql_holds_and_replays() {
     let report = replay(&["--seed", SQL_SEED, "--only-fault", "crash", "--workload", "sql"]);
-    for path in ["SQL transfers", "SQL schema changes", "SQL audits"] {
+    for path in ["SQL transfers", "SQL schema changes", "SQL audits", "SQL document audits"] {
         assert!(covered(&report, path) > 0, "{report}");
     }
 }

@@ -122,4 +122,11 @@ fn dumps_and_restores(schema: &str, expected: &str) {
     run("psql", &["-q", "-v", "ON_ERROR_STOP=1", "-f", &file.to_string_lossy(), "restored"]);
     let again = run("pg_dump", &["--no-owner", "restored"]);
     compare(&again, &dump);
+
+    // A backup carries the same objects.
+    let backups = tempfile::tempdir().expect("a folder");
+    let destination = backups.path().display();
+    crate::backups::cli(&cluster, &format!("backup create {destination}"));
+    crate::backups::cli(&cluster, &format!("restore {destination} --database trandb --as recovered"));
+    compare(&run("pg_dump", &["--no-owner", "recovered"]), &dump);
 }

@@ -45,6 +45,9 @@ fn scripts_over_http_are_atomic_bounded_and_authorized() {
         ["Basic cm9vdDpwYXNzd29yZA==", "Basic Z3Vlc3Q6cGFzc3dvcmQ="].map(|basic| [("Authorization", basic)]);
     assert_eq!(post(&cluster, &admin, json!({ "sql": "CREATE USER guest PASSWORD 'password'" })).0, 200);
     assert_eq!(post(&cluster, &guest, json!({ "sql": "TABLE t" })).1["error"]["state"], "42501");
+    let policy = "GRANT SELECT ON t TO guest; ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY one ON t USING (a = 7)";
+    assert_eq!(post(&cluster, &admin, json!({ "sql": policy })).0, 200);
+    assert_eq!(post(&cluster, &guest, json!({ "sql": "TABLE t" })).1["results"][0]["rows"], json!([["7"]]));
 }
 
 fn submit(browser: &mut Browser, button: &str, sql: &str) {
@@ -76,6 +79,7 @@ fn the_console_runs_queries_draws_plans_and_suggests_indexes() {
     wait_for_text(browser, "#results", "<i>\tmissing\n<b>bold</b>\tNULL");
     browser.run("document.querySelectorAll('#relations details')[1].open = true");
     wait_for_text(browser, "#relations", "total numeric(8,2)\nsales_pkey btree (id)");
+    sql.batch_execute(r#"DROP TABLE "<img src=x>'; --""#).expect("is dropped");
     submit(browser, "run", "SELECT nothing FROM sales");
     wait_for_text(browser, "#results", "42703");
 

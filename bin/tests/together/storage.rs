@@ -236,6 +236,8 @@ fn a_bulk_load_exceeds_the_transaction_limit_and_appears_at_once() {
 #[test]
 fn a_copy_into_a_new_or_empty_table_is_not_limited_by_memory() {
     const ROWS: usize = 10_000;
+    /// A debug build that runs SQL has 80 MiB resident without any data.
+    const LIMIT: u64 = 256 << 20;
     let cluster = Cluster::start(1, &["--partitions", "2", "--memory-limit", &LIMIT.to_string()]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
     let create = "CREATE TABLE t (k int PRIMARY KEY, u int UNIQUE, v text)";

@@ -72,9 +72,11 @@ function indexSuggestion(node) {
 
 /** @param {PlanNode} node @returns {HTMLElement} */
 function planTree(node) {
-  const { Plans: inputs = [], 'Node Type': type, 'Relation Name': relation, 'Plan Rows': estimate, 'Actual Rows': rows, 'Actual Total Time': time, ...rest } = node;
-  const figures = [[rows, 'rows'], [estimate, 'estimated'], [time, 'ms']].filter(([value]) => value !== undefined);
-  const details = Object.entries(rest).filter(([name]) => !/^(Suggested Index|Alias|Parent Relationship|Plan Width|Actual Startup Time)$| Cost$/.test(name));
+  const { Plans: inputs = [], 'Node Type': type, 'Relation Name': relation,
+    'Actual Loops': loops, 'Plan Rows': estimate, 'Actual Rows': rows, 'Actual Total Time': time, ...rest } = node;
+  const figures = [[rows, rows === 1 ? 'row' : 'rows'], [estimate, 'estimated'], [loops === 1 ? undefined : loops, 'loops'], [time, 'ms']]
+    .filter(([value]) => value !== undefined);
+  const details = Object.entries(rest).filter(([name]) => !/^(Suggested Index|Hint|Alias|Parent Relationship|Plan Width|Actual Startup Time)$| Cost$/.test(name));
   const operator = make('div', { className: 'operator' },
     make('span', { className: 'quiet' }, figures.map(([value, unit]) => `${Number(value).toLocaleString('en')} ${unit}`).join(' · ')),
     make('b', {}, relation ? `${type} on ${relation}` : `${type}`),

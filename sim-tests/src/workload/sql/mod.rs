@@ -23,7 +23,14 @@ use tokio::time::sleep;
 pub(super) const KIND: Kind = Kind {
     name: "sql",
     about: "SQL transfers, foreign keys, triggers, policies and schema changes, with audits of totals, orphans and indexes",
-    make: |board| Rc::new(Sql { board, ledger: RefCell::default(), is_ready: Cell::new(false) }),
+    make: |board| {
+        Rc::new(Sql {
+            board,
+            ledger: RefCell::default(),
+            is_ready: Cell::new(false),
+            has_documents: Cell::new(false),
+        })
+    },
 };
 
 const ACCOUNTS: i64 = 5;
@@ -63,6 +70,8 @@ struct Sql {
     ledger: RefCell<Ledger>,
     /// Whether the tables and accounts exist.
     is_ready: Cell<bool>,
+    /// Whether the objects of [`documents`] exist. Transfers do not wait for them.
+    has_documents: Cell<bool>,
 }
 
 impl Workload for Sql {
@@ -70,8 +79,12 @@ impl Workload for Sql {
         Box::pin(async move {
             let mut session = Session::new(&cluster, node);
             let migrations = migrations::run(&self.board, Session::new(&cluster, node), random.random());
-            let documents =
-                documents::run(&self.board, &self.is_ready, Session::new(&cluster, node), random.random());
+            let documents = documents::run(
+                &self.board,
+                &self.has_documents,
+                Session::new(&cluster, node),
+                random.random(),
+            );
             if node != 0 {
                 return futures_util::try_join!(self.work(&mut session, &mut random), migrations, documents)
                     .map(drop);
@@ -80,6 +93,13 @@ impl Workload for Sql {
             let created = self.board.eventually(async || create(&mut session).await).await;
             created.map_err(|failure| format!("sql: the tables cannot be created: {failure}"))?;
             self.is_ready.set(true);
+            let documents = async {
+                let mut session = Session::new(&cluster, node);
+                let created = self.board.eventually(async || documents::create(&mut session).await).await;
+                created.map_err(|failure| format!("sql: the documents cannot be created: {failure}"))?;
+                self.has_documents.set(true);
+                documents.await
+            };
             let changes = self.change_schema(Session::new(&cluster, node), random.random());
             futures_util::try_join!(self.work(&mut session, &mut random), changes, migrations, documents)
                 .map(drop)
@@ -164,8 +184,7 @@ async fn create(session: &mut Session) -> Result<(), Failure> {
     let accounts = accounts.join(", ");
     let sql =
         format!("{SCHEMA}; INSERT INTO accounts (id, balance) VALUES {accounts} ON CONFLICT DO NOTHING");
-    session.query(&sql).await?;
-    documents::create(session).await
+    session.query(&sql).await.map(drop)
 }
 
 /// A statement on customers or orders. Those that would leave an order without its customer must fail or cascade.
