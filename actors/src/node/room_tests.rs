@@ -62,7 +62,9 @@ async fn a_full_disk_stops_writes_with_the_reason_and_nothing_else() {
     disk.fill(Some(Full::ToChange));
     // Nobody knows of it before something is to be written. That is never answered as done or as failed.
     let meeting = execute(&node, write("meeting", 100), Duration::from_millis(1500)).await.unwrap_err();
-    assert_eq!(meeting.code, ErrorCode::Unknown, "{meeting}");
+    // A record of the node itself may have met the full disk first.
+    let was_refused = meeting.code == ErrorCode::Unavailable && meeting.message.contains("the disk is full");
+    assert!(was_refused || meeting.code == ErrorCode::Unknown, "{meeting}");
     eventually("the node says that it is full", || reasons(&node).contains("the disk is full")).await;
     for _ in 0..3 {
         let refused = put(&node, "while full").await.unwrap_err();
@@ -76,7 +78,7 @@ async fn a_full_disk_stops_writes_with_the_reason_and_nothing_else() {
     put(&node, "after").await.unwrap();
     assert!(!is_there(&node, "while full").await);
     // What waited for room was written when there was some.
-    assert!(is_there(&node, "meeting").await);
+    assert_eq!(is_there(&node, "meeting").await, !was_refused);
     node.shutdown().await;
 }
 
