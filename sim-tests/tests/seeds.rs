@@ -50,7 +50,7 @@ fn a_partition_and_a_crash_lose_nothing_and_the_same_seed_does_the_same() {
 #[test]
 fn a_storm_with_sql_holds_and_replays() {
     let report = replay(&["--seed", SQL_SEED, "--only-fault", "crash", "--workload", "sql"]);
-    for path in ["SQL transfers", "SQL schema changes", "SQL audits"] {
+    for path in ["SQL transfers", "SQL schema changes", "SQL audits", "SQL document audits"] {
         assert!(covered(&report, path) > 0, "{report}");
     }
 }
@@ -220,6 +220,21 @@ fn storms_find_conflicting_schema_changes() {
     let flags = "--seeds 103..140 --jobs 1 --fail-fast --workload sql --only-fault crash --plant schema-conflicts-ignored";
     let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
     assert!(code == Some(1) && report.contains("concurrent schema changes have left"), "{report}");
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
+    for (fault, finding) in [
+        ("triggers-ignore-deletes", "the trigger yields"),
+        ("inverted-index-ignores-updates", "the GIN index"),
+        ("table-locks-ignored", "a locked table changed"),
+    ] {
+        let flags =
+            format!("--seeds 1..20 --jobs 1 --fail-fast --workload sql --only-fault crash --plant {fault}");
+        let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
+        assert!(code == Some(1) && report.contains(finding), "{report}");
+    }
 }
 
 /// Only storms in which one node grows to several voters can find this fault. The first seed is such a storm.

@@ -2,6 +2,7 @@
 //! [`audit`] checks totals, foreign keys and indexes, during the faults and once more after them.
 
 mod audit;
+mod documents;
 mod migrations;
 mod session;
 
@@ -21,8 +22,15 @@ use tokio::time::sleep;
 /// The kind.
 pub(super) const KIND: Kind = Kind {
     name: "sql",
-    about: "SQL transfers, foreign keys and schema changes, with audits of totals, orphans and indexes",
-    make: |board| Rc::new(Sql { board, ledger: RefCell::default(), is_ready: Cell::new(false) }),
+    about: "SQL transfers, foreign keys, triggers, policies and schema changes, with audits of totals, orphans and indexes",
+    make: |board| {
+        Rc::new(Sql {
+            board,
+            ledger: RefCell::default(),
+            is_ready: Cell::new(false),
+            has_documents: Cell::new(false),
+        })
+    },
 };
 
 const ACCOUNTS: i64 = 5;
@@ -62,6 +70,8 @@ struct Sql {
     ledger: RefCell<Ledger>,
     /// Whether the tables and accounts exist.
     is_ready: Cell<bool>,
+    /// Whether the objects of [`documents`] exist. Transfers do not wait for them.
+    has_documents: Cell<bool>,
 }
 
 impl Workload for Sql {
@@ -69,15 +79,30 @@ impl Workload for Sql {
         Box::pin(async move {
             let mut session = Session::new(&cluster, node);
             let migrations = migrations::run(&self.board, Session::new(&cluster, node), random.random());
+            let documents = documents::run(
+                &self.board,
+                &self.has_documents,
+                Session::new(&cluster, node),
+                random.random(),
+            );
             if node != 0 {
-                return futures_util::try_join!(self.work(&mut session, &mut random), migrations).map(drop);
+                return futures_util::try_join!(self.work(&mut session, &mut random), migrations, documents)
+                    .map(drop);
             }
 
             let created = self.board.eventually(async || create(&mut session).await).await;
             created.map_err(|failure| format!("sql: the tables cannot be created: {failure}"))?;
             self.is_ready.set(true);
+            let documents = async {
+                let mut session = Session::new(&cluster, node);
+                let created = self.board.eventually(async || documents::create(&mut session).await).await;
+                created.map_err(|failure| format!("sql: the documents cannot be created: {failure}"))?;
+                self.has_documents.set(true);
+                documents.await
+            };
             let changes = self.change_schema(Session::new(&cluster, node), random.random());
-            futures_util::try_join!(self.work(&mut session, &mut random), changes, migrations).map(drop)
+            futures_util::try_join!(self.work(&mut session, &mut random), changes, migrations, documents)
+                .map(drop)
         })
     }
 
