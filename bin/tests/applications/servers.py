@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import random
 import signal
 import socket
 import subprocess
@@ -14,10 +15,15 @@ from pathlib import Path
 PASSWORD = "application-test"
 PROGRAMS = Path(__file__).resolve().parent / "programs"
 
+# Below the ports that the system assigns by itself, and those of the other tests. None is used twice.
+PORTS = iter(random.sample(range(8000, 10000), 2000))
+
 
 def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
+    for port in PORTS:
+        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            return port
+    raise AssertionError("no port is free")
 
 
 def eventually(what, probe, seconds=180):
@@ -41,9 +47,10 @@ def request(method, url, body=None, authorization=""):
         raise AssertionError(f"{method} {url}: {error.code} {error.read().decode()[:500]}") from None
 
 
-def wait_for_http(url, process):
+def wait_for_http(url, *processes):
     def responds():
-        assert process.poll() is None, f"{process.args} has exited"
+        for process in processes:
+            assert process.poll() is None, f"{process.args} has exited"
         with contextlib.suppress(OSError, AssertionError):
             return request("GET", url) is not None
 
@@ -94,8 +101,8 @@ class Cluster(Server):
         return process
 
     def wait_until_ready(self):
-        for port, process in zip(self.http, self.nodes):
-            wait_for_http(f"http://127.0.0.1:{port}/readyz", process)
+        for port in self.http:
+            wait_for_http(f"http://127.0.0.1:{port}/readyz", *self.nodes)
 
     def sql(self, *statements, user="admin", database="trandb"):
         return super().sql(*statements, user=user, database=database)
