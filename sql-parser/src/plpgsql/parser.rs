@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 /// Names are looked up by linear search.
 const VARIABLES_MAX: usize = 10_000;
 
-/// What follows `RETURN` in a function, or `RETURN NEXT` if it returns a set.
+/// The operand that `RETURN` takes, or `RETURN NEXT` in a set-returning function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Returns {
     /// An expression.

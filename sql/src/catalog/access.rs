@@ -46,7 +46,7 @@ pub struct ObjectAccess {
     pub(crate) acl: Option<Vec<AclItem>>,
     /// By column number.
     pub(crate) columns: BTreeMap<u32, Vec<AclItem>>,
-    /// Those that the object's own record has no place for, by the number of the part that they describe.
+    /// Comments that the object's record cannot store, by subobject number.
     #[serde(default)]
     pub(crate) comments: BTreeMap<u32, String>,
 }

@@ -72,7 +72,7 @@ impl IndexColumn {
     }
 }
 
-/// What must hold of each row.
+/// A check constraint.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Check {
     /// Its number.
@@ -105,9 +105,9 @@ pub struct ForeignKey {
     pub to: ObjectId,
     /// Its columns that are referred to.
     pub to_columns: Vec<u32>,
-    /// What happens when the other row is deleted.
+    /// The `ON DELETE` action.
     pub on_delete: OnChange,
-    /// What happens when its key changes.
+    /// The `ON UPDATE` action.
     pub on_update: OnChange,
     /// When it is looked at.
     #[serde(default)]
@@ -149,7 +149,7 @@ impl ForeignKey {
     }
 }
 
-/// What happens to a row when the one changes that it refers to.
+/// A foreign key's referential action.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OnChange {
     /// The change is refused, if there is still such a row at the end of the statement.

@@ -26,7 +26,7 @@ pub struct Table {
     /// Its other indexes.
     #[serde(default)]
     pub indexes: Vec<Index>,
-    /// What must hold of each row.
+    /// Its check constraints.
     #[serde(default)]
     pub checks: Vec<Check>,
     /// Rows of other tables that must be there.
@@ -41,7 +41,7 @@ pub struct Table {
     /// The query whose rows it holds, where it is a materialized view.
     #[serde(default)]
     pub holds: Option<Box<Held>>,
-    /// Until then writers wait: all its rows are being written anew.
+    /// A table rewrite blocks writers until this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused_until: Option<i64>,
     /// The dependencies of its stored definitions. None below cluster version 2.

@@ -249,7 +249,7 @@ impl Store for Transaction {
     fn abort(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             if let Some(txn) = self.txn.take() {
-                // If nobody hears of it, the transaction ends by itself.
+                // If the request is lost, the transaction expires.
                 let _ = self
                     .source
                     .backend

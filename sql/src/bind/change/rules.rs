@@ -41,7 +41,7 @@ pub fn rules(table: &Table, environment: &Environment) -> Result<Rules> {
     Ok(rules)
 }
 
-/// Binds all that a writer of the table evaluates. One that only deletes has no new rows.
+/// Binds the expressions that a write to the table evaluates. `has_new_rows` is false for a delete.
 pub(crate) fn write_rules(table: &Table, has_new_rows: bool, environment: &Environment) -> Result<Rules> {
     let mut all = Rules::default();
     if has_new_rows {
