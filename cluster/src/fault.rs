@@ -116,6 +116,18 @@ pub enum Planted {
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
     TableLocksIgnored,
+    /// An update leaves the entry of a spatial index as it is.
+    SpatialIndexIgnoresUpdates,
+    /// Deleting rows does not invalidate the buckets of continuous aggregates.
+    DeletesSkipInvalidation,
+    /// `UPDATE` and `DELETE` do not decompress the rows that they match.
+    WritesIgnoreCompressedRows,
+    /// A graph traversal ends one level early.
+    TraversalSkipsLastLevel,
+    /// Every node runs a due SQL job, without claiming it.
+    JobsRunUnclaimed,
+    /// Statements that read an automatic index become slower.
+    AutomaticIndexRegresses,
 }
 
 /// All of them, by name.
@@ -172,6 +184,12 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("inverted-index-ignores-updates", Planted::InvertedIndexIgnoresUpdates),
     ("triggers-ignore-deletes", Planted::TriggersIgnoreDeletes),
     ("table-locks-ignored", Planted::TableLocksIgnored),
+    ("spatial-index-ignores-updates", Planted::SpatialIndexIgnoresUpdates),
+    ("deletes-skip-invalidation", Planted::DeletesSkipInvalidation),
+    ("writes-ignore-compressed-rows", Planted::WritesIgnoreCompressedRows),
+    ("traversal-skips-last-level", Planted::TraversalSkipsLastLevel),
+    ("jobs-run-unclaimed", Planted::JobsRunUnclaimed),
+    ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
 ];
 
 #[cfg(debug_assertions)]

@@ -26,11 +26,13 @@ pub enum ClusterVersion {
     V5 = 5,
     /// SQL owners, policies, PL/pgSQL, triggers, inverted indexes, partitioned tables and further data types.
     V6 = 6,
+    /// Property graphs, spatial types and indexes, hypertables, SQL jobs and automatic indexes.
+    V7 = 7,
 }
 
 impl ClusterVersion {
     /// The newest version that this release supports.
-    pub const CURRENT: Self = Self::V6;
+    pub const CURRENT: Self = Self::V7;
 
     /// Its number.
     pub const fn number(self) -> u32 {
@@ -60,6 +62,7 @@ impl TryFrom<u32> for ClusterVersion {
             4 => Ok(Self::V4),
             5 => Ok(Self::V5),
             6 => Ok(Self::V6),
+            7 => Ok(Self::V7),
             _ => Err(format!(
                 "cluster version {number} is unknown, this release supports up to {}",
                 Self::CURRENT

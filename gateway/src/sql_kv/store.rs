@@ -261,6 +261,10 @@ impl Database for Source {
         self.backend.cluster_version() >= ClusterVersion::V6
     }
 
+    fn has_data_models(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V7
+    }
+
     fn can_ingest(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V3
     }
@@ -282,6 +286,12 @@ impl Database for Source {
             Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
             Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
             Fault::TableLocksIgnored => Planted::TableLocksIgnored,
+            Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,
+            Fault::DeletesSkipInvalidation => Planted::DeletesSkipInvalidation,
+            Fault::WritesIgnoreCompressedRows => Planted::WritesIgnoreCompressedRows,
+            Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
+            Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
+            Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
         })
     }
 

@@ -214,6 +214,18 @@ pub enum Fault {
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
     TableLocksIgnored,
+    /// An update leaves the entry of a spatial index as it is.
+    SpatialIndexIgnoresUpdates,
+    /// Deleting rows does not invalidate the buckets of continuous aggregates.
+    DeletesSkipInvalidation,
+    /// `UPDATE` and `DELETE` do not decompress the rows that they match.
+    WritesIgnoreCompressedRows,
+    /// A graph traversal ends one level early.
+    TraversalSkipsLastLevel,
+    /// Every node runs a due SQL job, without claiming it.
+    JobsRunUnclaimed,
+    /// Statements that read an automatic index become slower.
+    AutomaticIndexRegresses,
 }
 
 /// The cluster.
@@ -248,6 +260,10 @@ pub trait Database: Send + Sync {
     /// Whether all nodes understand the objects, types and functions of cluster version 6.
     fn has_extended_catalog(&self) -> bool {
         self.is_upgraded()
+    }
+    /// Whether all nodes understand those of cluster version 7: graphs, spatial data, time series and automatic indexes.
+    fn has_data_models(&self) -> bool {
+        self.has_extended_catalog()
     }
     /// True only in a simulation with this planted fault.
     fn is_planted(&self, _fault: Fault) -> bool {
