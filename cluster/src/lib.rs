@@ -29,6 +29,7 @@ pub mod key;
 pub mod keyspace;
 pub mod known_logs;
 pub mod layout;
+pub mod learned;
 pub mod limits;
 pub mod log_bounds;
 pub mod memory;

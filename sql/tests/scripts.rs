@@ -9,6 +9,7 @@
 mod asked;
 mod beyond_memory;
 mod memory;
+mod models;
 mod plans;
 mod schema_changes;
 

@@ -1,23 +1,24 @@
-//! Where each leaf of a sorted set of keys begins, in one array: to find a key's leaf takes no look at other keys.
+//! The lower bounds of the leaves of a key directory, in one array, so that finding a key's leaf reads no other key.
 //!
 //! ```text
-//! leaves from     ""      "user/0007"   "user/0400"   "user/0901"
-//! common          "user/0"                                            what all but the first begin with
-//! heads                   007           400           901             the 16 bytes after that, as numbers
+//! lower bounds    ""      "user/0007"   "user/0400"   "user/0901"
+//! prefix          "user/0"                                            shared by all but the first
+//! heads                   007           400           901             the next 16 bytes, as numbers
 //! ```
 //!
-//! Two heads can be equal although the keys differ further on. Only then the keys themselves are compared.
+//! Different bounds can have equal heads. Only then does the caller compare whole keys.
 
+use crate::learned::LearnedIndex;
 use std::ops::Range;
 
-/// See the [module](self). The first leaf is from the empty key and has no head.
+/// See the [module](self). The first leaf starts at the empty key and has no head.
 #[derive(Debug, Default)]
 pub(super) struct Heads {
-    common: Box<[u8]>,
-    heads: Vec<u128>,
+    prefix: Box<[u8]>,
+    heads: LearnedIndex,
 }
 
-/// The first bytes as a number, which is in the same order. A key that ends early goes on with zeros.
+/// The first bytes, padded with zeros, as a number with the same order.
 fn head(rest: &[u8]) -> u128 {
     let mut bytes = [0; size_of::<u128>()];
     let length = rest.len().min(bytes.len());
@@ -26,38 +27,37 @@ fn head(rest: &[u8]) -> u128 {
 }
 
 impl Heads {
-    /// Numbers of leaves. Those before are all from `key` or a key before it, those after from a key behind it. Of those in between one
-    /// has to look.
-    pub(super) fn unclear(&self, key: &[u8]) -> Range<usize> {
-        let Some(rest) = key.strip_prefix(&*self.common) else {
-            let all = if *key < *self.common { 0 } else { self.heads.len() };
-            return all + 1..all + 1;
+    /// The leaves whose bounds must be compared with the key. Earlier leaves start at or before it, and later ones after it.
+    pub(super) fn candidates(&self, key: &[u8]) -> Range<usize> {
+        let Some(rest) = key.strip_prefix(&*self.prefix) else {
+            let before = if *key < *self.prefix { 0 } else { self.heads.keys().len() };
+            return before + 1..before + 1;
         };
         let wanted = head(rest);
-        let first = self.heads.partition_point(|head| *head < wanted);
-        let equal = self.heads[first..].partition_point(|head| *head == wanted);
+        let first = self.heads.rank(wanted);
+        let later = &self.heads.keys()[first..];
+        let equal =
+            if later.first() == Some(&wanted) { later.partition_point(|head| *head == wanted) } else { 0 };
         first + 1..first + equal + 1
     }
 
-    /// A leaf was put in as number `leaf`. `from` answers from which key each leaf is.
-    pub(super) fn insert<'a>(&mut self, leaf: usize, from: impl Fn(usize) -> &'a [u8]) {
-        let new = from(leaf);
-        if self.heads.is_empty() {
-            self.common = new.into();
+    /// Records a new leaf at this position. `bound` returns the lower bound of each leaf.
+    pub(super) fn insert<'a>(&mut self, leaf: usize, bound: impl Fn(usize) -> &'a [u8]) {
+        let (new, count) = (bound(leaf), self.heads.keys().len());
+        if count == 0 {
+            self.prefix = new.into();
         }
-        let same = self.common.iter().zip(new).take_while(|(one, other)| one == other).count();
-        self.heads.insert(leaf - 1, 0);
-        if same < self.common.len() {
-            self.common = new[..same].into();
-            for (number, place) in self.heads.iter_mut().enumerate() {
-                *place = head(&from(number + 1)[same..]);
-            }
+        let shared = self.prefix.iter().zip(new).take_while(|(one, other)| one == other).count();
+        if shared < self.prefix.len() {
+            self.prefix = new[..shared].into();
+            self.heads =
+                LearnedIndex::new((1..=count + 1).map(|leaf| head(&bound(leaf)[shared..])).collect());
         } else {
-            self.heads[leaf - 1] = head(&new[same..]);
+            self.heads.insert(leaf - 1, head(&new[shared..]));
         }
     }
 
-    /// The leaf with this number, which is not the first, was taken out.
+    /// Removes a leaf other than the first.
     pub(super) fn remove(&mut self, leaf: usize) {
         self.heads.remove(leaf - 1);
     }
@@ -100,9 +100,9 @@ mod tests {
                 heads.remove(removed);
             }
             for key in sought {
-                let unclear = heads.unclear(&key);
-                prop_assert!(leaves[..unclear.start].iter().all(|from| *from <= key), "{unclear:?} of {leaves:?}");
-                prop_assert!(leaves[unclear.end..].iter().all(|from| *from > key), "{unclear:?} of {leaves:?}");
+                let candidates = heads.candidates(&key);
+                prop_assert!(leaves[..candidates.start].iter().all(|from| *from <= key), "{candidates:?} of {leaves:?}");
+                prop_assert!(leaves[candidates.end..].iter().all(|from| *from > key), "{candidates:?} of {leaves:?}");
             }
         }
     }

@@ -79,8 +79,8 @@ pub(super) struct Place {
 impl Keys {
     /// The key's place, or as an error the one where it belongs.
     pub(super) fn find(&self, key: &[u8]) -> Result<Place, Place> {
-        let unclear = self.heads.unclear(key);
-        let leaf = unclear.start + self.leaves[unclear].partition_point(|leaf| *leaf.from <= *key) - 1;
+        let candidates = self.heads.candidates(key);
+        let leaf = candidates.start + self.leaves[candidates].partition_point(|leaf| *leaf.from <= *key) - 1;
         let Leaf { tags, chains, .. } = &self.leaves[leaf];
         if let Some(nth) = memchr_iter(tag(key), tags).find(|&nth| chains[nth].key() == key) {
             return Ok(Place { leaf, nth });
