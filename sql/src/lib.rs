@@ -11,11 +11,12 @@
 //! | `error`, `effort`, `parse` | errors; the work budget of a statement; the parser's entry points |
 //! | `types`, `value`, `hashing` | types and values |
 //! | `store`, `catalog`, `stored`, `index` | encodings; the definitions of objects; the rows of a table; index methods |
-//! | `statistics`, `privileges`, `deferred` | statement statistics; roles and privileges; deferred foreign key checks |
+//! | `columnar` | compressed batches of a hypertable |
+//! | `advisor`, `statistics`, `privileges`, `deferred` | index selection; statement statistics; roles and privileges; deferred foreign key checks |
 //! | `functions` | functions, operators and casts |
 //! | `plan`, `eval`, `vector` | plans and expressions as data; their evaluation for one row; for a batch of rows |
 //! | `optimize`, `pushdown` | rewrite rules and physical planning; plan fragments that run at the partition leaders |
-//! | `kv`, `locks`, `sequences` | the database beneath; advisory locks; sequences |
+//! | `kv`, `locks`, `row_ids`, `sequences` | the database beneath; advisory locks; row IDs; sequences |
 //! | `bind`, `system` | from syntax trees to logical plans; `pg_catalog` and `information_schema` |
 //! | `exec`, `explain` | the executor, with DML; `EXPLAIN` |
 //! | `ddl`, `session` | schema changes; one connection |
@@ -23,8 +24,10 @@
 //!
 //! Nothing here has a clock, a task or a network: [`kv::Database`] brings them.
 
+pub mod advisor;
 pub mod bind;
 pub mod catalog;
+mod columnar;
 pub mod ddl;
 pub mod deferred;
 pub mod effort;
@@ -43,6 +46,7 @@ pub mod parse;
 pub mod plan;
 pub mod privileges;
 pub mod pushdown;
+mod row_ids;
 pub mod sequences;
 pub mod session;
 pub mod statistics;

@@ -5,7 +5,7 @@
 
 use super::{
     Catalog, INFORMATION_SCHEMA, Object, ObjectId, PG_CATALOG, PUBLIC, Privileges, RoleChange, TEMPORARY,
-    Table,
+    TIMESCALEDB_INFORMATION, Table,
 };
 use crate::error::{Result, SqlError, state};
 use serde::{Deserialize, Serialize};
@@ -259,7 +259,9 @@ impl Catalog {
     /// The kind of an object that has privileges.
     pub(crate) fn acl_kind(&self, id: ObjectId) -> Option<AclKind> {
         match id {
-            PG_CATALOG | PUBLIC | INFORMATION_SCHEMA | TEMPORARY => Some(AclKind::Schema),
+            PG_CATALOG | PUBLIC | INFORMATION_SCHEMA | TIMESCALEDB_INFORMATION | TEMPORARY => {
+                Some(AclKind::Schema)
+            }
             _ => AclKind::of(self.object(id)?),
         }
     }
@@ -273,7 +275,9 @@ impl Catalog {
                 .filter(|column| column.is_visible())
                 .map(|column| (column.id, &*column.name))
                 .collect(),
-            Some(Object::View(view)) => (1..).zip(view.columns.iter().map(|(name, ..)| &**name)).collect(),
+            Some(Object::View(view)) if view.graph.is_none() => {
+                (1..).zip(view.columns.iter().map(|(name, ..)| &**name)).collect()
+            }
             _ => {
                 let columns =
                     self.system_tables().filter(|table| table.id == relation).flat_map(|table| table.columns);

@@ -34,6 +34,9 @@ pub struct Index {
     /// The index of the partitioned table that it is attached to.
     #[serde(default, skip_serializing_if = "is_default")]
     pub parent: Option<ObjectId>,
+    /// The advisor has created it. Only plans and writes see it: see [`Table::all_indexes`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_automatic: bool,
     /// Its method and what goes with it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: IndexOptions,

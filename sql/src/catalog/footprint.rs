@@ -20,6 +20,8 @@ pub(crate) struct Footprint {
     pub(crate) writes: BTreeSet<Resource>,
     /// The other objects that the changed ones need.
     pub(crate) reads: BTreeSet<Resource>,
+    /// The tables whose automatic indexes it has changed. That conflicts only with writes of their records.
+    automatic: BTreeSet<Resource>,
 }
 
 fn names(object: &Object) -> Vec<Resource> {
@@ -41,7 +43,9 @@ fn names(object: &Object) -> Vec<Resource> {
 fn definition(object: &Object) -> Option<Vec<u8>> {
     let mut object = object.clone().with_dependencies(None);
     if let Object::Table(table) = &mut object {
-        Arc::make_mut(table).statistics = None;
+        let table = Arc::make_mut(table);
+        table.statistics = None;
+        table.forget_automatic_indexes(|_| true);
     }
     rmp_serde::to_vec(&object).ok()
 }
@@ -86,12 +90,21 @@ impl Footprint {
         let permanent =
             before.objects.iter().chain(&after.objects).filter(|(_, object)| !object.is_temporary());
         let mut changed: BTreeSet<ObjectId> = permanent.map(|(id, _)| *id).collect();
+        let differs = |id: &ObjectId| {
+            before
+                .table(*id)
+                .zip(after.table(*id))
+                .is_some_and(|(old, new)| !old.has_automatic_indexes_of(new))
+        };
+        let automatic = changed.iter().copied().filter(differs).map(Resource::Object).collect();
         changed.retain(|&id| before.object(id).map(definition) != after.object(id).map(definition));
-        Self::of(before, after, &changed)
+        Self { automatic, ..Self::of(before, after, &changed) }
     }
 
     pub(crate) fn conflicts_with(&self, other: &Self) -> bool {
-        let touches = |reader: &Self, writer: &Self| !reader.reads.is_disjoint(&writer.writes);
+        let touches = |reader: &Self, writer: &Self| {
+            !reader.reads.is_disjoint(&writer.writes) || !reader.automatic.is_disjoint(&writer.writes)
+        };
         !self.writes.is_disjoint(&other.writes) || touches(self, other) || touches(other, self)
     }
 }

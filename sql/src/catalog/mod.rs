@@ -5,12 +5,17 @@
 
 mod access;
 pub(crate) mod aggregates;
+pub(crate) mod auto_index;
 mod constraints;
+pub mod continuous;
 mod dependencies;
 pub(crate) mod extensions;
 mod footprint;
+pub mod graph;
+mod hypertable;
 mod index_options;
 mod inherit;
+pub(crate) mod jobs;
 mod objects;
 mod partition;
 mod partition_hash;
@@ -30,6 +35,8 @@ pub use crate::types::ObjectId;
 pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, OnChange};
 pub use dependencies::{Dependency, Dependent};
 pub(crate) use footprint::{Footprint, Resource};
+pub(crate) use hypertable::TimeSpan;
+pub use hypertable::{Compression, Hypertable};
 pub use index_options::{IndexMethod, IndexOptions, OperatorClass};
 pub use objects::{Column, Identity, Schema, Sequence, SequenceFunction, View};
 pub use partition::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
@@ -61,6 +68,8 @@ pub const PUBLIC: ObjectId = 2200;
 pub const INFORMATION_SCHEMA: ObjectId = 13_000;
 /// The schema of temporary tables: each session has its own ones there.
 pub const TEMPORARY: ObjectId = 13_001;
+/// The schema of the views of the extension `timescaledb`. It exists only with the extension.
+pub const TIMESCALEDB_INFORMATION: ObjectId = 15_930;
 
 /// Whether a field is left out of its record. So a record that uses no newer feature is one that earlier releases can read.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -145,7 +154,10 @@ impl Catalog {
     }
 
     pub(crate) fn system_tables(&self) -> impl Iterator<Item = &'static SystemTable> {
-        self.system.iter().copied()
+        self.system
+            .iter()
+            .copied()
+            .filter(|table| table.extension().is_none_or(|name| self.has_extension(name)))
     }
 
     /// What a plan that was made for it goes by.
@@ -244,9 +256,7 @@ impl Catalog {
             .objects
             .values()
             .filter_map(|object| if let Object::Table(table) = object { Some(table) } else { None });
-        tables
-            .flat_map(|table| std::iter::once(&table.rows).chain(&table.indexes))
-            .map(|index| &*index.keyspace)
+        tables.flat_map(|table| table.keyspaces())
     }
 
     /// The table of that number.
@@ -278,7 +288,9 @@ impl Catalog {
             .filter(|schema| schema.database == self.database && !schema.is_dropped);
         let fixed =
             fixed.into_iter().filter(|(id, _)| self.is_own(*id) && !self.schema_records.contains_key(id));
-        fixed.chain(made.map(|schema| (schema.id, &*schema.name)))
+        let added = std::iter::once((TIMESCALEDB_INFORMATION, "timescaledb_information"))
+            .filter(|_| self.has_extension("timescaledb"));
+        fixed.chain(made.map(|schema| (schema.id, &*schema.name))).chain(added)
     }
 
     /// All schemas: number and name.
@@ -356,6 +368,13 @@ impl Catalog {
     /// # Errors
     /// `42P01`, and `3F000` for an unknown schema.
     pub fn relation(&self, name: &Name, path: &[String]) -> Result<Relation> {
+        match self.relation_or_graph(name, path)? {
+            Relation::View(view) if view.graph.is_some() => Err(graph::not_a_relation(&view.name)),
+            relation => Ok(relation),
+        }
+    }
+
+    pub(crate) fn relation_or_graph(&self, name: &Name, path: &[String]) -> Result<Relation> {
         self.find_relation(name, path)?.ok_or_else(|| {
             SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))
         })
@@ -371,9 +390,10 @@ impl Catalog {
             let message = format!("relation \"{name}\" does not exist");
             return Err(SqlError::new(state::UNDEFINED_TABLE, message));
         }
-        Ok(schemas.into_iter().find_map(|schema| {
+        let found = schemas.into_iter().find_map(|schema| {
             if let Some(table) =
-                self.system_tables().find(|table| table.schema == schema && table.name == name.name)
+                self.system.iter().find(|table| table.schema == schema && table.name == name.name)
+                && (schema != PG_CATALOG || table.extension().is_none())
             {
                 return Some(Relation::System(table));
             }
@@ -383,7 +403,8 @@ impl Catalog {
                 Object::Sequence(sequence) => Some(Relation::Sequence(sequence.clone())),
                 _ => None,
             }
-        }))
+        });
+        Ok(found.or_else(|| self.extension_relation(name).map(Relation::System)))
     }
 
     /// The schema in which a new object is made, and its name.
@@ -402,7 +423,7 @@ impl Catalog {
         if schema == TEMPORARY {
             return Err(SqlError::unsupported("this kind of temporary object"));
         }
-        if matches!(schema, PG_CATALOG | INFORMATION_SCHEMA) {
+        if matches!(schema, PG_CATALOG | INFORMATION_SCHEMA | TIMESCALEDB_INFORMATION) {
             let schema = self.schema_name(schema);
             let message = format!("permission denied for schema {schema}");
             return Err(SqlError::new(state::INSUFFICIENT_PRIVILEGE, message));

@@ -158,6 +158,9 @@ pub struct View {
     /// The defaults of its columns, which are numbered from 1.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Vec<(u32, String)>,
+    /// Set if the record is a property graph, which shares only the storage of a view.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub graph: Option<super::graph::PropertyGraph>,
 }
 
 impl View {

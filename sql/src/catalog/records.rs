@@ -63,6 +63,10 @@ impl Object {
         }
     }
 
+    pub(crate) fn is_graph(&self) -> bool {
+        matches!(self, Self::View(view) if view.graph.is_some())
+    }
+
     /// Whether only one session knows it.
     pub fn is_temporary(&self) -> bool {
         self.schema() == TEMPORARY
@@ -103,6 +107,7 @@ impl Object {
             Self::Schema(_) => "schema",
             Self::Table(table) if table.holds.is_some() => "materialized view",
             Self::Table(_) => "table",
+            Self::View(view) if view.graph.is_some() => "property graph",
             Self::View(_) => "view",
             Self::Sequence(_) => "sequence",
             Self::Type(_) => "type",

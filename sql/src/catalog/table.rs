@@ -41,6 +41,12 @@ pub struct Table {
     /// The query whose rows it holds, where it is a materialized view.
     #[serde(default)]
     pub holds: Option<Box<Held>>,
+    /// Set for a materialized view that is a continuous aggregate.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub continuous: Option<Box<super::continuous::Continuous>>,
+    /// Set for a hypertable.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hypertable: Option<Box<super::Hypertable>>,
     /// A table rewrite blocks writers until this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused_until: Option<i64>,
@@ -83,9 +89,15 @@ pub struct Table {
     /// The foreign keys whose checks and actions on this table `DISABLE TRIGGER ALL` has disabled.
     #[serde(default, skip_serializing_if = "is_default")]
     pub disabled_foreign_keys: Vec<ObjectId>,
+    /// The advisor's decisions about its automatic indexes, the oldest first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub index_decisions: Vec<super::auto_index::Decision>,
     /// Its row-level security.
     #[serde(default, skip_serializing_if = "is_default")]
     pub security: RowSecurity,
+    /// Its retention, compression and refresh policies.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) jobs: Vec<super::jobs::Job>,
 }
 
 /// The query of a materialized view, and whether the view has its rows.
@@ -126,6 +138,14 @@ pub enum AtCommit {
 }
 
 impl Table {
+    /// All keyspaces that belong to it.
+    pub(crate) fn keyspaces(&self) -> impl Iterator<Item = &str> {
+        let indexes = std::iter::once(&self.rows).chain(&self.indexes).map(|index| &*index.keyspace);
+        indexes
+            .chain(self.batch_keyspace().map(|batches| &**batches))
+            .chain(self.continuous.iter().map(|continuous| &*continuous.log))
+    }
+
     /// Whether rows that were written by this definition are as a later one wants them: no index lacks them, and they keep to all rules.
     pub fn writes_as(&self, later: &Self) -> bool {
         self.rows.keyspace == later.rows.keyspace
@@ -220,9 +240,10 @@ impl Table {
         }
     }
 
-    /// The place of the rows, and all other indexes.
+    /// The indexes that users have declared, the primary key first.
     pub fn all_indexes(&self) -> impl Iterator<Item = &Index> {
-        std::iter::once(&self.rows).filter(|rows| rows.is_constraint).chain(&self.indexes)
+        let declared = self.indexes.iter().filter(|index| !index.is_automatic);
+        std::iter::once(&self.rows).filter(|rows| rows.is_constraint).chain(declared)
     }
 
     /// Returns the index of its rows, and all others.

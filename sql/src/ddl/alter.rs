@@ -147,6 +147,11 @@ impl Schema<'_> {
     async fn alter(&mut self, id: ObjectId, action: &Action, only: bool) -> Result<()> {
         let table = self.table_copy(id)?;
         match action {
+            Action::SetOptions(_) | Action::ResetOptions(_) | Action::AddConstraint(_)
+                if table.continuous.is_some() =>
+            {
+                self.alter_continuous(table, action)
+            }
             Action::DropColumn { name, if_exists, cascade } => match place_of(&table, &name.name) {
                 Ok(_) => self.drop_column_tree(table, &name.name, only, *cascade).await,
                 Err(error) => self.skip_if(*if_exists, error),
@@ -174,6 +179,11 @@ impl Schema<'_> {
             }
             Action::AttachPartition { name, bound: Some(bound) } => {
                 self.attach_partition(&table, name, bound).await
+            }
+            Action::SetOptions(options) | Action::ResetOptions(options)
+                if table.holds.is_none() && options.iter().any(super::hypertable::is_compression_option) =>
+            {
+                self.set_compression_options(table, options, matches!(action, Action::ResetOptions(_))).await
             }
             Action::DetachPartition(name) => self.detach_partition(&table, name).await,
             Action::Rename(_) | Action::SetOwner(_) => self.alter_other(id, action).await,

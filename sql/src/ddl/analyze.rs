@@ -26,7 +26,12 @@ pub async fn look_at(
     let mut next = Some(Bytes::new());
     while let Some(start) = next {
         let (keyspace, how) = (table.rows.keyspace.clone(), Reading::Snapshot);
-        let page = store.scan(Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how }).await?;
+        let page = crate::kv::rows::scan_rows(
+            store,
+            table,
+            Range { keyspace, start, end: None, limit: ROWS_AT_ONCE, how },
+        )
+        .await?;
         for (key, value) in page.entries {
             if let Some(at) = sample.next(environment.random()) {
                 sample.keep(at, read_row(table, key, value)?.values);

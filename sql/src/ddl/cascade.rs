@@ -141,8 +141,7 @@ impl Schema<'_> {
         for object in &objects {
             if let Some(table) = self.catalog.table(object.id()) {
                 self.environment.deferred.require_no_triggers(table, "DROP TABLE")?;
-                let indexes = std::iter::once(&table.rows).chain(&table.indexes);
-                self.keyspaces.dropped.extend(indexes.map(|index| index.keyspace.to_string()));
+                self.keyspaces.dropped.extend(table.keyspaces().map(str::to_owned));
             }
             self.remove(object.id());
         }

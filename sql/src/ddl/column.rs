@@ -111,6 +111,7 @@ impl Schema<'_> {
 
         let description = format!("column {} of table {}", before.columns[place].name, before.name);
         self.drop_parts(&description, self.parts_using_column(&before, id, &readers), cascade).await?;
+        self.drop_automatic_indexes_on(table, id).await?;
         let current = self.table_copy(table)?;
         for index in current
             .all_indexes()

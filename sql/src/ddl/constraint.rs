@@ -14,7 +14,7 @@ use crate::types::{Modifier, Type};
 
 /// Names of a table's constraints and indexes.
 pub(super) fn names_of(table: &Table) -> Vec<String> {
-    let indexes = table.indexes.iter().map(|index| &*index.name);
+    let indexes = table.indexes.iter().filter(|index| !index.is_automatic).map(|index| &*index.name);
     table.constraint_names().chain(indexes).map(str::to_owned).collect()
 }
 

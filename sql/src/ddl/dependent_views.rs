@@ -20,7 +20,7 @@ fn columns_of(object: &Object) -> Vec<(u32, &str)> {
             let visible = table.columns.iter().filter(|column| column.is_visible());
             visible.map(|column| (column.id, &*column.name)).collect()
         }
-        Object::View(view) => {
+        Object::View(view) if view.graph.is_none() => {
             (1..).zip(&view.columns).map(|(number, (name, ..))| (number, &**name)).collect()
         }
         _ => Vec::new(),
@@ -131,6 +131,7 @@ pub(crate) fn follow_relations(
     after: &Catalog,
     environment_of: impl Fn(Arc<Catalog>) -> Environment,
 ) -> Result<Vec<Object>> {
+    super::graph::check_readers(before, after, &environment_of)?;
     let has_changed = |id: &ObjectId| {
         before.catalog.object(*id).zip(after.object(*id)).is_some_and(|(old, new)| {
             matches!(old, Object::Table(_) | Object::View(_) | Object::Sequence(_))

@@ -180,6 +180,7 @@ impl Schema<'_> {
         }
         let before = table.clone();
         self.add_row_id(table);
+        super::hypertable::key_by_time(table);
         self.release_index(table, &before.rows, cascade).await?;
         self.write_anew(&before, table, &[]).await
     }

@@ -97,7 +97,11 @@ impl Schema<'_> {
                 }
             }
         }
-        for old in source.indexes.iter().filter(|_| like.including.contains(&LikeOption::Indexes)) {
+        for old in source
+            .indexes
+            .iter()
+            .filter(|index| !index.is_automatic && like.including.contains(&LikeOption::Indexes))
+        {
             let index = self.copy_index(&source, old, &mut table).await?;
             copy_comment(like, (&source, old.id), (&mut table, index.id));
             self.add_filled_index(&mut table, index, Placement::Column).await?;

@@ -14,6 +14,7 @@ mod column_definition;
 mod column_types;
 mod comment;
 mod constraint;
+pub(crate) mod continuous;
 mod database;
 mod dependent_views;
 mod drop;
@@ -22,7 +23,9 @@ mod extension;
 mod foreign_keys;
 mod function;
 mod function_signature;
+mod graph;
 mod host;
+pub(crate) mod hypertable;
 mod identity;
 mod index;
 mod inherit;
@@ -174,7 +177,7 @@ impl Schema<'_> {
         self.put(Object::Table(Arc::new(table)));
     }
 
-    fn edit_table(&mut self, id: ObjectId, edit: impl FnOnce(&mut Table)) -> Result<()> {
+    pub(crate) fn edit_table(&mut self, id: ObjectId, edit: impl FnOnce(&mut Table)) -> Result<()> {
         let mut table = self.table_copy(id)?;
         edit(&mut table);
         self.put_table(table);

@@ -49,7 +49,9 @@ impl Schema<'_> {
         table: &mut Table,
         new: &[(usize, Source)],
     ) -> Result<()> {
+        self.drop_automatic_indexes(table);
         table.rows.keyspace = self.replace_keyspace(table, &before.rows.keyspace).await?;
+        self.replace_batches(table).await?;
         let mut generated = crate::bind::rules(table, self.environment)?.generated;
         if before.has_primary_key() && !table.has_primary_key() {
             generated.push((before.columns.len(), of_row(table, "row_id()", None, self.environment)?));
@@ -63,6 +65,9 @@ impl Schema<'_> {
             for mut row in rows {
                 row.values.resize(table.columns.len(), Value::Null);
                 self.convert_row(&mut row.values, new, &generated, &environment).await?;
+                if before.rows.columns != table.rows.columns {
+                    self.sequences.row_ids.assign(table, &mut row.values, self.environment);
+                }
                 refuse_null(table, &row.values)?;
                 let value = row_value(table, &row.values, &row.others)?;
                 let name = table.rows.name.clone();
@@ -114,9 +119,9 @@ impl Schema<'_> {
     /// Moves a table's rows to new keyspaces. False, and nothing is done, if its definition is no longer `expected`.
     pub(crate) async fn rewrite_unchanged(&mut self, expected: &Table) -> Result<bool> {
         let is_unchanged = |table: &Arc<Table>| {
-            (&table.columns, &table.rows, &table.indexes)
-                == (&expected.columns, &expected.rows, &expected.indexes)
-                && table.indexes.iter().all(|index| !index.is_building)
+            (&table.columns, &table.rows) == (&expected.columns, &expected.rows)
+                && table.all_indexes().eq(expected.all_indexes())
+                && table.all_indexes().all(|index| !index.is_building)
         };
         let Some(before) = self.catalog.table(expected.id).cloned().filter(is_unchanged) else {
             return Ok(false);
@@ -153,8 +158,11 @@ impl Schema<'_> {
                 _ => return wrong_object(format!("\"{name}\" is not a table or materialized view")),
             },
         };
-        for before in
-            tables.into_iter().filter(|table| !table.indexes.is_empty()).cloned().collect::<Vec<_>>()
+        for before in tables
+            .into_iter()
+            .filter(|table| table.indexes.iter().any(|index| !index.is_automatic))
+            .cloned()
+            .collect::<Vec<_>>()
         {
             self.move_rows(&before).await?;
         }

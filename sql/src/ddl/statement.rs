@@ -22,6 +22,9 @@ impl Schema<'_> {
     /// Applies a statement to the catalog. The session runs the elements of `CREATE SCHEMA`.
     pub(crate) async fn run(&mut self, ddl: &Ddl) -> Result<Option<Fill>> {
         let done = match ddl {
+            Ddl::CreateTableAs(create) if super::continuous::is_continuous(create) => {
+                self.create_continuous(create).await
+            }
             Ddl::CreateTableAs(create) => return self.create_table_as(create).await,
             Ddl::Refresh { name, with_data } => return self.begin_refresh(name, *with_data).await.map(Some),
             Ddl::CreateTable(create) => self.create_table(create).await,
@@ -30,6 +33,10 @@ impl Schema<'_> {
             Ddl::CreateIndex(create) => self.create_index_tree(create).await,
             Ddl::Cluster { table, index } => self.cluster(table.as_ref(), index.as_ref()),
             Ddl::Reindex { kind, name } => self.reindex(*kind, name).await,
+            Ddl::CreateGraph { name, is_temporary, elements } => {
+                self.create_graph(name, *is_temporary, elements).await
+            }
+            Ddl::AlterGraph { name, if_exists, action } => self.alter_graph(name, *if_exists, action).await,
             Ddl::CreateView(create) => self.create_view(create).await,
             Ddl::CreateSequence { name, if_not_exists, is_temporary, is_unlogged, options } => {
                 self.create_sequence(name, *if_not_exists, (*is_temporary, *is_unlogged), options).await

@@ -108,7 +108,7 @@ impl Schema<'_> {
     }
 
     /// Returns a table without columns. None if `IF NOT EXISTS` skips it.
-    async fn new_table(&mut self, create: &ast::CreateTable) -> Result<Option<Table>> {
+    pub(super) async fn new_table(&mut self, create: &ast::CreateTable) -> Result<Option<Table>> {
         let (schema, name) = self.place(&object_name(&create.name)?, create.is_temporary)?;
         if create.on_commit.is_some() && schema != TEMPORARY {
             return invalid_table("ON COMMIT can only be used on temporary tables");

@@ -61,6 +61,7 @@ impl Schema<'_> {
         for index in std::iter::once(&mut empty.rows).chain(&mut empty.indexes) {
             index.keyspace = self.replace_keyspace(table, &index.keyspace).await?;
         }
+        self.replace_batches(&mut empty).await?;
         self.put(Object::Table(Arc::new(empty)));
         Ok(())
     }

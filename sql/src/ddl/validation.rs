@@ -70,7 +70,12 @@ impl Schema<'_> {
     ) -> Result<Option<Vec<StoredRow>>> {
         let Some(start) = next.take() else { return Ok(None) };
         let keyspace = table.rows.keyspace.clone();
-        let page = self.store.scan(Range { keyspace, start, end: None, limit: PAGE_ROWS, how }).await?;
+        let page = crate::kv::rows::scan_rows(
+            &mut *self.store,
+            table,
+            Range { keyspace, start, end: None, limit: PAGE_ROWS, how },
+        )
+        .await?;
         spend(page.entries.len() * STEP)?;
         *next = page.next;
         page.entries

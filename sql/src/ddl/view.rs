@@ -59,7 +59,7 @@ impl Schema<'_> {
         }
         let (schema, name) = self.place(&name, create.is_temporary || reads_temporary)?;
         let before = match self.catalog.named(schema, &name) {
-            Some(Object::View(view)) if create.or_replace => Some(view.clone()),
+            Some(Object::View(view)) if create.or_replace && view.graph.is_none() => Some(view.clone()),
             Some(Object::Table(_) | Object::Sequence(_)) if create.or_replace => {
                 return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view")));
             }
@@ -119,6 +119,9 @@ impl Schema<'_> {
 
     /// Changes a view's options, or the name or default of a column.
     pub(super) fn alter_view(&mut self, view: &View, action: &AlterTableAction) -> Result<()> {
+        if view.graph.is_some() {
+            return Err(crate::catalog::graph::not_a_relation(&view.name));
+        }
         let mut view = view.clone();
         match action {
             AlterTableAction::SetOptions(options) => self.set_view_options(&mut view, options)?,
@@ -181,6 +184,10 @@ impl Schema<'_> {
     pub async fn refresh(&mut self, name: &ast::QualifiedName) -> Result<Held> {
         let found = self.catalog.relation(&object_name(name)?, &self.environment.path)?;
         let table = match found {
+            Relation::Table(table) if table.continuous.is_some() => {
+                return Err(SqlError::unsupported("REFRESH MATERIALIZED VIEW of a continuous aggregate")
+                    .hint("Call refresh_continuous_aggregate."));
+            }
             Relation::Table(table) if table.holds.is_some() => table,
             _ => {
                 let message = format!("\"{name}\" is not a materialized view");

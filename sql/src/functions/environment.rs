@@ -65,6 +65,8 @@ type OpenDetached = fn(&Environment) -> Box<dyn DetachedSession>;
 /// The state of a statement's calls of user-defined functions.
 #[derive(Debug, Default)]
 pub struct Calls {
+    /// The built-in routines that the session runs.
+    pub(crate) natives: &'static [Arc<Routine>],
     open_detached: Option<OpenDetached>,
     detached: Mutex<Option<Box<dyn DetachedSession>>>,
     /// The session's settings after the last call.
@@ -72,8 +74,8 @@ pub struct Calls {
 }
 
 impl Calls {
-    pub(crate) fn new(open_detached: OpenDetached) -> Self {
-        Self { open_detached: Some(open_detached), ..Self::default() }
+    pub(crate) fn new(open_detached: OpenDetached, natives: &'static [Arc<Routine>]) -> Self {
+        Self { natives, open_detached: Some(open_detached), ..Self::default() }
     }
 }
 
@@ -98,6 +100,8 @@ pub struct Environment {
     pub clock: Option<Arc<dyn Clock>>,
     /// The connection's number.
     pub connection: i32,
+    /// The session's hypothetical indexes.
+    pub hypothetical: crate::advisor::Hypotheticals,
     /// Settings by name.
     pub settings: Arc<BTreeMap<String, String>>,
     /// The state of the random number generator.
@@ -135,6 +139,7 @@ impl Environment {
             statement_time,
             clock: None,
             connection: 0,
+            hypothetical: crate::advisor::Hypotheticals::default(),
             settings: Arc::default(),
             random: AtomicU64::default(),
             wishes: Mutex::default(),

@@ -9,6 +9,7 @@
 //! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time` | other scalar types |
 //! | `array`, `array_shape`, `array_strings`, `records`, `range` | containers |
 //! | `json`, `jsonpath`, `text_search`, `trigram` | documents and search |
+//! | `geometry`, `spatial` | PostGIS: formats and accessors; predicates, measures and constructions |
 //! | `environment`, `system`, `names`, `definitions`, `access`, `routines` | the session and the catalog |
 //! | `rows` | set-returning functions |
 
@@ -27,6 +28,7 @@ mod enums;
 pub(crate) mod environment;
 mod format;
 mod from_clause;
+mod geometry;
 mod hashes;
 pub(crate) mod json;
 pub(crate) mod jsonpath;
@@ -45,12 +47,13 @@ pub(crate) mod regex;
 mod resolve;
 pub(crate) mod routines;
 pub(crate) mod rows;
+pub(crate) mod spatial;
 pub(crate) mod system;
 #[cfg(test)]
 mod tests;
 pub(crate) mod text;
 pub(crate) mod text_search;
-mod time;
+pub(crate) mod time;
 pub(crate) mod to_json;
 pub(crate) mod triggers;
 pub(crate) mod trigram;
@@ -60,7 +63,7 @@ mod wire;
 pub(crate) use cast::{Cast, common_type, has_constrained_members, with_object_names};
 pub use cast::{CastKind, can_cast, cast, fit};
 pub use environment::{Environment, Introspection};
-pub(crate) use legacy::is_legacy_name;
+pub(crate) use legacy::{is_legacy_name, is_version_7_name};
 pub(crate) use like::LikePattern;
 pub(crate) use resolve::resolve;
 pub use rows::RowsFunction;
@@ -196,6 +199,8 @@ const TABLES: &[&[&[Function]]] = &[
     text_search::TABLES,
     &[jsonpath::FUNCTIONS, trigram::FUNCTIONS, enums::FUNCTIONS, records::FUNCTIONS, range::FUNCTIONS],
     &[bits::FUNCTIONS, network::FUNCTIONS, citext::FUNCTIONS, point::FUNCTIONS],
+    geometry::TABLES,
+    spatial::TABLES,
 ];
 
 /// All built-in functions and operators.

@@ -215,6 +215,14 @@ pub(crate) fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) ->
         Some((own.schema, own.name.clone()))
     };
     let (schema, name) = named.or_else(of_type)?;
+    // The relations of an extension come last in a lookup.
+    if schema == PG_CATALOG
+        && catalog
+            .relation(&Name { schema: None, name: name.clone() }, path)
+            .is_ok_and(|found| found.id() != id)
+    {
+        return Some(format!("pg_catalog.{name}"));
+    }
     let searched = catalog.schemas_of(&Name { schema: None, name: name.clone() }, path);
     let is_hidden = searched
         .into_iter()
@@ -231,11 +239,23 @@ pub(crate) fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &
         (Some(own), _) => (own.id, own.schema, &*own.name),
         (_, Some(own)) if own.schema != PG_CATALOG => (own.id, own.schema, &*own.name),
         _ if element == Type::Citext => (element.oid(), catalog.extension_schema("citext"), "citext"),
+        _ if element.is_spatial() => return spatial_type_name(ty, modifier, catalog, path),
         _ => return modifier.describe(ty),
     };
     let is_found = catalog.type_oid_named(&Name { schema: None, name: name.to_owned() }, path) == Some(id);
     name_in(schema, name, catalog, if is_found { path } else { &[] })
         + if modifier.type_oid(ty) == id { "" } else { "[]" }
+}
+
+/// If a type of the user hides it even in its extension's schema, a spatial type is reached through `pg_catalog`.
+fn spatial_type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
+    let (schema, name) = (catalog.schema_name(catalog.type_schema(ty)), modifier.describe(ty));
+    let is_found = |schema| catalog.type_named(&Name { schema, name: ty.to_string() }, path) == Some(ty);
+    if path.contains(&schema) && is_found(None) {
+        name
+    } else {
+        format!("{}.{name}", quote_name(if is_found(Some(schema.clone())) { &schema } else { "pg_catalog" }))
+    }
 }
 
 /// The object of that number, if it can stand in `FROM`.

@@ -15,6 +15,13 @@ fn samples(ty: Type) -> Vec<Value> {
         Type::Macaddr => &["ffffffffffff"],
         Type::Bit | Type::Varbit => &["", "1", "xffffffffffffffffff"],
         Type::Point => &["0,0", "NaN,1e308"],
+        Type::Geometry | Type::Geography => {
+            &["POINT EMPTY", "POINT(1e308 -1e308 0)", "POLYGON((0 0,1 1,1 0,0 1,0 0))"]
+        }
+        Type::Array(Type::Geometry) => &["{}", "{POINT(0 0):NULL:LINESTRING(0 0,0 0)}"],
+        Type::Box2d => &["BOX(0 0,0 1e308)"],
+        Type::Box3d => &["BOX3D(0 0 0,1 1 1)"],
+        Type::Spheroid => &[r#"SPHEROID["",1,2]"#],
         Type::Timetz => &["00:00+15", "24:00-15"],
         Type::Tsvector | Type::Tsquery => &["", "a", "ä"],
         Type::Jsonpath => &["$", "strict $.a[*]"],

@@ -13,7 +13,12 @@ struct Writer<'a> {
 }
 
 /// `separator` stands between the outermost elements or fields.
-fn to_json_text(value: &Value, ty: Type, separator: &str, environment: &Environment) -> Result<Value> {
+pub(super) fn to_json_text(
+    value: &Value,
+    ty: Type,
+    separator: &str,
+    environment: &Environment,
+) -> Result<Value> {
     let mut writer = Writer { out: String::new(), environment };
     writer.value(value, ty, separator)?;
     Ok(if value.is_null() { Value::Null } else { writer.out.into() })
@@ -73,6 +78,7 @@ impl Writer<'_> {
                 self.out += &to_text(value, ty)
             }
             Value::Text(text) if ty == Type::Json => self.out += text,
+            _ if ty == Type::Geometry => self.out += &super::geometry::json_text(value)?,
             Value::Timestamp(_) => write_json_string(&iso_timestamp(value, ty), &mut self.out),
             _ => write_json_string(&to_text(value, ty), &mut self.out),
         }

@@ -8,7 +8,7 @@ use super::{Grantee, Privileges, Roles, acl};
 use crate::catalog::{
     AccessData, AccessIndex, AclItem, AclKind, BOOTSTRAP_ROLE, Catalog, DATABASE_OWNER_ROLE,
     INFORMATION_SCHEMA, Object, ObjectAccess, ObjectId, PG_CATALOG, PUBLIC, PUBLIC_ROLE, Role, RoleId,
-    TEMPORARY,
+    TEMPORARY, TIMESCALEDB_INFORMATION,
 };
 use crate::error::{Result, SqlError, state};
 use std::borrow::Cow;
@@ -209,9 +209,8 @@ impl Directory {
             (_, Some(Object::Schema(schema))) if schema.name == "public" => {
                 usable_schema(DATABASE_OWNER_ROLE)
             }
-            (PG_CATALOG | INFORMATION_SCHEMA | TEMPORARY, _) | (_, Some(Object::Schema(_))) => {
-                usable_schema(BOOTSTRAP_ROLE)
-            }
+            (PG_CATALOG | INFORMATION_SCHEMA | TIMESCALEDB_INFORMATION | TEMPORARY, _)
+            | (_, Some(Object::Schema(_))) => usable_schema(BOOTSTRAP_ROLE),
             (_, Some(object)) if object.is_temporary() => {
                 ObjectAccess::owned_by(self.entries.get(&self.login).map_or(RoleId::MAX, |entry| entry.id))
             }

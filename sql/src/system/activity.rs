@@ -71,6 +71,12 @@ pub(crate) async fn rows_of(
     environment: &Environment,
     database: &dyn Database,
 ) -> Result<Vec<Vec<Value>>> {
+    if table.id == super::advisor::DECISIONS_ID {
+        return Ok(super::advisor::decision_rows(environment, database).await);
+    }
+    if let Some(rows) = Box::pin(super::jobs::rows(table, environment, database)).await? {
+        return Ok(rows);
+    }
     if table.id == LOCKS_ID {
         return Ok(database
             .sessions()

@@ -27,7 +27,7 @@ struct Entry<'a> {
 
 impl<'a> Entry<'a> {
     fn built_in(ty: Type, catalog: &Catalog) -> Self {
-        let schema = if ty == Type::Citext { catalog.extension_schema("citext") } else { PG_CATALOG };
+        let schema = catalog.type_schema(ty);
         let identity = TypeIdentity {
             id: ty.oid(),
             array_id: ty.array().map_or(0, Type::oid),
@@ -116,7 +116,7 @@ impl<'a> Entry<'a> {
 
 fn entries(catalog: &Catalog) -> impl Iterator<Item = Entry<'_>> {
     let defined = catalog.objects().flat_map(|object| Entry::defined_by(object, catalog));
-    Type::all().map(|ty| Entry::built_in(ty, catalog)).chain(defined).flat_map(|entry| {
+    catalog.built_in_types().map(|ty| Entry::built_in(ty, catalog)).chain(defined).flat_map(|entry| {
         let array = entry.array();
         std::iter::once(entry).chain(array)
     })
@@ -139,8 +139,8 @@ fn ranges(catalog: &Catalog) -> impl Iterator<Item = &'static RangeType> {
 }
 
 /// Returns the casts other than those through the text format.
-fn casts() -> impl Iterator<Item = (Type, Type, char)> {
-    let types = || Type::all().filter(|ty| !ty.is_pseudo() && *ty != Type::Unknown);
+fn casts(catalog: &Catalog) -> impl Iterator<Item = (Type, Type, char)> {
+    let types = || catalog.built_in_types().filter(|ty| !ty.is_pseudo() && *ty != Type::Unknown);
     let pairs = types().flat_map(move |from| types().map(move |to| (from, to)));
     pairs.filter(|(from, to)| from != to && from.is_text() == to.is_text()).filter_map(|(from, to)| {
         let context = match can_cast(from, to)? {
@@ -166,7 +166,7 @@ pub(super) const TABLES: &[Definition] = &[
         typcategory: OneChar = entry.ty.category(),
         typispreferred: Bool = entry.object.is_none() && entry.ty.is_preferred(),
         typisdefined: Bool = true,
-        typdelim: OneChar = ',',
+        typdelim: OneChar = entry.ty.delimiter(),
         typrelid: Oid = entry.object.filter(|_| entry.kind() == 'c').map_or(0, relation_of),
         typelem: Oid = entry.subscripted(),
         typarray: Oid = entry.identity.array_id,
@@ -206,8 +206,8 @@ pub(super) const TABLES: &[Definition] = &[
         rngsubdiff: Regproc = 0,
     },
     computed! {
-        2605 PG_CATALOG.pg_cast(_, _)
-        for (id, (from, to, context)) in (10_000_u32..).zip(casts());
+        2605 PG_CATALOG.pg_cast(_, catalog)
+        for (id, (from, to, context)) in (10_000_u32..).zip(casts(catalog));
         oid: Oid = id,
         castsource: Oid = from.oid(),
         casttarget: Oid = to.oid(),

@@ -2,7 +2,9 @@
 
 use super::attributes::default_number;
 use super::definition::{Definition, computed};
-use crate::catalog::{Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, Table, UserType};
+use crate::catalog::{
+    Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, TIMESCALEDB_INFORMATION, Table, UserType,
+};
 use crate::functions::Environment;
 use crate::functions::definitions::classes::{
     CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, RULE, SCHEMA, TRIGGER, TYPE, class_of, relation_of,
@@ -217,7 +219,9 @@ impl Dependencies<'_> {
                 self.add(from, (TRIGGER, parent, 0), Kind::Partition);
             }
         }
-        if object.query().is_some() {
+        if object.is_graph() {
+            self.add_recorded(place, Dependent::Query, &[Kind::Normal]);
+        } else if object.query().is_some() {
             let rule = (RULE, rule_of(object.id()), 0);
             self.add(rule, place, Kind::Internal);
             self.add_recorded(rule, Dependent::Query, &[Kind::Normal]);
@@ -248,8 +252,14 @@ impl Dependencies<'_> {
         for (extension, installed) in self.environment.catalog.extensions() {
             let place = (EXTENSION, extension.id, 0);
             self.add_object(place, installed.schema);
-            if extension.name == "citext" {
-                self.add((TYPE, Type::Citext.oid(), 0), place, Kind::Extension);
+            for ty in Type::all().filter(|ty| ty.extension() == Some(extension.name)) {
+                self.add((TYPE, ty.oid(), 0), place, Kind::Extension);
+            }
+            for table in super::all().filter(|table| table.extension() == Some(extension.name)) {
+                self.add((CLASS, table.id, 0), place, Kind::Extension);
+                if table.schema == TIMESCALEDB_INFORMATION {
+                    self.add((SCHEMA, table.schema, 0), place, Kind::Extension);
+                }
             }
         }
     }
@@ -276,7 +286,7 @@ pub(super) const TABLES: &[Definition] = &[
     },
     computed! {
         2618 PG_CATALOG.pg_rewrite(_, catalog)
-        for view in catalog.objects().filter(|object| object.query().is_some());
+        for view in catalog.objects().filter(|object| object.query().is_some() && !object.is_graph());
         oid: Oid = rule_of(view.id()),
         rulename: Name = "_RETURN",
         ev_class: Oid = view.id(),

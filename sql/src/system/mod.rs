@@ -2,16 +2,21 @@
 
 mod absent;
 mod activity;
+mod advisor;
 mod aggregates;
 mod attributes;
 mod code;
 mod constraints;
+mod continuous;
 mod data_types;
 mod databases;
 mod definition;
 mod depend;
 mod extensions;
+mod graphs;
+pub(crate) mod hypertables;
 mod indexes;
+pub(crate) mod jobs;
 mod partition;
 mod pg;
 mod policies;
@@ -21,6 +26,7 @@ mod roles;
 mod routines;
 mod rows;
 mod shared_dependencies;
+mod spatial;
 mod standard;
 mod statements;
 mod statistics;
@@ -58,13 +64,19 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         depend::TABLES,
         shared_dependencies::TABLES,
         standard::TABLES,
+        graphs::TABLES,
         absent::TABLES,
         activity::TABLES,
+        advisor::TABLES,
         roles::TABLES,
         code::TABLES,
         statements::TABLES,
         statistics::TABLES,
         views::TABLES,
+        hypertables::TABLES,
+        spatial::TABLES,
+        jobs::TABLES,
+        continuous::TABLES,
     ]
     .into_iter()
     .flatten()

@@ -4,8 +4,8 @@ use super::definition::{Definition, computed};
 use super::pg::{ACL, TEXTS};
 use super::rows::HEAP;
 use crate::catalog::{
-    Catalog, Index, Object, PG_CATALOG, ReplicaIdentity, Sequence, TEMPORARY, Table, TableStatistics,
-    TypeKind, View,
+    Catalog, Index, Object, PG_CATALOG, ReplicaIdentity, Sequence, TEMPORARY, TIMESCALEDB_INFORMATION, Table,
+    TableStatistics, TypeKind, View,
 };
 use crate::functions::access::{acl_value, owner_name_of, owner_oid};
 use crate::functions::definitions::classes::{SCHEMA, relation_of};
@@ -54,7 +54,12 @@ fn of_object(object: &Object) -> Vec<Class<'_>> {
                 .collect()
         }
         Object::View(view) => {
-            vec![Class { name: &view.name, kind: 'v', columns: view.columns.len(), ..class }]
+            vec![Class {
+                name: &view.name,
+                kind: if object.is_graph() { 'g' } else { 'v' },
+                columns: view.columns.len(),
+                ..class
+            }]
         }
         Object::Sequence(sequence) => vec![Class { name: &sequence.name, kind: 'S', columns: 3, ..class }],
         Object::Type(own) if let TypeKind::Composite { attributes, .. } = &own.kind => {
@@ -85,7 +90,10 @@ pub(super) fn classes(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
 }
 
 pub(super) fn views(catalog: &Catalog) -> impl Iterator<Item = &View> {
-    catalog.objects().filter_map(|object| if let Object::View(view) = object { Some(&**view) } else { None })
+    catalog
+        .objects()
+        .filter(|object| !object.is_graph())
+        .filter_map(|object| if let Object::View(view) = object { Some(&**view) } else { None })
 }
 
 pub(super) fn sequences(catalog: &Catalog) -> impl Iterator<Item = &Sequence> {
@@ -128,7 +136,7 @@ impl<'a> Class<'a> {
         let keyspace = self.index.or(self.table.map(|table| &table.rows)).map(|index| &*index.keyspace);
         let number =
             keyspace.and_then(|name| name.rsplit(|sign: char| !sign.is_ascii_digit()).next()?.parse().ok());
-        if matches!(self.kind, 'v' | 'c' | 'p' | 'I') { 0 } else { number.unwrap_or(self.id) }
+        if matches!(self.kind, 'v' | 'g' | 'c' | 'p' | 'I') { 0 } else { number.unwrap_or(self.id) }
     }
 
     fn persistence(self) -> char {
@@ -210,8 +218,8 @@ pub(super) const TABLES: &[Definition] = &[
         nspacl: ACL = acl_value(id, environment),
     },
     computed! {
-        3394 PG_CATALOG.pg_init_privs(environment, _)
-        for schema in [PG_CATALOG];
+        3394 PG_CATALOG.pg_init_privs(environment, catalog)
+        for schema in [PG_CATALOG].into_iter().chain(catalog.has_extension("timescaledb").then_some(TIMESCALEDB_INFORMATION));
         objoid: Oid = schema,
         classoid: Oid = SCHEMA,
         objsubid: Int4 = 0,

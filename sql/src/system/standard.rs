@@ -42,11 +42,7 @@ struct Described<'a> {
 impl<'a> Described<'a> {
     fn new(id: u32, modifier: Modifier, catalog: &'a Catalog) -> Self {
         let base = catalog.type_of(id).unwrap_or(Type::Unknown);
-        let schema = catalog.schema_name(if base == Type::Citext {
-            catalog.extension_schema("citext")
-        } else {
-            base.schema()
-        });
+        let schema = catalog.schema_name(catalog.type_schema(base));
         Self {
             base,
             modifier: catalog.base_modifier(modifier),

@@ -133,6 +133,9 @@ impl Catalog {
     pub fn type_oid_named(&self, name: &Name, path: &[String]) -> Option<u32> {
         let schemas = self.schemas_of(name, path);
         let mut own = schemas.iter().filter_map(|schema| self.type_in(*schema, &name.name));
+        if let Some(ty) = Type::named(&name.name).filter(|ty| ty.is_spatial()) {
+            return own.next().or_else(|| self.reaches_extension(name, "postgis").then(|| ty.oid()));
+        }
         let is_visible =
             |ty: &Type| schemas.contains(&PG_CATALOG) || ty.element().unwrap_or(*ty) == Type::Citext;
         let Some(built_in) = Type::named(&name.name).filter(is_visible) else { return own.next() };
@@ -228,7 +231,7 @@ impl Object {
     pub(crate) fn defined_types(&self) -> Vec<u32> {
         match self {
             Self::Type(own) => own.oids().collect(),
-            Self::Table(_) | Self::View(_) => {
+            Self::Table(_) | Self::View(_) if !self.is_graph() => {
                 vec![row_type_oid(self.id()), row_type_oid(self.id()) | ROW_ARRAY]
             }
             _ => Vec::new(),

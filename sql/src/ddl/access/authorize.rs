@@ -51,6 +51,8 @@ impl Check<'_> {
             Ddl::CreateEnum { name, .. }
             | Ddl::CreateComposite { name, .. }
             | Ddl::CreateRange { name, .. } => self.creates(name, false),
+            Ddl::CreateGraph { name, is_temporary, .. } => self.creates(name, *is_temporary),
+            Ddl::AlterGraph { name, .. } => self.owns(ObjectKind::PropertyGraph, name),
             Ddl::CreateDomain(domain) => self.creates(&domain.name, false),
             Ddl::CreateAggregate(aggregate) => self.creates(&aggregate.name, false),
             Ddl::CreateFunction(function) => {
@@ -128,9 +130,11 @@ impl Check<'_> {
             ObjectKind::Schema => catalog.schema(&name.name),
             ObjectKind::Index => index().or_else(|| object(false)),
             ObjectKind::Type | ObjectKind::Domain => object(true).or_else(|| object(false)),
-            ObjectKind::Table | ObjectKind::View | ObjectKind::MaterializedView | ObjectKind::Sequence => {
-                object(false).or_else(index)
-            }
+            ObjectKind::Table
+            | ObjectKind::View
+            | ObjectKind::MaterializedView
+            | ObjectKind::PropertyGraph
+            | ObjectKind::Sequence => object(false).or_else(index),
         })
     }
 

@@ -102,13 +102,15 @@ fn type_named(written: &QualifiedName, kind: GrantKind, environment: &Environmen
 fn named(name: &QualifiedName, kind: GrantKind, environment: &Environment) -> Result<Vec<ObjectId>> {
     let Environment { catalog, path, .. } = environment;
     Ok(vec![match kind {
-        GrantKind::Tables | GrantKind::Sequences => match catalog.relation(&object_name(name)?, path)?.id() {
-            id if kind == GrantKind::Sequences && catalog.sequence(id).is_none() => {
-                return Err(wrong_kind(name, "sequence"));
+        GrantKind::Tables | GrantKind::Sequences => {
+            match catalog.relation_or_graph(&object_name(name)?, path)?.id() {
+                id if kind == GrantKind::Sequences && catalog.sequence(id).is_none() => {
+                    return Err(wrong_kind(name, "sequence"));
+                }
+                id if id < FIRST_ID => return Err(SqlError::unsupported("a privilege on a system catalog")),
+                id => id,
             }
-            id if id < FIRST_ID => return Err(SqlError::unsupported("a privilege on a system catalog")),
-            id => id,
-        },
+        }
         GrantKind::Schemas => match schema_named(&dotted(name), catalog)? {
             id if id < FIRST_ID && name.name() != "public" => {
                 return Err(SqlError::unsupported("a privilege on a system schema"));

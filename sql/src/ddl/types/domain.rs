@@ -199,7 +199,7 @@ impl Schema<'_> {
                 limit: PAGE_ROWS,
                 how: Reading::Snapshot,
             };
-            let page = self.store.scan(range).await?;
+            let page = crate::kv::rows::scan_rows(&mut *self.store, table, range).await?;
             crate::effort::spend(PAGE_ROWS * crate::effort::STEP)?;
             for (key, value) in page.entries {
                 let row = crate::stored::read_row(table, key, value)?;

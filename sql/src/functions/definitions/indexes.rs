@@ -61,6 +61,9 @@ pub(crate) fn index_definition(
             OperatorClass::Trigram => {
                 format!(" {}", name_in(catalog.extension_schema("pg_trgm"), name, catalog, &environment.path))
             }
+            OperatorClass::GeometryNd => {
+                format!(" {}", name_in(catalog.extension_schema("postgis"), name, catalog, &environment.path))
+            }
             _ => format!(" {name}"),
         });
         let order = match (part.descending, part.moves_nulls) {

@@ -1,0 +1,36 @@
+//! The set operations on two geometries.
+
+use super::elevation::elevated;
+use super::operands::{assemble, pair, with_prepared};
+use super::planar::overlay::overlay;
+use crate::error::Result;
+use crate::functions::{Function, f};
+use crate::types::Type::Geometry;
+use crate::value::Value;
+use geo::OpType::{self, Difference, Intersection, Union, Xor};
+
+fn run(args: &[Value], operation: OpType) -> Result<Value> {
+    let (a, b) = pair(args)?;
+    match (operation, a.is_empty(), b.is_empty()) {
+        (_, false, false) => {}
+        (Intersection, _, true) | (Union, true, _) | (Xor, true, false) => return Ok(args[1].clone()),
+        _ => return Ok(args[0].clone()),
+    }
+    let shape = with_prepared(a, b, |a, b| {
+        let (left, right) = (a.parts.dimension(), b.parts.dimension());
+        let dimension = match operation {
+            Intersection => left.min(right),
+            Difference => left,
+            Union | Xor => left.max(right),
+        };
+        Ok(assemble(overlay(a, b, operation)?, dimension))
+    })?;
+    elevated(shape, &[a, b])
+}
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    f("st_intersection", &[Geometry, Geometry], Geometry, |args, _| run(args, Intersection)),
+    f("st_difference", &[Geometry, Geometry], Geometry, |args, _| run(args, Difference)),
+    f("st_symdifference", &[Geometry, Geometry], Geometry, |args, _| run(args, Xor)),
+    f("st_union", &[Geometry, Geometry], Geometry, |args, _| run(args, Union)),
+];
