@@ -1,6 +1,7 @@
 //! Operators: comparisons, and those that are functions.
 
 mod compare;
+mod spatial;
 
 use super::Binder;
 use crate::error::{Result, SqlError, state};
@@ -55,6 +56,7 @@ fn without_case(operator: &str) -> &str {
 
 impl Binder<'_> {
     pub(super) fn binary(&self, operator: &str, left: Expr, right: Expr) -> Result<Expr> {
+        let (left, right) = self.spatial_operands(operator, left, right)?;
         match comparison(operator) {
             Some(comparison) => self.compare(comparison, left, right),
             None => self.operate(operator, left, right),
@@ -186,7 +188,7 @@ impl Binder<'_> {
         self.add_citext_flag(name, &mut args)?;
 
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
-        let function = resolve(name, &types)?;
+        let function = self.visible_function(name, &types)?;
         let (types, returns) = function.types(&types)?;
         // Patterns are held against a `character` with the blanks at its end.
         let sees_blanks = name.contains('~') || matches!(name, "octet_length" | "similar_to");
@@ -229,12 +231,7 @@ impl Binder<'_> {
         if !call.is_plain() || !self.environment.catalog.has_range_named(call.name.name()) {
             return None;
         }
-        let written = TypeName {
-            name: call.name.clone(),
-            modifiers: Vec::new(),
-            is_array: false,
-            interval_fields: None,
-        };
+        let written = TypeName::named(call.name.clone());
         let (ty, _) = self.data_type(&written).ok()?;
         let (function, parameters) = match (ty, args.len()) {
             (Type::Range(own), 2 | 3) => (

@@ -4,8 +4,10 @@ use crate::catalog::Catalog;
 use crate::error::{Result, SqlError, state};
 use crate::functions::overload::array_type;
 use crate::parse::ast::{QualifiedName, TypeName};
+use crate::types::spatial::SpatialModifier;
 use crate::types::{Modifier, Type};
 use crate::value::interval;
+use crate::value::spatial::check_geodetic;
 
 /// The most characters that a type can declare, as in PostgreSQL.
 const LENGTH_MAX: i64 = 10_485_760;
@@ -22,6 +24,7 @@ const UNSUPPORTED: &[&str] = &[
     "pg_lsn",
     "pg_snapshot",
     "polygon",
+    "raster",
     "txid_snapshot",
     "xml",
 ];
@@ -40,6 +43,15 @@ pub(super) fn resolve(
     look_up: LookUp<'_>,
 ) -> Result<(Type, Modifier)> {
     let (element, modifier) = match (written.keyword(), &written.modifiers[..]) {
+        (_, numbers) if let Some(label) = &written.label => match named(written, look_up)? {
+            (ty @ (Type::Geometry | Type::Geography), Modifier::NONE) => (ty, spatial(ty, label, numbers)?),
+            _ => {
+                return Err(SqlError::unsupported(format!(
+                    "the modifier {label} of type {}",
+                    written.name.name()
+                )));
+            }
+        },
         (Some("float"), [1..=24]) => (Type::Float4, Modifier::NONE),
         (Some("float"), [] | [25..=53]) => (Type::Float8, Modifier::NONE),
         (Some("float"), _) => {
@@ -112,10 +124,24 @@ fn modifier(ty: Type, numbers: &[i64]) -> Result<Modifier> {
             Type::Time | Type::Timetz | Type::Timestamp | Type::Timestamptz | Type::Interval,
             &[digits @ (0..)],
         ) => Ok(Modifier(digits.min(6) as i32)),
+        (Type::Geometry | Type::Geography, [first, ..]) => {
+            Err(invalid(format!("Invalid geometry type modifier: {first}")))
+        }
         (Type::Numeric, &[precision]) => numeric(precision, 0),
         (Type::Numeric, &[precision, scale]) => numeric(precision, scale),
         _ => Err(takes_no_modifier(&ty.catalog_name())),
     }
+}
+
+fn spatial(ty: Type, kind: &str, numbers: &[i64]) -> Result<Modifier> {
+    if numbers.len() > 1 {
+        return Err(invalid(format!("type {ty} takes at most two modifiers")));
+    }
+    let parsed = SpatialModifier::parse(ty, kind, numbers.first().copied())?;
+    if ty == Type::Geography {
+        check_geodetic(parsed.srid)?;
+    }
+    Ok(parsed.pack())
 }
 
 fn numeric(precision: i64, scale: i64) -> Result<Modifier> {

@@ -1,6 +1,14 @@
-//! The built-in extensions. Their types and functions are always available; `CREATE EXTENSION` records that a database uses them.
+//! The built-in extensions. `CREATE EXTENSION` records that a database uses one.
+//!
+//! Their functions, and `citext`, are available without it. Their relations, and everything spatial, are not. A name is looked up among
+//! the user's objects first, and then in the extensions regardless of the search path.
 
-use super::{Catalog, ObjectId, PG_CATALOG, PUBLIC};
+use super::{
+    AccessData, AccessRecord, Catalog, Name, ObjectId, PG_CATALOG, PUBLIC, SystemTable,
+    TIMESCALEDB_INFORMATION,
+};
+use crate::error::{Result, SqlError, state};
+use crate::types::Type;
 use serde::{Deserialize, Serialize};
 
 /// An extension that can be created.
@@ -35,6 +43,34 @@ const fn extension(
 pub(crate) const PLPGSQL: Extension =
     Extension { id: 13_500, ..extension(0, "plpgsql", "1.0", "PL/pgSQL procedural language") };
 
+/// Its version is the release of PostGIS whose behaviour is implemented.
+pub(crate) const POSTGIS: Extension = extension(9, "postgis", "3.3.2", "spatial types and functions");
+
+/// The functions of `timescaledb`.
+const TIME_SERIES_FUNCTIONS: &[&str] = &[
+    "add_compression_policy",
+    "add_continuous_aggregate_policy",
+    "add_retention_policy",
+    "by_range",
+    "compress_chunk",
+    "create_hypertable",
+    "decompress_chunk",
+    "drop_chunks",
+    "first",
+    "interpolate",
+    "last",
+    "locf",
+    "refresh_continuous_aggregate",
+    "remove_compression_policy",
+    "remove_continuous_aggregate_policy",
+    "remove_retention_policy",
+    "run_job",
+    "set_chunk_time_interval",
+    "show_chunks",
+    "time_bucket",
+    "time_bucket_gapfill",
+];
+
 pub(crate) const AVAILABLE: &[Extension] = &[
     PLPGSQL,
     extension(1, "btree_gin", "1.3", "scalar columns in GIN indexes"),
@@ -45,9 +81,30 @@ pub(crate) const AVAILABLE: &[Extension] = &[
     extension(6, "pgcrypto", "1.3", "digest, hmac and gen_random_uuid"),
     extension(7, "unaccent", "1.1", "removes accents from text"),
     extension(8, "uuid-ossp", "1.1", "generates UUIDs"),
+    POSTGIS,
+    extension(10, "timescaledb", "2.17.2", "hypertables and continuous aggregates"),
+    extension(11, "hypopg", "1.3.1", "hypothetical indexes"),
 ];
 
-/// Returns the extension that a function or a type belongs to.
+impl Extension {
+    /// Whether it needs cluster version 7.
+    pub(crate) fn needs_data_models(&self) -> bool {
+        self.id >= POSTGIS.id
+    }
+}
+
+impl SystemTable {
+    /// The extension without which it does not exist.
+    pub(crate) fn extension(&self) -> Option<&'static str> {
+        match self.name {
+            _ if self.schema == TIMESCALEDB_INFORMATION => Some("timescaledb"),
+            "geometry_columns" | "geography_columns" | "spatial_ref_sys" => Some(POSTGIS.name),
+            name => name.starts_with("hypopg_").then_some("hypopg"),
+        }
+    }
+}
+
+/// Returns the extension that a function or a type belongs to, provided that it is built in.
 pub(crate) fn extension_of(name: &str) -> Option<&'static str> {
     Some(match name {
         "citext" => "citext",
@@ -66,6 +123,10 @@ pub(crate) fn extension_of(name: &str) -> Option<&'static str> {
         _ if ["uuid_generate_v", "uuid_ns_", "uuid_nil"].iter().any(|prefix| name.starts_with(prefix)) => {
             "uuid-ossp"
         }
+        "geometry" | "geography" | "box2d" | "box3d" | "spheroid" | "geometrytype" => POSTGIS.name,
+        _ if name.starts_with("st_") || name.starts_with("postgis_") => POSTGIS.name,
+        _ if name.starts_with("hypopg") => "hypopg",
+        _ if TIME_SERIES_FUNCTIONS.contains(&name) => "timescaledb",
         _ => return None,
     })
 }
@@ -73,7 +134,50 @@ pub(crate) fn extension_of(name: &str) -> Option<&'static str> {
 impl Catalog {
     /// The key of the current database's record.
     pub(crate) fn own_database_key(&self) -> ObjectId {
-        self.schema("public").unwrap_or(PUBLIC)
+        // `Self::schema` would recurse, as the list of schemas depends on the extensions.
+        let mut own = self
+            .schema_records
+            .values()
+            .filter(|schema| schema.database == self.database && !schema.is_dropped);
+        own.find(|schema| schema.name == "public").map_or(PUBLIC, |schema| schema.id)
+    }
+
+    /// Whether `CREATE EXTENSION` has run in the current database.
+    pub(crate) fn has_extension(&self, name: &str) -> bool {
+        let record = self.access_data(AccessRecord::id_for_database(self.own_database_key()));
+        matches!(record, Some(AccessData::Database(database)) if database.extensions.contains_key(name))
+    }
+
+    /// Fails with `42883` unless an extension is installed.
+    pub(crate) fn require_extension(&self, name: &str) -> Result<()> {
+        if self.has_extension(name) {
+            return Ok(());
+        }
+        Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("extension \"{name}\" is not installed"))
+            .hint(format!("Run CREATE EXTENSION {name}.")))
+    }
+
+    /// Whether a name can refer to an object of an installed extension.
+    pub(super) fn reaches_extension(&self, name: &Name, extension: &str) -> bool {
+        let is_home = |schema| schema == PG_CATALOG || schema == self.extension_schema(extension);
+        self.has_extension(extension)
+            && name.schema.as_ref().is_none_or(|schema| self.schema(schema).is_some_and(is_home))
+    }
+
+    /// Finds a relation that an extension adds to `pg_catalog`.
+    pub(super) fn extension_relation(&self, name: &Name) -> Option<&'static SystemTable> {
+        let table = self.system.iter().find(|table| table.schema == PG_CATALOG && table.name == name.name)?;
+        self.reaches_extension(name, table.extension()?).then_some(table)
+    }
+
+    /// The schema in which a type is shown.
+    pub(crate) fn type_schema(&self, ty: Type) -> ObjectId {
+        ty.extension().map_or(ty.schema(), |extension| self.extension_schema(extension))
+    }
+
+    /// The built-in types of the current database, without arrays.
+    pub(crate) fn built_in_types(&self) -> impl Iterator<Item = Type> {
+        Type::all().filter(|ty| !ty.is_spatial() || self.has_extension(POSTGIS.name))
     }
 
     /// Returns the extensions of the current database. An extension is dropped with its schema.

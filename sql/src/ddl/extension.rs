@@ -3,7 +3,7 @@
 use super::Schema;
 use super::errors::fail;
 use crate::catalog::extensions::{AVAILABLE, Extension, Installed, PLPGSQL, extension_of};
-use crate::catalog::{Name, Object, OperatorClass, PG_CATALOG, Privileges, TEMPORARY};
+use crate::catalog::{Catalog, Name, Object, OperatorClass, PG_CATALOG, Privileges, TEMPORARY};
 use crate::error::{Result, SqlError, state};
 use crate::parse::ast::Ident;
 use crate::parse::token::significant;
@@ -18,23 +18,40 @@ fn check_version(extension: &Extension, version: Option<&str>) -> Result<()> {
     }
 }
 
-/// Whether an object names a type, an operator class or a function of an extension.
-fn uses(object: &Object, extension: &str) -> bool {
-    let is_citext = |id| Type::of_oid(id).is_some_and(|ty| ty.contains(&|ty| ty == Type::Citext));
-    let calls = |text: &str| {
-        significant(text)
-            .zip(significant(text).skip(1))
-            .any(|(name, next)| next.text == "(" && extension_of(name.text) == Some(extension))
-    };
+/// Whether an object names a type, an operator class, a function or a relation of an extension.
+fn uses(object: &Object, extension: &str, catalog: &Catalog) -> bool {
+    let is_member = |id| Type::of_oid(id).and_then(Type::extension) == Some(extension);
     let declares = match (extension, object) {
-        ("citext", Object::Function(routine)) => routine.type_ids().any(is_citext),
-        ("citext", _) => object.type_members().iter().any(|(.., ty)| is_citext(ty.type_id)),
+        (_, Object::Function(routine)) => routine.type_ids().any(is_member),
         ("pg_trgm", Object::Table(table)) => {
             table.indexes.iter().any(|index| index.options.classes.contains(&OperatorClass::Trigram))
         }
-        _ => false,
+        _ => object.type_members().iter().any(|(.., ty)| is_member(ty.type_id)),
     };
-    declares || object.clone().definitions_mut().iter().any(|(_, text)| calls(text))
+    declares || object.clone().definitions_mut().iter().any(|(_, text)| mentions(text, extension, catalog))
+}
+
+/// In a stored definition, the user's own objects have a schema.
+fn mentions(text: &str, extension: &str, catalog: &Catalog) -> bool {
+    let words: Vec<&str> =
+        ["", ""].into_iter().chain(significant(text).map(|word| word.text)).chain([""]).collect();
+    words.array_windows().any(|&[schema, before, word, after]| {
+        let is_users = || {
+            let name = Name { schema: Some(schema.trim_matches('"').to_owned()), name: word.to_owned() };
+            before == "."
+                && (!catalog.routines(&name, &[]).is_empty()
+                    || catalog.schemas_of(&name, &[]).iter().any(|id| catalog.is_taken(*id, word)))
+        };
+        let is_call_or_type =
+            after == "(" || schema == "pg_catalog" || before.ends_with(':') || before == "AS" && after == ")";
+        let is_relation = matches!(before, "FROM" | "JOIN" | ".")
+            && catalog.system_tables().any(|table| {
+                table.name == word
+                    && table.extension() == Some(extension)
+                    && (table.schema == PG_CATALOG || catalog.schema(schema) == Some(table.schema))
+            });
+        (is_relation || is_call_or_type && extension_of(word) == Some(extension)) && !is_users()
+    })
 }
 
 impl Schema<'_> {
@@ -58,6 +75,15 @@ impl Schema<'_> {
             return Err(error.hint("pg_available_extensions lists the built-in extensions."));
         };
         check_version(extension, version)?;
+        if extension.needs_data_models() && !self.database.has_data_models() {
+            return Err(SqlError::unsupported(format!("extension \"{name}\" below cluster version 7")));
+        }
+        if name == "timescaledb" && self.catalog.schema("timescaledb_information").is_some() {
+            return fail(
+                state::DUPLICATE_SCHEMA,
+                "schema \"timescaledb_information\" already exists".to_owned(),
+            );
+        }
 
         let schema = match schema.map(|schema| schema.name.clone()) {
             Some(schema) if schema == "pg_catalog" => PG_CATALOG,
@@ -80,7 +106,9 @@ impl Schema<'_> {
                 self.skip_if(if_exists, error)?;
             } else if name == PLPGSQL.name {
                 return Err(SqlError::unsupported("dropping the extension plpgsql"));
-            } else if let Some(object) = self.catalog.objects().find(|object| uses(object, name)) {
+            } else if let Some(object) =
+                self.catalog.objects().find(|object| uses(object, name, &self.catalog))
+            {
                 let message = format!(
                     "cannot drop extension {name}, even with CASCADE, because {} depends on it",
                     object.description()

@@ -7,6 +7,20 @@ use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 
 impl Function {
+    /// The error for a call that no function or operator fits.
+    pub(crate) fn undefined(name: &str, args: &[Type]) -> SqlError {
+        let types: Vec<String> = args.iter().map(ToString::to_string).collect();
+        let is_operator = !name.starts_with(|first: char| first.is_alphabetic() || first == '_');
+        let (what, hint) = match (is_operator, &types[..]) {
+            (true, [left, right]) => (format!("operator does not exist: {left} {name} {right}"), "operator"),
+            (true, _) => (format!("operator does not exist: {name} {}", types.join(", ")), "operator"),
+            _ => (format!("function {name}({}) does not exist", types.join(", ")), "function"),
+        };
+        SqlError::new(state::UNDEFINED_FUNCTION, what).hint(format!(
+            "No {hint} matches the given name and argument types. You might need to add explicit type casts."
+        ))
+    }
+
     pub(super) fn arg(&self, at: usize) -> Option<Type> {
         self.args.get(at).copied().or_else(|| self.args.last().copied().filter(|_| self.variadic))
     }
@@ -89,7 +103,7 @@ fn fit_arguments(args: &[Type], parameter: impl Fn(usize) -> Option<Type>) -> Op
                 wanted,
                 Type::Text | Type::Float8 | Type::Timestamptz | Type::Interval | Type::Bool | Type::Oid
             );
-            preferred += usize::from(is_preferred);
+            preferred += usize::from(is_preferred && !given.is_spatial());
         }
     }
     Some((exact, preferred))
@@ -113,16 +127,7 @@ pub(crate) fn resolve(name: &str, args: &[Type]) -> Result<&'static Function> {
     let fitting: Vec<(&'static Function, (usize, usize))> =
         named(name).filter_map(|function| Some((function, function.fit(args)?))).collect();
     let Some(best) = fitting.iter().map(|(_, fit)| *fit).max() else {
-        let types: Vec<String> = args.iter().map(ToString::to_string).collect();
-        let is_operator = !name.starts_with(|first: char| first.is_alphabetic() || first == '_');
-        let (what, hint) = match (is_operator, &types[..]) {
-            (true, [left, right]) => (format!("operator does not exist: {left} {name} {right}"), "operator"),
-            (true, _) => (format!("operator does not exist: {name} {}", types.join(", ")), "operator"),
-            _ => (format!("function {name}({}) does not exist", types.join(", ")), "function"),
-        };
-        return Err(SqlError::new(state::UNDEFINED_FUNCTION, what).hint(format!(
-            "No {hint} matches the given name and argument types. You might need to add explicit type casts."
-        )));
+        return Err(Function::undefined(name, args));
     };
     // Of those that fit equally, the first one of the table is the one that is meant most often.
     Ok(fitting

@@ -8,6 +8,7 @@ mod nested;
 
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
+use crate::value::spatial::wkb;
 use crate::value::{Decimal, Value, from_binary, to_binary};
 use bytes::{Buf, Bytes};
 
@@ -113,6 +114,7 @@ fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
             })
         }
         Type::Text | Type::Varchar => Value::text(std::str::from_utf8(bytes).map_err(|_| corrupt())?),
+        Type::Geometry => Value::scalar(wkb::read(bytes)?),
         ty if nested::applies_to(ty) => nested::take(row, bytes, ty)?,
         ty => from_binary(row.slice_ref(bytes), stored(ty))?,
     })

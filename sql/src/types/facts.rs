@@ -1,6 +1,6 @@
 //! The OIDs, names, sizes and categories of types.
 
-use super::{Type, TypeIdentity, range};
+use super::{FIRST_USER_OID, Type, TypeIdentity, range};
 use std::fmt;
 
 /// What is known of each type: its number, that of arrays of it, its bytes (-1: it depends), and its names, the official one first.
@@ -75,6 +75,11 @@ types! {
     Point 600 1017 16 'G' ["point"];
     Aclitem 1033 1034 12 'U' ["aclitem"];
     Refcursor 1790 2201 -1 'U' ["refcursor"];
+    Geometry 15902 15903 -1 'U' ["geometry"];
+    Geography 15904 15905 -1 'U' ["geography"];
+    Box2d 15906 15907 -1 'U' ["box2d"];
+    Box3d 15908 15909 -1 'U' ["box3d"];
+    Spheroid 15910 15911 -1 'U' ["spheroid"];
     Cstring 2275 1263 -2 'P' ["cstring"];
     Trigger 2279 0 4 'P' ["trigger"];
     EventTrigger 3838 0 4 'P' ["event_trigger"];
@@ -121,22 +126,21 @@ impl Type {
     /// The built-in type with this OID. The catalog resolves user-defined types.
     pub fn of_oid(oid: u32) -> Option<Self> {
         // Every row that is read or written asks for the types of its columns.
-        static COMMON: [Option<Type>; 2048] = {
-            let (mut types, mut place) = ([None; 2048], FACTS.len());
-            while place > 0 {
-                place -= 1;
-                if let oid @ 1..2048 = FACTS[place].oid {
-                    types[oid as usize] = Some(FACTS[place].ty);
-                }
+        static POSITIONS: [u8; FIRST_USER_OID as usize] = {
+            let (mut positions, mut position) = ([u8::MAX; FIRST_USER_OID as usize], 0);
+            while position < FACTS.len() {
+                positions[FACTS[position].oid as usize] = position as u8;
+                position += 1;
             }
-            types
+            positions
         };
-        if let Some(&Some(ty)) = COMMON.get(oid as usize) {
-            return Some(ty);
+        if let Some(facts) =
+            POSITIONS.get(oid as usize).and_then(|position| FACTS.get(usize::from(*position)))
+        {
+            return Some(facts.ty);
         }
         let plain = FACTS.iter().find_map(|facts| match oid {
             0 => None,
-            _ if facts.oid == oid => Some(facts.ty),
             _ if facts.array_oid == oid => facts.ty.array(),
             _ => None,
         });

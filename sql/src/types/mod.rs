@@ -6,6 +6,7 @@ mod facts;
 mod modifier;
 mod pool;
 mod range;
+pub(crate) mod spatial;
 
 pub use composite::{Attribute, Composite};
 pub use enums::Enum;
@@ -139,6 +140,16 @@ pub enum Type {
     Aclitem,
     /// `refcursor`
     Refcursor,
+    /// `geometry`
+    Geometry,
+    /// `geography`
+    Geography,
+    /// `box2d`
+    Box2d,
+    /// `box3d`
+    Box3d,
+    /// `spheroid`
+    Spheroid,
     /// `cstring`
     Cstring,
     /// `trigger`
@@ -209,6 +220,19 @@ impl Type {
             }
     }
 
+    /// The extension that it or its element type belongs to.
+    pub(crate) fn extension(self) -> Option<&'static str> {
+        match self.element().unwrap_or(self) {
+            Self::Citext => Some("citext"),
+            other => other.is_spatial().then_some("postgis"),
+        }
+    }
+
+    /// The character between the elements in the text of its arrays.
+    pub(crate) fn delimiter(self) -> char {
+        if matches!(self.element().unwrap_or(self), Self::Geometry | Self::Geography) { ':' } else { ',' }
+    }
+
     /// Whether no column can have it.
     pub fn is_pseudo(self) -> bool {
         matches!(self.element().unwrap_or(self).category(), 'P' | 'X')
@@ -257,7 +281,7 @@ impl Type {
     }
 
     pub(crate) fn lacks_equality(self) -> bool {
-        matches!(self, Self::Json | Self::Jsonpath | Self::Point)
+        matches!(self, Self::Json | Self::Jsonpath | Self::Point | Self::Box2d | Self::Box3d | Self::Spheroid)
     }
 
     fn check_operator(self, kind: &str, lacks_it: &dyn Fn(Self) -> bool) -> Result<()> {

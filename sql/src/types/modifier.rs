@@ -3,6 +3,7 @@
 //! A domain is its base [`Type`] with a modifier that holds the domain's negated OID, or that of its array type. Code that ignores
 //! modifiers thus sees the base type, and casts enforce the domain like any other modifier.
 
+use super::spatial::SpatialModifier;
 use super::{FIRST_USER_OID, ObjectId, Type};
 use serde::{Deserialize, Serialize};
 
@@ -92,6 +93,9 @@ impl Modifier {
             Type::Time => format!("time({}) without time zone", self.0),
             Type::Timetz => format!("time({}) with time zone", self.0),
             Type::Bit | Type::Varbit => format!("{element}({})", self.0),
+            Type::Geometry | Type::Geography => {
+                format!("{element}{}", SpatialModifier::unpack(self).unwrap_or_default())
+            }
             Type::Interval => self.describe_interval(),
             _ => element.to_string(),
         };

@@ -26,7 +26,7 @@ impl Array {
         out.push('{');
         for number in 0..self.dimensions[depth].0 {
             if number > 0 {
-                out.push(',');
+                out.push(element.delimiter());
             }
             if depth + 1 < self.dimensions.len() {
                 self.write(element, depth + 1, next, out);
@@ -54,7 +54,7 @@ impl Array {
             return Err(malformed().detail("Array value must start with \"{\" or dimension information."));
         }
         Self::check_dimensions(&given)?;
-        reserve(text.matches(',').count() * 2 * size_of::<String>())?;
+        reserve(text.matches(element.delimiter()).count() * 2 * size_of::<String>())?;
         let mut reader =
             Reader { rest: trimmed, element, elements: Vec::new(), lengths: Vec::new(), item_depth: None };
         reader.braces(0).and_then(|()| reader.rest.trim().is_empty().then_some(())).ok_or_else(malformed)?;
@@ -151,8 +151,8 @@ impl Reader<'_> {
             let separator = characters.next()?;
             self.rest = characters.as_str();
             match separator {
-                ',' => {}
                 '}' => break,
+                _ if separator == self.element.delimiter() => {}
                 _ => return None,
             }
         }
@@ -186,7 +186,7 @@ impl Reader<'_> {
 
     fn unquoted_item(&mut self) -> Option<()> {
         let (mut item, mut escaped_end, mut characters) = (String::new(), 0, self.rest.chars());
-        while !characters.as_str().starts_with([',', '}', '{', '"']) {
+        while !characters.as_str().starts_with([self.element.delimiter(), '}', '{', '"']) {
             match characters.next()? {
                 '\\' => {
                     item.push(characters.next()?);

@@ -22,7 +22,7 @@ pub(super) fn read(text: &str) -> Result<Vec<u8>> {
     bytes.ok_or_else(|| SqlError::new(state, "invalid input syntax for type bytea"))
 }
 
-fn read_hex(digits: &str) -> Option<Vec<u8>> {
+pub(super) fn read_hex(digits: &str) -> Option<Vec<u8>> {
     let digits: Vec<u8> = digits.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
     digits.chunks(2).map(|pair| Some((digit(pair[0], 16)? << 4 | digit(*pair.get(1)?, 16)?) as u8)).collect()
 }

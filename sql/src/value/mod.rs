@@ -18,6 +18,7 @@ mod record;
 mod scalar;
 pub(crate) mod scalars;
 pub(crate) mod size;
+pub(crate) mod spatial;
 mod style;
 mod text;
 pub(crate) mod text_search;

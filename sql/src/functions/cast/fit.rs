@@ -1,7 +1,7 @@
 //! Applies type modifiers: lengths and precisions.
 
 use crate::error::{Result, SqlError, state};
-use crate::functions::bits;
+use crate::functions::{bits, geometry};
 use crate::types::{Modifier, Type};
 use crate::value::datetime::TimeTz;
 use crate::value::{Value, from_text};
@@ -44,6 +44,7 @@ pub fn fit(value: Value, ty: Type, modifier: Modifier, is_explicit: bool) -> Res
             Value::scalar(time.rounded(modifier.0 as u32))
         }
         (value, Type::Bit | Type::Varbit) => bits::fit(value, ty, modifier, is_explicit)?,
+        (value, Type::Geometry | Type::Geography) => geometry::fit(value, ty, modifier)?,
         (Value::Array(array), Type::Array(element)) => {
             array.map(|value| fit(value.clone(), *element, modifier, is_explicit))?.into()
         }

@@ -1,7 +1,7 @@
 //! Which casts exist.
 
 use crate::error::Result;
-use crate::functions::{bits, network, time};
+use crate::functions::{bits, geometry, network, time};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 
@@ -76,7 +76,8 @@ pub(super) fn registered(from: Type, to: Type) -> Option<&'static Cast> {
     if from.is_number() && to.is_number() {
         return None;
     }
-    [time::CASTS, bits::CASTS, network::CASTS]
+    let spatial = if from.is_spatial() || to.is_spatial() { geometry::CASTS } else { &[] };
+    [spatial, time::CASTS, bits::CASTS, network::CASTS]
         .into_iter()
         .flatten()
         .find(|cast| cast.from == from && cast.to == to)

@@ -17,7 +17,7 @@ pub(crate) use point::Point;
 pub(crate) use tid::Tid;
 
 use super::scalar::Input;
-use super::{datetime, jsonpath, text_search};
+use super::{datetime, jsonpath, spatial, text_search};
 use crate::types::Type;
 
 /// The input functions of a type, if it is one of these.
@@ -34,6 +34,11 @@ pub(super) fn input(ty: Type) -> Option<Input> {
         Type::Timetz => Input::of::<datetime::TimeTz>(),
         Type::Tsquery => Input::of::<text_search::TsQuery>(),
         Type::Tsvector => Input::of::<text_search::TsVector>(),
+        Type::Geometry => Input::of::<spatial::Geometry>(),
+        Type::Geography => Input::of::<spatial::Geography>(),
+        Type::Box2d => Input::of::<spatial::Box2d>(),
+        Type::Box3d => Input::of::<spatial::Box3d>(),
+        Type::Spheroid => Input::of::<spatial::Spheroid>(),
         _ => return None,
     })
 }

@@ -1,0 +1,110 @@
+//! Resolves the names of the extension `postgis`.
+
+use crate::bind::Binder;
+use crate::catalog::extensions::{POSTGIS, extension_of};
+use crate::error::{Result, SqlError, state};
+use crate::functions::names::type_name;
+use crate::functions::text::quote_name;
+use crate::functions::{Environment, Function, exists, resolve, spatial};
+use crate::parse::ast::{Span, TypeName};
+use crate::plan::Expr;
+use crate::types::{Modifier, Type};
+
+fn is_spatial(function: &Function) -> bool {
+    function.args.iter().any(|ty| ty.is_spatial()) || extension_of(function.name) == Some(POSTGIS.name)
+}
+
+/// The error for a call that is outside of the implemented subset.
+fn refusal(name: &str, args: &[Type]) -> Option<SqlError> {
+    let planar: Vec<Type> =
+        args.iter().map(|ty| if *ty == Type::Geography { Type::Geometry } else { *ty }).collect();
+    let is_operator = matches!(
+        name,
+        "&&&" | "&<" | "&>" | "&<|" | "|&>" | "<<" | ">>" | "<<|" | "|>>" | "<#>" | "<<->>" | "|=|"
+    );
+    if resolve(name, &planar).is_ok_and(is_spatial) {
+        Some(SqlError::unsupported(format!("{name} on geography")).hint("Cast the argument to geometry."))
+    } else if is_operator && planar.contains(&Type::Geometry) {
+        Some(SqlError::unsupported(format!("the spatial operator {name}")))
+    } else if name.starts_with("st_") && exists(name) && args.iter().any(|ty| ty.is_spatial()) {
+        let types: Vec<String> = args.iter().map(ToString::to_string).collect();
+        Some(SqlError::unsupported(format!("function {name}({})", types.join(", "))))
+    } else {
+        spatial::is_unsupported(name).then(|| SqlError::unsupported(format!("function {name}")))
+    }
+}
+
+impl Binder<'_> {
+    fn has_postgis(&self) -> bool {
+        self.environment.catalog.has_extension(POSTGIS.name)
+    }
+
+    /// Resolves a built-in function. A spatial one needs its extension.
+    pub(super) fn visible_function(&self, name: &str, args: &[Type]) -> Result<&'static Function> {
+        // A stored definition was checked when it was created, and may be bound with the catalog of another database.
+        let is_checked = || self.is_stored.get() && self.record.borrow().is_none();
+        match resolve(name, args) {
+            Ok(function) if is_spatial(function) && !is_checked() && !self.has_postgis() => {
+                Err(Function::undefined(name, args)
+                    .detail("Spatial functions and operators need CREATE EXTENSION postgis."))
+            }
+            Err(error) if self.has_postgis() => Err(refusal(name, args).unwrap_or(error)),
+            resolved => resolved,
+        }
+    }
+
+    /// A stored definition qualifies a spatial type, so that no later type or table of the user can take its place.
+    pub(in crate::bind) fn mention_spatial_type(&self, written: &TypeName) {
+        let Environment { catalog, path, .. } = self.environment;
+        if self.record.borrow().is_some()
+            && let Ok((ty, Modifier::NONE)) = self.data_type(&TypeName::named(written.name.clone()))
+            && ty.is_spatial()
+        {
+            self.mention_extension(
+                written.name.span(),
+                format!("pg_catalog.{ty}"),
+                type_name(ty, Modifier::NONE, catalog, path),
+            );
+        }
+    }
+
+    /// Binds an operator with its schema and position. A spatial one is shown with its schema if PostgreSQL would not find it otherwise.
+    pub(in crate::bind) fn written_binary(
+        &self,
+        operator: &str,
+        (schema, span): (Option<&str>, Span),
+        left: Expr,
+        right: Expr,
+    ) -> Result<Expr> {
+        let Environment { catalog, path, .. } = self.environment;
+        if let Some(schema) = schema.filter(|schema| !catalog.has_extension_in(schema)) {
+            return Err(SqlError::new(
+                state::UNDEFINED_FUNCTION,
+                format!("operator does not exist: {schema}.{operator}"),
+            ));
+        }
+        let is_spatial = |ty: &Type| ty.is_spatial() && ty.element().is_none();
+        if self.record.borrow().is_some() && operator != "||" && [left.ty, right.ty].iter().any(is_spatial) {
+            let home = catalog.schema_name(catalog.extension_schema(POSTGIS.name));
+            if !path.contains(&home) {
+                self.mention_extension(
+                    span,
+                    operator.to_owned(),
+                    format!("OPERATOR({}.{operator})", quote_name(&home)),
+                );
+            }
+        }
+        self.binary(operator, left, right)
+    }
+
+    /// Casts between `geometry` and `text`, `bytea` or a box are implicit both ways. An operator means the spatial one.
+    pub(super) fn spatial_operands(&self, operator: &str, left: Expr, right: Expr) -> Result<(Expr, Expr)> {
+        let types = [left.ty, right.ty];
+        let converts =
+            |ty: &Type| matches!(ty, Type::Geometry | Type::Box2d | Type::Box3d | Type::Text | Type::Bytea);
+        if types.iter().any(|ty| ty.is_spatial()) && types.iter().all(converts) && operator != "||" {
+            return Ok((self.implicit(left, Type::Geometry)?, self.implicit(right, Type::Geometry)?));
+        }
+        Ok((left, right))
+    }
+}
