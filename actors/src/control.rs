@@ -64,6 +64,9 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
         ControlCall::Sessions(request) => {
             Ok(ControlAnswer::Sessions(context.sql_sessions.serve(request).await))
         }
+        ControlCall::Workload => {
+            Ok(ControlAnswer::Workload(context.sql_sessions.workload(context.is_under_pressure())))
+        }
         ControlCall::Fragment(call) => {
             Ok(ControlAnswer::Fragment(crate::database::serve_fragment(context, call).await))
         }

@@ -224,6 +224,14 @@ pub trait Backend: Send + Sync + 'static {
     fn check_memory(&self, _bytes: u64) -> Result<(), Error> {
         Ok(())
     }
+    /// Whether the node is short of memory or disk space, so that optional work should wait.
+    fn is_under_pressure(&self) -> bool {
+        false
+    }
+    /// Another node's [`Sessions::workload`], if it answers in time.
+    fn ask_workload(&self, _node: NodeId, _within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(std::future::ready(None))
+    }
     /// An SQL commit begins. It runs until the answer is dropped.
     fn begin_commit(&self) -> Box<dyn Send> {
         Box::new(())

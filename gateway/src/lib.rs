@@ -21,6 +21,7 @@ mod postgres;
 mod probes;
 pub mod rules;
 mod session;
+mod sql_jobs;
 mod sql_kv;
 mod sql_pipe;
 #[cfg(test)]
@@ -37,6 +38,7 @@ pub use native::serve_native;
 pub use options::{GatewayOptions, LARGE_BYTES, PostgresOptions, REQUEST_TIMEOUT_MAX_MS};
 pub use postgres::{SqlEngine, serve_postgres};
 pub use probes::{Probed, serve_probes};
+pub use sql_jobs::{SqlJobsActor, SqlJobsMessage};
 pub use sql_kv::external::{from_sql, has_row_security, readable_table};
 pub use sql_kv::pushdown::run_fragment;
 pub use sql_kv::sessions::{SessionRequest, Sessions};

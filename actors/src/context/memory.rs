@@ -205,6 +205,11 @@ impl NodeContext {
         self.memory.is_full() || self.no_memory_at(partition).is_some()
     }
 
+    /// Whether memory or disk space is short, so that optional work should wait.
+    pub(crate) fn is_under_pressure(&self) -> bool {
+        self.memory.is_short() || self.memory.is_full() || self.storage.is_short()
+    }
+
     /// Whether data can leave memory for the disk.
     fn can_evict(&self) -> bool {
         !self.storage.is_volatile && self.cluster_version() >= ClusterVersion::V3

@@ -303,6 +303,15 @@ impl Backend for Database {
         })
     }
 
+    /// Needs no right: SQL decides what it shows of it.
+    fn ask_workload(&self, node: NodeId, within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(Database::ask_workload(self, node, within))
+    }
+
+    fn is_under_pressure(&self) -> bool {
+        self.context.is_under_pressure()
+    }
+
     fn announce(
         &self,
         announcements: Vec<Announcement>,

@@ -2,6 +2,8 @@
 
 use super::{Database, RequestContext};
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
+use bytes::Bytes;
+use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
@@ -11,6 +13,18 @@ use trandb_gateway::{Activity, SessionRequest};
 const REQUEST_WEIGHT: usize = 64;
 
 impl Database {
+    /// Asks another node for the statements that its sessions have run.
+    pub(super) async fn ask_workload(&self, node: NodeId, within: Duration) -> Option<Bytes> {
+        if self.context.system().version() < ClusterVersion::V7 {
+            return None;
+        }
+        let make = |reply| ControlMessage::Control(ControlCall::Workload, reply);
+        match self.context.hub.call(node, "control", within, REQUEST_WEIGHT, make).await {
+            Ok(Ok(ControlAnswer::Workload(workload))) => Some(workload),
+            _ => None,
+        }
+    }
+
     /// Asks this node or another one about its sessions.
     pub(super) async fn ask_sessions(
         &self,

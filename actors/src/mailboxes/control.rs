@@ -77,6 +77,8 @@ pub(crate) enum ControlCall {
         /// How long that may take.
         within_ms: u64,
     },
+    /// Return this node's statements for the index advisor. Needs cluster version 7.
+    Workload,
 }
 
 /// A part of another node's query.
@@ -113,4 +115,6 @@ pub(crate) enum ControlAnswer {
     SplitPoint(Option<trandb_cluster::span::Territory>),
     /// The answer to a request to remove a member.
     Removal(Result<(), Error>),
+    /// The node's statements, encoded.
+    Workload(Bytes),
 }

@@ -2,12 +2,15 @@
 
 use ractor::RpcReplyPort;
 use trandb_cluster::Error;
+use trandb_gateway::SqlEngine;
 
 /// A request to the root supervisor.
 #[derive(Debug)]
 pub(crate) enum RootMessage {
     /// Kills all actors of the named kind. Only debug builds have a route that sends it.
     Kill(String, RpcReplyPort<Result<(), Error>>),
+    /// The node has begun to serve SQL: starts the scheduler of SQL jobs.
+    ScheduleSqlJobs(SqlEngine),
 }
 
 impl ractor::Message for RootMessage {}

@@ -21,7 +21,7 @@ use crate::gauges::Gauges;
 use crate::large;
 use crate::large::LargeWrites;
 use crate::lending::Lending;
-use crate::mailboxes::Turns;
+use crate::mailboxes::{RootMessage, Turns};
 use crate::replica::SystemMachine;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
@@ -186,7 +186,7 @@ impl Beginning {
         .map_err(|error| context.failed.borrow().clone().map_or(error, StartError::Failed))?;
         self.receptionist.hand_over(&context);
 
-        parts.root = Some(root);
+        parts.root = Some(root.clone());
         parts.chores = vec![
             tokio::spawn(crate::replica::checkpoint_loop(context.clone(), system.clone())),
             tokio::spawn(catching_up::watch(context.clone(), system.clone())),
@@ -237,6 +237,8 @@ impl Beginning {
             random: context.random.clone(),
         };
         let sql = SqlEngine::new(backend.clone(), options);
+        // A root that has stopped has failed the node.
+        let _ = root.cast(RootMessage::ScheduleSqlJobs(sql.clone()));
         let postgres = self
             .postgres
             .map(|listener| tokio::spawn(serve_postgres(listener, sql.clone(), closing.clone())));

@@ -11,6 +11,7 @@ use crate::wal::WalMessage;
 use ractor::ActorCell;
 use std::any::TypeId;
 use trandb_cluster::Error;
+use trandb_gateway::SqlJobsMessage;
 
 /// Kills all actors of one kind below the root supervisor.
 ///
@@ -41,6 +42,7 @@ fn kind(actor: &ActorCell) -> &'static str {
         ("partition", TypeId::of::<PartitionMessage>()),
         ("replicas", TypeId::of::<ReplicasMessage>()),
         ("router", TypeId::of::<RouterMessage>()),
+        ("sql_jobs", TypeId::of::<SqlJobsMessage>()),
         ("wal", TypeId::of::<WalMessage>()),
     ];
     kinds.iter().find(|(_, messages)| *messages == actor.get_type_id()).map_or("unknown", |(name, _)| name)

@@ -22,6 +22,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use trandb_cluster::{NodeId, PartitionId};
+use trandb_gateway::{SqlEngine, SqlJobsActor};
 use trandb_runtime::peer::PeerState;
 use trandb_runtime::wal::{RecoveredGroup, WalError, Writer};
 
@@ -47,10 +48,12 @@ enum Child {
     Controller,
     Coordinators,
     Jobs,
+    SqlJobs,
 }
 
 impl Child {
-    const ALL: [Self; 6] =
+    /// Those that start with the root.
+    const INITIAL: [Self; 6] =
         [Self::Router, Self::Oracle, Self::Control, Self::Controller, Self::Coordinators, Self::Jobs];
 
     fn name(self) -> &'static str {
@@ -61,6 +64,7 @@ impl Child {
             Self::Controller => "controller",
             Self::Coordinators => "coordinators",
             Self::Jobs => "jobs",
+            Self::SqlJobs => "sql_jobs",
         }
     }
 }
@@ -74,6 +78,8 @@ struct Root {
     children: BTreeMap<Child, ActorCell>,
     watchers: Vec<JoinHandle<()>>,
     restarts: Restarts,
+    /// None until the node serves requests.
+    sql: Option<SqlEngine>,
     log_failed: watch::Receiver<Option<WalError>>,
 }
 
@@ -125,9 +131,10 @@ impl Actor for RootActor {
             children: BTreeMap::new(),
             watchers: Vec::new(),
             restarts: Restarts::default(),
+            sql: None,
             log_failed: log_failed.clone(),
         };
-        for child in Child::ALL {
+        for child in Child::INITIAL {
             root.spawn(child, &me).await?;
         }
         let arguments = ReplicasArguments { context, system, founders, recovered };
@@ -146,11 +153,16 @@ impl Actor for RootActor {
         &self,
         me: ActorRef<RootMessage>,
         message: RootMessage,
-        _root: &mut Root,
+        root: &mut Root,
     ) -> Result<(), ActorProcessingErr> {
-        let RootMessage::Kill(kind, reply) = message;
-        // The caller may have stopped waiting.
-        let _ = reply.send(kill_actors(&me, &kind));
+        match message {
+            // The caller may have stopped waiting.
+            RootMessage::Kill(kind, reply) => drop(reply.send(kill_actors(&me, &kind))),
+            RootMessage::ScheduleSqlJobs(sql) => {
+                root.sql = Some(sql);
+                root.spawn(Child::SqlJobs, &me).await?;
+            }
+        }
         Ok(())
     }
 
@@ -197,7 +209,14 @@ impl Actor for RootActor {
             watcher.abort();
         }
         // In this order: whoever writes ends before the log does.
-        for child in [Child::Jobs, Child::Coordinators, Child::Controller, Child::Control, Child::Oracle] {
+        for child in [
+            Child::SqlJobs,
+            Child::Jobs,
+            Child::Coordinators,
+            Child::Controller,
+            Child::Control,
+            Child::Oracle,
+        ] {
             if let Some(cell) = root.children.remove(&child) {
                 cell.stop_and_wait(None, Some(STOP_MAX)).await.ok();
             }
@@ -245,6 +264,10 @@ impl Root {
                 actor.get_cell()
             }
             Child::Jobs => Actor::spawn_linked(None, JobsActor, context, supervisor).await?.0.get_cell(),
+            Child::SqlJobs => {
+                let sql = self.sql.clone().ok_or("the node does not serve SQL yet")?;
+                Actor::spawn_linked(None, SqlJobsActor, sql, supervisor).await?.0.get_cell()
+            }
             Child::Controller => {
                 Actor::spawn_linked(None, ControllerActor, context, supervisor).await?.0.get_cell()
             }

@@ -4,7 +4,7 @@
 use super::problem::Failure;
 use super::server::Client;
 use super::{Http, RequestInfo, admin, keys, txn};
-use super::{access, admission, invitations, keyspaces, session, sign_in};
+use super::{access, admission, invitations, keyspaces, prometheus, session, sign_in};
 use crate::metrics::{Kind, Outcome};
 use crate::trace::{parse_traceparent, request_span};
 use axum::Router;
@@ -45,6 +45,7 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
     let friend = admission::friend(&request);
     let is_script = request.headers().get(FETCH_DEST).is_some_and(|dest| dest == "empty");
     let is_data = ["/keys", "/txn/"].iter().any(|prefix| request.uri().path().starts_with(prefix));
+    let is_remote_write = request.uri().path() == prometheus::WRITE_PATH;
     let checked = http.options.admission.check(&request);
     let is_friendly = checked.is_ok();
     if is_friendly && friend.is_some() && *request.method() == Method::OPTIONS {
@@ -67,6 +68,7 @@ pub(super) async fn answer(http: &Http, mut router: Router, mut request: Request
 
     let mut outcome = Outcome::Ok;
     if let Some(failure) = response.extensions_mut().remove::<Failure>() {
+        let failure = if is_remote_write { prometheus::for_retry(failure) } else { failure };
         outcome = Outcome::Failed(failure.error().code);
         if failure.error().code == ErrorCode::Internal {
             tracing::error!(request_id = %id, error = %failure.error(), "request failed");

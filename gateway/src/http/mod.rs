@@ -20,6 +20,7 @@ mod keyspaces;
 mod paced;
 mod page;
 mod problem;
+mod prometheus;
 mod query;
 mod routes;
 mod scan;

@@ -4,7 +4,8 @@
 use super::debug;
 use super::problem::Failure;
 use super::{
-    Http, access, admin, change, invitations, keys, keyspaces, page, scan, session, sql, txn, watch,
+    Http, access, admin, change, invitations, keys, keyspaces, page, prometheus, scan, session, sql, txn,
+    watch,
 };
 use axum::Router;
 use axum::extract::Request;
@@ -62,6 +63,8 @@ fn routes() -> Vec<Route> {
         route(&["/batch"], post(txn::batch::run)),
         route(&["/batch/id"], post(txn::batch::name)),
         route(&["/sql"], post(sql::run)),
+        route(&[prometheus::WRITE_PATH], post(prometheus::write)),
+        route(&["/prometheus/read"], post(prometheus::read)),
         route(&["/watch"], get(watch::events)),
         route(&["/healthz"], get(admin::healthz)),
         route(&["/readyz"], get(admin::readyz)),

@@ -16,10 +16,12 @@ use fallible_iterator::FallibleIterator;
 use postgres_protocol::IsNull;
 use postgres_protocol::message::backend::{DataRowBody, ErrorFields, Message};
 use postgres_protocol::message::frontend;
+use ractor::ActorCell;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use tokio::sync::SemaphorePermit;
 use trandb_cluster::Error;
 
 /// Further concurrent requests are refused as `overloaded`.
@@ -99,28 +101,55 @@ struct Reply {
     bytes: usize,
 }
 
+/// The client of a request that runs SQL.
+pub(super) struct Caller {
+    info: RequestInfo,
+    listener: Option<ActorCell>,
+}
+
+impl Caller {
+    pub(super) fn of(request: &Request) -> Self {
+        let listener = request
+            .extensions()
+            .get::<Client>()
+            .and_then(|client| client.actor.as_ref()?.try_get_supervisor());
+        Self { info: RequestInfo::of(request), listener }
+    }
+
+    /// Starts a session, and queues its startup message. The permit counts it as running.
+    pub(super) async fn connect<'a>(
+        self,
+        http: &'a Http,
+        database: Option<&str>,
+    ) -> Result<(Pipe, SemaphorePermit<'a>), Error> {
+        let Self { info, listener } = self;
+        let (Some(engine), Some(from)) = (http.sql.clone(), info.from) else {
+            return Err(Error::unavailable("the node is starting"));
+        };
+        let permit = http
+            .sql_requests
+            .try_acquire()
+            .map_err(|_| Error::overloaded(format!("{REQUESTS_MAX} SQL requests are running")))?;
+        let embedding = Embedding { user: info.user, trace: info.trace, prepares_copy: false };
+        let mut pipe = Pipe::open(engine, embedding, "http", from, listener).await?;
+
+        let settings = [
+            ("database", database.unwrap_or(trandb_sql::DATABASE)),
+            ("statement_timeout", STATEMENT_TIMEOUT),
+        ];
+        pipe.queue(|out| frontend::startup_message(settings, out))?;
+        Ok((pipe, permit))
+    }
+}
+
 pub(super) async fn run(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     Query::parse(request.uri().query(), &[])?;
-    let info = RequestInfo::of(&request);
-    let listener =
-        request.extensions().get::<Client>().and_then(|client| client.actor.as_ref()?.try_get_supervisor());
+    let caller = Caller::of(&request);
     let body = body::read(request.into_body(), Purpose::Batch, &http).await?;
     let script: Script = parse(&body.bytes)?;
 
-    let (Some(engine), Some(from)) = (http.sql.clone(), info.from) else {
-        return Err(Error::unavailable("the node is starting").into());
-    };
-    let _permit = http
-        .sql_requests
-        .try_acquire()
-        .map_err(|_| Error::overloaded(format!("{REQUESTS_MAX} SQL requests are running")))?;
-    let embedding = Embedding { user: info.user, trace: info.trace, prepares_copy: false };
-    let mut pipe = Pipe::open(engine, embedding, "http", from, listener).await?;
-
-    let database = script.database.as_deref().unwrap_or(trandb_sql::DATABASE);
-    let settings = [("database", database), ("statement_timeout", STATEMENT_TIMEOUT)];
+    let (mut pipe, _permit) = caller.connect(&http, script.database.as_deref()).await?;
     let mut reply = Reply::default();
-    pipe.queue(|out| frontend::startup_message(settings, out))?;
     reply.receive(&mut pipe).await?;
     if reply.error.is_none() {
         pipe.queue(|out| script.encode(out))?;
@@ -212,7 +241,7 @@ fn cells(row: &DataRowBody) -> io::Result<Vec<Option<String>>> {
         .collect()
 }
 
-fn report(mut fields: ErrorFields<'_>) -> io::Result<Report> {
+pub(super) fn report(mut fields: ErrorFields<'_>) -> io::Result<Report> {
     let mut report = Report::new();
     while let Some(field) = fields.next()? {
         let name = match field.type_() {

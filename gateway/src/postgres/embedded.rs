@@ -2,6 +2,7 @@
 
 use super::output::Output;
 use crate::backend::Backend;
+use crate::sql_kv::roles::DEFAULT_USER;
 use crate::sql_kv::store::translated;
 use pgwire::messages::startup::ParameterStatus;
 use trandb_cluster::access::SignedIn;
@@ -9,9 +10,6 @@ use trandb_cluster::extension::{SESSION_STATE, TRANSACTION_STATUS};
 use trandb_cluster::wire::TraceContext;
 use trandb_sql::session::{Prepared, Session, Status};
 use trandb_sql::{Result, SqlError};
-
-/// The user's name while the cluster has no users.
-const DEFAULT_USER: &str = "trandb";
 
 /// The properties of an embedded session.
 #[derive(Clone, Copy)]

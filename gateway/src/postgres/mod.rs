@@ -34,19 +34,19 @@ use crate::sql_kv::store::{Source, User};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
-use trandb_sql::session::{OfNode, Shared};
+use trandb_cluster::access::SignedIn;
+use trandb_sql::session::Shared;
 use trandb_sql::{SqlError, state};
 
 /// What all connections of the door share.
 struct Postgres {
     backend: Arc<dyn Backend>,
     options: PostgresOptions,
-    of_node: Arc<OfNode>,
     /// What all sessions share that were opened while there were no users.
     open: OnceLock<Arc<Shared>>,
     sessions: Arc<Sessions>,
@@ -55,13 +55,18 @@ struct Postgres {
 impl Postgres {
     /// What sessions of a user share.
     fn shared(&self, user: User) -> Arc<Shared> {
-        let make = || {
-            let source = Source::new(self.backend.clone(), user, self.options.clone());
-            let of_node = self.of_node.clone();
-            Arc::new(Shared::new(Arc::new(source), of_node, self.options.statement_bytes_max))
-        };
+        let make = || self.new_shared(user);
         // A user may have been dropped and made again, so only those without rights are kept.
         if user.signed.is_some() { make() } else { self.open.get_or_init(make).clone() }
+    }
+
+    fn new_shared(&self, user: User) -> Arc<Shared> {
+        let source = Source::new(self.backend.clone(), user, self.options.clone());
+        Arc::new(Shared::new(
+            Arc::new(source),
+            self.sessions.of_node.clone(),
+            self.options.statement_bytes_max,
+        ))
     }
 
     /// A number for a new connection.
@@ -74,6 +79,12 @@ impl Postgres {
 #[derive(Clone)]
 pub struct SqlEngine(Arc<Postgres>);
 
+impl std::fmt::Debug for SqlEngine {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SqlEngine")
+    }
+}
+
 impl SqlEngine {
     /// Creates it, once per node.
     pub fn new(backend: Arc<dyn Backend>, options: PostgresOptions) -> Self {
@@ -81,9 +92,22 @@ impl SqlEngine {
             sessions: backend.sql_sessions(),
             backend: backend.for_sql().unwrap_or(backend),
             options,
-            of_node: Arc::default(),
             open: OnceLock::new(),
         }))
+    }
+
+    pub(crate) fn backend(&self) -> &Arc<dyn Backend> {
+        &self.0.backend
+    }
+
+    /// The process ID for a new session.
+    pub(crate) fn next_pid(&self) -> i32 {
+        self.0.number()
+    }
+
+    /// The database for sessions that have no client.
+    pub(crate) fn shared_for_jobs(&self, signed: Option<SignedIn>) -> Arc<Shared> {
+        self.0.new_shared(User { signed, from: Ipv4Addr::UNSPECIFIED.into() })
     }
 
     /// Serves a session for another protocol, as the pump of `actor`.

@@ -1,10 +1,11 @@
 //! Implements the traits of [`trandb_sql::kv`] on the node's [`Backend`](crate::Backend). Nothing here knows the wire protocol.
 
 mod alone;
+mod batch_scan;
 pub(crate) mod external;
 mod ingest;
 pub(crate) mod pushdown;
-mod roles;
+pub(crate) mod roles;
 mod scratch;
 pub(crate) mod sessions;
 mod snapshots;

@@ -1,14 +1,18 @@
 //! Users, roles and privileges, translated between the cluster and SQL.
 
 use super::store::{REQUEST_MAX, Source, translated};
+use crate::backend::Backend;
 use std::sync::{Arc, Mutex, PoisonError};
-use trandb_cluster::access::{self, Access, AccessRequest, Hidden, Rules, UserId};
+use trandb_cluster::access::{self, Access, AccessRequest, Hidden, Proof, Rules, SignedIn, UserId};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, ErrorCode};
 use trandb_sql::privileges::{
     Acl, AclChange, Authority, Grant, Grantee, Privileges, RoleChange, Roles, User,
 };
 use trandb_sql::{Result, SqlError, state};
+
+/// The user's name while the cluster has no users.
+pub(crate) const DEFAULT_USER: &str = "trandb";
 
 /// A user's authority, with the rules and the identity that it was derived from.
 type Derived = (Arc<Rules>, Option<UserId>, Arc<Authority>);
@@ -85,6 +89,26 @@ pub(super) fn authority_of(rules: &Arc<Rules>, user: Option<UserId>) -> Authorit
         None if rules.are_open() => Authority::unrestricted(all),
         None => Authority::signed_out(),
     }
+}
+
+/// The session user of background jobs, and its name: the oldest administrator who can sign in, or else the oldest such user.
+pub(crate) fn background_user(backend: &dyn Backend) -> Option<(Option<SignedIn>, String)> {
+    let (rules, _) = backend.rules_for(None);
+    if rules.are_open() {
+        return Some((None, DEFAULT_USER.to_owned()));
+    }
+    let mut users: Vec<_> = rules.access().users.iter().collect();
+    users.sort_by_key(|(_, user)| (!user.roles.contains("admin"), user.id));
+    users.into_iter().find_map(|(name, user)| {
+        let password = user.password.iter().map(|password| Proof::Password(password.mark()));
+        let tokens = rules.access().tokens.values().filter(|token| token.user == user.id);
+        let signed = password
+            .chain([Proof::External { ends_ms: None }])
+            .chain(tokens.map(|token| Proof::Token(token.digest)))
+            .map(|proof| Some(SignedIn { user: user.id, proof }))
+            .find(|signed| backend.rules_for(*signed).1.is_some())?;
+        Some((signed, name.clone()))
+    })
 }
 
 fn changed_concurrently(name: &str) -> SqlError {

@@ -4,6 +4,7 @@
 
 use super::store::{Source, translated};
 use crate::session::{SessionMessage, SqlControl};
+use bytes::Bytes;
 use futures_util::future::join_all;
 use ractor::ActorRef;
 use ractor::rpc::CallResult;
@@ -14,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::NodeId;
-use trandb_sql::session::{Prepared, Session};
+use trandb_sql::session::{OfNode, Prepared, Session};
 use trandb_sql::store::{Activity, Signal};
 use trandb_sql::{Result, SqlError, state};
 
@@ -47,6 +48,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub struct Sessions {
     entries: Mutex<BTreeMap<i32, ActorRef<SessionMessage>>>,
     counter: AtomicU32,
+    /// The state that they share.
+    pub(crate) of_node: Arc<OfNode>,
 }
 
 impl Sessions {
@@ -60,6 +63,11 @@ impl Sessions {
         let inspect = |reply| SessionMessage::Inspect(signal, reply);
         let replies = join_all(actors.iter().map(|actor| actor.call(inspect, Some(NODE_WAIT)))).await;
         replies.into_iter().filter_map(|reply| reply.ok()?.success_or(()).ok()).collect()
+    }
+
+    /// Their statements, encoded for another node's index advisor.
+    pub fn workload(&self, is_under_pressure: bool) -> Bytes {
+        self.of_node.statements.workload.encoded(is_under_pressure)
     }
 
     /// Cancels the statement of the session with this key. False if this node has no such session.
@@ -148,6 +156,12 @@ impl Source {
     pub(crate) async fn list_sessions(&self) -> Vec<Activity> {
         let ask = |node| self.backend.ask_sessions(node, SessionRequest::List, self.user.context(NODE_WAIT));
         join_all(self.nodes().into_iter().map(ask)).await.into_iter().flatten().flatten().collect()
+    }
+
+    /// The [`Sessions::workload`] of each other node, if it answers.
+    pub(crate) async fn list_workloads(&self) -> Vec<Option<Bytes>> {
+        let others = self.nodes().into_iter().filter(|node| *node != self.backend.node());
+        join_all(others.map(|node| self.backend.ask_workload(node, NODE_WAIT))).await
     }
 
     /// Sends a request about one session to its node.

@@ -346,6 +346,14 @@ impl Database for Source {
         Box::pin(self.list_sessions())
     }
 
+    fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
+        Box::pin(self.list_workloads())
+    }
+
+    fn is_under_pressure(&self) -> bool {
+        self.backend.is_under_pressure()
+    }
+
     fn session(&self, pid: i32, signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
         let request = signal.map_or(SessionRequest::Find(pid), |signal| SessionRequest::Signal(pid, signal));
         Box::pin(self.ask_session(pid, request))

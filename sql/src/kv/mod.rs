@@ -1,6 +1,8 @@
 //! The transactional key-value database beneath SQL. The gateway implements these traits.
 
 pub mod catalog;
+pub(crate) mod jobs;
+pub(crate) mod rows;
 
 use crate::error::{Result, SqlError, state};
 use crate::privileges::{Authority, RoleChange};
@@ -323,6 +325,14 @@ pub trait Database: Send + Sync {
     /// The sessions of all reachable nodes.
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(std::future::ready(Vec::new()))
+    }
+    /// The [`Workload::encoded`](crate::advisor::Workload::encoded) of each other node. None for a node that does not respond.
+    fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+    /// Whether this node is short of memory or disk space, so that optional work should wait.
+    fn is_under_pressure(&self) -> bool {
+        false
     }
     /// The session with this process ID, after sending it the signal if there is one.
     fn session(&self, _pid: i32, _signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {

@@ -15,6 +15,7 @@ use crate::kv::Store;
 use crate::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
 use crate::privileges::Authority;
 use crate::store::{Amendment, LockMode};
+use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -54,7 +55,7 @@ impl Session {
         Ok(Answer::Done(what.tag()))
     }
 
-    fn open_catalog(&self) -> Result<Arc<Catalog>> {
+    pub(super) fn open_catalog(&self) -> Result<Arc<Catalog>> {
         Ok(self.open.as_ref().ok_or_else(without_transaction)?.catalog.clone())
     }
 
@@ -188,7 +189,7 @@ impl Session {
         };
         let shared = self.shared.clone();
         let mut schema = self.schema(&shared, &before, catalog)?;
-        let result = what.apply(&mut schema).await;
+        let result = what.apply(&mut schema).await.and_then(|fill| schema.check_hypertables().map(|()| fill));
         let Schema { mut catalog, keyspaces, notices, unfilled, own, mut changed, .. } = schema;
         // New keyspaces are dropped with the transaction, also after an error.
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
@@ -205,6 +206,9 @@ impl Session {
         let catalog = Arc::new(catalog);
         for object in changed.iter().filter_map(|id| catalog.object(*id)) {
             catalog.refuse_temporary_requirements(object, &before.catalog)?;
+            if !self.shared.database.has_data_models() {
+                object.require_version_6(object.version_7_function(&catalog))?;
+            }
             if !self.shared.database.has_extended_catalog() {
                 catalog
                     .require_version_5(object, object.later_built_in(&self.unrestricted(catalog.clone())))?;
@@ -312,7 +316,11 @@ pub(super) enum Definition<'a> {
     Held(&'a ast::QualifiedName, Held),
     /// A table's rows move to new keyspaces, unless it has changed since it was this.
     Rewrite(&'a Table),
+    /// A built-in routine's change of these objects.
+    Edit(&'a [ObjectId], &'a Edit<'a>),
 }
+
+type Edit<'a> = dyn for<'s, 't> Fn(&'s mut Schema<'t>) -> BoxFuture<'s, Result<()>> + Send + Sync + 'a;
 
 impl Definition<'_> {
     fn tag(&self) -> String {
@@ -332,6 +340,7 @@ impl Definition<'_> {
             }
             Self::Access(access) => schema.access_statement(access).await?,
             Self::Statistics(found) => schema.remember(found.clone())?,
+            Self::Edit(_, edit) => edit(schema).await?,
             Self::Held(name, held) => schema.hold(name, held.clone())?,
             Self::Rewrite(table) => {
                 schema.rewrite_unchanged(table).await?.then_some(()).ok_or_else(concurrent_change)?
@@ -342,13 +351,12 @@ impl Definition<'_> {
 
     /// The existing permanent objects that it names.
     fn targets(&self, catalog: &Catalog, path: &[String]) -> BTreeSet<Resource> {
+        let permanent = |id: &ObjectId| {
+            catalog.object(*id).filter(|object| !object.is_temporary()).map(|_| Resource::Object(*id))
+        };
         let names = match self {
-            Self::Statistics(found) => {
-                let permanent = found
-                    .iter()
-                    .filter(|(id, _)| catalog.object(*id).is_some_and(|table| !table.is_temporary()));
-                return permanent.map(|(id, _)| Resource::Object(*id)).collect();
-            }
+            Self::Statistics(found) => return found.iter().filter_map(|(id, _)| permanent(id)).collect(),
+            Self::Edit(targets, _) => return targets.iter().filter_map(permanent).collect(),
             Self::Rewrite(table) => return BTreeSet::from([Resource::Object(table.id)]),
             Self::Statement(
                 Ddl::AlterTable(ast::AlterTable { name, .. })
@@ -370,8 +378,7 @@ impl Definition<'_> {
             let name = object_name(name).ok()?;
             catalog.schemas_of(&name, path).into_iter().find_map(|schema| catalog.named(schema, &name.name))
         };
-        let permanent = names.iter().filter_map(find).filter(|object| !object.is_temporary());
-        permanent.map(|object| Resource::Object(object.id())).collect()
+        names.iter().filter_map(find).filter_map(|object| permanent(&object.id())).collect()
     }
 }
 

@@ -71,6 +71,7 @@ impl Session {
 
     /// Checks the settings that need a privilege.
     pub(super) fn authorize_setting(&self, name: &str, value: Option<&str>) -> Result<()> {
+        super::advisor::refuse_database_setting(name)?;
         let name = name.to_lowercase();
         if !matches!(&*name, "role" | "session_authorization" | "session_replication_role") {
             return Ok(());

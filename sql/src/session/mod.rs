@@ -6,6 +6,7 @@
 //! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
 
 mod activity;
+mod advisor;
 mod analyze;
 mod answer;
 mod authorize;
@@ -14,6 +15,7 @@ mod building;
 mod catalog_changes;
 mod channels;
 mod constraints;
+mod continuous;
 mod control;
 mod copy;
 mod cursors;
@@ -24,10 +26,13 @@ mod ending;
 mod execute;
 mod explain;
 mod grants;
+mod hypertables;
 mod identity;
 mod ingest;
+mod jobs;
 mod large_copy;
 mod migration;
+mod natives;
 mod notices;
 mod orphans;
 mod pause;
@@ -53,6 +58,7 @@ mod views;
 
 pub use answer::{Answer, Receiver, shown};
 pub use copy::{CopyIn, Format};
+pub use jobs::{DueJob, JobRun, Schedule};
 pub use prepared::{OTHER_COLUMNS, Prepared};
 pub use settings::Settings;
 pub use shared::{OfNode, Shared};
@@ -154,6 +160,7 @@ pub struct Session {
     given: Given,
     locks: Locks,
     temporary: Temporary,
+    hypothetical: crate::advisor::Hypotheticals,
     prepared: BTreeMap<String, Arc<Prepared>>,
     statement_cache: statement_cache::StatementCache,
     cursors: BTreeMap<String, cursors::Cursor>,
@@ -191,6 +198,7 @@ impl Session {
             given: Given::default(),
             locks: Locks::default(),
             temporary: Temporary::default(),
+            hypothetical: Default::default(),
             prepared: BTreeMap::new(),
             statement_cache: Default::default(),
             cursors: BTreeMap::new(),
@@ -237,6 +245,7 @@ impl Session {
         self.settings.differ_from_defaults()
             || !self.temporary.is_empty()
             || !self.cursors.is_empty()
+            || !self.hypothetical.all().is_empty()
             || self.locks.are_held()
     }
 
@@ -314,13 +323,17 @@ impl Session {
             modes: self.modes(),
             statement_time,
             connection: self.connection,
+            hypothetical: self.hypothetical.clone(),
             settings: self.settings.all().clone(),
             random: AtomicU64::new(seed),
             wishes: Mutex::default(),
             told: Mutex::default(),
             rows_made,
             frame: self.nesting.frame.clone(),
-            calls: crate::functions::environment::Calls::new(routines::detached_session),
+            calls: crate::functions::environment::Calls::new(
+                routines::detached_session,
+                natives::declarations(),
+            ),
             deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
             builds: self.shared.of_node.builds.clone(),
             statements: self.shared.of_node.statements.clone(),

@@ -72,7 +72,7 @@ impl Session {
             }
             (Statement::Access(Access::AlterRoleSetting { change, .. }), _)
             | (_, Some(Ddl::AlterDatabase { action: AlterDatabase::Setting(change), .. })) => {
-                self.check_default(change).err().map(Err)
+                self.check_default(change, statement.as_ddl().is_some()).err().map(Err)
             }
             (Statement::Access(access), _)
                 if !self.shared.database.has_extended_catalog() || self.ends_credentials(access) =>
@@ -111,7 +111,7 @@ impl Session {
     }
 
     /// A stored setting must be one that the user could make.
-    fn check_default(&self, change: &SettingChange) -> Result<()> {
+    fn check_default(&self, change: &SettingChange, is_of_database: bool) -> Result<()> {
         let (name, value) = match change {
             SettingChange::Set { name, value: SetValue::Text(value) } => (name, Some(value.as_str())),
             SettingChange::Set { .. } => {
@@ -124,6 +124,9 @@ impl Session {
             || self.modes().setting(&name.to_lowercase()).is_some()
         {
             return Err(SqlError::unsupported(format!("a stored value for {name}")));
+        }
+        if is_of_database && crate::advisor::is_setting(name) {
+            return self.check_advisor_setting(name, value);
         }
         self.authorize_setting(name, value)?;
         self.settings.clone().set(name, value).map(drop)

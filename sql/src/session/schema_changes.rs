@@ -44,6 +44,7 @@ fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bo
         !is_replaced(table, later, then, now)
             && !now.has_new_triggers(later, then)
             && table.writes_as(later)
+            && now.aggregates_not_in(then, table.id).next().is_none()
             && then.access.lockers.contains_key(&table.id) == now.access.lockers.contains_key(&table.id)
             && references(now, later).is_subset(&references(then, table))
     };

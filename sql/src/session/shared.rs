@@ -34,6 +34,8 @@ pub struct OfNode {
     pub(super) orphans: super::orphans::Orphans,
     /// What statements have cost.
     pub statements: Arc<Statements>,
+    /// The progress of the automatic indexes that this node fills.
+    pub(super) backfills: super::advisor::Backfills,
     /// Indexes that are being built.
     pub(super) builds: Arc<Builds>,
     /// Rows that were changed since somebody looked at their table, or tried, and when that was.

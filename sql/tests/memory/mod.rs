@@ -51,6 +51,7 @@ pub(crate) struct Memory {
     is_old: bool,
     /// The cluster has version 5.
     lacks_extended_catalog: bool,
+    lacks_data_models: bool,
 }
 
 impl Memory {
@@ -64,6 +65,12 @@ impl Memory {
     #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn at_version_5(&self) -> Self {
         Self { lacks_extended_catalog: true, ..self.clone() }
+    }
+
+    /// The same data in a cluster of version 6.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn at_version_6(&self) -> Self {
+        Self { lacks_data_models: true, ..self.clone() }
     }
 
     /// The number of stored records that contain this text.
@@ -317,7 +324,16 @@ impl Database for Memory {
 
     fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
         self.time.fetch_add(micros, Ordering::Relaxed);
-        ready(())
+        // It yields once, so that a loop of sleeps does not starve the work beside it.
+        let mut has_yielded = false;
+        Box::pin(std::future::poll_fn(move |context| {
+            context.waker().wake_by_ref();
+            if std::mem::replace(&mut has_yielded, true) {
+                std::task::Poll::Ready(())
+            } else {
+                std::task::Poll::Pending
+            }
+        }))
     }
 
     fn scratch(&self) -> Option<Box<dyn Scratch>> {
@@ -390,6 +406,10 @@ impl Database for Memory {
 
     fn is_upgraded(&self) -> bool {
         !self.is_old
+    }
+
+    fn has_data_models(&self) -> bool {
+        self.has_extended_catalog() && !self.lacks_data_models
     }
 
     fn has_extended_catalog(&self) -> bool {

@@ -35,12 +35,22 @@ fn may_be_built_in(call: &ast::Call, catalog: &Catalog) -> bool {
 }
 
 impl<'a> Binder<'a> {
-    fn candidates(&self, call: &ast::Call, count: usize) -> Result<Vec<Candidate<'a>>> {
+    /// The user-defined routines that have the name of a call.
+    fn user_routines(&self, call: &ast::Call) -> Result<Vec<&'a Arc<Routine>>> {
         let Environment { catalog, path, .. } = self.environment;
         // A stored definition has the schema of each user-defined function, so the caller's search path cannot add one.
         if !catalog.has_routines() || self.is_in_view_or_policy() && call.name.qualifier().is_none() {
             return Ok(Vec::new());
         }
+        Ok(catalog.routines(&object_name(&call.name)?, path))
+    }
+
+    fn candidates(
+        &self,
+        routines: Vec<&'a Arc<Routine>>,
+        call: &ast::Call,
+        count: usize,
+    ) -> Result<Vec<Candidate<'a>>> {
         for (at, name) in call.arg_names.iter().enumerate() {
             if call.arg_names[..at].iter().any(|other| other.name == name.name) {
                 return Err(SqlError::new(
@@ -49,13 +59,27 @@ impl<'a> Binder<'a> {
                 ));
             }
         }
-        let routines = catalog.routines(&object_name(&call.name)?, path);
+        let catalog = &self.environment.catalog;
         Ok(routines.into_iter().filter_map(|routine| Candidate::new(routine, call, count, catalog)).collect())
     }
 
-    /// Returns the user-defined routine that fits a call best, unless a built-in function fits as well.
+    /// A user-defined routine that fits a call hides the native ones.
     fn best_candidate(&self, call: &ast::Call, args: &[Expr]) -> Result<Option<Candidate<'a>>> {
-        let mut candidates = self.candidates(call, args.len())?;
+        if let Some(own) = self.best_of(self.user_routines(call)?, call, args)? {
+            return Ok(Some(own));
+        }
+        let native = self.best_of(self.natives(call), call, args)?;
+        Ok(native.filter(|_| may_be_built_in(call, &self.environment.catalog)))
+    }
+
+    /// Returns the routine that fits a call best, unless a built-in function fits as well.
+    fn best_of(
+        &self,
+        routines: Vec<&'a Arc<Routine>>,
+        call: &ast::Call,
+        args: &[Expr],
+    ) -> Result<Option<Candidate<'a>>> {
+        let mut candidates = self.candidates(routines, call, args.len())?;
         if candidates.is_empty() {
             return Ok(None);
         }
@@ -161,11 +185,19 @@ impl<'a> Binder<'a> {
 
     /// Calls a routine with one argument for each input parameter.
     pub(crate) fn call_of(&self, routine: &Arc<Routine>, args: Vec<Expr>) -> Result<RoutineCall> {
-        let types = CallSignature::new(
+        let mut types = CallSignature::new(
             routine,
             &args.iter().map(|arg| arg.ty).collect::<Vec<_>>(),
             &self.environment.catalog,
         )?;
+        if routine.is_native() {
+            self.body.calls_native.set(true);
+            for ((ty, _), arg) in
+                types.parameters.iter_mut().zip(&args).filter(|((ty, _), _)| *ty == Type::Any)
+            {
+                *ty = if arg.ty == Type::Unknown { Type::Text } else { arg.ty };
+            }
+        }
         let inputs = routine
             .all_parameters()
             .into_iter()
@@ -204,7 +236,9 @@ impl<'a> Binder<'a> {
             ));
         }
         self.require_schema(&object_name(&call.name)?)?;
-        self.mention_function(&call.name, routine.id);
+        if !routine.is_native() {
+            self.mention_function(&call.name, routine.id);
+        }
         self.call_of(routine, self.arrange(candidate, args)?)
     }
 
@@ -219,7 +253,8 @@ impl<'a> Binder<'a> {
             let Environment { catalog, path, .. } = self.environment;
             let names_parameters = !call.arg_names.is_empty()
                 && !crate::functions::exists(call.name.name())
-                && !catalog.routines(&object_name(&call.name)?, path).is_empty();
+                && !(catalog.routines(&object_name(&call.name)?, path).is_empty()
+                    && self.natives(call).is_empty());
             return if may_be_built_in(call, catalog) && !names_parameters {
                 Ok(None)
             } else {

@@ -92,6 +92,7 @@ impl Recorded {
         for index in std::iter::once(&table.rows).chain(&table.indexes) {
             self.refused.insert(index.keyspace.clone(), table.name.clone());
         }
+        self.refused.extend(table.batch_keyspace().map(|keyspace| (keyspace.clone(), table.name.clone())));
     }
 
     fn check_access(&self, keyspace: &str) -> Result<()> {

@@ -92,6 +92,8 @@ impl Session {
         let caller_writes = outside.targets.as_ref().is_none_or(|targets| !targets.is_empty());
         self.nesting.memory = self.shared.statement_bytes_max.saturating_sub(memory_max);
         self.nesting.is_catalog_fixed |= caller_writes || !is_volatile;
+        self.nesting.may_detach =
+            outside.may_commit && !caller_writes && (outside.may_detach || !self.is_nested());
         self.nesting.may_commit = false;
         let result = self.invoke(invocation, caller).await;
         self.nesting = outside;

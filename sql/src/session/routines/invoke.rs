@@ -13,7 +13,7 @@ use crate::functions::routines::CallSignature;
 use crate::functions::variables::TransitionTables;
 use crate::parse::ast;
 use crate::privileges::Privileges;
-use crate::session::{Answer, Session, Settings, plpgsql};
+use crate::session::{Answer, Session, Settings, natives, plpgsql};
 use crate::types::Type;
 use crate::value::Value;
 use std::sync::Arc;
@@ -33,7 +33,11 @@ impl Session {
     /// Runs a routine. The caller restores `nesting`.
     pub(super) async fn invoke(&mut self, invocation: Invocation<'_>, caller: &Environment) -> Result<Value> {
         let (routine, Environment { authority, catalog, .. }) = (invocation.routine(), caller);
-        if let Invocation::Function(_, args) = invocation {
+        if let Invocation::Function(call, args) = invocation {
+            if let Some(native) = natives::native_of(routine) {
+                self.nest(invocation, caller)?;
+                return Box::pin(self.run_native(native, call, args)).await;
+            }
             if !routine.is_anonymous() {
                 authority.require(routine.id, Privileges::EXECUTE, catalog)?;
             }
@@ -72,7 +76,8 @@ impl Session {
             (None, None, super::Demand::All);
         nesting.outermost.get_or_insert_with(|| (caller.statement_time, caller.rows_made.clone()));
         nesting.is_read_only = routine.volatility != Volatility::Volatile;
-        nesting.may_commit &= routine.language == Language::PlPgSql
+        nesting.may_detach &= routine.is_native();
+        nesting.may_commit &= (routine.language == Language::PlPgSql || routine.is_native())
             && !routine.is_security_definer
             && routine.settings.is_empty();
 

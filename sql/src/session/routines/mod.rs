@@ -58,6 +58,8 @@ pub(super) struct Nesting {
     pub(super) forbids_writes: bool,
     /// Only `CALL` and `DO` enclose it, outside of a transaction block.
     pub(super) may_commit: bool,
+    /// It is a native routine, called by a job or by a query that is a transaction of its own. It may work in separate transactions.
+    pub(super) may_detach: bool,
     /// What the function needs of its running query.
     pub(super) demand: Demand,
     /// The tables that its running statement writes. None if they are not known.

@@ -65,6 +65,50 @@ fn check_allowed(statement: &Statement, is_read_only: bool) -> Result<()> {
 }
 
 impl Session {
+    /// Runs the statements of a text, and returns the result of the last one.
+    pub(in crate::session) async fn run_dynamic(
+        &mut self,
+        text: &str,
+        params: Vec<Typed>,
+        demand: Demand,
+    ) -> Result<Outcome> {
+        let may_commit = std::mem::take(&mut self.nesting.may_commit);
+        let outcome = self.run_non_atomic(text, params, demand).await;
+        self.nesting.may_commit = may_commit;
+        outcome
+    }
+
+    /// The same, but a `CALL` in the text may commit if the running routine may.
+    pub(in crate::session) async fn run_non_atomic(
+        &mut self,
+        text: &str,
+        params: Vec<Typed>,
+        demand: Demand,
+    ) -> Result<Outcome> {
+        let name = |(slot, (_, ty)): (usize, &Typed)| {
+            (
+                Name { label: None, name: format!("${}", slot + 1), slot },
+                (if *ty == Type::Unknown { Type::Text } else { *ty }, Modifier::NONE),
+            )
+        };
+        let names = params.iter().enumerate().map(name).collect();
+        let variables = Arc::new(Variables { names, conflict: Conflict::UseColumn, constants: None });
+        let values: Row = params.into_iter().map(|(value, _)| value).collect();
+
+        let mut outcome = Outcome::default();
+        for (position, (statement, _)) in self.parse(text).await?.into_iter().enumerate() {
+            if position > 0 {
+                crate::effort::yield_now().await;
+                self.go_on().await?;
+            }
+            let prepared = Prepared::new(Some(statement), Vec::new(), None);
+            let result = self.run_nested(&prepared, &variables, &values, demand).await;
+            self.follow_zone();
+            outcome = result.map_err(|error| in_statement(error, text))?;
+        }
+        Ok(outcome)
+    }
+
     async fn run_nested(
         &mut self,
         prepared: &Prepared,
@@ -148,29 +192,9 @@ impl Activation<'_> {
         params: Vec<Typed>,
         demand: Demand,
     ) -> BoxFuture<'s, Result<Outcome>> {
-        let name = |(slot, (_, ty)): (usize, &Typed)| {
-            (
-                Name { label: None, name: format!("${}", slot + 1), slot },
-                (if *ty == Type::Unknown { Type::Text } else { *ty }, Modifier::NONE),
-            )
-        };
-        let names = params.iter().enumerate().map(name).collect();
-        let variables = Arc::new(Variables { names, conflict: Conflict::UseColumn, constants: None });
-        let values: Row = params.into_iter().map(|(value, _)| value).collect();
-
         Box::pin(async move {
-            let mut outcome = Outcome::default();
-            for (statement, _) in self.session.parse(text).await? {
-                self.step().await?;
-                let (session, prepared) =
-                    (self.change_session(), Prepared::new(Some(statement), Vec::new(), None));
-                let may_commit = std::mem::take(&mut session.nesting.may_commit);
-                let result = session.run_nested(&prepared, &variables, &values, demand).await;
-                session.nesting.may_commit = may_commit;
-                session.follow_zone();
-                outcome = result.map_err(|error| in_statement(error, text))?;
-            }
-            Ok(outcome)
+            self.step().await?;
+            self.change_session().run_dynamic(text, params, demand).await
         })
     }
 }

@@ -1,0 +1,86 @@
+//! Prometheus remote write 1.0 and remote read, on the tables of `schema.sql`. Each request is a SQL session of its user.
+
+mod connection;
+mod matcher;
+mod messages;
+mod reading;
+mod series;
+#[cfg(test)]
+mod tests;
+mod writing;
+
+use super::Http;
+use super::body::{self, Purpose};
+use super::problem::Failure;
+use super::query::Query;
+use super::sql::Caller;
+use axum::extract::{Request, State};
+use axum::http::{HeaderName, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use connection::Connection;
+use prost::Message;
+use std::sync::Arc;
+use trandb_cluster::Error;
+
+pub(super) const WRITE_PATH: &str = "/prometheus/write";
+
+/// The memory that a byte of a request takes at most once it is decoded.
+const DECODED_BYTES_PER_BYTE: usize = 48;
+
+/// Prometheus repeats a write only after a 5xx status, and discards its samples after any other.
+pub(super) fn for_retry(failure: Failure) -> Failure {
+    match failure.status() {
+        StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT => {
+            failure.with_status(StatusCode::SERVICE_UNAVAILABLE)
+        }
+        _ => failure,
+    }
+}
+
+fn header_text(request: &Request, name: HeaderName) -> &str {
+    request.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+}
+
+/// A request of remote write 2.0 would decode as an empty one of 1.0.
+fn check_format(request: &Request) -> Result<(), Failure> {
+    let message = header_text(request, header::CONTENT_TYPE).split_once("proto=");
+    if message.is_none_or(|(_, name)| name.trim_start_matches('"').starts_with("prometheus."))
+        && ["", "snappy"].contains(&header_text(request, header::CONTENT_ENCODING))
+    {
+        return Ok(());
+    }
+    let error = Error::invalid("only version 1.0 of the protocol with Snappy compression is supported");
+    Err(Failure::from(error).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE))
+}
+
+/// Opens the request's session, and decodes its body.
+async fn receive<M: Message + Default>(
+    http: &Http,
+    request: Request,
+) -> Result<(Connection<'_>, M), Failure> {
+    let (query, caller) = (Query::parse(request.uri().query(), &["database"])?, Caller::of(&request));
+    check_format(&request)?;
+    let body = body::read(request.into_body(), Purpose::Batch, http).await?;
+    let connection = Connection::open(caller, http, query.text("database")?).await?;
+
+    let bytes = messages::decompress(&body.bytes)?;
+    http.backend.check_memory((bytes.len() * DECODED_BYTES_PER_BYTE) as u64)?;
+    let message = M::decode(&*bytes).map_err(|error| Error::invalid(error.to_string()))?;
+    Ok((connection, message))
+}
+
+pub(super) async fn write(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
+    let (mut connection, message) = receive(&http, request).await?;
+    writing::Batch::new(message)?.store(&mut connection).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn read(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+    let dot_matches_newline = !header_text(&request, header::USER_AGENT).starts_with("Prometheus/2.");
+    let (connection, message) = receive(&http, request).await?;
+    let response =
+        reading::Reader::new(connection, &*http.backend, dot_matches_newline).answer(message).await?;
+
+    let headers = [(header::CONTENT_TYPE, "application/x-protobuf"), (header::CONTENT_ENCODING, "snappy")];
+    Ok((headers, messages::compress(&response)?).into_response())
+}
