@@ -14,6 +14,7 @@
 pub mod ast;
 mod cst;
 mod error;
+mod graph_syntax;
 mod legacy;
 mod limits;
 mod literal;

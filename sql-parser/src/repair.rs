@@ -5,6 +5,7 @@
 
 use crate::cst::{Failure, Tree, syntax_error};
 use crate::error::{ParseError, Result, shortened};
+use crate::graph_syntax::wildcards;
 use crate::limits;
 use crate::precedence::Dialect;
 use crate::token::{Kind, Token, significant, tokens};
@@ -119,6 +120,7 @@ pub(crate) fn parse(text: &str, origin: usize, dialect: Dialect) -> Result<Tree<
     let words: Vec<Token<'_>> = significant(text).collect();
     let mut masked = Masked { seen: text.to_owned(), ranges: Vec::new() };
     mask_phrases(&words, &mut masked);
+    wildcards(&words, origin)?.into_iter().for_each(|wildcard| masked.mask(wildcard, "", "_"));
     words.split(|word| word.text == ";").for_each(|statement| mask_clauses(statement, &mut masked));
     let mut failure = match parse(&masked.seen, &masked.ranges) {
         Ok(tree) => return Ok(tree),

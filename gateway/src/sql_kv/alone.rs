@@ -1,10 +1,10 @@
 //! A query that is all of its transaction: it reads at one moment, and needs no coordinator for that.
 
-use super::pushdown;
 use super::store::{REQUEST_MAX, Source, translated};
 use super::transaction::{page_of, reverse_page_of, scan_of};
+use super::{batch_scan, pushdown};
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -154,10 +154,11 @@ impl Store for Alone {
 
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
         Box::pin(async move {
-            let at = self.moment().await?;
-            let read = |range| Self::read(self.source.clone(), ScanRequest { at, ..scan_of(range).0 });
-            let pages = try_join_all(ranges.into_iter().map(read)).await.map_err(translated)?;
-            Ok(pages.into_iter().map(page_of).collect())
+            let at = match self.at {
+                Some(at) => at,
+                None => *self.at.insert(self.source.fresh_timestamp().await?),
+            };
+            batch_scan::scan_all(&self.source, ranges, at).await
         })
     }
 

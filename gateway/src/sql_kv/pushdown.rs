@@ -3,6 +3,7 @@
 //! Another node is asked for some of a partition's rows at a time, so it need not remember how far it came. If it cannot run a fragment, the
 //! rows come here.
 
+use super::batch_scan;
 use super::store::{REQUEST_MAX, Source, translated};
 use super::transaction::{page_of, scan_of};
 use super::watch::Limits;
@@ -125,6 +126,9 @@ pub async fn run_fragment(
 }
 
 async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContext) -> Result<Bytes, Error> {
+    if let Some(request) = request.strip_prefix(batch_scan::MARKER) {
+        return batch_scan::serve(backend, request, context).await;
+    }
     let failed = |error: SqlError| Error::invalid(error.to_string());
     let Request { fragment, mut rest } = wire::decode(request)?;
     let mut run = Run::new(Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?));

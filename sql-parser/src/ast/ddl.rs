@@ -1,10 +1,10 @@
 //! Statements that change the catalog.
 
 use super::{
-    AlterFunction, AlterTable, AlterTableAction, Attribute, ColumnDef, Constraint, CreateAggregate,
-    CreateFunction, CreateIndex, CreateTable, CreateTableAs, CreateTrigger, Expr, Ident, NamedOption,
-    ObjectKind, Policy, QualifiedName, Query, RoutineKind, SequenceOption, SettingChange, Signature,
-    TypeName,
+    AlterFunction, AlterGraph, AlterTable, AlterTableAction, Attribute, ColumnDef, Constraint,
+    CreateAggregate, CreateFunction, CreateIndex, CreateTable, CreateTableAs, CreateTrigger, ElementTable,
+    Expr, Ident, NamedOption, ObjectKind, Policy, QualifiedName, Query, RoutineKind, SequenceOption,
+    SettingChange, Signature, TypeName,
 };
 
 #[derive(Debug, Clone, PartialEq)]
@@ -14,6 +14,16 @@ pub enum Ddl {
     CreateTableAs(CreateTableAs),
     CreateIndex(CreateIndex),
     CreateView(CreateView),
+    CreateGraph {
+        name: QualifiedName,
+        is_temporary: bool,
+        elements: Vec<ElementTable>,
+    },
+    AlterGraph {
+        name: QualifiedName,
+        if_exists: bool,
+        action: AlterGraph,
+    },
     CreateSequence {
         name: QualifiedName,
         if_not_exists: bool,
@@ -175,6 +185,8 @@ impl Ddl {
             Self::CreateTableAs(_) => "CREATE TABLE AS",
             Self::CreateIndex(_) => "CREATE INDEX",
             Self::CreateView(_) => "CREATE VIEW",
+            Self::CreateGraph { .. } => "CREATE PROPERTY GRAPH",
+            Self::AlterGraph { .. } => "ALTER PROPERTY GRAPH",
             Self::CreateSequence { .. } => "CREATE SEQUENCE",
             Self::CreateSchema { .. } => "CREATE SCHEMA",
             Self::CreateDatabase { .. } => "CREATE DATABASE",

@@ -21,6 +21,10 @@ pub enum Expr {
     },
     Binary {
         operator: String,
+        /// The schema in `OPERATOR(schema.op)`, unless it is `pg_catalog` or `public`. It is not printed.
+        schema: Option<String>,
+        /// The span of the operator.
+        span: Span,
         left: Box<Self>,
         right: Box<Self>,
     },

@@ -77,6 +77,8 @@ impl From<Ident> for QualifiedName {
 pub struct TypeName {
     /// A type of several keywords has them as one unquoted name, such as `timestamp with time zone`.
     pub name: QualifiedName,
+    /// A first modifier that is a name or a string, as in `geometry(Point, 4326)`.
+    pub label: Option<String>,
     /// The numbers in parentheses.
     pub modifiers: Vec<i64>,
     pub is_array: bool,
@@ -86,7 +88,7 @@ pub struct TypeName {
 
 impl TypeName {
     pub fn named(name: QualifiedName) -> Self {
-        Self { name, modifiers: Vec::new(), is_array: false, interval_fields: None }
+        Self { name, label: None, modifiers: Vec::new(), is_array: false, interval_fields: None }
     }
 
     /// Returns the name if it has neither quotes nor a schema.
@@ -118,6 +120,7 @@ pub enum ObjectKind {
     Table,
     View,
     MaterializedView,
+    PropertyGraph,
     Sequence,
     Index,
     Type,
@@ -132,6 +135,7 @@ impl ObjectKind {
             Self::Table => "TABLE",
             Self::View => "VIEW",
             Self::MaterializedView => "MATERIALIZED VIEW",
+            Self::PropertyGraph => "PROPERTY GRAPH",
             Self::Sequence => "SEQUENCE",
             Self::Index => "INDEX",
             Self::Type => "TYPE",

@@ -1,6 +1,6 @@
 //! Queries.
 
-use super::{Call, Dml, Expr, Ident, QualifiedName, SortBy, Span, TypeName, WindowSpec};
+use super::{Call, Dml, Expr, GraphTable, Ident, QualifiedName, SortBy, Span, TypeName, WindowSpec};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
@@ -216,6 +216,10 @@ pub enum TableRef {
     Subquery {
         query: Box<Query>,
         is_lateral: bool,
+        alias: Option<Alias>,
+    },
+    Graph {
+        table: Box<GraphTable>,
         alias: Option<Alias>,
     },
     Nested {

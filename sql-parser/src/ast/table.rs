@@ -219,6 +219,26 @@ pub struct CreateIndex {
     pub is_concurrent: bool,
 }
 
+impl CreateIndex {
+    /// Returns `CREATE INDEX ON table (keys)`.
+    pub fn plain(table: QualifiedName, keys: Vec<IndexKey>) -> Self {
+        Self {
+            name: None,
+            table,
+            is_unique: false,
+            if_not_exists: false,
+            method: None,
+            keys,
+            predicate: None,
+            include: Vec::new(),
+            nulls_not_distinct: false,
+            options: Vec::new(),
+            only: false,
+            is_concurrent: false,
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct IndexKey {
     pub sort: SortBy,

@@ -199,7 +199,9 @@ fn has_option(node: Node<'_>, name: &str) -> Result<bool> {
 
 fn grant_kind(node: Node<'_>) -> Result<GrantKind> {
     Ok(match node.kind() {
-        PRIVILEGE_DEFAULT | PRIVILEGE_TABLE | PRIVILEGE_TARGET_TABLES => GrantKind::Tables,
+        PRIVILEGE_DEFAULT | PRIVILEGE_TABLE | PRIVILEGE_PROPERTY_GRAPH | PRIVILEGE_TARGET_TABLES => {
+            GrantKind::Tables
+        }
         PRIVILEGE_SEQUENCE | PRIVILEGE_TARGET_SEQUENCES => GrantKind::Sequences,
         PRIVILEGE_FUNCTION
         | PRIVILEGE_PROCEDURE

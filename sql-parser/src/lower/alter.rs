@@ -14,6 +14,7 @@ fn object_kind(node: Node<'_>) -> Result<ObjectKind> {
         TABLE_KW => ObjectKind::Table,
         VIEW_KW => ObjectKind::View,
         MATERIALIZED_KW => ObjectKind::MaterializedView,
+        PROPERTY_KW => ObjectKind::PropertyGraph,
         SEQUENCE_KW => ObjectKind::Sequence,
         INDEX_KW => ObjectKind::Index,
         TYPE_KW => ObjectKind::Type,
@@ -51,6 +52,9 @@ impl Lowering<'_> {
             }
             _ if is_generic && renames => {
                 Ddl::Rename { kind, name, if_exists, to: self.name(action.single()?)?.last }
+            }
+            (ObjectKind::PropertyGraph, _) => {
+                Ddl::AlterGraph { name, if_exists, action: self.graph_action(action)? }
             }
             (ObjectKind::Type, _) => self.alter_type(name, action)?,
             (ObjectKind::Domain, _) => Ddl::AlterDomain { name, action: self.domain_action(action)? },

@@ -107,7 +107,12 @@ impl Lowering<'_> {
     fn table_ref(&mut self, node: Node<'_>) -> Result<TableRef> {
         if !matches!(
             node.kind(),
-            RELATION_FROM_ITEM | FUNCTION_FROM_ITEM | PAREN_FROM_ITEM | ROWS_FROM_ITEM | EXPR_FROM_ITEM
+            RELATION_FROM_ITEM
+                | FUNCTION_FROM_ITEM
+                | PAREN_FROM_ITEM
+                | ROWS_FROM_ITEM
+                | EXPR_FROM_ITEM
+                | GRAPH_TABLE_FROM_ITEM
         ) {
             return Err(node.unsupported());
         }
@@ -126,6 +131,10 @@ impl Lowering<'_> {
                 }
                 other => return Err(other.syntax_error()),
             },
+            GRAPH_TABLE_FN => {
+                let table = self.measured(|this| this.graph_table(source))?;
+                TableRef::Graph { table: Box::new(self.child(table)), alias }
+            }
             CALL_EXPR => TableRef::Function { call: self.call(source)?, with_ordinality, alias },
             ROWS_FROM_ARG => TableRef::RowsFrom { calls: self.rows_from(node)?, with_ordinality, alias },
             _ if node.kind() != PAREN_FROM_ITEM => match self.expr(source)? {

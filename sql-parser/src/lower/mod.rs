@@ -12,6 +12,8 @@ mod dml;
 mod expr;
 mod from;
 mod function;
+mod graph;
+mod graph_table;
 mod name;
 mod operator;
 mod partition;
@@ -121,6 +123,7 @@ impl<'a> Lowering<'a> {
             CREATE_TABLE | CREATE_TABLE_AS | CREATE_MATERIALIZED_VIEW => self.create_table(node)?,
             CREATE_INDEX => self.create_index(node)?,
             CREATE_VIEW => self.create_view(node)?,
+            CREATE_PROPERTY_GRAPH => self.create_graph(node)?,
             CREATE_SEQUENCE => self.create_sequence(node)?,
             CREATE_SCHEMA => self.create_schema(node)?,
             CREATE_DATABASE => self.create_database(node)?,
@@ -145,6 +148,7 @@ impl<'a> Lowering<'a> {
             ALTER_TABLE
             | ALTER_DOMAIN
             | ALTER_VIEW
+            | ALTER_PROPERTY_GRAPH
             | ALTER_MATERIALIZED_VIEW
             | ALTER_SEQUENCE
             | ALTER_INDEX
@@ -153,6 +157,7 @@ impl<'a> Lowering<'a> {
             | ALTER_DATABASE => self.alter_object(node)?,
             DROP_TABLE
             | DROP_VIEW
+            | DROP_PROPERTY_GRAPH
             | DROP_MATERIALIZED_VIEW
             | DROP_SEQUENCE
             | DROP_INDEX

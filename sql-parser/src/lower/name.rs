@@ -184,7 +184,12 @@ impl Lowering<'_> {
                 PATH_REF => ty.name = self.name(part)?,
                 ARG_LIST => {
                     let modifier = |arg| integer(arg).map_err(|_| unsupported_type(node));
-                    ty.modifiers = part.children().map(modifier).collect::<Result<_>>()?;
+                    let mut args = part.children().peekable();
+                    let label = args.next_if(|arg| node.kind() == PATH_TYPE && integer(*arg).is_err());
+                    ty.label = label
+                        .map(|label| self.option_value(label).map_err(|_| unsupported_type(node)))
+                        .transpose()?;
+                    ty.modifiers = args.map(modifier).collect::<Result<_>>()?;
                 }
                 LITERAL => ty.modifiers.push(integer(part)?),
                 WITH_TIMEZONE | WITHOUT_TIMEZONE => {}

@@ -3,13 +3,14 @@
 //! The grammar's precedence is not PostgreSQL's. So its tree of operators is only read as a sequence, from which precedence climbing
 //! builds the syntax tree.
 
-use super::name::{implied, words};
+use super::name::implied;
 use super::{Lowering, Measured, above};
 use crate::ast::{Call, CallSyntax, Expr, IsTest, LikeKind, Literal, Span};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use crate::limits::{DEPTH_MAX, too_deep};
 use crate::precedence::{self, Dialect, Level};
+use crate::token::significant;
 use squawk_parser::SyntaxKind::*;
 
 #[derive(Clone, Copy)]
@@ -152,20 +153,31 @@ fn spelling(operator: &str) -> &str {
 
 /// Returns the characters of an operator. All operators are built in; dumps name those of extensions in `public`.
 pub(super) fn operator_name(node: Node<'_>) -> Result<String> {
-    let mut operator = node;
+    match qualified_operator(node)? {
+        (None, operator) => Ok(operator),
+        _ => {
+            let name = node.child(OP).unwrap_or(node);
+            Err(ParseError::new("42883", format!("operator does not exist: {}", name.text()), name.offset()))
+        }
+    }
+}
+
+/// Like [`operator_name`], but returns any other schema.
+fn qualified_operator(node: Node<'_>) -> Result<(Option<String>, String)> {
+    let (mut schema, mut operator) = (None, node);
     if matches!(node.kind(), OPERATOR_CALL | OP) {
         let parts = node.child(OP).unwrap_or(node);
-        let schema = parts.child(PATH_REF).map(|path| words(path).replace('"', ""));
-        if schema.is_some_and(|schema| !matches!(&*schema, "pg_catalog ." | "public .")) {
-            let message = format!("operator does not exist: {}", parts.text());
-            return Err(ParseError::new("42883", message, parts.offset()));
-        }
+        let name = |path: Node<'_>| {
+            Vec::from_iter(significant(path.text()).filter_map(|word| word.name())).join(".")
+        };
+        schema =
+            parts.child(PATH_REF).map(name).filter(|schema| !matches!(&**schema, "pg_catalog" | "public"));
         operator = node.required(parts.children().last())?;
     }
     if operator.text().starts_with(char::is_alphabetic) {
         return Err(operator.unsupported());
     }
-    Ok(spelling(operator.text()).to_owned())
+    Ok((schema, spelling(operator.text()).to_owned()))
 }
 
 impl Lowering<'_> {
@@ -285,19 +297,22 @@ impl Lowering<'_> {
             SIMILAR_TO | NOT_SIMILAR_TO => Some((LikeKind::SimilarTo, "")),
             _ => None,
         };
-        let operator = match like {
-            Some((_, operator)) => format!("{}{operator}", if negated { "!" } else { "" }),
-            None => operator_name(node)?,
+        let (schema, operator) = match like {
+            Some((_, operator)) => (None, format!("{}{operator}", if negated { "!" } else { "" })),
+            None => qualified_operator(node)?,
         };
         if let Some(quantifier) = sequence.quantifier()? {
             if matches!(like, Some((LikeKind::SimilarTo, _))) {
                 return Err(quantifier.syntax_error());
             }
+            let operator = if schema.is_some() { operator_name(node)? } else { operator };
             let right = Box::new(self.expr_or_subquery(quantifier.single()?)?);
             return Ok(Expr::Quantified { operator, left: operand, right, all: quantifier.kind() == ALL_FN });
         }
         let right = self.right(sequence, level, depth)?;
-        let Some((kind, _)) = like else { return Ok(Expr::Binary { operator, left: operand, right }) };
+        let Some((kind, _)) = like else {
+            return Ok(Expr::Binary { operator, schema, span: node.span(), left: operand, right });
+        };
         let has_escape = sequence.items.pop_if(|next| next.node().kind() == ESCAPE_KW).is_some();
         let escape = has_escape.then(|| self.right(sequence, level, depth)).transpose()?;
         Ok(Expr::Like { kind, operand, pattern: right, escape, negated })

@@ -77,7 +77,7 @@ impl Display for Expr {
             Self::Prefix { operator, operand } => {
                 write!(f, "{operator}{}{}", when(!matches!(&**operator, "+" | "-"), " "), self.right(operand))
             }
-            Self::Binary { operator, left, right } => {
+            Self::Binary { operator, left, right, .. } => {
                 write!(f, "{} {operator} {}", self.left(left), self.right(right))
             }
             Self::And(operands) => self.junction(f, operands, " AND "),

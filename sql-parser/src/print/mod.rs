@@ -1,6 +1,7 @@
 //! Prints expressions and queries, as the catalog stores them and as `pg_get_viewdef` shows them.
 
 mod expr;
+mod graph;
 mod query;
 
 use crate::ast::{Ident, QualifiedName, TypeName};
@@ -57,7 +58,8 @@ impl Display for QualifiedName {
 
 impl Display for TypeName {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let modifiers = self.modifiers.iter().map(i64::to_string).collect::<Vec<_>>().join(",");
+        let label = self.label.iter().map(|label| format!("'{}'", label.replace('\'', "''")));
+        let modifiers = label.chain(self.modifiers.iter().map(i64::to_string)).collect::<Vec<_>>().join(",");
         let modifiers = if modifiers.is_empty() { modifiers } else { format!("({modifiers})") };
         match self.keyword().and_then(|keywords| keywords.split_once(" with")) {
             Some((name, zone)) => write!(f, "{name}{modifiers} with{zone}")?,

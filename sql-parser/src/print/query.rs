@@ -168,6 +168,7 @@ impl Display for TableRef {
         | Self::Function { alias, .. }
         | Self::RowsFrom { alias, .. }
         | Self::Subquery { alias, .. }
+        | Self::Graph { alias, .. }
         | Self::Nested { alias, .. }) = self;
         match self {
             Self::Table { name, only, .. } => write!(f, "{}{name}", when(*only, "ONLY "))?,
@@ -190,6 +191,7 @@ impl Display for TableRef {
             Self::Subquery { query, is_lateral, .. } => {
                 write!(f, "{}({query})", when(*is_lateral, "LATERAL "))?
             }
+            Self::Graph { table, .. } => table.fmt(f)?,
             Self::Nested { tree, .. } => write!(f, "({tree})")?,
         }
         clause(" AS ", alias.as_slice(), "").fmt(f)?;

@@ -63,7 +63,7 @@ impl Place<'_> {
 fn is_lateral(item: &TableRef) -> bool {
     match item {
         TableRef::Table { .. } => false,
-        TableRef::Function { .. } | TableRef::RowsFrom { .. } => true,
+        TableRef::Function { .. } | TableRef::RowsFrom { .. } | TableRef::Graph { .. } => true,
         TableRef::Subquery { is_lateral, .. } => *is_lateral,
         TableRef::Nested { tree, .. } => has_lateral(tree),
     }
@@ -134,6 +134,11 @@ impl Binder<'_> {
                 if !matches!(subquery.body, QueryBody::Values(_)) {
                     query.fields.iter_mut().for_each(|field| field.origin = Origin::Derived);
                 }
+                Ok(query)
+            }
+            TableRef::Graph { table, alias } => {
+                let mut query = self.nested(|| self.graph_table(table, &arguments()))?;
+                rename(&mut query.fields, alias.as_ref(), None)?;
                 Ok(query)
             }
             TableRef::Nested { tree, alias } => {

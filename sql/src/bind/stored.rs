@@ -60,6 +60,8 @@ enum Mentioned {
     Function,
     /// The name of a relation within quotes. Either `::regclass` stands behind it, or a function takes it as that.
     Value { has_type: bool },
+    /// A type or an operator of an extension, as each [`Reader`] needs it.
+    Extension { stored: String, shown: String },
     /// A primary key, which no word stands for.
     Key,
     /// `*`, with the columns that it stands for. A column that is added later is none of them.
@@ -204,7 +206,7 @@ pub(crate) fn with_new_names(
         }
         Mentioned::Function => function_name(mention.id, later, &[]),
         Mentioned::Relation if !is_left(mention.id) => relation_name(mention.id, later, &[]),
-        Mentioned::Value { .. } => Some(binder.name(mention, Reader::Catalog)),
+        Mentioned::Value { .. } | Mentioned::Extension { .. } => Some(binder.name(mention, Reader::Catalog)),
         _ => None,
     })
 }
@@ -304,10 +306,16 @@ fn reading_value<'a>(
 
 impl Binder<'_> {
     pub(super) fn mention_relation(&self, name: &QualifiedName, id: ObjectId) {
+        self.mention_extension_relation(name.span(), id);
         self.mention(name.span(), id, Mentioned::Relation);
     }
 
+    pub(super) fn mention_extension(&self, span: Span, stored: String, shown: String) {
+        self.mention(span, 0, Mentioned::Extension { stored, shown });
+    }
+
     pub(super) fn mention_type(&self, written: &TypeName) {
+        self.mention_spatial_type(written);
         if self.record.borrow().is_some()
             && let Ok((ty, modifier)) = self.data_type(&TypeName { is_array: false, ..written.clone() })
             && self.environment.catalog.type_definer(modifier.type_oid(ty)).is_some()
@@ -436,6 +444,9 @@ impl Binder<'_> {
         };
         match &mention.what {
             Mentioned::Columns(columns) => columns.clone(),
+            Mentioned::Extension { stored, shown } => {
+                if reader == Reader::Catalog { stored } else { shown }.clone()
+            }
             Mentioned::Relation => relation(),
             Mentioned::Type => declared_type_name(mention.id, catalog, path).unwrap_or_default(),
             Mentioned::Function => function_name(mention.id, catalog, path).unwrap_or_default(),

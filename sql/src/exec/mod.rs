@@ -9,6 +9,7 @@
 
 mod advisory;
 mod colocated;
+pub(crate) mod compressed;
 pub mod dml;
 mod fetch;
 mod frame;
@@ -28,9 +29,11 @@ mod scan;
 mod sent;
 mod sets;
 mod sort;
+mod spatial;
 mod spill;
 mod subplan;
 mod system_scan;
+mod traverse;
 mod window;
 
 pub(crate) use fetch::{find_unique, key_of, rows_with};

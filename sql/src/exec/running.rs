@@ -1,5 +1,6 @@
 //! Plans that have begun to run.
 
+use super::compressed::CompressedScan;
 use super::dml::{Locking, run_part, run_query};
 use super::gather::Each;
 use super::groups::Groups;
@@ -12,6 +13,7 @@ use super::sets::{Distinct, Set};
 use super::sort::{Merge, Sorted, sort};
 use super::spill::{Held, Kept, Shared};
 use super::system_scan::SystemScan;
+use super::traverse::Traverse;
 use super::window::Windows;
 use super::{BATCH, Exec, Outer, place_of};
 use crate::error::{Result, SqlError, state};
@@ -44,8 +46,10 @@ enum State<'p> {
     /// They are on disk.
     Kept(Kept),
     Recursive(Box<Recursive<'p>>),
+    Traverse(Box<Traverse<'p>>),
     System(SystemScan<'p>),
     Scan(Box<ScanState<'p>>),
+    Compressed(Box<CompressedScan<'p>>),
     Filter(Box<Running<'p>>, &'p Expr),
     Project(Box<Project<'p>>),
     Join(Box<JoinState<'p>>),
@@ -71,6 +75,9 @@ impl<'p> Running<'p> {
     pub fn new(plan: &'p Plan, outer: Outer) -> Self {
         let input = |plan: &'p Plan| Box::new(Self::new(plan, outer.clone()));
         let state = match plan {
+            Plan::Scan(scan) if scan.table.compression().is_some() => {
+                State::Compressed(Box::new(CompressedScan::new(scan, outer.clone())))
+            }
             Plan::Scan(scan) => State::Scan(Box::new(ScanState::new(scan, outer.clone()))),
             Plan::System(table) => State::System(SystemScan::new(table)),
             Plan::Filter { input: below, condition } => {
@@ -97,6 +104,7 @@ impl<'p> Running<'p> {
             Plan::Recursive { id, start, step, all } => {
                 State::Recursive(Box::new(Recursive::new(*id, (start, step), *all, outer.clone())))
             }
+            Plan::Traverse(traversal) => State::Traverse(Box::new(Traverse::new(traversal, outer.clone()))),
             Plan::Append { first, second } => State::Append(input(first), Some(second)),
             Plan::Limit { input: below, count, skip } => {
                 let mut input = input(below);
@@ -177,6 +185,7 @@ impl<'p> Running<'p> {
         Box::pin(async move {
             let (input, step) = match &mut self.state {
                 State::Scan(scan) => return Ok(scan.pipeline(exec)),
+                State::Compressed(scan) => return scan.pipeline(exec).await,
                 State::Join(join) => return join.pipeline(exec).await,
                 State::Filter(input, condition) => (&mut **input, portable(condition, exec).map(Step::Keep)),
                 State::Project(project) => {
@@ -229,7 +238,9 @@ impl<'p> Running<'p> {
                     }
                     State::Kept(kept) => kept.next(exec).await?,
                     State::Recursive(recursive) => Box::pin(recursive.next(exec)).await?,
+                    State::Traverse(traverse) => Box::pin(traverse.next(exec)).await?,
                     State::Scan(scan) => scan.next(exec).await?,
+                    State::Compressed(scan) => Box::pin(scan.next(exec)).await?,
                     State::Filter(input, condition) => match input.next(exec).await? {
                         Some(rows) => Some(filter(rows, condition, &self.outer, exec).await?),
                         None => None,
@@ -350,6 +361,7 @@ impl<'p> Running<'p> {
             | Plan::Set { .. }
             | Plan::Append { .. }
             | Plan::Recursive { .. }
+            | Plan::Traverse(_)
             | Plan::Limit { .. } => {
                 unreachable!("they hand their rows on")
             }

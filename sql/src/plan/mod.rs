@@ -12,6 +12,8 @@ mod join;
 mod nested;
 mod rows;
 mod scan;
+mod spatial;
+mod traverse;
 mod walk;
 mod window;
 
@@ -27,6 +29,9 @@ pub use rows::{RowsCall, RowsSource};
 
 pub use scan::Scan;
 pub(crate) use scan::{Access, Bound, Direction, KeyValues, Search};
+pub(crate) use spatial::{Nearest, SpatialAccess, SpatialCondition, SpatialJoinKey, SpatialPredicate};
+pub use traverse::Traversal;
+pub(crate) use traverse::{Branch, Endpoint, Link, Walks};
 pub use window::{Frame, FrameBound, FrameUnit, WindowCall, WindowFunction};
 
 use crate::catalog::{Sequence, SystemTable};
@@ -162,6 +167,8 @@ pub enum Plan {
         /// Equal rows stay apart.
         all: bool,
     },
+    /// The walks of a quantified edge pattern.
+    Traverse(Box<Traversal>),
     /// What a statement answers that changes rows.
     Change(Box<Change>),
     /// The same rows, after taking their locks: as they are then.
@@ -203,6 +210,7 @@ impl Plan {
             }
             Self::Project { exprs, .. } => exprs.len(),
             Self::Join(join) => join.width(),
+            Self::Traverse(traversal) => traversal.width(),
             Self::Aggregate(grouping) => grouping.groups.len() + grouping.aggregates.len(),
             Self::Set { counts, .. } => counts.groups.len(),
             Self::Window { input, calls } => input.width() + calls.len(),

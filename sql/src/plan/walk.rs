@@ -59,6 +59,10 @@ impl Plan {
             Self::Distinct { input, on } => (on.iter().collect(), vec![(input, 0)]),
             Self::Append { first, second } => (Vec::new(), vec![(first, 0), (second, 0)]),
             Self::With { rows, input, .. } => (Vec::new(), vec![(rows, 0), (input, 0)]),
+            Self::Traverse(traversal) => (
+                traversal.start.key.iter().chain(&traversal.end.key).collect(),
+                [&traversal.input].into_iter().chain(&traversal.tables).map(|plan| (plan, 0)).collect(),
+            ),
             Self::Recursive { start, step, .. } => (Vec::new(), vec![(start, 0), (step, 0)]),
             Self::Lock { input, condition, .. } => (condition.iter().collect(), vec![(input, 0)]),
         }
@@ -99,6 +103,7 @@ impl Plan {
                 *self = rows.take();
                 true
             }
+            Self::Traverse(traversal) => traversal.input.inline_cte(cte, rows),
             Self::Recursive { start, .. } => start.inline_cte(cte, rows),
             _ => self.inputs_mut().any(|(input, depth)| depth == 0 && input.inline_cte(cte, rows)),
         }
@@ -138,9 +143,11 @@ impl Plan {
         let own = match self {
             Self::Lock { .. } | Self::Change(_) => return None,
             Self::Rows { calls, .. } if calls.iter().any(|(call, _)| call.is_routine()) => return None,
+            // These views read rows.
+            Self::System(table) if table.schema == crate::catalog::TIMESCALEDB_INFORMATION => return None,
             Self::Scan(scan) if scan.reads_one_key() => 1,
             // What is run for each of several rows reads several keys.
-            Self::Scan(_) | Self::Recursive { .. } => 2,
+            Self::Scan(_) | Self::Recursive { .. } | Self::Traverse(_) => 2,
             Self::Join(join) if join.is_lateral || join.lookup.is_some() => 2,
             _ => 0,
         };
@@ -212,6 +219,9 @@ impl Plan {
                 grouping.groups.iter_mut().chain(of_aggregates).collect()
             }
             Self::Window { calls, .. } => calls.iter_mut().flat_map(WindowCall::exprs_mut).collect(),
+            Self::Traverse(traversal) => {
+                traversal.start.key.iter_mut().chain(&mut traversal.end.key).collect()
+            }
             Self::Sort { keys, .. } => of_keys(keys).collect(),
             Self::Limit { count, skip, .. } => count.iter_mut().chain(skip).collect(),
             Self::Lock { condition, .. } => condition.iter_mut().collect(),
@@ -220,7 +230,12 @@ impl Plan {
 
     /// The plans below it, to be changed, each with how many more rows around it it can refer to.
     pub(crate) fn inputs_mut(&mut self) -> impl Iterator<Item = (&mut Self, usize)> {
+        let mut tables: &mut [Self] = &mut [];
         let inputs = match self {
+            Self::Traverse(traversal) => {
+                tables = &mut traversal.tables;
+                [Some((&mut traversal.input, 0)), None]
+            }
             Self::Nothing
             | Self::System(_)
             | Self::Sequence(_)
@@ -246,7 +261,7 @@ impl Plan {
                 [Some((&mut **first, 0)), Some((&mut **second, 0))]
             }
         };
-        inputs.into_iter().flatten()
+        inputs.into_iter().flatten().chain(tables.iter_mut().map(|table| (table, 0)))
     }
 
     /// Replaces expressions: see [`Expr::replace`].

@@ -151,11 +151,12 @@ impl Transaction {
         Past { committed, own: if self.keyspaces.contains_key(keyspace) { Some(self) } else { None } }
     }
 
+    fn note_scan(&mut self, keyspace: &Arc<str>, at: Timestamp) {
+        self.first_scans.entry(keyspace.clone()).and_modify(|first| *first = at.min(*first)).or_insert(at);
+    }
+
     fn past_scan(&mut self, range: Range, at: Timestamp, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {
-        self.first_scans
-            .entry(range.keyspace.clone())
-            .and_modify(|first| *first = at.min(*first))
-            .or_insert(at);
+        self.note_scan(&range.keyspace, at);
         Box::pin(self.past(&range.keyspace, at).scan(range, is_reverse))
     }
 
