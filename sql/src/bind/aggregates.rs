@@ -29,6 +29,18 @@ impl Binder<'_> {
         {
             return Ok(Some(folded));
         }
+        match (name, args) {
+            ("first" | "last", [value, time]) if call.arg_names.is_empty() && !call.is_variadic => {
+                let (value, time) = (self.settled(value.clone())?, self.settled(time.clone())?);
+                time.ty.check_ordering()?;
+                let kind = AggregateKind::ByTime { latest: name == "last" };
+                return self.with_clauses(call, (kind, value.ty), vec![value, time], scope).map(Some);
+            }
+            (_, [arg]) if let Some(finished) = self.array_aggregate(call, arg, scope)? => {
+                return Ok(Some(finished));
+            }
+            _ => {}
+        }
         let first = args.first().map(|first| {
             if first.ty == Type::Unknown && matches!(name, "min" | "max") { Type::Text } else { first.ty }
         });
@@ -56,6 +68,42 @@ impl Binder<'_> {
         };
         let args = args.into_iter().enumerate().map(cast).collect::<Result<_>>()?;
         self.with_clauses(call, (kind, ty), args, scope).map(Some)
+    }
+
+    /// An aggregate that is the function `::aggregate NAME` of an array of its inputs.
+    fn array_aggregate(&self, call: &ast::Call, arg: &Expr, scope: &Scope<'_>) -> Result<Option<Expr>> {
+        let name = format!("::aggregate {}", call.name.name());
+        if !crate::functions::exists(&name) || arg.ty.element().is_some() || !call.arg_names.is_empty() {
+            return Ok(None);
+        }
+        let array = crate::functions::resolve(&name, &[Type::Unknown])?.args[0];
+        let input = self
+            .implicit(arg.clone(), array.element().unwrap_or(array))
+            .map_err(|_| undefined(call.name.name(), [arg]))?;
+        if call.name.name() == "st_extent"
+            && call.order_by.is_empty()
+            && call.filter.is_none()
+            && !input.is_volatile()
+        {
+            return self.extent(call, &input, scope).map(Some);
+        }
+        let inputs = self.with_clauses(call, (AggregateKind::Collect, array), vec![input], scope)?;
+        self.call_bound(&name, vec![inputs]).map(Some)
+    }
+
+    /// `ST_Extent` as four aggregates, which have a constant size and can be pushed down.
+    fn extent(&self, call: &ast::Call, input: &Expr, scope: &Scope<'_>) -> Result<Expr> {
+        use AggregateKind::{Max, Min};
+        let edges =
+            [(Min, "st_xmin"), (Min, "st_ymin"), (Max, "st_xmax"), (Max, "st_ymax")].map(|(kind, edge)| {
+                self.with_clauses(
+                    call,
+                    (kind, Type::Float8),
+                    vec![self.call_bound(edge, vec![self.copy(input)?])?],
+                    scope,
+                )
+            });
+        self.call_bound("::extent", edges.into_iter().collect::<Result<_>>()?)
     }
 
     /// Applies `DISTINCT`, `ORDER BY`, `FILTER` and `OVER`.

@@ -4,7 +4,7 @@ use super::{Binder, Field, Scope};
 use crate::catalog::SequenceFunction;
 use crate::error::{Result, SqlError, state};
 use crate::functions::{self, CastKind};
-use crate::parse::ast::{self, CallSyntax, Ident, SortBy};
+use crate::parse::ast::{self, CallSyntax, SortBy};
 use crate::plan::{AheadKind, Expr, Kind, LockFunction, SortKey};
 use crate::store::Signal;
 use crate::types::{Modifier, Type};
@@ -12,32 +12,6 @@ use crate::value::Value;
 
 /// Schemas whose functions are all here.
 pub(super) const SCHEMAS: [&str; 3] = ["pg_catalog", "information_schema", "public"];
-
-/// Functions whose arguments have names, and are 0 where they are left out.
-const WITH_DEFAULTS: [(&str, &[&str]); 1] =
-    [("make_interval", &["years", "months", "weeks", "days", "hours", "mins", "secs"])];
-
-/// The arguments in the order of a function's own `names`; the last of those given have the names of `given`.
-fn with_defaults(names: &[&str], args: Vec<Expr>, given: &[Ident]) -> Result<Vec<Expr>> {
-    let refused = |what: String| SqlError::new(state::UNDEFINED_FUNCTION, what);
-    let unnamed = args.len() - given.len();
-    if unnamed > names.len() {
-        return Err(refused(format!("expected at most {} arguments, got {}", names.len(), args.len())));
-    }
-    let mut all: Vec<Expr> = names.iter().map(|_| Expr::value(Value::Int(0), Type::Int4)).collect();
-    for (at, arg) in args.into_iter().enumerate() {
-        let place = match at.checked_sub(unnamed).map(|at| &given[at].name) {
-            None => at,
-            Some(name) => names[unnamed..]
-                .iter()
-                .position(|known| known == name)
-                .map(|place| place + unnamed)
-                .ok_or_else(|| refused(format!("there is no argument {name}, or it is given twice")))?,
-        };
-        all[place] = arg;
-    }
-    Ok(all)
-}
 
 impl Binder<'_> {
     pub(super) fn call(&self, function: &ast::Call, scope: &Scope<'_>) -> Result<Expr> {
@@ -109,12 +83,10 @@ impl Binder<'_> {
         if function.is_variadic {
             return Err(SqlError::new(state::DATATYPE_MISMATCH, "VARIADIC argument must be an array"));
         }
-        if let Some((_, names)) = WITH_DEFAULTS.iter().find(|(function, _)| *function == name) {
-            args = with_defaults(names, args, &function.arg_names)?;
-        } else if !function.arg_names.is_empty() {
-            return Err(SqlError::unsupported(format!("{name} with named arguments")));
+        if let Some(call) = self.time_series_call(function, &args) {
+            return call;
         }
-        let call = self.plain_call(name, args)?;
+        let call = self.plain_call(name, self.positional(function, args)?)?;
         if let (Kind::Ahead(ahead), Some(written)) = (&call.kind, function.args.first())
             && let AheadKind::Sequence { args, .. } = &ahead.what
             && let Some(sequence) = args.first()

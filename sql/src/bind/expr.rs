@@ -46,12 +46,14 @@ impl Binder<'_> {
             E::TypedLiteral(literal) => self.typed_literal(literal)?,
             E::Paren(inner) => bind(inner)?,
             E::Prefix { operator, operand } => self.prefix(operator, operand, scope)?,
-            E::Binary { operator, left, right }
+            E::Binary { operator, left, right, schema: None, .. }
                 if let (E::Row(_), E::Subquery(query)) = (left.without_parens(), right.without_parens()) =>
             {
                 self.compare_with_row_subquery(operator, bind(left)?, query, scope)?
             }
-            E::Binary { operator, left, right } => self.binary(operator, bind(left)?, bind(right)?)?,
+            E::Binary { operator, left, right, schema, span } => {
+                self.written_binary(operator, (schema.as_deref(), *span), bind(left)?, bind(right)?)?
+            }
             E::And(operands) => Expr::new(Kind::And(conditions(operands, "AND")?), Type::Bool),
             E::Or(operands) => Expr::new(Kind::Or(conditions(operands, "OR")?), Type::Bool),
             E::Not(operand) => not(self.boolean(bind(operand)?, "NOT")?),
@@ -382,6 +384,7 @@ impl Binder<'_> {
             | AheadKind::Condition(_)
             | AheadKind::Fold(_)
             | AheadKind::Sleep { .. }
+            | AheadKind::Watermark(..)
             | AheadKind::Snapshot
             | AheadKind::Signal { .. }
             | AheadKind::Lock { .. } => true,

@@ -5,6 +5,7 @@
 //! | `expr.rs`, `operators.rs`, `column_refs.rs`, `coerce.rs` | expressions |
 //! | `calls.rs`, `aggregates.rs`, `window.rs`, `table_functions.rs` | calls |
 //! | `query.rs`, `select.rs`, `sets.rs`, `cte.rs`, `from.rs`, `relation.rs`, `group.rs` | queries |
+//! | `time_series.rs`, `gapfill.rs`, `continuous.rs` | time buckets, gap filling and continuous aggregates |
 //! | `change/` | statements that change rows |
 //! | `records.rs` | row types |
 //! | `routines/` | calls and bodies of user-defined functions |
@@ -21,16 +22,20 @@ mod change;
 mod coerce;
 mod column_name;
 mod column_refs;
+pub(crate) mod continuous;
 mod cte;
 mod dependencies;
 mod domains;
 mod expr;
 mod from;
+mod gapfill;
+pub(crate) mod graph;
 mod group;
 mod json;
 mod limit;
 mod literals;
 mod lock;
+mod named_arguments;
 mod operator_functions;
 mod operators;
 mod partition;
@@ -49,6 +54,7 @@ mod stored;
 mod subscripts;
 mod system_columns;
 mod table_functions;
+mod time_series;
 mod type_name;
 mod user_aggregates;
 mod window;
@@ -102,6 +108,10 @@ pub struct Binder<'a> {
     security: privileges::Security,
     /// The text is a stored definition, whose types must resolve under any search path.
     is_stored: Cell<bool>,
+    /// The statement calls a function of gap filling.
+    has_gapfill: Cell<bool>,
+    /// It reads only the stored rows of continuous aggregates, as a refresh does.
+    is_materialized_only: bool,
     /// The function whose body is being bound.
     pub(crate) body: routines::Body<'a>,
 }
@@ -157,6 +167,8 @@ impl<'a> Binder<'a> {
             record: RefCell::default(),
             security: privileges::Security::default(),
             is_stored: Cell::new(false),
+            has_gapfill: Cell::new(false),
+            is_materialized_only: false,
             body: routines::Body::default(),
         }
     }

@@ -81,8 +81,11 @@ impl Binder<'_> {
         let groups = self.group_exprs(select, &selected.outputs, &selected.fields, &names)?;
         let others = keys.iter_mut().map(|key| &mut key.expr).chain(&mut on);
         let mut all: Vec<&mut Expr> = selected.outputs.iter_mut().chain(others).collect();
-        let grouped =
+        let mut grouped =
             self.group(&mut selected.input, groups, having, &mut all, &origins, &selected.scope_fields)?;
+        if self.has_gapfill.get() {
+            grouped = self.fill_gaps(&mut selected.input, &mut all, grouped)?;
+        }
         if let Some(conditions) = rechecked {
             let is_distinct = select.distinct != Distinct::All;
             refuse_combined_rows(grouped.is_some() || is_distinct, &all)?;

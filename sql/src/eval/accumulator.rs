@@ -22,6 +22,7 @@ pub struct Accumulator {
     value: Value,
     /// The sum of squares. For floating-point numbers it is that of their distances from the mean, which loses no digits.
     squares: Value,
+    /// The inputs, or for `first` and `last` the time of the value.
     list: Vec<Value>,
     moments: Option<Box<Moments>>,
 }
@@ -49,6 +50,9 @@ impl Accumulator {
 
     /// What it has gathered, for one that [has parts](Aggregate::has_parts).
     pub(crate) fn into_part(self) -> Value {
+        if let [time] = &self.list[..] {
+            return Value::Record(Arc::new([Value::Int(self.count), self.value, time.clone()]));
+        }
         // The previous release pushes the variance of floating-point numbers down, and expects their plain squares.
         let squares = match (&self.value, self.squares) {
             (Value::Float(sum), Value::Float(squares)) => {
@@ -85,6 +89,7 @@ impl Accumulator {
                 self.value = sum(&self.value, value)?;
                 self.squares = sum(&self.squares, squares)?;
             }
+            AggregateKind::ByTime { latest } => self.add_timed(value, squares, latest),
             // To the others, what some rows have led to is as one row.
             _ => self.add(std::slice::from_ref(value))?,
         }
@@ -119,6 +124,7 @@ impl Accumulator {
                 | AggregateKind::JsonArray
                 | AggregateKind::JsonObject
                 | AggregateKind::First
+                | AggregateKind::ByTime { .. }
         );
         if first.is_null() && !takes_nulls {
             return Ok(());
@@ -149,6 +155,7 @@ impl Accumulator {
                 self.value = Value::Bool(!matches!(self.value, Value::Bool(false)) && first.is_true())
             }
             AggregateKind::Any => self.value = Value::Bool(self.value.is_true() || first.is_true()),
+            AggregateKind::ByTime { latest } => self.add_timed(&first, &args[1], latest),
             AggregateKind::First if self.count == 1 => self.value = first,
             AggregateKind::First | AggregateKind::Absent(_) => {}
             AggregateKind::Percentile { .. } | AggregateKind::Mode | AggregateKind::Hypothetical(_) => {
@@ -187,6 +194,16 @@ impl Accumulator {
             }
         }
         Ok(())
+    }
+
+    /// Rows without a time do not count.
+    fn add_timed(&mut self, value: &Value, time: &Value, latest: bool) {
+        let better = if latest { Ordering::Greater } else { Ordering::Less };
+        if !time.is_null() && self.list.first().is_none_or(|known| compare(time, known) == better) {
+            self.list.clear();
+            self.list.push(time.clone());
+            self.value = value.clone();
+        }
     }
 
     /// One step of the Youngs-Cramer algorithm. The count includes the new number.

@@ -170,6 +170,9 @@ impl Exec<'_> {
             }
             AheadKind::Fold(fold) => Box::pin(self.fold(fold, row, outer)).await?,
             AheadKind::Condition(exprs) => self.value(&exprs[0], row, outer)?,
+            AheadKind::Watermark(log, ty) => {
+                Box::pin(super::dml::continuous::watermark(log, *ty, self)).await?
+            }
             AheadKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
             AheadKind::Sleep { args } => {
                 let Value::Float(seconds) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };

@@ -17,7 +17,10 @@ pub(super) struct SystemRows {
 
 impl SystemRows {
     async fn compute(table: &SystemTable, exec: &mut Exec<'_>) -> Result<Self> {
-        let mut rows = crate::system::rows_of(table, exec.environment, &*exec.database).await?;
+        let mut rows = match Box::pin(super::dml::chunks::view_rows(table, exec)).await? {
+            Some(rows) => rows,
+            None => crate::system::rows_of(table, exec.environment, &*exec.database).await?,
+        };
         if table.name == "pg_sequences" {
             exec.sequences.fill_last_values(&mut rows, exec.environment, &*exec.database).await?;
         }

@@ -77,6 +77,11 @@ pub enum AggregateKind {
     Statistic(Statistic),
     /// The rank that a further row would have.
     Hypothetical(Ranking),
+    /// `first` and `last`: the value beside the least or the greatest time. Needs cluster version 7 in a fragment.
+    ByTime {
+        /// `last`
+        latest: bool,
+    },
 }
 
 /// The statistics of two variables.
@@ -215,7 +220,7 @@ impl AggregateKind {
     pub(crate) fn arity(self) -> usize {
         match self {
             Self::CountRows => 0,
-            Self::Join | Self::JsonObject | Self::Statistic(_) => 2,
+            Self::Join | Self::JsonObject | Self::Statistic(_) | Self::ByTime { .. } => 2,
             _ => 1,
         }
     }
@@ -239,7 +244,7 @@ impl Aggregate {
             // A part holds the plain sum of squares, which has too few digits as a floating-point number.
             Kind::Spread { .. } => self.ty != Type::Float8,
             Kind::CountRows | Kind::Count | Kind::Sum | Kind::Average | Kind::Min | Kind::Max => true,
-            Kind::All | Kind::Any | Kind::BitAnd | Kind::BitOr | Kind::First => true,
+            Kind::All | Kind::Any | Kind::BitAnd | Kind::BitOr | Kind::First | Kind::ByTime { .. } => true,
             _ => false,
         }
     }

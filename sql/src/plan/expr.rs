@@ -218,6 +218,8 @@ pub enum AheadKind {
     Condition(Vec<Expr>),
     /// `pg_export_snapshot`
     Snapshot,
+    /// The first time that a real-time aggregate computes from its source, as a value of this type. The keyspace is its log.
+    Watermark(Arc<str>, Type),
     /// `pg_sleep`
     Sleep {
         /// For so many seconds.

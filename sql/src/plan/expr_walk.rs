@@ -64,7 +64,11 @@ impl Expr {
                 | AheadKind::Routine(RoutineCall { args: exprs, .. })
                 | AheadKind::Signal { args: exprs, .. }
                 | AheadKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
-                AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) | AheadKind::Snapshot => {}
+                AheadKind::Scalar(_)
+                | AheadKind::Exists(_)
+                | AheadKind::Array(_)
+                | AheadKind::Watermark(..)
+                | AheadKind::Snapshot => {}
             },
             Kind::Aggregate(aggregate) => {
                 let order = aggregate.order.iter().map(|key| &key.expr);
@@ -101,6 +105,7 @@ impl Expr {
             | AheadKind::Condition(_)
             | AheadKind::Fold(_)
             | AheadKind::Routine(_)
+            | AheadKind::Watermark(..)
             | AheadKind::Snapshot
             | AheadKind::Signal { .. }
             | AheadKind::Lock { .. } => None,
@@ -135,6 +140,7 @@ impl Expr {
             Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => {
                 call.routine.volatility == Volatility::Volatile
             }
+            Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Watermark(..)) => false,
             Kind::Rows(call) => call.is_volatile(),
             Kind::Ahead(_) => expr.subplan().is_none_or(Plan::is_volatile),
             Kind::Call { function, .. } => function.is_volatile(),
@@ -304,7 +310,11 @@ impl Expr {
                 bounds.iter_mut().flatten().for_each(|bound| each(bound));
             }
             Kind::Ahead(ahead) => match &mut Arc::make_mut(ahead).what {
-                AheadKind::Scalar(_) | AheadKind::Exists(_) | AheadKind::Array(_) | AheadKind::Snapshot => {}
+                AheadKind::Scalar(_)
+                | AheadKind::Exists(_)
+                | AheadKind::Array(_)
+                | AheadKind::Watermark(..)
+                | AheadKind::Snapshot => {}
                 AheadKind::Quantified { left: args, .. }
                 | AheadKind::Sequence { args, .. }
                 | AheadKind::Sleep { args }
