@@ -12,6 +12,7 @@ use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
 use crate::kv::Database;
 use crate::privileges::Privileges;
+use crate::row_ids::RowIds;
 use crate::value::Value;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -94,11 +95,14 @@ impl Position {
 
 /// The blocks of a node.
 #[derive(Debug, Default)]
-pub struct Sequences(Mutex<BTreeMap<ObjectId, Block>>);
+pub struct Sequences {
+    blocks: Mutex<BTreeMap<ObjectId, Block>>,
+    pub(crate) row_ids: RowIds,
+}
 
 impl Sequences {
     fn blocks(&self) -> MutexGuard<'_, BTreeMap<ObjectId, Block>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The next value.

@@ -26,6 +26,12 @@ pub(crate) struct StoredRow {
     pub(crate) others: Vec<(u64, Bytes)>,
 }
 
+impl StoredRow {
+    pub(crate) fn new(table: &Table, values: Row) -> Self {
+        Self { key: row_key(table, &values), values, others: Vec::new() }
+    }
+}
+
 /// The key of a row.
 pub(crate) fn row_key(table: &Table, values: &[Value]) -> Bytes {
     index_key(table, &table.rows, values).finish()
@@ -33,9 +39,11 @@ pub(crate) fn row_key(table: &Table, values: &[Value]) -> Bytes {
 
 fn index_key(table: &Table, index: &Index, values: &[Value]) -> KeyBuilder {
     let mut key = KeyBuilder::default();
-    for (part, column) in table.parts(index).into_iter().zip(&index.columns) {
-        let value = table.place(column.column).map_or(&Value::Null, |place| &values[place]);
-        key.push(value, part);
+    for &IndexColumn { column, descending, .. } in &index.columns {
+        let (value, ty) = table
+            .place(column)
+            .map_or((&Value::Null, Type::Unknown), |place| (&values[place], table.columns[place].ty()));
+        key.push(value, Part { ty, descending });
     }
     key
 }

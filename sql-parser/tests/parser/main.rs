@@ -1,5 +1,6 @@
 //! The parser's tests. The answers of whole statements are compared with PostgreSQL's in `sql/tests/scripts`.
 
+mod bulk_insert;
 mod fuzz;
 mod limits;
 mod plpgsql;

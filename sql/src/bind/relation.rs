@@ -71,6 +71,7 @@ impl Binder<'_> {
                 let Query { plan, fields } = self.table_rows(table, only)?;
                 Query { plan: Plan::Limit { input: Box::new(plan), count, skip: None }, fields }
             }
+            Relation::Table(table) if table.continuous.is_some() => self.continuous_rows(table)?,
             Relation::Table(table) => self.table_rows(table, only)?,
             Relation::System(table) => {
                 let fields = (1..).zip(table.columns).map(|(number, (name, ty))| Field {

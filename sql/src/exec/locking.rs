@@ -3,7 +3,7 @@
 use super::Exec;
 use crate::error::Result;
 use crate::plan::LockWait;
-use crate::store::Lock;
+use crate::store::{Lock, Values};
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -31,11 +31,25 @@ impl Exec<'_> {
         lock: Lock,
         wait: LockWait,
     ) -> Result<Option<Option<Bytes>>> {
+        let values = self.try_lock_all(keyspace, from_ref(key), lock, wait).await?;
+        Ok(values.map(|mut values| values.pop().flatten()))
+    }
+
+    /// The same for several keys.
+    pub(crate) async fn try_lock_all(
+        &mut self,
+        keyspace: &Arc<str>,
+        keys: &[Bytes],
+        lock: Lock,
+        wait: LockWait,
+    ) -> Result<Option<Values>> {
+        if keys.is_empty() {
+            return Ok(Some(Vec::new()));
+        }
         if wait == LockWait::Wait {
-            return self.lock(keyspace, key, lock).await.map(Some);
+            return self.store.lock(keyspace, keys, lock).await.map(Some);
         }
         self.check()?;
-        let values = self.store.try_lock(keyspace, from_ref(key), lock, Duration::ZERO).await?;
-        Ok(values.map(|mut values| values.pop().flatten()))
+        self.store.try_lock(keyspace, keys, lock, Duration::ZERO).await
     }
 }

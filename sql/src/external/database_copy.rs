@@ -248,19 +248,30 @@ impl DatabaseCopy {
             key.parent.iter_mut().for_each(|id| self.map(id));
         }
         table.comments.iter_mut().for_each(|(about, _)| self.map(about));
+        if let Some(compression) = table.compression_mut() {
+            self.renumber_keyspace(&mut compression.keyspace);
+        }
+        if let Some(continuous) = &mut table.continuous {
+            self.map(&mut continuous.source);
+            self.renumber_keyspace(&mut continuous.log);
+        }
         if let Some(held) = &mut table.holds {
             held.needs.iter_mut().for_each(|id| self.map(id));
         }
     }
 
-    /// A keyspace is named `sql-TABLE.NUMBER`, where both are OIDs.
     fn renumber_index(&mut self, index: &mut Index) {
         self.map(&mut index.id);
         index.parent.iter_mut().for_each(|id| self.map(id));
-        let old = index.keyspace.to_string();
+        self.renumber_keyspace(&mut index.keyspace);
+    }
+
+    /// A keyspace is named `sql-TABLE.NUMBER`, where both are OIDs.
+    fn renumber_keyspace(&mut self, keyspace: &mut Arc<str>) {
+        let old = keyspace.to_string();
         let numbers: Vec<String> =
             old.trim_start_matches("sql-").split('.').map(|id| self.map_text_id(id)).collect();
-        index.keyspace = format!("sql-{}", numbers.join(".")).into();
-        self.keyspaces.push((old, index.keyspace.to_string()));
+        *keyspace = format!("sql-{}", numbers.join(".")).into();
+        self.keyspaces.push((old, keyspace.to_string()));
     }
 }

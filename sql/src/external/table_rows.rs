@@ -33,6 +33,9 @@ impl CatalogSnapshot {
                 "a change feed of a partitioned table instead of its partitions",
             ));
         }
+        if table.compression().is_some() {
+            return Err(SqlError::unsupported("a change feed of a hypertable with compression"));
+        }
         Ok(TableRows(table))
     }
 

@@ -75,11 +75,17 @@ impl Session {
                     self.check_declaration(declared)?;
                 }
                 let plans = self.planned(prepared, &catalog, is_new)?;
-                let planned = self.plan_for(&plans, params, &environment)?;
+                let mut planned = self.plan_for(&plans, params, &environment)?;
                 if may_wait && let Some(table) = paused(&planned, &catalog, environment.statement_time) {
                     return self.run_after_pause(table, prepared, statement, params, receiver).await;
                 }
-                if catalog.has_routines() {
+                let execution =
+                    super::advisor::Execution { prepared, plans: &plans, params, environment: &environment };
+                let watched = match plans.watch {
+                    Some(_) => Some(Box::pin(self.begin_watched(execution, &mut planned)).await?),
+                    None => None,
+                };
+                if catalog.has_routines() || plans.calls_native {
                     self.describe_plan(&planned, plans.calls_stable);
                 }
                 let answer = match &*planned {
@@ -91,6 +97,9 @@ impl Session {
                     }
                     Planned::Other => Err(SqlError::internal("a statement has no plan")),
                 };
+                if let (Some(watched), Ok(_)) = (watched, &answer) {
+                    self.end_watched(execution, watched, &planned);
+                }
                 self.end_statement();
                 answer
             }
@@ -121,6 +130,14 @@ impl Session {
                 }
                 Ok(Answer::Done(statement.command()))
             }
+            Statement::Ddl(ddl)
+                if let Ddl::CreateTableAs(create) = &**ddl
+                    && create.with_data
+                    && crate::ddl::continuous::is_continuous(create) =>
+            {
+                self.refuse_read_only(statement)?;
+                Box::pin(self.create_and_refresh(ddl)).await
+            }
             Statement::Ddl(ddl) => {
                 self.refuse_read_only(statement)?;
                 let answer = Box::pin(self.define(Definition::Statement(ddl))).await?;
@@ -138,7 +155,7 @@ impl Session {
     }
 
     /// Updates the transaction's catalog for the next statement.
-    async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
+    pub(super) async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
         if !self.nesting.is_catalog_fixed {
             self.transaction().catalog = self.statement_catalog().await?;
         }
@@ -221,7 +238,7 @@ impl Session {
         }
         let changed = run(change, &mut self.exec(environment, params)).await?;
         self.do_as_told(environment).await?;
-        self.shared.of_node.note_changes(&change.table, changed.count, environment.statement_time);
+        self.note_writes(change, changed.count, environment);
 
         let tag = match &change.kind {
             ChangeKind::Insert { .. } => format!("INSERT 0 {}", changed.count),

@@ -26,18 +26,23 @@ impl Session {
         match copy.load {
             Load::Starting => {
                 open.store.amend(Amendment::ExpectBulk).await?;
-                let first =
-                    Range { keyspace, start: Bytes::new(), end: None, limit: 1, how: Reading::Snapshot };
                 // Queued triggers hold the old definition.
                 let is_plain = copy.change.table.triggers.is_empty() && !copy.change.table.is_partitioned();
                 let may_switch = open.is_implicit
                     && database.can_ingest()
                     && copy.change.table.schema != TEMPORARY
                     && is_plain;
-                let is_empty = may_switch && {
-                    let page = open.store.scan(first).await?;
-                    page.entries.is_empty() && page.next.is_none()
-                };
+                let mut is_empty = may_switch;
+                for keyspace in
+                    [&keyspace].into_iter().chain(copy.change.table.batch_keyspace()).filter(|_| may_switch)
+                {
+                    let (keyspace, how) = (keyspace.clone(), Reading::Snapshot);
+                    let page = open
+                        .store
+                        .scan(Range { keyspace, start: Bytes::new(), end: None, limit: 1, how })
+                        .await?;
+                    is_empty &= page.entries.is_empty() && page.next.is_none();
+                }
                 copy.load = if is_empty { Load::Buffered(bytes as u64) } else { Load::Settled };
             }
             Load::Buffered(_) if open.store.has_ingested(&keyspace) => copy.load = Load::Settled,

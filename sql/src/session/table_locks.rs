@@ -375,6 +375,14 @@ impl Session {
         }
     }
 
+    /// Takes the lock of a statement that writes a table, if the table needs one.
+    pub(super) async fn lock_for_writing(&mut self, table: ObjectId) -> Result<()> {
+        match self.transaction().catalog.access.lockers.contains_key(&table) {
+            true => Box::pin(self.lock_table(table, LockMode::RowExclusive, Wait::Yes, false)).await,
+            false => Ok(()),
+        }
+    }
+
     /// Before a commit: locks the tables that the transaction has written before that needed a lock.
     pub(super) async fn lock_written_tables(&mut self) -> Result<()> {
         let Some(open) = &self.open else { return Ok(()) };

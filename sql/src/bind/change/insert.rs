@@ -165,6 +165,10 @@ impl Binder<'_> {
                 values.push(None);
                 continue;
             }
+            if let ast::Expr::Literal(..) = item {
+                values.push(Some(self.expr(item, scope)?));
+                continue;
+            }
             let exprs = self.expr_list(std::slice::from_ref(item), scope)?;
             refuse_aggregates(&exprs, clause)?;
             values.extend(exprs.into_iter().map(Some));

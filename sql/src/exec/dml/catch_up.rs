@@ -32,6 +32,7 @@ pub(crate) async fn catch_up(
     table: &Arc<Table>,
     exec: &mut Exec<'_>,
 ) -> Result<()> {
+    super::continuous::follow_catalog(then, table, exec).await?;
     if exec.environment.catalog.has_new_triggers(table, then) {
         return Err(changed_concurrently(table));
     }

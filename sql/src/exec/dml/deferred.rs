@@ -35,10 +35,10 @@ pub async fn check_deferred(exec: &mut Exec<'_>, all: bool) -> Result<()> {
             continue;
         }
         let is_broken = match &waiting.row {
-            Some((keyspace, row)) if *keyspace == from.rows.keyspace => {
+            Some((keyspace, row)) if *keyspace == from.rows.keyspace && from.compression().is_none() => {
                 still_refers(&from, key, row, &waiting.wanted, exec).await?
             }
-            // A table rewrite may have given the row another key.
+            // A table rewrite may have given the row another key, and compression may have moved it.
             _ => has_children(&from, key, &waiting.wanted, exec).await?,
         };
         if is_broken {

@@ -1,11 +1,12 @@
 //! Finds and locks the rows of `UPDATE` and `DELETE`.
 
+use super::chunks::lock_rows;
 use super::lock::look_again;
 use super::member::{Member, Members, locate};
 use super::writer::Locked;
 use crate::error::Result;
 use crate::exec::{Exec, Outer, key_of};
-use crate::plan::{Expr, Plan, Scan, TargetKind};
+use crate::plan::{Expr, LockWait, Plan, Scan, TargetKind};
 use crate::store::{Lock, LockMode};
 use crate::stored::{StoredRow, read_row};
 use crate::value::Row;
@@ -29,7 +30,7 @@ struct Candidate {
 /// The rows to change, each once.
 pub(super) struct ToChange {
     /// None for a view.
-    lock: Option<Lock>,
+    lock: Option<LockMode>,
     found: std::vec::IntoIter<Candidate>,
     locked: std::vec::IntoIter<Candidate>,
     /// The row of a lookup by primary key, which needs no recheck.
@@ -45,8 +46,7 @@ impl ToChange {
         members: &mut Members,
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
-        let (root, lock) =
-            (members.root.clone(), (members.kind != TargetKind::View).then_some(Lock::Present(mode)));
+        let (root, lock) = (members.root.clone(), (members.kind != TargetKind::View).then_some(mode));
         let (mut found, mut only, rewrites) = (Vec::new(), None, exec.nested_rewrites());
         match plan {
             Plan::Scan(scan)
@@ -108,13 +108,13 @@ impl ToChange {
 
     async fn lock_batch(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let mut batch: Vec<Candidate> = self.found.by_ref().take(LOCKED_AT_ONCE).collect();
-        if let Some(lock) = self.lock {
+        if let Some(mode) = self.lock {
             let mut by_table: BTreeMap<_, Vec<&mut Candidate>> = BTreeMap::new();
             batch.iter_mut().for_each(|row| by_table.entry(row.member.table().id).or_default().push(row));
             for rows in by_table.into_values() {
-                let keys: Vec<Bytes> = rows.iter().map(|row| row.key.clone()).collect();
-                let values = exec.store.lock(&rows[0].member.table().rows.keyspace, &keys, lock).await?;
-                rows.into_iter().zip(values).for_each(|(row, value)| row.value = value);
+                let seen: Vec<_> = rows.iter().map(|row| (&row.key, &row.found[..])).collect();
+                let values = lock_rows(rows[0].member.table(), &seen, (mode, LockWait::Wait), exec).await?;
+                rows.into_iter().zip(values.into_iter().flatten()).for_each(|(row, value)| row.value = value);
             }
         }
         (self.locked, self.rewrites) = (batch.into_iter(), exec.nested_rewrites());

@@ -5,7 +5,7 @@ use super::part::{Part, assigned};
 use super::writer::Locked;
 use crate::catalog::{Catalog, Index, ObjectId, Table, TriggerEvent};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{Exec, Outer, Running};
+use crate::exec::{BATCH, Exec, Outer, Running};
 use crate::plan::{CheckedRow, Conflict, Expr, Plan};
 use crate::stored::StoredRow;
 use crate::value::{Row, Value};
@@ -40,10 +40,13 @@ pub(super) async fn insert(
     }
 
     let mut running = Running::new(source, Outer::default());
-    while let Some(rows) = running.next(exec).await? {
-        for given in rows {
-            let mut row = vec![Value::Null; change.table.columns.len()];
-            places.iter().zip(given).for_each(|(place, value)| row[*place] = value);
+    let mut next = Some(std::mem::take(&mut part.incoming));
+    while let Some(rows) = next {
+        for (number, given) in (1..).zip(rows) {
+            if number % BATCH == 0 {
+                exec.pause(BATCH).await?;
+            }
+            let mut row = whole_row(given, places, change.table.columns.len());
             for (place, expr) in defaults {
                 row[*place] = exec.of_row(expr, &[]).await?;
             }
@@ -54,8 +57,20 @@ pub(super) async fn insert(
                 part.output(row, XMAX_INSERTED, exec).await?;
             }
         }
+        next = running.next(exec).await?;
     }
     Ok(())
+}
+
+/// Puts values at their places in a row, whose other columns are NULL.
+fn whole_row(mut given: Row, places: &[usize], width: usize) -> Row {
+    if given.capacity() >= width && places.iter().copied().eq(0..given.len()) {
+        given.resize(width, Value::Null);
+        return given;
+    }
+    let mut row = vec![Value::Null; width];
+    places.iter().zip(given).for_each(|(place, value)| row[*place] = value);
+    row
 }
 
 async fn upsert(part: &mut Part<'_>, conflict: &Conflict, row: Row, exec: &mut Exec<'_>) -> Result<()> {

@@ -1,5 +1,6 @@
 //! Taking the locks of rows that were found, and looking at them again.
 
+use super::chunks::{compressed_conflict, lock_row, lock_rows};
 use super::member::{Layout, locate};
 use super::movement::require_deleted;
 use super::references::columns;
@@ -24,7 +25,7 @@ pub(super) async fn lock(
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
     let key = row_key(table, found);
-    let value = exec.lock(&table.rows.keyspace, &key, Lock::Present(mode)).await?;
+    let value = lock_row(table, (&key, found), mode, exec).await?;
     look_again(&Layout::plain(table), found, (key, value), None, exec).await
 }
 
@@ -38,7 +39,7 @@ pub(super) async fn look_again(
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
     let Some(value) = value else {
-        if layout.is_tree {
+        if layout.is_tree || layout.table.hypertable.is_some() {
             Box::pin(require_deleted(&layout.table, &key, exec)).await?;
         }
         return if exec.store.sees_one_moment() { Err(changed_meanwhile()) } else { Ok(None) };
@@ -60,6 +61,32 @@ pub(super) async fn look_again(
 /// For `ON CONFLICT`: the row that has the same values in a unique index as a new one. It is locked if `updates`. If there is none, the index
 /// entry is locked, so that a second such statement waits and then finds the new row.
 pub(super) async fn find_conflicting(
+    table: &Arc<Table>,
+    index: &Index,
+    new: &[Value],
+    updates: bool,
+    exec: &mut Exec<'_>,
+) -> Result<Option<StoredRow>> {
+    if table.compression().is_none() {
+        return find_in_index(table, index, new, updates, exec).await;
+    }
+    // A batch is decompressed before the entry is locked, because decompressing locks the entries of all its rows.
+    let mut is_entry_free = false;
+    loop {
+        let compressed = Box::pin(compressed_conflict((table, index), new, updates, exec)).await?;
+        if compressed.as_ref().map_or(is_entry_free, |_| !updates) {
+            return Ok(compressed);
+        }
+        if let Some(row) = find_in_index(table, index, new, updates, exec).await? {
+            return Ok(Some(row));
+        }
+        is_entry_free = true;
+        exec.check()?;
+    }
+}
+
+/// The same among the uncompressed rows.
+async fn find_in_index(
     table: &Arc<Table>,
     index: &Index,
     new: &[Value],
@@ -176,19 +203,19 @@ impl Locking<'_> {
             if exec.written.as_ref().is_some_and(|written| written.has_touched(table, &key)) {
                 return Ok(false);
             }
-            let value =
-                match exec.try_lock(&table.rows.keyspace, &key, Lock::Present(*mode), self.wait).await? {
-                    // `SKIP LOCKED` may leave out a row that has just moved.
-                    Some(None) if self.wait == LockWait::Skip && !exec.store.sees_one_moment() => {
-                        return Ok(false);
-                    }
-                    Some(value) => value,
-                    None if self.wait == LockWait::Skip => return Ok(false),
-                    None => {
-                        let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
-                        return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, message));
-                    }
-                };
+            let values = lock_rows(table, &[(&key, part)], (*mode, self.wait), exec).await?;
+            let value = match values.and_then(|mut values| values.pop()) {
+                // `SKIP LOCKED` may leave out a row that has just moved.
+                Some(None) if self.wait == LockWait::Skip && !exec.store.sees_one_moment() => {
+                    return Ok(false);
+                }
+                Some(value) => value,
+                None if self.wait == LockWait::Skip => return Ok(false),
+                None => {
+                    let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
+                    return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, message));
+                }
+            };
             // This mode allows changes of the row's other columns.
             if *mode == LockMode::KeyShare && value.is_some() && exec.store.sees_one_moment() {
                 continue;

@@ -11,6 +11,8 @@
 
 mod actions;
 mod catch_up;
+pub(crate) mod chunks;
+pub(crate) mod continuous;
 mod deferred;
 mod find;
 mod insert;

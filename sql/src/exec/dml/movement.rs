@@ -2,6 +2,8 @@
 //!
 //! A moved row leaves nothing behind. So its partition gets a flag, outside of the transaction and before that can commit.
 //!
+//! The same goes for a row of a hypertable whose time changes, because that is part of its key.
+//!
 //! **Caveat:** the flag is never cleared, so a concurrent `DELETE` in such a partition also counts as a move.
 
 use crate::catalog::{TEMPORARY, Table};
@@ -32,7 +34,10 @@ pub(super) async fn flag(partition: &Table, exec: &mut Exec<'_>) -> Result<()> {
 /// Called for a row that was found through a parent table, and is gone now that it is locked.
 pub(super) async fn require_deleted(table: &Table, key: &Bytes, exec: &Exec<'_>) -> Result<()> {
     let is_own_change = exec.written.as_ref().is_some_and(|written| written.has_touched(table, key));
-    if table.is_partition() && !is_own_change && is_flagged(table, exec).await? {
+    if (table.is_partition() || table.hypertable.is_some())
+        && !is_own_change
+        && is_flagged(table, exec).await?
+    {
         let message = "tuple to be locked was deleted or moved to another partition due to concurrent update";
         return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
     }

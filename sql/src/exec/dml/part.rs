@@ -22,13 +22,21 @@ pub(super) struct Part<'a> {
     pub(super) change: &'a Change,
     /// The `WHERE` of `COPY FROM`.
     pub(super) filter: Option<&'a Expr>,
+    /// The rows of `COPY FROM`, which come before those of the plan.
+    pub(super) incoming: Vec<Row>,
     pub(super) writer: Writer<'a>,
     pub(super) changed: Changed,
 }
 
 impl<'a> Part<'a> {
     pub(super) fn new(change: &'a Change, filter: Option<&'a Expr>) -> Self {
-        Self { change, filter, writer: Writer::of_change(change), changed: Changed::default() }
+        Self {
+            change,
+            filter,
+            incoming: Vec::new(),
+            writer: Writer::of_change(change),
+            changed: Changed::default(),
+        }
     }
 
     pub(super) async fn update_all(

@@ -42,13 +42,15 @@ pub(crate) async fn run_part(change: &Change, exec: &mut Exec<'_>) -> Result<Cha
 /// Inserts a batch of `COPY FROM`, and returns the number of rows. All batches are one statement, whose state is `written`.
 pub(crate) async fn run_copy_batch(
     (change, condition): (&Change, Option<&Expr>),
+    incoming: Vec<Row>,
     written: &mut Written,
     is_last: bool,
     exec: &mut Exec<'_>,
 ) -> Result<u64> {
     exec.charge(written.bytes)?;
     exec.written = Some(std::mem::take(written));
-    let done = run_rows(Part::new(change, condition), exec).await.map(|changed| changed.count);
+    let done =
+        run_rows(Part { incoming, ..Part::new(change, condition) }, exec).await.map(|changed| changed.count);
     if is_last || done.is_err() {
         return finish(done, exec).await;
     }

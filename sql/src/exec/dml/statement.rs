@@ -2,7 +2,7 @@
 
 use super::references::ForeignKeyQueue;
 use super::triggers::TriggerQueue;
-use super::{actions, references, triggers, unique};
+use super::{actions, chunks, continuous, references, triggers, unique};
 use crate::catalog::{ObjectId, Table};
 use crate::error::Result;
 use crate::exec::{Exec, Outer};
@@ -19,6 +19,8 @@ pub(crate) struct Written {
     pub(super) triggers: TriggerQueue,
     /// New values of deferrable unique constraints, each with the position of its index.
     pub(super) unique: Vec<(Arc<Table>, usize, Row)>,
+    pub(super) new_keys: chunks::NewKeys,
+    pub(super) changed_times: continuous::ChangedTimes,
     /// The rows that it has written, if several of its parts may find the same row. Only the first changes it.
     pub(super) touched: Option<BTreeSet<(ObjectId, Bytes)>>,
     /// The partitions that it has moved rows out of.
@@ -31,7 +33,10 @@ pub(crate) struct Written {
 
 impl Written {
     fn is_empty(&self) -> bool {
-        self.foreign_keys.is_empty() && self.triggers.is_empty() && self.unique.is_empty()
+        self.foreign_keys.is_empty()
+            && self.triggers.is_empty()
+            && self.unique.is_empty()
+            && self.new_keys.is_empty()
     }
 
     pub(super) fn has_touched(&self, table: &Table, key: &Bytes) -> bool {
@@ -100,6 +105,9 @@ pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T>
     if has_work {
         Box::pin(run_queues(exec)).await?;
     }
+    if !exec.pending().changed_times.is_empty() {
+        Box::pin(continuous::log_changes(exec)).await?;
+    }
     exec.written = None;
     exec.store.settle_last().await?;
     Ok(done)
@@ -107,6 +115,7 @@ pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T>
 
 pub(super) async fn run_queues(exec: &mut Exec<'_>) -> Result<()> {
     actions::run_actions(exec).await?;
+    chunks::check_new_keys(exec).await?;
     unique::check_queued(exec).await?;
     references::check_children(true, exec).await?;
     triggers::fire_queued(exec).await

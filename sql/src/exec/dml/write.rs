@@ -170,6 +170,10 @@ async fn insert_entries(
 
 async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>) -> Result<()> {
     for entry in entries {
+        // The backfill may have written the entry after the snapshot. With the lock, that is no conflict.
+        if index.is_building && index.is_automatic && exec.store.sees_one_moment() {
+            exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await?;
+        }
         // Until a unique index is filled, the entry may be that of another row with the same values.
         if index.is_building
             && entry.is_unique()
@@ -187,9 +191,12 @@ async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>)
 /// # Errors
 /// `23505` where there is such a row.
 pub(super) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
-    let (key, row) = (row_key(table, row), Arc::from(row));
-    let value = row_value(table, &row, &[])?;
+    let (key, value) = (row_key(table, row), row_value(table, row, &[])?);
     // A key that was made up for the row is new.
+    if !table.has_primary_key() && table.indexes.is_empty() {
+        return exec.store.put(&table.rows.keyspace, key, Some(value), None).await;
+    }
+    let row = Arc::from(row);
     let taken = table.has_primary_key().then(|| taken(table, None, &row));
     exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
     for place in 0..table.indexes.len() {
@@ -231,6 +238,9 @@ pub(super) async fn update(
     exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
     for (place, index) in table.indexes.iter().enumerate() {
         if !is_moved && is_kept(index) {
+            continue;
+        }
+        if index.options.is_spatial() && exec.database.is_planted(Fault::SpatialIndexIgnoresUpdates) {
             continue;
         }
         if index.options.method.is_inverted() && exec.database.is_planted(Fault::InvertedIndexIgnoresUpdates)

@@ -2,7 +2,7 @@
 
 use super::member::{Member, Members};
 use super::triggers::{self, Firing};
-use super::{movement, references, unique, write};
+use super::{chunks, continuous, movement, references, unique, write};
 use crate::catalog::{Table, TriggerEvent};
 use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
@@ -80,6 +80,7 @@ impl<'a> Writer<'a> {
             return Ok(None);
         }
         let (table, rules) = (member.table(), &*member.rules);
+        exec.sequences.row_ids.assign(table, &mut row, exec.environment);
         write::generate(rules, &mut row, exec).await?;
         self.check(CheckedRow::New(command), &member, &row, exec).await?;
         write::check(table, rules, &row, exec).await?;
@@ -108,7 +109,7 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         write::insert(member.table(), row, exec).await?;
-        note_new_row(member.table(), None, row, exec)?;
+        note_new_row(member.table(), None, row, exec).await?;
         self.firing.after_row(member, None, Some(row), exec).await
     }
 
@@ -152,10 +153,13 @@ impl<'a> Writer<'a> {
             write::check(table, rules, &row, exec).await?;
             self.require_unchanged(old, "updated", exec).await?;
 
+            if table.time_place().is_some_and(|time| row[time] != old.row.values[time]) {
+                Box::pin(movement::flag(table, exec)).await?;
+            }
             write::update(table, &old.row, &row, exec).await?;
             exec.count_rewrite();
             references::note_parent(&member, &old.row.values, Some((&member, &row)), exec);
-            note_new_row(table, Some(&old.row.values), &row, exec)?;
+            note_new_row(table, Some(&old.row.values), &row, exec).await?;
             self.firing.after_row(&member, Some(&old.row.values), Some(&row), exec).await?;
         }
         self.written(&member, Some(old), row, exec).await.map(Some)
@@ -213,6 +217,7 @@ impl<'a> Writer<'a> {
             write::delete(old.member.table(), &old.row, exec).await?;
             exec.count_rewrite();
             touch(old.member.table(), &old.row.values, exec);
+            continuous::note_deleted(old.member.table(), &old.row.values, exec);
             self.firing.after_row(&old.member, Some(&old.row.values), None, exec).await?;
         }
         Ok(goes_on)
@@ -256,8 +261,14 @@ fn touch(table: &Table, row: &[Value], exec: &mut Exec<'_>) {
 }
 
 /// Queues the checks of a row that was written.
-fn note_new_row(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec: &mut Exec<'_>) -> Result<()> {
-    old.into_iter().chain([row]).for_each(|row| touch(table, row, exec));
+async fn note_new_row(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec: &mut Exec<'_>) -> Result<()> {
+    for row in old.into_iter().chain([row]) {
+        touch(table, row, exec);
+        continuous::note_row(table, row, exec);
+    }
+    if table.compression().is_some() {
+        chunks::note_new_keys(table, old, row, exec).await?;
+    }
     references::note_child(table, old, row, exec);
     unique::note_row(table, old, row, exec)
 }

@@ -122,11 +122,15 @@ impl Session {
         let environment =
             self.environment(self.open.as_ref().ok_or_else(without_transaction)?.catalog.clone());
         let mut exec = self.exec(&environment, &[]);
-        exec.name_rows(INCOMING, rows);
+        // The plan would copy the rows, so they go through it only if it checks something.
+        let is_direct = matches!(copy.change.source(), Plan::Named { .. });
+        let (direct, planned) = if is_direct { (rows, Vec::new()) } else { (Vec::new(), rows) };
+        exec.name_rows(INCOMING, planned);
         // The statement reads no table.
         exec.end_scans();
         let count = Box::pin(run_copy_batch(
             (&copy.change, copy.condition.as_ref()),
+            direct,
             &mut copy.written,
             is_last,
             &mut exec,
@@ -135,7 +139,7 @@ impl Session {
         drop(exec);
 
         copy.count += count;
-        self.shared.of_node.note_changes(&copy.change.table, count, environment.statement_time);
+        self.note_writes(&copy.change, count, &environment);
         self.do_as_told(&environment).await
     }
 

@@ -5,6 +5,7 @@
 use super::{CopyIn, Format, ROW_BYTES_MAX};
 use crate::error::{Result, SqlError, state};
 use crate::value::{Value, from_text};
+use std::borrow::Cow;
 
 /// How the lines of a file end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,19 +87,21 @@ impl CopyIn {
         }
         if is_header {
             let names = self.places.iter().map(|place| &self.change.table.columns[*place].name);
-            return match names.zip(fields).find(|(name, field)| field.as_ref() != Some(name)) {
+            return match names.zip(fields).find(|(name, field)| field.as_deref() != Some(name.as_str())) {
                 Some((name, _)) => {
                     Err(malformed(format!("column name mismatch in header line: expected \"{name}\"")))
                 }
                 None => Ok(None),
             };
         }
-        let value = |(field, place): (Option<String>, &usize)| {
+        let mut row = Vec::with_capacity(self.change.table.columns.len());
+        for (field, place) in fields.into_iter().zip(&self.places) {
             let column = &self.change.table.columns[*place];
-            let value = field.map_or(Ok(Value::Null), |field| from_text(&field, column.ty()))?;
-            crate::functions::fit(value, column.ty(), column.modifier(), false)
-        };
-        fields.into_iter().zip(&self.places).map(value).collect::<Result<_>>().map(Some)
+            let ty = column.ty();
+            let value = field.map_or(Ok(Value::Null), |field| from_text(&field, ty))?;
+            row.push(crate::functions::fit(value, ty, column.modifier(), false)?);
+        }
+        Ok(Some(row))
     }
 }
 
@@ -122,18 +125,32 @@ impl Format {
         bytes.len()
     }
 
-    fn text_fields(&self, line: &str) -> Result<Vec<Option<String>>> {
+    fn text_fields<'l>(&self, line: &'l str) -> Result<Vec<Option<Cow<'l, str>>>> {
+        if !line.contains('\\') {
+            return Ok(line
+                .split([self.delimiter])
+                .map(|raw| (raw != self.null).then_some(raw.into()))
+                .collect());
+        }
         let mut is_escaped = false;
         let is_delimiter = |character: char| {
             let is_delimiter = !is_escaped && character == self.delimiter;
             is_escaped = !is_escaped && character == '\\';
             is_delimiter
         };
-        line.split(is_delimiter).map(|raw| (raw != self.null).then(|| unescape(raw)).transpose()).collect()
+        line.split(is_delimiter)
+            .map(|raw| (raw != self.null).then(|| unescape(raw).map(Cow::Owned)).transpose())
+            .collect()
     }
 
-    fn csv_fields(&self, line: &str) -> Result<Vec<Option<String>>> {
+    fn csv_fields<'l>(&self, line: &'l str) -> Result<Vec<Option<Cow<'l, str>>>> {
         let Self { delimiter, quote, escape, null, .. } = self;
+        if !line.contains(*quote) {
+            let field = |(at, raw): (usize, &'l str)| {
+                (raw != null || self.force_not_null.contains(at)).then_some(raw.into())
+            };
+            return Ok(line.split([*delimiter]).enumerate().map(field).collect());
+        }
         let mut fields = Vec::new();
         let (mut field, mut is_quoted, mut was_quoted) = (String::new(), false, false);
         let mut characters = line.chars().peekable();
@@ -162,7 +179,7 @@ impl Format {
                     };
                     let is_null = may_be_null && field == *null;
                     let field = std::mem::take(&mut field);
-                    fields.push((!is_null).then_some(field));
+                    fields.push((!is_null).then_some(field.into()));
                     was_quoted = false;
                     if end.is_none() {
                         return Ok(fields);
