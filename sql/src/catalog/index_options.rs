@@ -29,11 +29,17 @@ impl IndexOptions {
         self.classes.get(position).copied().unwrap_or_default()
     }
 
+    /// Whether it is a `gist` index on a `geometry` or a `geography`. It needs cluster version 7.
+    pub fn is_spatial(&self) -> bool {
+        use OperatorClass::{Geography, Geometry, GeometryNd};
+        self.classes.iter().any(|class| matches!(class, Geometry | GeometryNd | Geography))
+    }
+
     /// The class as a definition shows it. None for the default class of the column's type.
     pub fn shown_class(&self, position: usize) -> Option<&'static str> {
-        use OperatorClass::{Array, Jsonb, Tsvector};
+        use OperatorClass::{Array, Geography, Geometry, Jsonb, Tsvector};
         let class = self.class(position);
-        class.name(self.method).filter(|_| !matches!(class, Array | Jsonb | Tsvector))
+        class.name(self.method).filter(|_| !matches!(class, Array | Jsonb | Tsvector | Geometry | Geography))
     }
 }
 
@@ -47,7 +53,7 @@ pub enum IndexMethod {
     Hash,
     /// One entry per token of a row.
     Gin,
-    /// Stored like [`Self::Gin`].
+    /// Stored like [`Self::Gin`], unless it is [spatial](IndexOptions::is_spatial).
     Gist,
     /// Stored like [`Self::Btree`].
     Brin,
@@ -84,7 +90,7 @@ impl IndexMethod {
         matches!(self, Self::Btree | Self::Brin)
     }
 
-    /// Whether a row has one entry per token.
+    /// Whether entries are found by a search for tokens or boxes, instead of the key's value.
     pub fn is_inverted(self) -> bool {
         matches!(self, Self::Gin | Self::Gist)
     }
@@ -112,6 +118,12 @@ pub enum OperatorClass {
     Tsvector,
     /// The trigrams of a text.
     Trigram,
+    /// The bounding box of a `geometry`.
+    Geometry,
+    /// `gist_geometry_ops_nd`. No operator uses Z, so it is stored like [`Self::Geometry`].
+    GeometryNd,
+    /// The longitude and latitude of a `geography`.
+    Geography,
 }
 
 impl OperatorClass {
@@ -128,6 +140,9 @@ impl OperatorClass {
             Self::Tsvector => "tsvector_ops",
             Self::Trigram if method == IndexMethod::Gist => "gist_trgm_ops",
             Self::Trigram => "gin_trgm_ops",
+            Self::Geometry => "gist_geometry_ops_2d",
+            Self::GeometryNd => "gist_geometry_ops_nd",
+            Self::Geography => "gist_geography_ops",
         })
     }
 }

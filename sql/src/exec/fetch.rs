@@ -6,7 +6,7 @@ use super::scan::ScanState;
 use super::{Exec, Outer, place_of};
 use crate::catalog::{Index, Table};
 use crate::error::Result;
-use crate::index::{EntryReader, RowKeys};
+use crate::index::{EntryReader, PointReader, RowKeys};
 use crate::optimize::{Optimizer, Options};
 use crate::plan::{Access, Direction, Expr, Kind, Scan};
 use crate::store::{Range, Reading};
@@ -69,6 +69,16 @@ pub(super) async fn rows_of(
     let reader = scan.reader.as_ref().filter(|_| access.is_index_only);
     if let Some(reader) = reader.and_then(|reader| EntryReader::new(table, index, &reader.places)) {
         return entries.iter().zip(keys).map(|(entry, key)| reader.read(entry, key?).map(Some)).collect();
+    }
+    if let Some(reader) = reader
+        .filter(|_| access.spatial.is_some())
+        .and_then(|reader| PointReader::new(table, index, &reader.places))
+    {
+        let points = entries.iter().map_while(|entry| reader.read(entry).transpose());
+        let points: Vec<_> = points.map(|row| row.map(Some)).collect::<Result<_>>()?;
+        if points.len() == entries.len() {
+            return Ok(points);
+        }
     }
     let keys: Vec<Bytes> = keys.collect::<Result<_>>()?;
     let values = get(&table.rows, keys.clone(), how, exec).await?;
@@ -234,6 +244,9 @@ pub(crate) async fn rows_with(
     while let Some(mut rows) = state.next_stored(exec).await? {
         exec.charge(rows.iter().flat_map(|row| &row.values).map(Value::weight).sum())?;
         all.append(&mut rows);
+    }
+    if table.compression().is_some() {
+        all.extend(Box::pin(super::compressed::current_rows(&scan, exec)).await?);
     }
     Ok(all)
 }

@@ -75,7 +75,7 @@ pub(super) async fn keys_of(
     Ok(keys)
 }
 
-async fn values_of(
+pub(super) async fn values_of(
     values: &KeyValues,
     row: &[Value],
     outer: &Outer,
@@ -95,7 +95,7 @@ async fn values_of(
 }
 
 /// Evaluates a bound of a column of this type. None if it is NULL, which no value passes.
-async fn end_of(
+pub(super) async fn end_of(
     bound: &Bound,
     column: Type,
     is_upper: bool,

@@ -5,6 +5,7 @@ use super::scan::ScanState;
 use super::{Exec, Outer};
 use crate::error::{Result, state};
 use crate::hashing::{HashIndex, hash};
+use crate::index::spatial::Class;
 use crate::plan::{Access, Expr, KeyValues, Kind, Scan};
 use crate::stored::StoredRow;
 use crate::value::{Comparison, Row, Value, equal};
@@ -15,9 +16,10 @@ use std::sync::Arc;
 /// Runs before it is worth it.
 const RUNS: usize = 3;
 
-/// What is known of a scan that has run before.
+/// What is known of a scan that has run before, or of a spatial index.
 #[derive(Default)]
 pub(super) struct Known {
+    pub(super) size_classes: Option<Vec<Class>>,
     runs: usize,
     kept: Option<Arc<Kept>>,
 }
@@ -65,13 +67,14 @@ impl Exec<'_> {
         outer: &'a Outer,
     ) -> BoxFuture<'a, Result<Option<Vec<StoredRow>>>> {
         Box::pin(async move {
-            let Access { prefix, lower, searches, union, intersection, .. } = &scan.access;
+            let Access { prefix, lower, searches, spatial, union, intersection, .. } = &scan.access;
             let first = prefix.iter().filter(|values| !values.is_many()).flat_map(KeyValues::exprs);
             let others = union.iter().chain(intersection).flat_map(Access::exprs);
             if first
                 .chain(lower.iter().flat_map(|bound| &bound.exprs))
                 .chain(searches.iter().map(|search| &search.operand))
                 .chain(others)
+                .chain(spatial.iter().flat_map(|search| search.exprs()))
                 .any(|expr| expr.reaches(1))
             {
                 return Ok(None);

@@ -4,8 +4,10 @@ use super::colocated::{Sides, sides};
 use super::sent::Sent;
 use super::{Exec, Outer, Running};
 use crate::error::Result;
-use crate::functions::has_constrained_members;
-use crate::plan::{Aggregate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test};
+use crate::functions::{has_constrained_members, is_version_7_name};
+use crate::plan::{
+    Aggregate, AggregateKind, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan, SortKey, Test,
+};
 use crate::pushdown::{Fragment, Parent, Step};
 use crate::store::is_temporary;
 use crate::stored::RowReader;
@@ -37,6 +39,10 @@ fn is_extended(part: &Expr) -> bool {
             }
             _ => false,
         }
+}
+
+fn needs_version_7(part: &Expr) -> bool {
+    matches!(&part.kind, Kind::Call { function, .. } if is_version_7_name(function.name))
 }
 
 /// Whether something can only be computed where the query runs.
@@ -93,8 +99,11 @@ pub(super) fn portable(expr: &Expr, exec: &Exec<'_>) -> Option<Expr> {
         let Kind::Param(number) = part.kind else { return None };
         Some(Expr { kind: Kind::Const(exec.params.get(number)?.clone()), ..part.clone() })
     });
-    let has_old_nodes = !exec.database.has_extended_catalog();
-    (!known.any(&mut |part| is_bound(part) || has_old_nodes && is_extended(part))).then_some(known)
+    let (has_version_6, has_version_7) =
+        (exec.database.has_extended_catalog(), exec.database.has_data_models());
+    let is_too_new =
+        |part: &Expr| !has_version_6 && is_extended(part) || !has_version_7 && needs_version_7(part);
+    (!known.any(&mut |part| is_bound(part) || is_too_new(part))).then_some(known)
 }
 
 pub(super) fn all_portable<'e>(
@@ -131,7 +140,7 @@ impl<'p> Pipeline<'p> {
     /// Of a scan below filters and projections.
     fn of_plan(plan: &'p Plan, exec: &Exec<'_>) -> Option<Self> {
         match plan {
-            Plan::Scan(scan) => Self::of_scan(scan, exec),
+            Plan::Scan(scan) if scan.table.compression().is_none() => Self::of_scan(scan, exec),
             Plan::Filter { input, condition } => {
                 Some(Self::of_plan(input, exec)?.then(Step::Keep(portable(condition, exec)?)))
             }
@@ -188,7 +197,9 @@ fn reader_of(scan: &Scan) -> Result<RowReader> {
 fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
     let mut aggregates = grouping.aggregates.clone();
     for aggregate in &mut aggregates {
-        if !aggregate.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
+        let is_too_new =
+            matches!(aggregate.kind, AggregateKind::ByTime { .. }) && !exec.database.has_data_models();
+        if is_too_new || !aggregate.has_parts() || aggregate.distinct || !aggregate.order.is_empty() {
             return None;
         }
         aggregate.args = all_portable(&aggregate.args, exec)?;

@@ -6,6 +6,7 @@ use super::keys::{Keys, keys_of};
 use super::postings::Postings;
 use super::pushdown::Pipeline;
 use super::sent::Sent;
+use super::spatial::{NearestScan, WindowScan};
 use super::{Exec, Outer, place_of};
 use crate::error::Result;
 use crate::index::RowKeys;
@@ -32,6 +33,12 @@ fn key_set_max(exec: &Exec<'_>) -> usize {
 /// All rows. It replaces a path that turns out to cost more.
 static WHOLE_TABLE: Access = Access::WHOLE_TABLE;
 
+/// A running search of an index that is not sorted by value.
+enum Search {
+    Inverted(Postings),
+    Spatial(WindowScan),
+}
+
 /// A running scan.
 pub(crate) struct ScanState<'p> {
     scan: &'p Scan,
@@ -39,8 +46,10 @@ pub(crate) struct ScanState<'p> {
     has_begun: bool,
     /// The keys that are still to be read, in order.
     unread: VecDeque<(&'p Access, Keys)>,
-    /// The unfinished searches of inverted indexes.
-    searches: Vec<(&'p Access, Postings)>,
+    /// The unfinished searches.
+    searches: Vec<(&'p Access, Search)>,
+    /// Its rows precede those of `unread`.
+    nearest: Option<Box<NearestScan<'p>>>,
     page_size: usize,
     pages: usize,
     /// The scan's filter with its constant parts evaluated, from the second page on.
@@ -64,6 +73,7 @@ impl<'p> ScanState<'p> {
             has_begun: false,
             unread: VecDeque::new(),
             searches: Vec::new(),
+            nearest: None,
             page_size: scan.first_page.map_or(PAGE_MIN, |rows| rows.clamp(1, PAGE_MAX)),
             pages: 0,
             filter: None,
@@ -81,6 +91,14 @@ impl<'p> ScanState<'p> {
         Self { has_begun: true, unread, page_size: PAGE_MIN, ..Self::new(scan, outer) }
     }
 
+    /// Continues a search of a spatial index, instead of the scan's own access path.
+    pub(super) fn of_window(scan: &'p Scan, access: &'p Access, window: WindowScan, outer: Outer) -> Self {
+        Self {
+            searches: vec![(access, Search::Spatial(window))],
+            ..Self::of_keys(scan, access, Vec::new(), outer)
+        }
+    }
+
     /// See [`super::Running::add_runtime_filter`].
     pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
         if self.scan.is_long() && self.sent.is_none() {
@@ -91,22 +109,10 @@ impl<'p> ScanState<'p> {
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let Scan { table, access, order, .. } = self.scan;
         for path in std::iter::once(access).chain(&access.union) {
-            if path.searches.is_empty() {
+            if path.searches.is_empty() && path.spatial.is_none() {
                 let keys = keys_of(table, path, &[], &self.outer, exec).await?;
                 self.unread.extend(keys.into_iter().map(|keys| (path, keys)));
-            } else if let Some(postings) = Box::pin(Postings::begin(
-                table,
-                path,
-                key_set_max(exec) / (1 + access.union.len()),
-                &self.outer,
-                exec,
-            ))
-            .await?
-            {
-                self.searches.push((path, postings));
-                // The first page of keys is the only one of most searches.
-                self.page_size = self.scan.first_page.map_or(4 * PAGE_MIN, |_| self.page_size);
-            } else {
+            } else if !Box::pin(self.begin_search(path, exec)).await? {
                 self.read_whole_table();
                 break;
             }
@@ -129,6 +135,26 @@ impl<'p> ScanState<'p> {
             self.required.extend(Box::pin(self.row_keys(path, exec)).await?);
         }
         Ok(())
+    }
+
+    /// Returns false if the index does not help with the search's operands.
+    async fn begin_search(&mut self, path: &'p Access, exec: &mut Exec<'_>) -> Result<bool> {
+        if let Some(nearest) = path.nearest() {
+            self.nearest = NearestScan::begin(self.scan, nearest, &self.outer, exec).await?;
+            return Ok(self.nearest.is_some());
+        }
+        let keys_max = key_set_max(exec) / (1 + self.scan.access.union.len());
+        let search = match path.spatial {
+            Some(_) => Some(Search::Spatial(WindowScan::begin(path, &[], &self.outer, exec).await?)),
+            None => Postings::begin(&self.scan.table, path, keys_max, &self.outer, exec)
+                .await?
+                .map(Search::Inverted),
+        };
+        let Some(search) = search else { return Ok(false) };
+        self.searches.push((path, search));
+        // The first page of keys is the only one of most searches.
+        self.page_size = self.scan.first_page.map_or(4 * PAGE_MIN, |_| self.page_size);
+        Ok(true)
     }
 
     fn read_whole_table(&mut self) {
@@ -158,13 +184,23 @@ impl<'p> ScanState<'p> {
         Ok(Some(found))
     }
 
-    /// The next candidates of the searches, as entries whose values are row keys.
+    /// The next candidates of the searches. Those of an inverted index are entries whose values are row keys.
     async fn next_candidates(&mut self, exec: &mut Exec<'_>) -> Result<Option<(&'p Access, Entries)>> {
-        while let Some((access, postings)) = self.searches.last_mut() {
-            if let Some(keys) = postings.next(self.page_size.min(KEYS_AT_ONCE), exec).await? {
+        while let Some((access, search)) = self.searches.last_mut() {
+            let count = self.page_size.min(KEYS_AT_ONCE);
+            let entries = match search {
+                Search::Inverted(postings) => postings
+                    .next(count, exec)
+                    .await?
+                    .map(|keys| keys.into_iter().map(|key| (Bytes::new(), key)).collect()),
+                Search::Spatial(window) => {
+                    window.next(access.index_of(&self.scan.table), count, exec).await?
+                }
+            };
+            if let Some(entries) = entries {
                 self.page_size = (4 * self.page_size).clamp(PAGE_MIN, PAGE_MAX);
                 self.pages += 1;
-                return Ok(Some((*access, keys.into_iter().map(|key| (Bytes::new(), key)).collect())));
+                return Ok(Some((*access, entries)));
             }
             self.searches.pop();
         }
@@ -251,6 +287,14 @@ impl<'p> ScanState<'p> {
                 return Ok(Some(self.filter(rows, exec).await?).filter(|found| !found.is_empty()));
             }
             self.begin(exec).await?;
+        }
+        if let Some(nearest) = &mut self.nearest {
+            if let Some(rows) = Box::pin(nearest.next(exec)).await? {
+                return Ok(Some(rows));
+            }
+            let rest = nearest.remaining_keys().map(|keys| Keys::Range(keys.start, Some(keys.end)));
+            self.unread.extend(rest.map(|keys| (&self.scan.access, keys)));
+            self.nearest = None;
         }
         loop {
             exec.check()?;

@@ -2,6 +2,7 @@
 
 mod names;
 mod node;
+mod traverse;
 
 pub(crate) use node::{Node, milliseconds};
 
@@ -55,6 +56,7 @@ impl<'a> Explain<'a> {
             Plan::Project { input, .. } => self.node(input, outer),
             Plan::Scan(scan) => with_figures(self.scan(plan, scan, &scan.access, names)),
             Plan::Join(join) => with_figures(self.join(join, names)),
+            Plan::Traverse(traversal) => with_figures(self.traversal(traversal, names)),
             Plan::Change(change) => with_figures(self.change(change)),
             _ => with_figures(Node {
                 children: inputs.iter().map(|(input, _)| self.node(input, outer)).collect(),
@@ -114,6 +116,7 @@ impl<'a> Explain<'a> {
         let lookup = join.lookup.as_ref().filter(|lookup| lookup.is_preferred);
         let (method, node_type) = match lookup {
             Some(_) => ("Lookup", "Lookup Join"),
+            None if join.is_spatial => ("Spatial", "Spatial Join"),
             None if join.keys.is_empty() => ("Nested Loop", "Nested Loop"),
             None => ("Hash", "Hash Join"),
         };
@@ -135,7 +138,8 @@ impl<'a> Explain<'a> {
         }
         join.on.iter().for_each(|on| node.add("Join Filter", names.show(on)));
         if self.measured(join).is_some_and(|join| join.has_switched) {
-            node.add("Switched To", if lookup.is_some() { "Hash" } else { "Lookup" });
+            let in_memory = if join.is_spatial { "Spatial" } else { "Hash" };
+            node.add("Switched To", if lookup.is_some() { in_memory } else { "Lookup" });
         }
 
         node.children.push(self.node(&join.left, names.outer));
@@ -161,12 +165,16 @@ fn describe_change(change: &Change) -> Node {
 fn describe_access(scan: &Scan, access: &Access, names: Names<'_>) -> Node {
     let table = &scan.table;
     let kind = if access.is_index_only { "Index Only Scan" } else { "Index Scan" };
-    let using = |node: Node| node.naming("using", "Index Name", &access.index_of(table).name);
+    let using = |node: Node| match access.index_of(table).name.as_str() {
+        "" => node,
+        name => node.naming("using", "Index Name", name),
+    };
     let node = match scan.order {
         _ if access.is_combined() => {
             Node::new(if access.union.is_empty() { "Index Intersection" } else { "Index Union" })
         }
         _ if access.finds_one_row(table) => using(Node::new("Point Lookup")),
+        _ if access.spatial.is_some() => using(Node::new("Spatial Index Scan")),
         _ if !access.searches.is_empty() => using(Node::new(&format!("Inverted {kind}"))),
         Some(Direction::Backward) => using(Node {
             title: format!("{kind} Backward"),
@@ -187,9 +195,19 @@ fn describe_access(scan: &Scan, access: &Access, names: Names<'_>) -> Node {
             condition => node.add("Index Cond", condition),
         }
     }
+    if let Some(nearest) = access.nearest() {
+        node.add("Order By", names.show(&nearest.distance));
+    }
+    if access.spatial.is_some() && access.is_index_only {
+        node.add("Index Only", "for points");
+    }
     // One partition has all keys with the same first column, or the same token.
     let partitions = match access.prefix.first() {
-        _ if paths().any(|path| path.prefix.is_empty() && path.searches.is_empty()) => "all",
+        _ if paths()
+            .any(|path| path.prefix.is_empty() && path.searches.is_empty() && path.spatial.is_none()) =>
+        {
+            "all"
+        }
         Some(values) if !values.is_many() && !access.is_combined() => "1",
         _ => "several",
     };
@@ -244,6 +262,7 @@ fn describe(plan: &Plan, names: Names<'_>) -> Node {
         | Plan::Values(_)
         | Plan::Scan(_)
         | Plan::Join(_)
+        | Plan::Traverse(_)
         | Plan::Project { .. }
         | Plan::Change(_) => Node::new("Values"),
     }

@@ -146,5 +146,12 @@ pub(super) fn index_condition(access: &Access, table: &Table, names: Names<'_>) 
             format!("{column} {sign} {operand}")
         });
     }
+    for condition in access.spatial.iter().flat_map(|search| &search.conditions) {
+        let operand = names.show(&condition.operand);
+        parts.push(match &condition.distance {
+            Some(distance) => format!("{} within {} of {operand}", name(0), names.show(distance)),
+            None => format!("{} && {operand}", name(0)),
+        });
+    }
     parts.join(" AND ")
 }

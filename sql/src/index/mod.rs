@@ -2,11 +2,13 @@
 //!
 //! A row may have any number of entries. DML and index builds only write the entries that the method returns.
 
+pub(crate) mod markers;
 mod reader;
 mod search;
+pub(crate) mod spatial;
 mod tokens;
 
-pub(crate) use reader::{EntryReader, RowKeys};
+pub(crate) use reader::{EntryReader, PointReader, RowKeys};
 pub(crate) use search::{SearchColumn, SearchOperator, TokenQuery};
 pub(crate) use tokens::row_key_of;
 
@@ -26,7 +28,7 @@ const DIGEST: Part = Part { ty: Type::Uuid, descending: false };
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
     pub(crate) key: Bytes,
-    /// The row's key for a unique entry. Otherwise the row's key ends the entry's, and this holds the [`stored_columns`].
+    /// The row's key for a unique entry. Otherwise the row's key ends the entry's, and this holds the [`stored_columns`] or a box.
     pub(crate) value: Bytes,
     is_unique: bool,
 }
@@ -66,6 +68,9 @@ pub(crate) fn entries(table: &Table, index: &Index, values: &[Value], row_key: &
         _ if !table.is_in(index, values) => Vec::new(),
         IndexMethod::Btree | IndexMethod::Brin => {
             let (key, value) = entry_key(table, index, values, row_key);
+            if index.is_automatic && key.len() > markers::KEY_BYTES_MAX {
+                return vec![Entry::of_key(markers::of_row(row_key))];
+            }
             let mut entry = Entry { key, is_unique: !value.is_empty(), value };
             if !stored_columns(index).is_empty() {
                 let included =
@@ -82,6 +87,10 @@ pub(crate) fn entries(table: &Table, index: &Index, values: &[Value], row_key: &
             let mut key = hashed(key);
             key.push_row(row_key);
             vec![Entry::of_key(key.finish())]
+        }
+        IndexMethod::Gist if index.options.is_spatial() => {
+            let encoded = cells.map(|cell| spatial::encode(cell.value, row_key));
+            encoded.map(|(key, value)| Entry { key, value, is_unique: false }).collect()
         }
         IndexMethod::Gin | IndexMethod::Gist => {
             let mut entries = Vec::new();

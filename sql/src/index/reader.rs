@@ -1,6 +1,6 @@
 //! Decodes index entries.
 
-use super::{DIGEST, stored_columns};
+use super::{DIGEST, spatial, stored_columns};
 use crate::catalog::{Index, IndexColumn, IndexMethod, Table};
 use crate::effort::spend;
 use crate::error::Result;
@@ -14,15 +14,23 @@ use bytes::Bytes;
 pub(crate) struct RowKeys {
     parts: Vec<Part>,
     stores_columns: bool,
+    is_spatial: bool,
 }
 
 impl RowKeys {
     pub(crate) fn new(table: &Table, index: &Index) -> Self {
         let parts = if index.options.method == IndexMethod::Hash { vec![DIGEST] } else { table.parts(index) };
-        Self { parts, stores_columns: !stored_columns(index).is_empty() }
+        Self {
+            parts,
+            stores_columns: !stored_columns(index).is_empty(),
+            is_spatial: index.options.is_spatial(),
+        }
     }
 
     pub(crate) fn of(&self, key: &Bytes, value: &Bytes) -> Result<Bytes> {
+        if self.is_spatial {
+            return spatial::row_key_of(key);
+        }
         if !value.is_empty() && !self.stores_columns {
             return Ok(value.clone());
         }
@@ -80,5 +88,33 @@ impl EntryReader {
             }
         }
         Ok(StoredRow { key, values, others: Vec::new() })
+    }
+}
+
+/// Decodes a point and the primary key from an entry of a spatial index.
+pub(crate) struct PointReader {
+    /// The output position and type of the point.
+    point: (usize, Type),
+    others: EntryReader,
+}
+
+impl PointReader {
+    /// A reader of the columns at these ordinals. None if the entries of points do not hold all.
+    pub(crate) fn new(table: &Table, index: &Index, ordinals: &[usize]) -> Option<Self> {
+        let ordinal = table.place(index.columns.first()?.column)?;
+        let (position, mut others) = (ordinals.binary_search(&ordinal).ok()?, ordinals.to_vec());
+        others.remove(position);
+        Some(Self {
+            point: (position, table.columns[ordinal].ty()),
+            others: EntryReader::new(table, index, &others)?,
+        })
+    }
+
+    /// None for an entry of any other geometry.
+    pub(crate) fn read(&self, (key, value): &(Bytes, Bytes)) -> Result<Option<StoredRow>> {
+        let Some(point) = spatial::point_of(value, self.point.1)? else { return Ok(None) };
+        let mut row = self.others.read(&Default::default(), spatial::row_key_of(key)?)?;
+        row.values.insert(self.point.0, point);
+        Ok(Some(row))
     }
 }

@@ -26,16 +26,16 @@ pub(super) struct Path {
     /// `rows` counts the index entries, before the scan's filter.
     pub(super) estimate: Estimate,
     /// The restrictions that it uses, by position.
-    used: Vec<usize>,
+    pub(super) used: Vec<usize>,
 }
 
 /// The paths of one scan.
 pub(super) struct Paths<'a> {
-    scan: &'a Scan,
-    estimator: &'a Estimator<'a>,
-    predicates: Vec<&'a Expr>,
+    pub(super) scan: &'a Scan,
+    pub(super) estimator: &'a Estimator<'a>,
+    pub(super) predicates: Vec<&'a Expr>,
     restrictions: Vec<Restriction<'a>>,
-    may_search: bool,
+    pub(super) may_search: bool,
 }
 
 /// The predicate of a partial index.
@@ -44,7 +44,7 @@ pub(super) fn index_predicate<'a>(scan: &'a Scan, index: &Index) -> Option<&'a E
     scan.computed.iter().find(|(computed, _)| *computed == ordinal).map(|(_, predicate)| predicate)
 }
 
-fn cheapest(paths: impl Iterator<Item = Path>) -> Option<Path> {
+pub(super) fn cheapest(paths: impl Iterator<Item = Path>) -> Option<Path> {
     paths.min_by(|left, right| left.estimate.total.total_cmp(&right.estimate.total))
 }
 
@@ -55,7 +55,7 @@ impl<'a> Paths<'a> {
         Self { scan, estimator, predicates, restrictions, may_search: true }
     }
 
-    /// Excludes inverted indexes, which are only read at the statement's snapshot.
+    /// Excludes inverted and spatial indexes, which are only read at the statement's snapshot.
     pub(super) fn without_searches(self) -> Self {
         Self { may_search: false, ..self }
     }
@@ -85,6 +85,9 @@ impl<'a> Paths<'a> {
 
     /// The cheapest path to the rows that match one row of another input. `keys` pairs expressions on this scan with their values.
     pub(super) fn lookup(mut self, keys: &[(Expr, &Expr)]) -> Option<Path> {
+        if self.scan.table.compression().is_some() {
+            return None;
+        }
         self.restrictions
             .retain(|restriction| !matches!(restriction.keys, Keys::Values(KeyValues::Subquery(_))));
         let restriction = |(key, value): &(Expr, &Expr)| {
@@ -100,10 +103,11 @@ impl<'a> Paths<'a> {
 
     /// The paths that return rows sorted by some leading keys, each with its direction and the number of those keys.
     pub(super) fn ordered(&self, keys: &'a [SortKey]) -> impl Iterator<Item = (Path, Direction, usize)> {
-        self.usable().filter_map(|position| {
+        let sorted = self.usable().filter_map(|position| {
             let (direction, count) = self.order(position, keys)?;
             Some((self.path(position), direction, count))
-        })
+        });
+        sorted.chain(keys.first().and_then(|key| self.nearest(key)).map(|path| (path, Direction::Forward, 1)))
     }
 
     /// Whether an expression has one value in all rows of the scan.
@@ -117,7 +121,7 @@ impl<'a> Paths<'a> {
     }
 
     /// The secondary indexes that contain all rows of the scan, with their positions.
-    fn complete_indexes(&self) -> impl Iterator<Item = (usize, &'a Index)> {
+    pub(super) fn complete_indexes(&self) -> impl Iterator<Item = (usize, &'a Index)> {
         let covers = |index: &Index| {
             index.only_if.is_none()
                 || index_predicate(self.scan, index)
@@ -129,6 +133,7 @@ impl<'a> Paths<'a> {
             .iter()
             .enumerate()
             .filter(move |(_, index)| !index.is_building && covers(index))
+            .filter(|(_, index)| !index.is_automatic || self.estimator.options.reads_automatic)
     }
 
     /// The indexes that have one entry for each row of the scan, the primary one first.
@@ -137,12 +142,12 @@ impl<'a> Paths<'a> {
         std::iter::once(None).chain(secondary.map(|(position, _)| Some(position)))
     }
 
-    /// The paths through inverted indexes.
+    /// The paths through inverted and spatial indexes.
     fn searches(&self) -> impl Iterator<Item = Path> {
         let inverted = self
             .complete_indexes()
             .filter(|(_, index)| self.may_search && index.options.method.is_inverted());
-        inverted.filter_map(|(position, index)| {
+        let searches = inverted.filter_map(|(position, index)| {
             let served = self
                 .predicates
                 .iter()
@@ -157,7 +162,8 @@ impl<'a> Paths<'a> {
                 estimate: Estimate { rows, startup, total: startup + rows * (1.0 + cost::FETCH) },
                 used: Vec::new(),
             })
-        })
+        });
+        searches.chain(self.windows())
     }
 
     fn all(&self) -> impl Iterator<Item = Path> {
@@ -352,6 +358,10 @@ impl<'a> Paths<'a> {
             else {
                 return false;
             };
+            // Compressed rows can only be merged in by time.
+            if table.compression().is_some() && table.time_place() != Some(column) {
+                return false;
+            }
             let can_scan = needed == Direction::Forward || self.estimator.options.can_scan_backward;
             if !can_scan || key.nulls_first != key.descending && self.may_be_null(column) {
                 return false;

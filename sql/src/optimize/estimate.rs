@@ -28,6 +28,8 @@ pub(super) mod cost {
     pub(in crate::optimize) const HASH: f64 = 4.0;
     /// Sorting a row.
     pub(in crate::optimize) const SORT: f64 = 3.0;
+    /// Decoding a geometry and computing its distance.
+    pub(in crate::optimize) const DISTANCE: f64 = 6.0;
     /// Passing a row through an operator.
     pub(in crate::optimize) const ROW: f64 = 0.5;
 }
@@ -196,6 +198,7 @@ impl<'a> Estimator<'a> {
                 source(calls.first().and_then(|(call, _)| function_rows(&call.args)).unwrap_or(OTHER_ROWS))
             }
             Plan::Named { .. } | Plan::Recursive { .. } => source(OTHER_ROWS),
+            Plan::Traverse(traversal) => traversal.estimate(self.estimate(&traversal.input)),
             Plan::Change(change) => self.estimate(change.source()),
             Plan::Scan(scan) => scan.estimate.unwrap_or_else(|| {
                 let selectivity = self.scan_selectivity(scan, &Expr::conjuncts_of(scan.filter.as_ref()));

@@ -4,16 +4,17 @@
 //! join methods by cost. No rule is needed for a correct result, so each can be disabled. See `docs/internals/sql.md`.
 
 mod access;
-mod advice;
+pub(crate) mod advice;
 mod barrier;
 mod estimate;
 mod join_graph;
 mod partial_keys;
 mod predicate;
-mod restriction;
+pub(crate) mod restriction;
 mod rules;
 mod search;
 mod selectivity;
+mod spatial;
 
 pub(crate) use advice::suggested_index;
 pub(crate) use estimate::Estimator;
@@ -34,6 +35,8 @@ pub(crate) struct Options {
     pub(crate) can_scan_backward: bool,
     /// Reads may have to cross the network.
     pub(crate) is_distributed: bool,
+    /// Automatic indexes may be read: the caller checks their [`markers`](crate::index::markers) before it runs the plan.
+    pub(crate) reads_automatic: bool,
 }
 
 /// A set of rules, by their positions in the list.
@@ -66,6 +69,8 @@ struct Context<'a> {
     is_rechecked: bool,
     /// The number of rows that its consumer reads, if not all.
     row_goal: Option<f64>,
+    /// Its consumer tests only whether it has certain rows, as `EXISTS` and `IN` do.
+    ignores_duplicates: bool,
     /// Expressions outside the plan that may refer to its CTEs.
     outside: &'a [&'a Expr],
 }
@@ -90,6 +95,7 @@ impl<'a> Optimizer<'a> {
             is_repeated: false,
             is_rechecked: false,
             row_goal: None,
+            ignores_duplicates: false,
             outside: &[],
         }
     }
@@ -156,6 +162,9 @@ fn optimize_change(change: &mut Change, context: Context<'_>) {
 fn optimize_subqueries(expr: &mut Expr, context: Context<'_>) {
     expr.for_each_child_mut(&mut |child| optimize_subqueries(child, context));
     let is_exists = matches!(&expr.kind, Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Exists(_)));
+    let is_quantified =
+        matches!(&expr.kind, Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Quantified { .. }));
+    let context = Context { ignores_duplicates: is_exists || is_quantified, ..context };
     if let Some(plan) = expr.subplan_mut() {
         let (is_repeated, row_goal) = (plan.reaches(1), is_exists.then_some(1.0));
         optimize(plan, Context { is_repeated, is_rechecked: false, row_goal, outside: &[], ..context });

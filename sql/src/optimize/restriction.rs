@@ -13,16 +13,16 @@ const SUBQUERY_DEPTH_MAX: usize = 3;
 
 /// A consequence of a predicate for one column.
 #[derive(Clone)]
-pub(super) struct Restriction<'a> {
+pub(crate) struct Restriction<'a> {
     /// The ordinal of the column.
-    pub(super) column: usize,
-    pub(super) keys: Keys,
+    pub(crate) column: usize,
+    pub(crate) keys: Keys,
     /// None for the key of a join.
     pub(super) source: Option<&'a Expr>,
 }
 
 #[derive(Clone)]
-pub(super) enum Keys {
+pub(crate) enum Keys {
     Values(KeyValues),
     /// `further` are the other columns of a row comparison.
     Range {
@@ -58,7 +58,7 @@ pub(super) fn is_key(expr: &Expr) -> bool {
 }
 
 /// The restrictions that follow from a predicate.
-pub(super) fn restrictions<'a>(
+pub(crate) fn restrictions<'a>(
     scan: &Scan,
     predicate: &'a Expr,
 ) -> impl Iterator<Item = Restriction<'a>> + use<'a> {

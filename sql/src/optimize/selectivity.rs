@@ -5,7 +5,7 @@ use super::search::Operation;
 use crate::catalog::{ColumnStatistics, OperatorClass};
 use crate::eval::{Context, eval};
 use crate::functions::Environment;
-use crate::plan::{Expr, Kind, Test};
+use crate::plan::{Expr, Kind, SpatialPredicate, Test};
 use crate::types::Type;
 use crate::value::{Comparison, Value};
 use std::collections::BTreeMap;
@@ -172,6 +172,7 @@ impl Selectivity<'_, '_> {
                     _ => self.equal(left, None) * array_length(right),
                 }
             }
+            Kind::Call { .. } if let Some(spatial) = SpatialPredicate::of(predicate) => self.spatial(spatial),
             Kind::Call { .. } if let Some((tested, prefix, is_whole)) = like_prefix(predicate) => {
                 self.pattern(tested, prefix, is_whole)
             }

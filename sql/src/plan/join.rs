@@ -15,6 +15,8 @@ pub struct Join {
     pub(crate) on: Option<Expr>,
     /// Further conditions: an expression on the left row equals one on the right row.
     pub(crate) keys: Vec<(Expr, Expr)>,
+    /// An R-tree of the right rows finds the candidates of a [spatial predicate](super::SpatialJoinKey) in `on`.
+    pub(crate) is_spatial: bool,
     /// The right plan refers to the left row and runs once for each.
     pub(crate) is_lateral: bool,
     /// Set if the right input is a scan whose matching rows an index can find.
@@ -77,6 +79,7 @@ impl Join {
             right_width,
             on,
             keys: Vec::new(),
+            is_spatial: false,
             is_lateral: false,
             lookup: None,
             estimate: None,

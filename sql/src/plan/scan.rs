@@ -1,6 +1,6 @@
 //! Table scans and their access paths.
 
-use super::{Estimate, Expr};
+use super::{Estimate, Expr, Nearest, SpatialAccess};
 use crate::catalog::{Index, Table};
 use crate::index::{SearchColumn, SearchOperator};
 use crate::stored::RowReader;
@@ -45,6 +45,8 @@ pub(crate) struct Access {
     pub(crate) skips_nulls: bool,
     /// The conditions on an inverted index, which has no prefix and no bounds.
     pub(crate) searches: Vec<Search>,
+    /// The same for a spatial index.
+    pub(crate) spatial: Option<Box<SpatialAccess>>,
     /// The entries hold all needed columns, so the rows are not fetched.
     pub(crate) is_index_only: bool,
     /// Paths whose rows are returned as well, each row once.
@@ -115,6 +117,7 @@ impl Access {
         upper: None,
         skips_nulls: false,
         searches: Vec::new(),
+        spatial: None,
         is_index_only: false,
         union: Vec::new(),
         intersection: Vec::new(),
@@ -122,6 +125,11 @@ impl Access {
 
     pub(crate) fn index_of<'a>(&self, table: &'a Table) -> &'a Index {
         self.index.and_then(|position| table.indexes.get(position)).unwrap_or(&table.rows)
+    }
+
+    /// The distance by which it orders the rows.
+    pub(crate) fn nearest(&self) -> Option<&Nearest> {
+        self.spatial.as_ref()?.nearest.as_ref()
     }
 
     /// Whether it combines several paths.
@@ -136,6 +144,7 @@ impl Access {
             && self.upper.is_none()
             && !self.skips_nulls
             && self.searches.is_empty()
+            && self.spatial.is_none()
     }
 
     /// Whether its own path names whole keys of a unique index.
@@ -153,6 +162,7 @@ impl Access {
         let bounds = self.lower.iter().chain(&self.upper).flat_map(|bound| &bound.exprs);
         let others = self.union.iter().chain(&self.intersection).flat_map(Self::exprs);
         let operands = self.searches.iter().map(|search| &search.operand);
+        let operands = operands.chain(self.spatial.as_deref().into_iter().flat_map(SpatialAccess::exprs));
         self.prefix.iter().flat_map(KeyValues::exprs).chain(bounds).chain(operands).chain(others).collect()
     }
 
@@ -160,6 +170,8 @@ impl Access {
         let bounds = self.lower.iter_mut().chain(&mut self.upper).flat_map(|bound| &mut bound.exprs);
         let others = self.union.iter_mut().chain(&mut self.intersection).flat_map(Self::exprs_mut);
         let operands = self.searches.iter_mut().map(|search| &mut search.operand);
+        let operands =
+            operands.chain(self.spatial.as_deref_mut().into_iter().flat_map(SpatialAccess::exprs_mut));
         self.prefix
             .iter_mut()
             .flat_map(KeyValues::exprs_mut)
@@ -187,7 +199,9 @@ impl Scan {
 
     /// Whether it reads one row by its primary key.
     pub(crate) fn reads_one_key(&self) -> bool {
-        self.access.index.is_none() && self.access.finds_one_row(&self.table)
+        self.access.index.is_none()
+            && self.access.finds_one_row(&self.table)
+            && self.table.compression().is_none()
     }
 
     /// The ordinal in the table of one of its output columns.

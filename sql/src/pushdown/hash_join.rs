@@ -35,7 +35,11 @@ impl HashTable {
     /// Returns the positions of the rows with this key, in order. NULL matches nothing.
     pub(crate) fn matches(&self, key: &[Value]) -> impl Iterator<Item = usize> {
         let candidates = (!key.iter().any(Value::is_null)).then(|| self.index().places(key));
-        candidates.into_iter().flatten().filter(|row| equal(&self.keys[row * key.len()..][..key.len()], key))
+        candidates.into_iter().flatten().filter(|row| self.has_key(*row, key))
+    }
+
+    pub(crate) fn has_key(&self, row: usize, key: &[Value]) -> bool {
+        equal(&self.keys[row * key.len()..][..key.len()], key)
     }
 }
 

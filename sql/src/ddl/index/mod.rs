@@ -2,11 +2,12 @@
 //!
 //! An index of a table that others write to is filled after the commit. `session::building` takes it through its states.
 
+mod automatic;
 mod fill;
 mod options;
 
 pub(crate) use fill::{ROWS_AT_ONCE, duplicate, fill_next};
-pub(super) use options::{check_index, index_parameters};
+pub(super) use options::{check_index, index_parameters, update_spatial_classes};
 
 use super::Schema;
 use super::constraint::names_of;
@@ -30,6 +31,7 @@ impl Schema<'_> {
         placement: Placement,
     ) -> Result<()> {
         check_index(table, &index)?;
+        let placement = if index.options.is_spatial() { Placement::Range } else { placement };
         index.keyspace = self.keyspace(table, index.id, placement).await?;
         if self.is_own(table) {
             self.make_private(table, &index.keyspace).await?;

@@ -49,13 +49,20 @@ pub(super) fn method_of(create: &CreateIndex) -> Result<IndexMethod> {
 /// The operator class of a key column of this type.
 pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Result<OperatorClass> {
     use OperatorClass::{
-        Array, CharPattern, Jsonb, JsonbPath, Scalar, TextPattern, Trigram, Tsvector, VarcharPattern,
+        Array, CharPattern, Geography, Geometry, GeometryNd, Jsonb, JsonbPath, Scalar, TextPattern, Trigram,
+        Tsvector, VarcharPattern,
     };
     let Some(name) = name else {
         return match (method, ty) {
             (IndexMethod::Gin | IndexMethod::Gist, Type::Tsvector) => Ok(Tsvector),
             (IndexMethod::Gin, Type::Jsonb) => Ok(Jsonb),
             (IndexMethod::Gin, Type::Array(_)) => Ok(Array),
+            (IndexMethod::Gist, Type::Geometry) => Ok(Geometry),
+            (IndexMethod::Gist, Type::Geography) => Ok(Geography),
+            (IndexMethod::Gin | IndexMethod::Brin, Type::Geometry | Type::Geography) => {
+                Err(SqlError::unsupported(format!("a {} index on type {ty}", method.name()))
+                    .hint("Use a gist index."))
+            }
             (IndexMethod::Gist, _) => Err(SqlError::unsupported(format!("a GiST index on type {ty}"))),
             _ => Ok(Scalar),
         };
@@ -63,7 +70,7 @@ pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Res
     let classes: &[OperatorClass] = match method {
         IndexMethod::Btree | IndexMethod::Hash => &[TextPattern, VarcharPattern, CharPattern],
         IndexMethod::Gin => &[Array, Jsonb, JsonbPath, Tsvector, Trigram],
-        IndexMethod::Gist => &[Tsvector, Trigram],
+        IndexMethod::Gist => &[Tsvector, Trigram, Geometry, GeometryNd, Geography],
         IndexMethod::Brin => &[],
     };
     match classes.iter().find(|class| class.name(method) == Some(name)) {
@@ -75,12 +82,31 @@ pub(super) fn class_of(method: IndexMethod, name: Option<&str>, ty: Type) -> Res
     }
 }
 
+/// Gives a spatial index with a default operator class that of its column's new type.
+pub(in crate::ddl) fn update_spatial_classes(table: &mut Table) {
+    for position in 0..table.indexes.len() {
+        let parts = table.parts(&table.indexes[position]);
+        for (class, part) in table.indexes[position].options.classes.iter_mut().zip(parts) {
+            match (*class, part.ty) {
+                (OperatorClass::Geometry, Type::Geography) => *class = OperatorClass::Geography,
+                (OperatorClass::Geography, Type::Geometry) => *class = OperatorClass::Geometry,
+                _ => {}
+            }
+        }
+    }
+}
+
 /// Checks that the operator classes of an index accept the types of its columns.
 pub(in crate::ddl) fn check_index(table: &Table, index: &Index) -> Result<()> {
+    if index.options.is_spatial() && index.columns.len() > 1 {
+        return Err(SqlError::unsupported("a spatial index with several key columns"));
+    }
     for (position, part) in table.parts(index).into_iter().enumerate() {
         let (class, ty) = (index.options.class(position), part.ty);
         let is_accepted = match class {
             OperatorClass::Jsonb | OperatorClass::JsonbPath => ty == Type::Jsonb,
+            OperatorClass::Geometry | OperatorClass::GeometryNd => ty == Type::Geometry,
+            OperatorClass::Geography => ty == Type::Geography,
             OperatorClass::Tsvector => ty == Type::Tsvector,
             OperatorClass::Trigram => matches!(ty, Type::Text | Type::Varchar | Type::Citext),
             OperatorClass::Array => check_type(ty).map(|()| ty.element().is_some())?,

@@ -10,6 +10,7 @@ use crate::exec::keys::keys_of;
 use crate::exec::pushdown::{Pipeline, all_portable, driving_scan};
 use crate::exec::scan::ScanState;
 use crate::exec::sent::Sent;
+use crate::exec::spatial::look_up_windows;
 use crate::exec::spill::Kept;
 use crate::exec::{Exec, Running, place_of};
 use crate::plan::{Expr, Plan};
@@ -140,8 +141,11 @@ impl<'p> JoinState<'p> {
         } else {
             EXISTENCE_PAGE
         };
-        let found =
-            look_up_all((scan, &lookup.access), self.lefts.as_slice(), page, &self.outer, exec).await?;
+        let (path, lefts) = ((scan, &lookup.access), self.lefts.as_slice());
+        let found = match lookup.access.spatial {
+            Some(_) => Box::pin(look_up_windows(path, lefts, &self.outer, exec)).await?,
+            None => look_up_all(path, lefts, page, &self.outer, exec).await?,
+        };
         exec.note(place_of(&self.join.right), |part| {
             part.runs += found.len() as u64;
             part.rows += found.iter().map(|matches| matches.rows.len() as u64).sum::<u64>();

@@ -5,11 +5,13 @@ mod spill;
 
 use super::fetch::Matches;
 use super::sent::Sent;
+use super::spatial::JoinTree;
 use super::spill::Kept;
 use super::{Exec, Outer, Running, computed_weight, within};
 use crate::effort::{STEP, spend};
 use crate::error::Result;
-use crate::plan::{Expr, Join, JoinKind, Kind};
+use crate::index::spatial::RTree;
+use crate::plan::{Expr, Join, JoinKind, Kind, SpatialJoinKey};
 use crate::pushdown::{HashTable, RuntimeFilter, Step};
 use crate::store::is_exact;
 use crate::value::{Row, Value, equal, weight};
@@ -17,6 +19,9 @@ use std::sync::Arc;
 
 /// Pairs of one batch, and pairs that are tried before the statement may be stopped.
 const BATCH: usize = 4096;
+
+/// The most rows with an equal key that a spatial join tests without its R-tree.
+const TESTED_MAX: usize = 8;
 
 /// Where left rows come from.
 enum Left<'p> {
@@ -98,6 +103,7 @@ enum Others<'p> {
 /// All right rows.
 struct Right {
     table: Arc<HashTable>,
+    tree: Option<Box<JoinTree>>,
     /// Those that have been in a pair, where others stay as well.
     met: Vec<bool>,
     /// What they take of the statement's memory.
@@ -130,7 +136,8 @@ impl<'p> JoinState<'p> {
 
     /// Whether a row that an index has found matches in all keys, of which the index may have only some.
     fn has_equal_keys(&self, left: &Row, right: &Row, exec: &Exec<'_>) -> Result<bool> {
-        if matches!(&self.join.keys[..], [(key, _)] if is_exact(key.ty)) {
+        let is_by_box = self.join.lookup.as_ref().is_some_and(|lookup| lookup.access.spatial.is_some());
+        if !is_by_box && matches!(&self.join.keys[..], [(key, _)] if is_exact(key.ty)) {
             return Ok(true);
         }
         for (of_left, of_right) in &self.join.keys {
@@ -237,7 +244,16 @@ impl<'p> JoinState<'p> {
                 keys.push(key);
             }
         }
-        Ok(Right { table: Arc::new(HashTable::new(rows, keys)), met, bytes })
+
+        let mut tree = None;
+        if self.join.is_spatial
+            && let Some(key) = SpatialJoinKey::of(self.join)
+        {
+            exec.charge(rows.len() * RTree::REGION_BYTES)?;
+            bytes += rows.len() * RTree::REGION_BYTES;
+            tree = Some(Box::new(JoinTree::new(key, &rows, &self.outer, exec)));
+        }
+        Ok(Right { table: Arc::new(HashTable::new(rows, keys)), tree, met, bytes })
     }
 
     /// The next pairs; none at the end. There may be no pairs in a batch.
@@ -362,7 +378,10 @@ impl<'p> JoinState<'p> {
 
     fn candidates(&self, right: &Right, left: &Row, exec: &Exec<'_>) -> Result<Others<'p>> {
         if self.join.keys.is_empty() {
-            return Ok(Others::All(right.table.rows.len()));
+            return Ok(match &right.tree {
+                Some(tree) => Others::Some(tree.candidates(left, &self.outer, exec)),
+                None => Others::All(right.table.rows.len()),
+            });
         }
         let key = self
             .join
@@ -370,6 +389,13 @@ impl<'p> JoinState<'p> {
             .iter()
             .map(|(expr, _)| exec.value(expr, left, &self.outer))
             .collect::<Result<Row>>()?;
+        if let Some(tree) =
+            right.tree.as_ref().filter(|_| right.table.matches(&key).nth(TESTED_MAX).is_some())
+        {
+            let mut candidates = tree.candidates(left, &self.outer, exec);
+            candidates.retain(|row| right.table.has_key(*row, &key));
+            return Ok(Others::Some(candidates));
+        }
         let needed = if self.join.kind.returns_right() || self.join.on.is_some() { usize::MAX } else { 1 };
         Ok(Others::Some(right.table.matches(&key).take(needed).collect()))
     }

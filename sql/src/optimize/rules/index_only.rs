@@ -1,6 +1,6 @@
 //! Skips fetching the rows of a scan if the entries of its index hold all columns that it returns.
 
-use crate::index::EntryReader;
+use crate::index::{EntryReader, PointReader};
 use crate::optimize::Context;
 use crate::plan::{Access, KeyValues, Plan, Scan};
 
@@ -23,7 +23,9 @@ fn covers(access: &Access, scan: &Scan) -> bool {
     let is_fixed = access.union.is_empty()
         && !access.prefix.iter().any(|values| matches!(values, KeyValues::Subquery(_)));
     let reader = scan.reader.as_ref().filter(|_| access.index.is_some() && is_fixed);
-    reader.is_some_and(|reader| {
-        EntryReader::new(&scan.table, access.index_of(&scan.table), &reader.places).is_some()
+    let index = access.index_of(&scan.table);
+    reader.is_some_and(|reader| match access.spatial {
+        Some(_) => PointReader::new(&scan.table, index, &reader.places).is_some(),
+        None => EntryReader::new(&scan.table, index, &reader.places).is_some(),
     })
 }

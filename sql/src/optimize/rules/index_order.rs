@@ -2,9 +2,11 @@
 
 use crate::optimize::Context;
 use crate::optimize::access::Paths;
+use crate::optimize::barrier::is_filtered_scan;
 use crate::optimize::estimate::{cost, rows_read_by_limit};
 use crate::optimize::join_graph::{Goal, Graph, is_reorderable};
 use crate::optimize::predicate::{try_substitute, uses_only};
+use crate::optimize::spatial::{is_ordered_by_distance, projected_distance};
 use crate::plan::{Plan, Scan, SortKey, returns_sets};
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
@@ -69,15 +71,22 @@ fn remove_sort(plan: &mut Plan, goal: Option<f64>, context: Context<'_>) {
     let goal = limit.map(|limit| limit as f64).or(goal);
     let Some((ordered, count)) = in_order(input, keys, goal, context) else { return };
     let (unordered, mut needed) = (estimator.estimate(input), goal);
+    let is_by_distance = is_ordered_by_distance(&ordered);
     if count < keys.len() {
         // The sort reads on to the end of the last group of rows that are equal in the presorted keys.
         let Some(limit) = *limit else { return };
+        let assumed = if is_by_distance { unordered.rows } else { 10.0 };
         let distinct = keys[..count]
             .iter()
-            .map(|key| estimator.column(input, &key.expr).map_or(10.0, |column| column.distinct));
+            .map(|key| estimator.column(input, &key.expr).map_or(assumed, |column| column.distinct));
         needed = Some(limit as f64 + unordered.rows / distinct.product::<f64>().max(1.0));
     }
-    let sorting = unordered.rows * if limit.is_some() { cost::ROW } else { cost::SORT };
+    let sorting = unordered.rows
+        * match limit {
+            _ if is_by_distance => cost::DISTANCE,
+            Some(_) => cost::ROW,
+            None => cost::SORT,
+        };
     if estimator.estimate(&ordered).cost_of_first(needed) > unordered.total + sorting {
         return;
     }
@@ -124,11 +133,15 @@ pub(super) fn in_order(
         }
         Plan::Limit { input, count: None, skip: None } => {
             let (input, count) = in_order(input, keys, goal, context)?;
-            Some((Plan::Limit { input: Box::new(input), count: None, skip: None }, count))
+            // A distance can fail, which would reveal a hidden row.
+            let is_safe = !is_ordered_by_distance(&input) || is_filtered_scan(&input);
+            is_safe.then(|| (Plan::Limit { input: Box::new(input), count: None, skip: None }, count))
         }
         Plan::Project { input, exprs } if !returns_sets(exprs) => {
-            let (input, count) =
-                in_order(input, &leading(&|key| try_substitute(&key.expr, exprs)), goal, context)?;
+            let keys = leading(&|key| {
+                try_substitute(&key.expr, exprs).or_else(|| projected_distance(&key.expr, exprs))
+            });
+            let (input, count) = in_order(input, &keys, goal, context)?;
             Some((input.project(exprs.clone()), count))
         }
         Plan::Join(join) if join.is_lateral => {
@@ -162,6 +175,10 @@ fn scan_in_order(
     goal: Option<f64>,
     context: Context<'_>,
 ) -> Option<(Plan, usize)> {
+    // Compressed rows are ordered by repeated top-N passes, which only pay for few rows.
+    if goal.is_none() && scan.table.compression().is_some() {
+        return None;
+    }
     let paths = Paths::new(scan, context.estimator);
     let costed =
         paths.ordered(keys).map(|(path, direction, count)| (paths.filtered(&path), path, direction, count));

@@ -2,6 +2,8 @@
 
 mod access_paths;
 mod build_side;
+mod graph_search;
+mod graph_start;
 mod index_only;
 mod index_order;
 mod inline_ctes;
@@ -37,6 +39,8 @@ pub(super) const LOGICAL: &[Rule] =
 /// Cost-based choices, and the cleanup that must follow them. After `prune_columns`, scans no longer return whole rows.
 pub(super) const PHYSICAL: &[Rule] = rules![
     access_paths,
+    graph_search,
+    graph_start,
     min_max,
     join_order,
     index_order,

@@ -72,6 +72,7 @@ pub(super) fn exchange_sides(join: &mut Join, kind: JoinKind, adjust: impl FnOnc
     let on = join.on.as_ref().map(|on| on.moved(&moved));
     let mut exchanged = Join {
         keys: join.keys.drain(..).map(|(left, right)| (right, left)).collect(),
+        is_spatial: join.is_spatial,
         estimate: join.estimate,
         ..Join::new(kind, join.right.take(), join.left.take(), on)
     };

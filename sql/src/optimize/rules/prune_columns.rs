@@ -89,6 +89,13 @@ fn prune(plan: &mut Plan, needed: Needed) -> Kept {
             let used = with(&below, plan.parts().0);
             Kept(prune_input(plan, used).0.map(|kept| kept.into_iter().chain(width..width + count).collect()))
         }
+        Plan::Traverse(traversal) => {
+            traversal.tables.iter_mut().for_each(|table| drop(prune(table, None)));
+            let added = traversal.input.width()..traversal.width();
+            let below = needed.map(|needed| needed.range(..added.start).copied().collect());
+            let used = with(&below, plan.parts().0);
+            Kept(prune_input(plan, used).0.map(|kept| kept.into_iter().chain(added).collect()))
+        }
         Plan::With { rows, input, .. } => {
             prune(rows, None);
             prune(input, needed)
@@ -117,12 +124,19 @@ fn prune_input(plan: &mut Plan, needed: Needed) -> Kept {
 }
 
 fn prune_scan(scan: &mut Scan, needed: &Needed) -> Kept {
-    let Some(ordinals) = with(needed, &scan.filter).map(Vec::from_iter) else { return Kept::ALL };
+    let merge_key = scan.order.and(scan.table.compression()).and(scan.table.time_place());
+    let needed = &needed.as_ref().map(|needed| needed.iter().copied().chain(merge_key).collect());
+    let distance =
+        scan.access.spatial.as_mut().and_then(|search| Some(&mut search.nearest.as_mut()?.distance));
+    let Some(ordinals) = with(needed, scan.filter.iter().chain(distance.as_deref())).map(Vec::from_iter)
+    else {
+        return Kept::ALL;
+    };
     // A default that cannot be read fails the scan instead.
     let Ok(reader) = RowReader::new(&scan.table, &ordinals) else { return Kept::ALL };
     scan.reader = Some(Arc::new(reader));
     let kept = Kept(Some(ordinals));
-    kept.renumber(&mut scan.filter);
+    kept.renumber(scan.filter.iter_mut().chain(distance));
     kept
 }
 

@@ -77,6 +77,12 @@ fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Environment) {
                 *plan = input.take();
             }
         }
+        Plan::Traverse(traversal) => {
+            let width = traversal.input.width();
+            let below = predicates.extract_if(.., |predicate| uses_only(predicate, |column| column < width));
+            push(&mut traversal.input, below.collect(), environment);
+            traversal.tables.iter_mut().for_each(|table| push(table, Vec::new(), environment));
+        }
         Plan::Sort { input, .. } => push(input, std::mem::take(&mut predicates), environment),
         Plan::With { rows, input, .. } => {
             push(rows, Vec::new(), environment);

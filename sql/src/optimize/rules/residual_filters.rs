@@ -16,6 +16,8 @@ fn reduce(plan: &mut Plan) {
     match plan {
         // The fast path of UPDATE and DELETE needs a bare scan.
         Plan::Scan(scan) if scan.reads_one_key() => {}
+        // It may fall back to the whole table, and must not compute the distance of a row that the filter hides.
+        Plan::Scan(scan) if scan.access.nearest().is_some() => {}
         Plan::Scan(scan) => {
             let mut predicates: Vec<Expr> =
                 scan.filter.take().into_iter().flat_map(Expr::conjuncts).collect();
@@ -36,7 +38,7 @@ fn is_guaranteed(scan: &Scan, predicate: &Expr) -> bool {
     let (access, index) = (&scan.access, scan.access.index_of(&scan.table));
     // For these, the executor may read more rows than the path names.
     let is_dynamic = access.exprs().into_iter().any(|expr| expr.reaches(1) || expr.needs_database());
-    if is_dynamic || !access.union.is_empty() {
+    if is_dynamic || scan.table.compression().is_some() || !access.union.is_empty() {
         return false;
     }
     if let [first, others @ ..] = &access.searches[..] {

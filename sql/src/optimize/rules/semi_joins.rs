@@ -6,7 +6,7 @@ use super::simplify::simplify;
 use crate::optimize::estimate::rows_read_by_limit;
 use crate::optimize::predicate::{comparison, equality, nests, strip_casts, substitute};
 use crate::optimize::{Context, optimize};
-use crate::plan::{AheadKind, Expr, Join, JoinKind, Kind, Plan, Test, pass_through};
+use crate::plan::{AheadKind, Expr, Join, JoinKind, Kind, Plan, SpatialPredicate, Test, pass_through};
 use crate::types::Type;
 use crate::value::Comparison;
 
@@ -97,7 +97,8 @@ fn to_join(predicate: &Expr, width: usize, context: Context<'_>) -> Option<(Join
         tested.iter().zip(columns).map(equal).chain(correlated.into_iter().map(on_pair)).collect();
 
     // Without a key, the join would test every pair, whereas the subquery may use an index.
-    if !on.iter().any(|predicate| equality(predicate).is_some()) {
+    if !on.iter().any(|predicate| equality(predicate).is_some() || SpatialPredicate::of(predicate).is_some())
+    {
         return None;
     }
 

@@ -35,6 +35,14 @@ fn is_simple(ty: Type) -> bool {
 fn is_foldable(expr: &Expr) -> bool {
     let is_const = |expr: &Expr| expr.as_const().is_some();
     match &expr.kind {
+        // A constant geometry is built and prepared once, and its box gives an estimate.
+        Kind::Call { .. } | Kind::Cast { .. } if expr.ty.is_spatial() => {
+            let mut is_variable = |part: &Expr| {
+                !matches!(part.kind, Kind::Const(_) | Kind::Call { .. } | Kind::Cast { .. })
+                    || part.modifier.domain().is_some()
+            };
+            !expr.any(&mut is_variable) && expr.is_immutable()
+        }
         Kind::Cast { expr: inner, .. } => {
             is_const(inner)
                 && expr.modifier.domain().is_none()

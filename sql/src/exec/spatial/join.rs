@@ -1,0 +1,34 @@
+//! Finds the candidates of a spatial join in an R-tree of its right rows.
+
+use crate::exec::{Exec, Outer};
+use crate::index::spatial::{RTree, Region};
+use crate::plan::{SpatialCondition, SpatialJoinKey};
+use crate::value::{Row, Value};
+
+pub(in crate::exec) struct JoinTree {
+    tree: RTree,
+    left: SpatialCondition,
+}
+
+fn region_of(condition: &SpatialCondition, row: &[Value], outer: &Outer, exec: &Exec<'_>) -> Region {
+    let value = |expr| exec.value(expr, row, outer);
+    match (value(&condition.operand), condition.distance.as_ref().map(value).transpose()) {
+        (Ok(operand), Ok(distance)) => Region::around(&operand, distance.as_ref()),
+        // The join's condition reports the error, unless an earlier conjunct rejects the row.
+        _ => Region::EVERYTHING,
+    }
+}
+
+impl JoinTree {
+    pub(in crate::exec) fn new(key: SpatialJoinKey, rights: &[Row], outer: &Outer, exec: &Exec<'_>) -> Self {
+        Self {
+            tree: RTree::new(rights.iter().map(|row| region_of(&key.right, row, outer, exec))),
+            left: key.left,
+        }
+    }
+
+    /// The positions of the right rows that may match.
+    pub(in crate::exec) fn candidates(&self, left: &[Value], outer: &Outer, exec: &Exec<'_>) -> Vec<usize> {
+        self.tree.overlapping(&region_of(&self.left, left, outer, exec))
+    }
+}
