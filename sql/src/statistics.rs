@@ -2,6 +2,7 @@
 //!
 //! Statements that differ only in their constants count as one, so no values are kept. Each user's runs are counted separately.
 
+use crate::advisor::Workload;
 use crate::catalog::ObjectId;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -60,7 +61,11 @@ impl Cost {
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub struct Statements(Mutex<HashMap<u64, Counted>>);
+pub struct Statements {
+    counted: Mutex<HashMap<u64, Counted>>,
+    /// The observations of the index advisor.
+    pub workload: Workload,
+}
 
 /// One user's runs of one statement.
 #[derive(Debug, Clone)]
@@ -93,7 +98,7 @@ pub struct Text {
 
 impl Statements {
     fn all(&self) -> MutexGuard<'_, HashMap<u64, Counted>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts a run.
@@ -124,7 +129,15 @@ impl Statements {
     /// Begins anew.
     pub fn clear(&self) {
         self.all().clear();
+        self.workload.clear();
     }
+}
+
+/// The `queryid` of a text without constants.
+pub(crate) fn query_id(text: &str) -> i64 {
+    let mut hasher = DefaultHasher::new();
+    text.hash(&mut hasher);
+    hasher.finish() as i64
 }
 
 /// A statement's text without its constants.
@@ -134,9 +147,7 @@ pub(crate) fn without_constants(text: &str) -> Text {
         short.truncate(end);
         short += "…";
     }
-    let mut hasher = DefaultHasher::new();
-    short.hash(&mut hasher);
-    Text { hash: hasher.finish(), text: short.into() }
+    Text { hash: query_id(&short) as u64, text: short.into() }
 }
 
 #[cfg(test)]

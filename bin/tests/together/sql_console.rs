@@ -90,6 +90,11 @@ fn the_console_runs_queries_draws_plans_and_suggests_indexes() {
     wait_for_text(browser, "#statements .suggestion", "sales (product)");
     browser.screenshot("#sql", "query");
 
+    (0..3).for_each(|_| sql.batch_execute(query).expect("runs"));
+    browser.run("document.querySelector('#advisor').open = true");
+    wait_for_text(browser, "#advice .suggestion", "CREATE INDEX ON public.sales (product)");
+    wait_for_text(browser, "#advice", "WHERE product = ?");
+
     submit(browser, "analyze", query);
     wait_for_text(browser, ".plan ul ul", "12 rows");
     browser.screenshot("#sql", "plan");
@@ -97,6 +102,7 @@ fn the_console_runs_queries_draws_plans_and_suggests_indexes() {
         "document.querySelector('.plan .suggestion').click(), document.querySelector('#sql-run').click()",
     );
     wait_for_text(browser, "#relations", "btree (product)");
+    wait_for_text(browser, "#advice", "There are no recommendations");
 
     let mut wait_for_sleepers = |count: usize| {
         eventually("the sessions", || {

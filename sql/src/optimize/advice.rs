@@ -1,4 +1,10 @@
-//! Suggests an index for a filtered scan of a whole table.
+//! Suggests indexes: one for a filtered scan of a whole table in `EXPLAIN`, and the candidates of the advisor.
+
+mod candidates;
+mod walk;
+
+pub(crate) use candidates::candidates;
+pub(crate) use walk::{each_index, each_node, each_node_of_change, each_scan_mut};
 
 use super::estimate::{Estimator, cost};
 use super::predicate::strip_casts;
@@ -27,6 +33,7 @@ fn is_indexed(scan: &Scan, column: &Column, is_inverted: bool) -> bool {
     let mut indexes = scan
         .table
         .all_indexes()
+        .chain(scan.table.automatic_indexes())
         .filter(|index| index.only_if.is_none() && index.options.method.is_inverted() == is_inverted);
     indexes.any(|index| index.columns.first().is_some_and(|part| part.column == column.id))
 }

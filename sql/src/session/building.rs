@@ -42,7 +42,7 @@ fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
     Some((table, table.indexes.iter().find(|other| other.id == index)?))
 }
 
-fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Index)) {
+pub(super) fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Index)) {
     table.indexes.iter_mut().filter(|index| index.id == id).for_each(change);
 }
 
@@ -175,7 +175,9 @@ impl Session {
         self.notices.truncate(notices);
         let mut has_retired = false;
         for table in before.tables().filter(|table| table.schema != TEMPORARY) {
-            let goes = |index: &&Index| !index.is_building && find(&after, (table.id, index.id)).is_none();
+            let goes = |index: &&Index| {
+                !index.is_building && !index.is_automatic && find(&after, (table.id, index.id)).is_none()
+            };
             for index in table.indexes.iter().filter(goes) {
                 let retire =
                     |table: &mut Table| change_index(table, index.id, |index| index.is_building = true);
@@ -199,7 +201,11 @@ impl Session {
         let mut builds = Vec::new();
         for table in self.shared.of_database(catalog, self.database.as_ref()).tables() {
             builds.extend(
-                table.indexes.iter().filter(|index| index.is_building).map(|index| (table.id, index.id)),
+                table
+                    .indexes
+                    .iter()
+                    .filter(|index| index.is_building && !index.is_automatic)
+                    .map(|index| (table.id, index.id)),
             );
         }
         if builds.is_empty() {

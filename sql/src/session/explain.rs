@@ -1,5 +1,6 @@
 //! `EXPLAIN`: how a statement is done, and what that took.
 
+use super::advisor::Execution;
 use super::pause::paused;
 use super::{Answer, Planned, Prepared, Session};
 use crate::bind::Field;
@@ -27,18 +28,25 @@ impl Session {
             return Err(SqlError::internal("there is no statement to explain"));
         };
         let Options { is_run, is_generic, is_json } = Options::parse(options)?;
-        let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
-        let catalog = &environment.catalog;
-        let (planned, shown, values) = match &**shown {
-            Statement::Execute { name, args } => {
-                let (named, values) = self.named(&name.name, args).await?;
-                let planned = self.planned(&named, catalog, is_new)?;
-                (planned, named.statement.clone().unwrap_or_else(|| (**shown).clone()), values)
-            }
-            _ => (self.planned(prepared, catalog, is_new)?, (**shown).clone(), params.to_vec()),
+        let is_hypothetical = !is_run && !environment.hypothetical.all().is_empty();
+        let is_new = is_hypothetical
+            || self.open.as_ref().is_some_and(|open| open.has_new_catalog || open.first_catalog.is_some());
+        let catalog = &if is_hypothetical {
+            self.hypothetical_catalog(environment)?
+        } else {
+            environment.catalog.clone()
         };
-        let planned =
-            if is_generic { planned.generic.clone() } else { self.plan_for(&planned, &values, environment)? };
+        let (named, values) = match &**shown {
+            Statement::Execute { name, args } => {
+                self.named(&name.name, args).await.map(|(named, values)| (Some(named), values))?
+            }
+            _ => (None, params.to_vec()),
+        };
+        let shown = named.as_ref().and_then(|named| named.statement.as_ref()).unwrap_or(shown);
+        let explained = named.as_deref().unwrap_or(prepared);
+        let plans = self.planned(explained, catalog, is_new)?;
+        let mut planned =
+            if is_generic { plans.generic.clone() } else { self.plan_for(&plans, &values, environment)? };
         let nothing_to_show = || SqlError::unsupported(format!("EXPLAIN {}", shown.command()));
         let (mut measured, mut done) = (BTreeMap::new(), None);
         if is_run {
@@ -52,8 +60,13 @@ impl Session {
                 Planned::Other => return Err(nothing_to_show()),
             };
             if changes_rows {
-                self.refuse_read_only(&shown)?;
+                self.refuse_read_only(shown)?;
             }
+            self.begin_watched(
+                Execution { prepared: explained, plans: &plans, params: &values, environment },
+                &mut planned,
+            )
+            .await?;
             let mut exec = self.exec(environment, &values);
             exec.measure();
             let rows = match &*planned {
@@ -63,7 +76,7 @@ impl Session {
             };
             measured = exec.measured();
             if let Planned::Change(change, _) = &*planned {
-                self.shared.of_node.note_changes(&change.table, rows, environment.statement_time);
+                self.note_writes(change, rows, environment);
             }
             self.do_as_told(environment).await?;
             done = Some((rows, milliseconds(self.shared.database.now() - began)));

@@ -4,11 +4,13 @@
 //! with the values of its parameters: they may allow a partial index, a prefix of `LIKE`, or a narrow range.
 
 use super::Session;
+use super::advisor::Watch;
 use super::routines::Demand;
 use crate::bind::routines::add_row_key;
 use crate::bind::{Binder, Field, Query};
 use crate::error::{Result, SqlError, state};
 use crate::functions::Environment;
+use crate::optimize::advice::{each_node, each_node_of_change};
 use crate::optimize::{Optimizer, Options, bind_parameters};
 use crate::parse::ast::Statement;
 use crate::plan::{Change, Expr, Kind, Plan};
@@ -34,10 +36,32 @@ pub(super) struct Plans {
     logical: Option<Planned>,
     /// It calls a function that reads at its snapshot.
     pub(super) calls_stable: bool,
+    /// It calls a built-in routine that runs in the session.
+    pub(super) calls_native: bool,
+    /// If set, each execution must call [`Session::begin_watched`].
+    pub(super) watch: Option<Watch>,
 }
 
 impl Planned {
-    fn rows_mut(&mut self) -> Option<&mut Plan> {
+    /// The plan that finds its rows.
+    pub(super) fn rows(&self) -> Option<&Plan> {
+        match self {
+            Self::Query(query) => Some(&query.plan),
+            Self::Change(change, _) => Some(change.source()),
+            Self::Other => None,
+        }
+    }
+
+    /// Visits all plan nodes, also those of subqueries.
+    pub(super) fn each_node<'p>(&'p self, visit: &mut dyn FnMut(&'p Plan)) {
+        match self {
+            Self::Query(query) => each_node(&query.plan, visit),
+            Self::Change(change, _) => each_node_of_change(change, visit),
+            Self::Other => {}
+        }
+    }
+
+    pub(super) fn rows_mut(&mut self) -> Option<&mut Plan> {
         match self {
             Self::Query(query) => Some(&mut query.plan),
             Self::Change(change, _) => Some(change.source_mut()),
@@ -45,7 +69,7 @@ impl Planned {
         }
     }
 
-    fn optimize(&mut self, optimizer: &Optimizer<'_>) -> Result<()> {
+    pub(super) fn optimize(&mut self, optimizer: &Optimizer<'_>) -> Result<()> {
         match self {
             Self::Query(query) => optimizer.query(&mut query.plan),
             Self::Change(change, _) => optimizer.change(change),
@@ -58,7 +82,13 @@ impl Planned {
 impl Plans {
     /// Of a statement that needs none.
     pub(super) fn none() -> Self {
-        Self { generic: Arc::new(Planned::Other), logical: None, calls_stable: false }
+        Self {
+            generic: Arc::new(Planned::Other),
+            logical: None,
+            calls_stable: false,
+            calls_native: false,
+            watch: None,
+        }
     }
 }
 
@@ -111,6 +141,7 @@ impl Session {
             disabled: self.settings.known().disabled_rules,
             can_scan_backward: database.is_upgraded(),
             is_distributed: database.is_distributed(),
+            reads_automatic: false,
         }
     }
 
@@ -118,13 +149,18 @@ impl Session {
         Optimizer::new(environment, self.optimizer_options())
     }
 
-    /// Plans a statement. Also returns the types of its parameters.
-    pub(super) fn plan(
+    /// The optimizer for a statement with a [`Watch`], which may read automatic indexes.
+    pub(super) fn watched_optimizer<'a>(&self, environment: &'a Environment) -> Optimizer<'a> {
+        Optimizer::new(environment, Options { reads_automatic: true, ..self.optimizer_options() })
+    }
+
+    /// Returns the logical plan of a statement, and its binder.
+    pub(super) fn bind_statement<'a>(
         &self,
         statement: &Statement,
-        environment: &Environment,
+        environment: &'a Environment,
         params: Vec<Type>,
-    ) -> Result<(Plans, Vec<Type>)> {
+    ) -> Result<(Planned, Binder<'a>)> {
         let binder = Binder::new(environment, params).with_variables();
         let mut generic = bind(statement, &binder)?;
         if let Planned::Query(query) = &mut generic {
@@ -136,6 +172,17 @@ impl Session {
                 _ => {}
             }
         }
+        Ok((generic, binder))
+    }
+
+    /// Plans a statement. Also returns the types of its parameters.
+    pub(super) fn plan(
+        &self,
+        statement: &Statement,
+        environment: &Environment,
+        params: Vec<Type>,
+    ) -> Result<(Plans, Vec<Type>)> {
+        let (mut generic, binder) = self.bind_statement(statement, environment, params)?;
         let mut params = binder.params.take();
         // As PostgreSQL does for parameters that can be anything.
         params.iter_mut().filter(|ty| **ty == Type::Unknown).for_each(|ty| *ty = Type::Text);
@@ -144,17 +191,16 @@ impl Session {
         let has_variables =
             environment.frame.variables.as_ref().is_some_and(|variables| !variables.names.is_empty());
         let logical = ((has_variables || !params.is_empty()) && reads_table).then(|| generic.clone());
-        let optimizer = self.optimizer(environment);
+        let optimizer = self.watched_optimizer(environment);
         generic.optimize(&optimizer)?;
         let logical = logical.filter(|_| {
             generic.rows_mut().is_some_and(|plan| {
                 has_pattern_parameter(plan) || optimizer.estimator().work(plan) > CUSTOM_FROM
             })
         });
-        Ok((
-            Plans { generic: Arc::new(generic), logical, calls_stable: binder.body.calls_stable.get() },
-            params,
-        ))
+        let watch = Watch::of(&generic, logical.is_none(), &environment.catalog);
+        let (calls_stable, calls_native) = (binder.body.calls_stable.get(), binder.body.calls_native.get());
+        Ok((Plans { generic: Arc::new(generic), logical, calls_stable, calls_native, watch }, params))
     }
 
     /// The plan for one execution.
@@ -166,7 +212,7 @@ impl Session {
     ) -> Result<Arc<Planned>> {
         let Some(mut custom) = plans.logical.clone() else { return Ok(plans.generic.clone()) };
         custom.rows_mut().into_iter().for_each(|plan| bind_parameters(plan, params));
-        custom.optimize(&self.optimizer(environment))?;
+        custom.optimize(&self.watched_optimizer(environment))?;
         Ok(Arc::new(custom))
     }
 }

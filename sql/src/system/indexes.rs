@@ -58,11 +58,10 @@ fn key_classes<'a>(table: &'a Table, index: &'a Index) -> impl Iterator<Item = K
 
 /// Returns the B-tree classes of all types, and the other classes that indexes use.
 fn all_classes(catalog: &Catalog) -> impl Iterator<Item = KeyClass> {
-    let ordered = Type::all().filter(|ty| !ty.is_pseudo() && ty.check_ordering().is_ok()).chain([
-        Type::AnyArray,
-        Type::AnyEnum,
-        Type::Record,
-    ]);
+    let ordered = catalog
+        .built_in_types()
+        .filter(|ty| !ty.is_pseudo() && ty.check_ordering().is_ok())
+        .chain([Type::AnyArray, Type::AnyEnum, Type::Record]);
     let used = each_index(catalog).flat_map(|(table, index)| key_classes(table, index));
     let all = ordered.map(|ty| key_class(ty, &IndexOptions::default(), 0)).chain(used);
     all.map(|class| (class.id, class)).collect::<BTreeMap<_, _>>().into_values()

@@ -5,10 +5,9 @@ use super::{Definition, id, text};
 use crate::catalog::ObjectId;
 use crate::functions::Environment;
 use crate::functions::system::OWNER;
-use crate::statistics::Counted;
+use crate::statistics::{Counted, query_id};
 use crate::types::Type::{Float8, Int8, Oid, Text};
 use crate::value::Value;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 fn rows(environment: &Environment) -> Vec<Vec<Value>> {
@@ -18,11 +17,9 @@ fn rows(environment: &Environment) -> Vec<Vec<Value>> {
     all.map(|Counted { text: query, user, cost }| {
         let is_visible =
             environment.authority.rights(&environment.catalog).owns_everything || *user == *environment.user;
-        let mut hasher = DefaultHasher::new();
-        query.hash(&mut hasher);
         vec![
             id(OWNER),
-            if is_visible { int(hasher.finish()) } else { Value::Null },
+            if is_visible { Value::Int(query_id(&query)) } else { Value::Null },
             text(if is_visible { &*query } else { "<insufficient privilege>" }),
             int(cost.plans),
             int(cost.calls),

@@ -1,4 +1,4 @@
-/* The SQL editor, the schema browser, plans and the slowest statements. */
+/* The SQL editor, the schema browser, plans, the slowest statements and the index advisor. */
 /// <reference path="base.d.ts" />
 /* global make, tell, count, signIn */
 
@@ -66,8 +66,12 @@ function propose(sql) {
 /** @param {PlanNode} node */
 function indexSuggestion(node) {
   const sql = node['Suggested Index'];
-  if (typeof sql !== 'string') return [];
-  return [make('button', { type: 'button', className: 'suggestion', title: 'Copy to the editor', onclick: () => propose(sql) }, `Suggestion: ${sql}`)];
+  return typeof sql === 'string' ? [proposal(sql, `Suggestion: ${sql}`)] : [];
+}
+
+/** A button that copies a statement to the editor. @param {string} sql */
+function proposal(sql, label = sql) {
+  return make('button', { type: 'button', className: 'suggestion', title: 'Copy to the editor', onclick: () => propose(sql) }, label);
 }
 
 /** @param {PlanNode} node @returns {HTMLElement} */
@@ -107,7 +111,7 @@ async function runEditor(explain) {
     ...(error ? [errorNotice(error)] : []),
     ...notices.map((notice) => make('p', { className: 'notice calm' }, notice)),
     ...(explain ? plansOf(results).map((plan) => make('ul', { className: 'plan' }, planTree(plan))) : resultTables(results)));
-  if (!explain) await showRelations();
+  if (!explain) await showRelations().then(showAdvice);
 }
 
 /** Lists the columns and indexes of a relation. @param {HTMLElement} list @param {number} oid */
@@ -166,7 +170,7 @@ async function showSlowest() {
   if (!find('slowest').hasAttribute('open')) return;
   const { results: [slowest], error } = await sendSql({ sql: `
     SELECT query AS "Statement", calls AS "Calls", round(mean_exec_time::numeric, 1) AS "Mean ms", round(total_exec_time::numeric) AS "Total ms"
-    FROM pg_stat_statements WHERE queryid IS NOT NULL AND query !~* '^explain|from pg_' ORDER BY total_exec_time DESC LIMIT 15` });
+    FROM pg_stat_statements WHERE queryid IS NOT NULL AND query !~* '^explain|from (pg_|trandb_auto_indexes)' ORDER BY total_exec_time DESC LIMIT 15` });
   const table = error ? errorNotice(error) : resultTable(slowest);
   find('statements').replaceChildren(table);
   // A statement of another database cannot be planned, and gets no suggestion.
@@ -176,12 +180,40 @@ async function showSlowest() {
   }
 }
 
+/** Lists the advisor's recommendations and decisions for the chosen database. */
+async function showAdvice() {
+  if (!find('advisor').hasAttribute('open')) return;
+  const { results: [setting, advice], error } = await sendSql({ sql: `
+    SHOW trandb.auto_index;
+    SELECT definition AS "Index", state AS "State", calls AS "Calls", cost_before || ' → ' || cost_after + write_cost AS "Estimated cost",
+      coalesce(round(ms_before::numeric, 1) || ' → ' || round(ms_after::numeric, 1), '') AS "Measured ms",
+      pg_size_pretty(estimated_bytes) AS "Size", reason, to_json(queries)
+    FROM trandb_auto_indexes ORDER BY decided_at DESC, calls * (cost_before - cost_after) DESC` });
+  if (error) {
+    find('advice').replaceChildren(errorNotice(error));
+    return;
+  }
+
+  /** @param {string | null} text */
+  const remark = (text) => make('div', { className: 'quiet' }, text ?? '');
+  const table = resultTable({ ...advice, columns: advice.columns.slice(0, -2), rows: advice.rows.map((row) => row.slice(0, -2)) });
+  table.querySelectorAll('tbody tr').forEach(({ children: [index, state] }, at) => {
+    const [reason, queries] = advice.rows[at].slice(-2);
+    if (state.textContent === 'recommended') index.replaceChildren(proposal(index.textContent ?? ''));
+    index.append(...JSON.parse(queries ?? '[]').map(remark));
+    state.append(remark(reason));
+  });
+  const summary = `trandb.auto_index is ${setting.rows[0][0]}.${advice.rows.length ? '' : ' There are no recommendations.'}`;
+  find('advice').replaceChildren(make('p', { className: 'quiet' }, summary), ...(advice.rows.length ? [table] : []));
+}
+
 find('sql-run').addEventListener('click', () => runEditor());
 find('sql-explain').addEventListener('click', () => runEditor('plan'));
 find('sql-analyze').addEventListener('click', () => runEditor('analyze'));
 find('sql-cancel').addEventListener('click', () => runningScript?.abort());
 find('slowest').addEventListener('toggle', showSlowest);
-sqlDatabase.addEventListener('change', () => showRelations().then(showSlowest));
+find('advisor').addEventListener('toggle', showAdvice);
+sqlDatabase.addEventListener('change', () => showRelations().then(showSlowest).then(showAdvice));
 sqlEditor.addEventListener('keydown', (event) => {
   if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) runEditor();
 });

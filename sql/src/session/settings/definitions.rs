@@ -1,6 +1,7 @@
 //! The names, defaults and valid values of settings.
 
 use self::Values::{Duration, Fixed, Integer, Locale, Memory, OneOf, Real, Special, Switch, Text};
+use crate::advisor;
 use crate::types::Type;
 use crate::value::from_text;
 
@@ -104,6 +105,9 @@ const SETTINGS: &[Definition] = &[
     ("temp_tablespaces", "", Fixed),
     ("TimeZone", "UTC", Special),
     ("trandb.as_of", "", Special),
+    (advisor::MODE, "recommend", OneOf(&["off", "recommend", "on"])),
+    (advisor::BUDGET, "1GB", Memory),
+    (advisor::UNUSED_AFTER, "2592000000", Duration),
     ("trandb.disabled_rules", "", Special),
     ("transaction_isolation", "read committed", OneOf(&ISOLATION_LEVELS)),
     ("transaction_read_only", "off", Switch),
@@ -183,13 +187,21 @@ fn quantity(text: &str, units: &[(&str, f64)]) -> Option<u64> {
     (0.0..u64::MAX as f64).contains(&value).then_some(value as u64)
 }
 
+/// The units of times in milliseconds, and of sizes in kilobytes.
+const TIME: [(&str, f64); 6] =
+    [("us", 1e-3), ("ms", 1.0), ("s", 1e3), ("min", 6e4), ("h", 3.6e6), ("d", 8.64e7)];
+const SIZE: [(&str, f64); 4] = [("B", 1.0 / 1024.0), ("kB", 1.0), ("MB", 1024.0), ("GB", 1024.0 * 1024.0)];
+
+/// A time or a size in its base unit. The default stands in for a missing or invalid value.
+pub(in crate::session) fn quantity_of(name: &str, value: Option<&str>) -> u64 {
+    let (_, default, values) = all().find(|(known, ..)| *known == name).expect("the setting is defined");
+    let parse = |text| quantity(text, if matches!(values, Memory) { &SIZE } else { &TIME });
+    value.and_then(parse).or_else(|| parse(default)).expect("the default is a quantity")
+}
+
 impl Values {
     /// The text to store, or a hint about the valid values.
     pub(super) fn parse(self, value: &str, default: &str) -> Result<String, String> {
-        const TIME: [(&str, f64); 6] =
-            [("us", 1e-3), ("ms", 1.0), ("s", 1e3), ("min", 6e4), ("h", 3.6e6), ("d", 8.64e7)];
-        const SIZE: [(&str, f64); 4] =
-            [("B", 1.0 / 1024.0), ("kB", 1.0), ("MB", 1024.0), ("GB", 1024.0 * 1024.0)];
         let parsed = match self {
             Text | Special => Some(value.to_owned()),
             Fixed => (same(value, default) || switch(value) == Some(default)).then(|| default.to_owned()),

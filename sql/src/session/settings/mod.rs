@@ -2,6 +2,8 @@
 
 mod definitions;
 
+pub(super) use definitions::quantity_of;
+
 use super::Session;
 use crate::error::{Result, SqlError, state};
 use crate::functions::names::parse_name;
