@@ -31,6 +31,12 @@ applications *NAMES:
     cargo build --release --bin trandb-node
     bin/tests/applications/run.py {{NAMES}}
 
+# A data model, compared with another system. MODE is quick, full or race (docs/testing.md)
+models TOPIC MODE="full" *ARGS:
+    cargo build --release --bin trandb-node
+    .ci/models install
+    .ci/models {{TOPIC}} {{MODE}} {{ARGS}}
+
 # One run of the simulation, or what else it can do
 simulate *ARGS:
     cargo run --release --config .ci/simulation.toml --bin trandb-sim -- {{ARGS}}

@@ -86,6 +86,9 @@ const PATHS: &[Path] = &[
     ("SQL transfers", Source::Line("an SQL transfer has committed")),
     ("SQL schema changes", Source::Line("an SQL schema change has committed")),
     ("SQL document audits", Source::Line("an audit of SQL documents is complete")),
+    ("data model audits", Source::Line("an audit of the data models is complete")),
+    ("SQL policies", Source::Line("all SQL policies have run")),
+    ("automatic indexes", Source::Line("a search has used an automatic index")),
     ("SQL audits", Source::Line("an SQL audit is complete")),
     ("boots", Source::Line("booted")),
 ];

@@ -5,7 +5,7 @@ use crate::host::GROUP;
 use crate::plan::{DiskFate, Loss, Outage, Plan, Planned, Quiet};
 use crate::settings::{Settings, pick};
 use crate::weather::Climate;
-use crate::workload::WORKLOADS;
+use crate::workload::{WORKLOADS, default_places};
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -121,8 +121,7 @@ fn workloads(random: &mut StdRng) -> Vec<usize> {
         _ => 0.2,
     };
     loop {
-        let drawn: Vec<usize> =
-            (0..WORKLOADS.len()).filter(|&place| random.random_bool(share(place))).collect();
+        let drawn: Vec<usize> = default_places().filter(|&place| random.random_bool(share(place))).collect();
         if !drawn.is_empty() {
             return drawn;
         }

@@ -185,7 +185,7 @@ impl Host {
             boots: AtomicU64::new(0),
             keeps_seeds: plan.keeps_seeds,
             may_move: plan.may_move(index),
-            serves_sql: plan.kinds().any(|kind| kind.name == SQL),
+            serves_sql: plan.kinds().any(|kind| SQL.contains(&kind.name)),
             media: Mutex::new(Media::blank(Identity::fresh(InstanceId(seed | 1)))),
             memory: SimMemory {
                 is_full: Arc::default(),

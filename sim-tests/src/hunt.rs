@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, Planted};
 
 /// The scenario that looks for a fault, where storms hardly ever come upon it.
-const SCENARIOS: [(Planted, &str); 24] = [
+const SCENARIOS: [(Planted, &str); 29] = [
     (Planted::VoteAfterRestart, "lenders"),
     (Planted::ForgetInFlight, "forsaken"),
     (Planted::LeaseWhenGivenAway, "transfer"),
@@ -32,11 +32,16 @@ const SCENARIOS: [(Planted, &str); 24] = [
     (Planted::FenceIgnoresIntents, "reshapes"),
     (Planted::RetiredServesReads, "reshapes"),
     (Planted::FollowerSkipsReadIndex, "reshapes"),
+    (Planted::SpatialIndexIgnoresUpdates, "models"),
+    (Planted::DeletesSkipInvalidation, "models"),
+    (Planted::WritesIgnoreCompressedRows, "models"),
+    (Planted::TraversalSkipsLastLevel, "models"),
+    (Planted::JobsRunUnclaimed, "models"),
 ];
 
-/// Whether the simulation runs the code in which this fault is planted. No simulated node has an engine on disk.
+/// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.
 pub fn is_simulated(fault: Planted) -> bool {
-    fault != Planted::EngineWithoutSync
+    !matches!(fault, Planted::EngineWithoutSync | Planted::AutomaticIndexRegresses)
 }
 
 /// The faults that can be planted: the one of this name, or all.

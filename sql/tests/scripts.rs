@@ -53,10 +53,11 @@ macro_rules! scripts {
 scripts! {
     access_policies access_privileges aggregates array_changes arrays branches cascades changes characters citext columns comments
     composite_types cursors datetime_formats deferred definitions dependencies dml_clauses dml_partitions dml_views domains dumped
-    enums evaluation expressions extremes functions gin indexes ingest inheritance json json_documents lateral locking merge
-    migrations modes network_and_bits numbers partitions plpgsql procedures psql queries query_aggregates query_frames query_from
-    query_functions ranges refused rewrites routines savepoints schema sequences settings statistics strictness syntax
-    system_catalog temporary text_search times together tools transactions triggers types views with zones
+    enums evaluation expressions extremes functions geometry_columns geometry_formats gin indexes ingest inheritance json
+    json_documents lateral locking merge migrations modes network_and_bits numbers partitions plpgsql procedures psql queries
+    query_aggregates query_frames query_from query_functions ranges refused rewrites routines savepoints schema sequences settings
+    spatial_functions spatial_index statistics strictness syntax system_catalog temporary text_search times together tools
+    transactions triggers types views with zones
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::liveness::Liveness;
 use crate::plan::Plan;
-use crate::workload::{Board, WORKLOADS};
+use crate::workload::{Board, default_places};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -13,11 +13,7 @@ use tokio::time::sleep;
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "load",
     about: "three nodes under every workload at once, without faults: how fast simulated time passes",
-    plan: |seed| Plan {
-        workloads: (0..WORKLOADS.len()).collect(),
-        sync_max: SYNC,
-        ..Plan::calm(seed, NODES)
-    },
+    plan: |seed| Plan { workloads: default_places().collect(), sync_max: SYNC, ..Plan::calm(seed, NODES) },
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
 

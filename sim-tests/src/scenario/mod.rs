@@ -12,6 +12,7 @@ mod forsaken;
 mod heir;
 mod lenders;
 mod load;
+mod models;
 mod movers;
 mod newcomers;
 mod old_map;
@@ -83,6 +84,7 @@ pub const SCENARIOS: &[Scenario] = &[
     elastic::SCENARIO,
     elastic::CALM,
     scale::SCENARIO,
+    models::SCENARIO,
 ];
 
 /// The scenario of that name.

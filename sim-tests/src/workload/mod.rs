@@ -38,8 +38,13 @@ use trandb_client::{Client, Condition, Error, Versioned, Written};
 
 pub use register::{REGISTERS, register};
 
-/// The name of the workload that needs nodes to listen for SQL.
-pub const SQL: &str = sql::KIND.name;
+/// The names of the workloads that need nodes to listen for SQL.
+pub const SQL: [&str; 2] = [sql::KIND.name, sql::models::KIND.name];
+
+/// The places in [`WORKLOADS`] of those that run without being requested. `models` does not, because its setup takes much of a short run.
+pub fn default_places() -> impl Iterator<Item = usize> {
+    (0..WORKLOADS.len()).filter(|place| WORKLOADS[*place].name != sql::models::KIND.name)
+}
 
 /// How long after [`Board::stop`] a client may need for its last checks: the cluster becomes whole, and transactions are resolved.
 const LAST_CHECKS_MAX: Duration = Duration::from_secs(30);
@@ -85,6 +90,7 @@ pub const WORKLOADS: &[Kind] = &[
     programs::KIND,
     keyspaces::KIND,
     sql::KIND,
+    sql::models::KIND,
 ];
 
 /// Where the workloads of these names are in [`WORKLOADS`].

@@ -1,6 +1,6 @@
-//! Finds the records that a node of cluster version 5 could not read, or would misread.
+//! Finds the records that a node of an earlier cluster version could not read, or would misread.
 //!
-//! Such a node skips the fields that it does not know. So the gate lists those that it knows, and every later field is refused by default.
+//! Such a node skips the fields that it does not know. So the gate lists those of version 5, and every later field is refused by default.
 
 use super::{Catalog, Object};
 use crate::error::{Result, SqlError, state};
@@ -68,6 +68,29 @@ fn interval_fields(object: &Object) -> Option<String> {
         .then(|| "an interval with fields".to_owned())
 }
 
+impl Object {
+    fn needs_version(&self, version: u32, feature: &str) -> SqlError {
+        SqlError::new(
+            state::FEATURE_NOT_SUPPORTED,
+            format!("{} needs cluster version {version}, because it uses {feature}", self.description()),
+        )
+        .hint("Upgrade all nodes, and finalize the upgrade.")
+    }
+
+    /// Fails with `0A000` if the record needs cluster version 7. Spatial types are not checked: `CREATE EXTENSION` needs that version.
+    pub(crate) fn require_version_6(&self, in_text: Option<String>) -> Result<()> {
+        let feature = match self {
+            Self::View(view) if view.graph.is_some() => Some("SQL/PGQ"),
+            Self::Table(table) if table.hypertable.is_some() || table.continuous.is_some() => {
+                Some("time series")
+            }
+            Self::Table(table) if !table.index_decisions.is_empty() => Some("automatic indexes"),
+            _ => in_text.as_deref(),
+        };
+        feature.map_or(Ok(()), |feature| Err(self.needs_version(7, feature)))
+    }
+}
+
 impl Catalog {
     /// Fails with `0A000` if a record needs cluster version 6. `in_text` is such a feature that the binder has found in its definitions.
     pub(crate) fn require_version_5(&self, object: &Object, in_text: Option<String>) -> Result<()> {
@@ -82,11 +105,7 @@ impl Catalog {
         else {
             return Ok(());
         };
-        Err(SqlError::new(
-            state::FEATURE_NOT_SUPPORTED,
-            format!("{} needs cluster version 6, because it uses {feature}", object.description()),
-        )
-        .hint("Upgrade all nodes, and finalize the upgrade."))
+        Err(object.needs_version(6, &feature))
     }
 
     fn later_type(&self, object: &Object) -> Option<String> {

@@ -1,6 +1,7 @@
-//! The built-in functions of cluster version 5. The list is frozen.
+//! The cluster versions that built-in functions need. The list of version 5 is frozen.
 
 use super::Function;
+use crate::catalog::extensions::{AVAILABLE, extension_of};
 
 /// One line per name, sorted: the name, and the argument type OIDs of each overload.
 const SIGNATURES: &str = include_str!("legacy.txt");
@@ -12,6 +13,13 @@ fn overloads(name: &str) -> Option<&'static str> {
 /// Whether a built-in function had this name. A user's function of any other name takes precedence over a built-in one.
 pub(crate) fn is_legacy_name(name: &str) -> bool {
     overloads(name).is_some()
+}
+
+/// Whether the built-in functions of this name need cluster version 7.
+pub(crate) fn is_version_7_name(name: &str) -> bool {
+    extension_of(name).is_some_and(|own| {
+        AVAILABLE.iter().any(|extension| extension.name == own && extension.needs_data_models())
+    })
 }
 
 impl Function {

@@ -72,6 +72,32 @@ fn new_records_need_cluster_version_6() {
     run_all(&mut Session::new(node(memory), "trandb", 1), OF_VERSION_6);
 }
 
+#[test]
+fn data_models_need_cluster_version_7() {
+    let memory = Memory::default();
+    let mut old = Session::new(node(memory.at_version_6()), "trandb", 1);
+    let with_new_names = [
+        "CREATE TABLE samples (time timestamp PRIMARY KEY, first int)",
+        "CREATE FUNCTION st_own(int) RETURNS int RETURN $1",
+        "CREATE VIEW own_names AS SELECT st_own(first) FROM samples",
+    ];
+    run_all(&mut old, &[OF_VERSION_5, OF_VERSION_6, &with_new_names].concat());
+    let of_version_7 = [
+        "CREATE EXTENSION postgis",
+        "CREATE EXTENSION timescaledb",
+        "CREATE EXTENSION hypopg",
+        "CREATE PROPERTY GRAPH network VERTEX TABLES (samples)",
+        "CREATE VIEW latest AS SELECT last(first, time) FROM samples",
+        "CREATE INDEX ON samples (time_bucket('1 hour', time))",
+        "SELECT create_hypertable('samples', 'time')",
+        "ALTER DATABASE trandb SET trandb.auto_index = on",
+    ];
+    for text in of_version_7 {
+        assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
+    }
+    run_all(&mut Session::new(node(memory), "trandb", 1), &of_version_7);
+}
+
 fn catalog_entries(memory: &Memory) -> BTreeMap<Bytes, Bytes> {
     let mut store = now(memory.begin(Begin::default())).expect("begins");
     let (mut entries, mut next) = (BTreeMap::new(), Some(Bytes::new()));

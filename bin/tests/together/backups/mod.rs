@@ -2,6 +2,7 @@
 
 mod buckets;
 mod damage;
+mod data_models;
 mod jobs;
 mod moments;
 mod scopes;

@@ -8,7 +8,7 @@ use postgres::NoTls;
 use std::time::Duration;
 use trandb_runtime::calendar::format_time;
 
-fn connect_to(cluster: &Cluster, settings: &str) -> postgres::Client {
+pub(super) fn connect_to(cluster: &Cluster, settings: &str) -> postgres::Client {
     let (host, port) = cluster.nodes[0].ports.postgres.split_once(':').expect("has a port");
     postgres::Client::connect(&format!("host={host} port={port} {settings}"), NoTls).expect("connects")
 }

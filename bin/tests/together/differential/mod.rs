@@ -5,13 +5,14 @@
 //! | variable | meaning | default |
 //! |---|---|---|
 //! | `DIFFERENTIAL_SEED` | the seed of the first round | 1 |
-//! | `DIFFERENTIAL_TRANSACTIONS` | how many to run of each workload | 200 and 60 |
+//! | `DIFFERENTIAL_TRANSACTIONS` | how many to run of each workload | 200 or 60 |
 //! | `DIFFERENTIAL_NODES` | the size of the cluster; transactions go through all its nodes | 1 |
 //! | `TRANDB_BIN_DIR` | a directory with another `trandb-node` | |
 //! | `POSTGRES_BIN_DIR` | the directory of `initdb` and `postgres` | Debian's |
 
 mod documents;
 mod dumps;
+mod models;
 mod pair;
 pub(crate) mod reference;
 mod templates;
@@ -160,6 +161,12 @@ fn transactions_agree_with_postgresql() {
 #[ignore = "needs PostgreSQL 15: .ci/run differential"]
 fn triggers_policies_and_inverted_indexes_agree_with_postgresql() {
     compare(&documents::DOCUMENTS, 60);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 15 and PostGIS: .ci/run models"]
+fn data_models_agree_with_postgresql() {
+    compare(&models::MODELS, 60);
 }
 
 fn compare(workload: &Workload, default_count: u64) {

@@ -38,6 +38,17 @@ fn execute(client: &mut Client, statement: &str) -> (Outcome, String) {
     (Outcome::Done(rows, count), String::new())
 }
 
+/// The statement for TranDB, and that for PostgreSQL. They differ where it has `<<ours ## theirs>>`.
+fn dialects(statement: &str) -> [String; 2] {
+    let Some((common, rest)) = statement.split_once("<<") else {
+        return [statement.to_owned(), statement.to_owned()];
+    };
+    let (alternatives, rest) = rest.split_once(">>").expect("is closed");
+    let (ours, theirs) = alternatives.split_once("##").expect("has two alternatives");
+    let [our_rest, their_rest] = dialects(rest);
+    [format!("{common}{ours}{our_rest}"), format!("{common}{theirs}{their_rest}")]
+}
+
 /// An error caused by the data of a row. If several rows are at fault, either server may report any of them.
 fn is_row_error(state: &str) -> bool {
     ["21", "22", "23"].contains(&&state[..2])
@@ -106,7 +117,7 @@ impl Pair {
     /// Runs a statement and records it. Returns whether it succeeded.
     pub(super) fn run(&mut self, statement: &str, history: &mut History) -> bool {
         let succeeded = self.compare(statement, history);
-        history.statements.push(format!("{statement};"));
+        history.statements.push(format!("{};", dialects(statement)[0]));
         succeeded
     }
 
@@ -119,14 +130,15 @@ impl Pair {
             return true;
         }
         let session = &mut self.sessions[self.node];
-        let expected = execute(&mut self.reference, statement);
+        let [ours, theirs] = dialects(statement);
+        let expected = execute(&mut self.reference, &theirs);
         // Only PostgreSQL refuses DDL on a table with pending deferred checks. Both transactions must fail all the same.
         if matches!(&expected.0, Outcome::Failed(state) if state == "55006") {
             session.batch_execute("SELECT 1 / 0").expect_err("divides by zero");
             return false;
         }
 
-        let found = execute(session, statement);
+        let found = execute(session, &ours);
         // The automatic `ANALYZE` writes to the catalog at a time of its own choosing, which can fail a transaction with DDL.
         if history.may_abandon && matches!(&found.0, Outcome::Failed(state) if state == "40001") {
             println!("seed {}: starting again after {}", history.seed, found.1);

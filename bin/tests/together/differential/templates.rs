@@ -8,8 +8,8 @@ use rand::{RngExt, SeedableRng};
 /// Every multiple of this is missing from the initial keys. So a range that starts at one can be shifted down.
 const GAP: i64 = 25;
 
-/// Stands for `||`, written `{cat}`, until all braces are expanded.
-const CONCATENATE: &str = "\0";
+/// Names for the characters that templates reserve, each with a placeholder that stands for it until all braces are expanded.
+const ESCAPES: [(&str, &str, &str); 3] = [("cat", "\0", "||"), ("open", "\x01", "{"), ("close", "\x02", "}")];
 
 pub(super) struct Generator {
     random: StdRng,
@@ -37,7 +37,7 @@ impl Generator {
             };
             text.replace_range(start..=end, &chosen);
         }
-        text.replace(CONCATENATE, "||")
+        ESCAPES.iter().fold(text, |text, (_, placeholder, literal)| text.replace(placeholder, literal))
     }
 
     fn named(&mut self, name: &str) -> String {
@@ -62,8 +62,10 @@ impl Generator {
             "search" => "{k {range}|tags {@>|&&|<@|=} {tags}|body @> {document}|body ? '{word}'|body @@ '$.a == {digit}'|\
                          words @@ to_tsquery('english', '{|!}{word} {|& {word}|<-> {word}|& ru:*}')|title {LIKE|ILIKE} '%{word}%'}"
                 .to_owned(),
-            "cat" => CONCATENATE.to_owned(),
-            other => panic!("no template is called {other}"),
+            "shape" => "{ST_Point({digit}, {digit})|ST_Point(-{key}, {digit})|ST_MakeEnvelope({digit}, -1, 10 + {key}, {digit})|'POINT EMPTY'|NULL}::geometry".to_owned(),
+            "near" => "{at {&&|@|~} {shape}|ST_{Intersects|Within|Covers|Touches}(at, {shape})|ST_DWithin({shape}, at, {digit}.5)}".to_owned(),
+            "when" => "{time {<|>=|=} hour({key})|time < '2020-01-1{digit}'|k = {0|1}|v = {digit}|k = 2 AND time > '2020-01-03'}".to_owned(),
+            other => ESCAPES.iter().find(|escape| escape.0 == other).unwrap_or_else(|| panic!("no template is called {other}")).1.to_owned(),
         }
     }
 

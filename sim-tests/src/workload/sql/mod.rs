@@ -4,6 +4,7 @@
 mod audit;
 mod documents;
 mod migrations;
+pub(super) mod models;
 mod session;
 
 use super::{Board, Kind, Work, Workload};

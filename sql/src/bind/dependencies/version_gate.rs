@@ -1,10 +1,10 @@
-//! Finds the stored text that a node of cluster version 5 could not bind. `catalog/version_gate.rs` checks the rest of a record.
+//! Finds the stored text that a node of an earlier cluster version could not bind. `catalog/version_gate.rs` checks the rest of a record.
 
 use super::map_definitions;
 use crate::bind::{Binder, Stored, of_row};
-use crate::catalog::{Object, Table};
+use crate::catalog::{Catalog, Object, Table};
 use crate::functions::rows::rows_named;
-use crate::functions::{Environment, is_legacy_name};
+use crate::functions::{Environment, is_legacy_name, is_version_7_name};
 use crate::parse::stored_query;
 use crate::parse::token::{Token, tokens};
 use crate::plan::{Kind, Plan};
@@ -22,19 +22,42 @@ const LATER_SYNTAX: &[&str] = &[
     r"\b(corr|covar_\w+|regr_\w+|bit_xor)\(",
 ];
 
+fn called_names(text: &str) -> Vec<String> {
+    let tokens: Vec<Token<'_>> = tokens(text).collect();
+    tokens.windows(2).filter(|pair| pair[1].text == "(").filter_map(|pair| pair[0].name()).collect()
+}
+
 fn later_syntax(text: &str) -> Option<String> {
     static PATTERN: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(&LATER_SYNTAX.join("|")).expect("the patterns are valid"));
-    let tokens: Vec<Token<'_>> = tokens(text).collect();
     let is_quoted = |token: &Token<'_>| token.string().is_some() || token.text.ends_with('"');
-    let masked: String = tokens.iter().map(|token| if is_quoted(token) { "x" } else { token.text }).collect();
+    let masked: String = tokens(text).map(|token| if is_quoted(&token) { "x" } else { token.text }).collect();
 
-    let mut calls = tokens.windows(2).filter(|pair| pair[1].text == "(").filter_map(|pair| pair[0].name());
-    let returns_set = calls.find(|name| rows_named(name).next().is_some() && !is_legacy_name(name));
+    let returns_set = called_names(text)
+        .into_iter()
+        .find(|name| rows_named(name).next().is_some() && !is_legacy_name(name));
     returns_set.or_else(|| PATTERN.find(&masked).map(|found| format!("\"{}\"", found.as_str())))
 }
 
 impl Object {
+    /// Returns a built-in function of cluster version 7 that one of its stored definitions calls.
+    pub(crate) fn version_7_function(&self, catalog: &Catalog) -> Option<String> {
+        let own = || {
+            self.dependencies()
+                .into_iter()
+                .flatten()
+                .filter_map(|dependency| catalog.routine(dependency.object))
+        };
+        let is_own = |name: &str| own().any(|routine| routine.name == name);
+        let is_new = |name: &String| is_version_7_name(name) && !is_own(name);
+        let mut found = None;
+        map_definitions(self, catalog, |_, text, _| {
+            found = found.take().or_else(|| called_names(text).into_iter().find(is_new));
+            None
+        });
+        found
+    }
+
     /// Returns a clause, built-in function, operator or type of cluster version 6 that one of its stored definitions uses.
     pub(crate) fn later_built_in(&self, environment: &Environment) -> Option<String> {
         let mut found = None;
