@@ -30,7 +30,9 @@ CLOCK_CHANGES = [
 START = datetime(2024, 10, 24, tzinfo=UTC)
 HOURLY = """SELECT time_bucket('1 hour', time, 'Europe/Berlin') AS hour, sensor, sum(value) AS total, count(*) AS n, last(value, time)
     FROM readings GROUP BY 1, 2"""
-DAILY = "SELECT time_bucket('1 day', hour, 'Europe/Berlin'), sum(total), sum(n) FROM hourly GROUP BY 1"
+PLAIN_HOURLY = """SELECT date_trunc('hour', time), sensor, sum(value), count(*), (array_agg(value ORDER BY time DESC))[1]
+    FROM readings GROUP BY 1, 2"""
+DAILY = "SELECT time_bucket('1 day', hour, 'Europe/Berlin'), sum(total) AS total, sum(n) AS n FROM hourly GROUP BY 1"
 PLAIN_DAILY = "SELECT date_trunc('day', time, 'Europe/Berlin'), sum(value), count(*) FROM readings GROUP BY 1"
 
 
@@ -106,7 +108,7 @@ def refresh(db, name, start=None, end=None):
 
 
 def assert_refreshed(db):
-    for name, plain in ("hourly", HOURLY), ("daily", PLAIN_DAILY):
+    for name, plain in ("hourly", PLAIN_HOURLY), ("daily", PLAIN_DAILY):
         refresh(db, name)
         assert_same(db, f"TABLE {name}", db, plain)
 
@@ -126,7 +128,7 @@ def check_open_writers(cluster, db):
                 meanwhile()
                 writer.execute("SELECT 1; ROLLBACK TO before; COMMIT")
                 refresh(db, "late")
-                assert_same(db, "TABLE late", db, HOURLY)
+                assert_same(db, "TABLE late", db, PLAIN_HOURLY)
             db.execute("DROP MATERIALIZED VIEW late")
 
 
@@ -235,7 +237,7 @@ def race(program):
         for day in range(9):
             db.execute("INSERT INTO readings VALUES (0, %s, 1)", (START + timedelta(3 * day, 1),))
             late.append(seconds(refresh, db, "hourly"))
-        assert_same(db, "TABLE hourly", db, HOURLY)
+        assert_same(db, "TABLE hourly", db, PLAIN_HOURLY)
         one = statistics.median(late)
         print(f"refresh of a million rows: full {full:.2f} s, after one late row {1000 * one:.1f} ms: {one / full:.2%} (target: under 5%)")
 

@@ -115,6 +115,21 @@ fn retention_keeps_materialized_buckets() {
 }
 
 #[test]
+fn retention_does_not_freeze_unrefreshed_buckets() {
+    with_client(|client| {
+        set_up(client);
+        client.rows("DROP MATERIALIZED VIEW tens");
+        client.rows(&format!(
+            "CREATE MATERIALIZED VIEW tens WITH (timescaledb.continuous) AS {TENS} WITH NO DATA"
+        ));
+        refresh(client, "tens", "50, NULL");
+        client.rows("SELECT drop_chunks('m', older_than => 25)");
+        refresh(client, "tens", "NULL, NULL");
+        assert_current(client, "true");
+    });
+}
+
+#[test]
 fn refreshed_open_bucket_shows_new_rows() {
     with_client(|client| {
         set_up(client);

@@ -15,6 +15,7 @@ use crate::parse::ast::Ddl;
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 use refresh::{Refresh, aggregate};
+use std::sync::Arc;
 
 /// How often the background job merges the invalidation logs, in microseconds.
 const MERGE_MICROS: i64 = 10_000_000;
@@ -121,15 +122,25 @@ impl Session {
     /// Merges the logs of all aggregates, so that they stay short without refreshes.
     pub(super) async fn continuous_step(&mut self) -> Result<()> {
         let catalog = self.catalog(false).await?;
+        let mut outcome = Ok(());
         for table in Vec::from_iter(catalog.tables()) {
-            let Some(continuous) = &table.continuous else { continue };
-            self.begin(None, Some(true), true, None).await?;
-            let is_due = has_records(&continuous.log, &mut *self.transaction().store).await;
-            self.roll_back().await;
-            if is_due? {
-                Refresh::new(table.id, None, false).run(self).await?;
+            if let Some(continuous) = &table.continuous {
+                outcome = outcome.and(self.merge_log(table.id, &continuous.log).await);
             }
         }
-        Ok(())
+        outcome
+    }
+
+    async fn merge_log(&mut self, id: ObjectId, log: &Arc<str>) -> Result<()> {
+        self.begin(None, Some(true), true, None).await?;
+        let is_due = has_records(log, &mut *self.transaction().store).await;
+        self.roll_back().await;
+        if !is_due? {
+            return Ok(());
+        }
+        match Refresh::new(id, None, false).run(self).await {
+            Err(error) if error.state() == state::LOCK_NOT_AVAILABLE => Ok(()),
+            merged => merged,
+        }
     }
 }

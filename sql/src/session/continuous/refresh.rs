@@ -15,6 +15,9 @@ use std::sync::Arc;
 /// How often a transaction is repeated after a conflict or an unknown outcome, before the refresh fails.
 const RETRIES_MAX: usize = 20;
 
+/// The `lock_timeout` of a mere merge, so that one busy aggregate does not delay the others.
+const MERGE_WAIT_MS: u32 = 1000;
+
 pub(super) fn aggregate(id: ObjectId, catalog: &Catalog) -> Result<(&Arc<Table>, &Continuous)> {
     let found = catalog.table(id).and_then(|table| Some((table, table.continuous.as_deref()?)));
     found.ok_or_else(|| {
@@ -88,7 +91,9 @@ impl Refresh {
     /// One transaction. It takes its snapshot and its catalog after the lock, so it sees the rows of all log records that were ever merged.
     async fn step(mut self, session: &mut Session) -> Result<Self> {
         session.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
-        session.transaction().store.patience = Patience::new(session.settings.all().get("lock_timeout"));
+        let brief = self.window.is_none().then(|| MERGE_WAIT_MS.to_string());
+        session.transaction().store.patience =
+            Patience::new(brief.as_ref().or(session.settings.all().get("lock_timeout")));
         let open = session.transaction();
         let mut state = LockedState::lock(aggregate(self.id, &open.catalog)?.1, &mut *open.store).await?;
         if state.is_new() && self.window.is_some() {

@@ -38,6 +38,8 @@ struct State {
     source: Option<Arc<str>>,
     /// The buckets that the next refresh recomputes.
     invalid: Ranges,
+    /// The buckets that were ever refreshed.
+    refreshed: Ranges,
     /// The buckets that retention has removed rows from. They keep their values.
     frozen: Ranges,
     /// No later bucket has rows. None if there are no rows.
@@ -89,8 +91,10 @@ pub(crate) async fn freeze(source: &Table, dropped: Times, exec: &mut Exec<'_>) 
         let mut locked = LockedState::lock(aggregate, &mut *exec.store).await?;
         let LockedState { state, buckets, .. } = &mut locked;
         if let Some(newest) = state.newest {
-            let materialized = buckets.first(*dropped.start())..=buckets.last(newest.min(*dropped.end()));
-            state.frozen = Ranges::of(state.frozen.iter().chain([materialized])).coarsened(STATE_RANGES_MAX);
+            let affected = buckets.first(*dropped.start())..=buckets.last(newest.min(*dropped.end()));
+            let materialized = state.refreshed.within(&affected);
+            state.frozen =
+                Ranges::of(state.frozen.iter().chain(materialized.iter())).coarsened(STATE_RANGES_MAX);
         }
         locked.save(&mut *exec.store).await?;
     }
@@ -175,6 +179,8 @@ impl LockedState {
     pub(super) fn validate(&mut self, done: &Times, newest: Option<i64>, now: Option<i64>) {
         let state = &mut self.state;
         (state.invalid, state.frozen) = (state.invalid.without(done), state.frozen.without(done));
+        state.refreshed =
+            Ranges::of(state.refreshed.iter().chain([done.clone()])).coarsened(STATE_RANGES_MAX);
         let others = state
             .newest
             .and_then(|old| if done.contains(&old) { done.start().checked_sub(1) } else { Some(old) });
