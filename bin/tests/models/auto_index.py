@@ -173,6 +173,17 @@ def quick(program):
             check.result()
 
 
+def bulk_write_abandons_the_index(program, last=2_100_000):
+    with Cluster(program, 1) as cluster:
+        nodes, query = create_table(cluster, "bulk"), f"SELECT id FROM t WHERE a = {last}"
+        query_until(nodes, query, "verifying", "kept")
+        nodes[0].execute(f"BEGIN; INSERT INTO t SELECT n, n FROM generate_series({ROWS + 1}, {last}) n")
+        assert nodes[0].execute(query).fetchall() == [(last,)]
+        assert "Seq Scan" in plan(nodes[0], f"ANALYZE {query}")
+        nodes[0].execute("COMMIT")
+        query_until(nodes, query, "dropped")
+
+
 def statements(path, orders):
     text = path.read_text().replace(":orders", str(orders)).replace(":users", str(orders // 10))
     return [line for line in text.splitlines() if line and not line.startswith(("--", "create index"))]
@@ -219,6 +230,7 @@ def full(program, folder, orders, seconds):
         print(f"{len(built)} automatic indexes {own:.0f} ms, reference {other:.0f} ms: {own / other:.2f} x")
         assert 0 < len(built) <= 8 and own <= 1.25 * other
         writes_build_nothing(cluster, 20)
+    bulk_write_abandons_the_index(program)
 
 
 if __name__ == "__main__":

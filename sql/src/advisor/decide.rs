@@ -5,7 +5,7 @@ use super::report::{Observed, Timing, Variant};
 use super::{HOUR, Mode, Report, SECOND, Settings, estimated_bytes, recommend};
 use crate::catalog::auto_index::{Decision, Key, Measurement, Reason, State};
 use crate::catalog::{Catalog, Index, ObjectId, Table};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// A table with this many automatic indexes gets no more.
 pub(super) const PER_TABLE_MAX: usize = 6;
@@ -48,8 +48,8 @@ pub(crate) struct Situation<'a> {
     pub(crate) catalog: &'a Catalog,
     pub(crate) report: &'a Report,
     pub(crate) settings: Settings,
-    /// The automatic indexes that have a marker in place of an entry.
-    pub(crate) incomplete: &'a BTreeSet<ObjectId>,
+    /// The automatic indexes that have a marker.
+    pub(crate) incomplete: &'a BTreeMap<ObjectId, Reason>,
     pub(crate) now: i64,
 }
 
@@ -160,7 +160,7 @@ impl<'a> Situation<'a> {
         };
         let is_on = self.settings.mode == Mode::On;
         Some(match decision.state {
-            _ if self.incomplete.contains(&index.id) => Reason::Oversized,
+            _ if let Some(reason) = self.incomplete.get(&index.id) => *reason,
             _ if table.indexes.iter().any(replaces) => Reason::Redundant,
             State::Building if !is_on => Reason::Disabled,
             State::Building if self.now - decision.since > DAY => Reason::Stalled,

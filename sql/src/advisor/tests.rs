@@ -6,7 +6,7 @@ use super::*;
 use crate::catalog::auto_index::{Decision, Key, KeyColumn, Reason, State};
 use crate::catalog::{Catalog, Column, Index, Object, ObjectId, PUBLIC, Table, TableStatistics};
 use crate::types::Type;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const TABLE: ObjectId = 20_000;
@@ -94,7 +94,7 @@ impl Node {
             catalog,
             report,
             settings: self.settings,
-            incomplete: &BTreeSet::new(),
+            incomplete: &BTreeMap::new(),
             now: self.now,
         };
         let (Action::Build(decision) | Action::Record(decision)) = situation.actions().pop()?.1;

@@ -36,6 +36,7 @@ pub(crate) enum Reason {
     OverBudget,
     Disabled,
     Stalled,
+    BulkWrite,
 }
 
 impl Reason {

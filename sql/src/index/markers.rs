@@ -4,6 +4,7 @@
 //! marker range at its snapshot before it reads the index. So neither case needs a writer to wait for readers, or for other nodes.
 
 use crate::catalog::Index;
+use crate::catalog::auto_index::Reason;
 use crate::store::{Range, Reading};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
@@ -17,6 +18,16 @@ pub(crate) const REMOVED: &[u8] = b"\0/";
 /// The marker of a row.
 pub(super) fn of_row(row_key: &[u8]) -> Bytes {
     [REMOVED, &Sha256::digest(row_key)[..]].concat().into()
+}
+
+/// The marker of a statement that has left entries out. It is random, so that two such statements do not conflict.
+pub(crate) fn of_statement(random: u64) -> Bytes {
+    [REMOVED, &random.to_be_bytes()].concat().into()
+}
+
+/// Why an index with this marker must go.
+pub(crate) fn reason(marker: &[u8]) -> Reason {
+    if marker.len() == REMOVED.len() + Sha256::output_size() { Reason::Oversized } else { Reason::BulkWrite }
 }
 
 /// The range that holds the first marker of an index.

@@ -1,9 +1,9 @@
 //! The advisor's periodic step: collects the inputs of its decisions, and applies them to the catalog.
 
 use super::settings::settings_of;
-use super::watch::is_incomplete;
+use super::watch::first_marker;
 use crate::advisor::{Action, Mode, SECOND, Situation};
-use crate::catalog::auto_index::{Decision, State};
+use crate::catalog::auto_index::{Decision, Reason, State};
 use crate::catalog::{Catalog, Object, ObjectId, Resource, Table};
 use crate::error::Result;
 use crate::index::markers;
@@ -12,7 +12,7 @@ use crate::kv::catalog::{VERSION, bump_version, lock_key, write_object};
 use crate::session::Session;
 use crate::store::{Begin, CATALOG, Lock, LockMode, Once};
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,18 +61,18 @@ impl Session {
         Ok(())
     }
 
-    async fn incomplete_indexes(&self, catalog: &Catalog) -> Result<BTreeSet<ObjectId>> {
+    async fn incomplete_indexes(&self, catalog: &Catalog) -> Result<BTreeMap<ObjectId, Reason>> {
         let (indexes, mut incomplete) =
-            (Vec::from_iter(catalog.tables().flat_map(|table| table.automatic_indexes())), BTreeSet::new());
+            (Vec::from_iter(catalog.tables().flat_map(|table| table.automatic_indexes())), BTreeMap::new());
         for index in indexes {
             let mut store = self
                 .shared
                 .database
                 .begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() })
                 .await?;
-            let found = is_incomplete(&mut *store, index).await;
+            let found = first_marker(&mut *store, index).await;
             store.abort().await;
-            incomplete.extend(found?.then_some(index.id));
+            incomplete.extend(found?.map(|marker| (index.id, markers::reason(&marker))));
         }
         Ok(incomplete)
     }

@@ -18,6 +18,7 @@ use crate::session::planning::{Planned, Plans};
 use crate::session::{Prepared, Session};
 use crate::statistics::{query_id, without_constants};
 use crate::value::Value;
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, OnceLock};
@@ -102,14 +103,14 @@ fn text_of(prepared: &Prepared) -> Arc<str> {
     without_constants(&printed).text
 }
 
-/// Whether an automatic index lacks entries at the store's snapshot.
-pub(super) async fn is_incomplete(store: &mut dyn Store, index: &Index) -> Result<bool> {
+/// None if an automatic index is complete at the store's snapshot.
+pub(super) async fn first_marker(store: &mut dyn Store, index: &Index) -> Result<Option<Bytes>> {
     let mut range = markers::range(index);
     loop {
         let page = store.scan(range.clone()).await?;
         match page.next {
             Some(next) if page.entries.is_empty() => range.start = next,
-            _ => return Ok(!page.entries.is_empty()),
+            _ => return Ok(page.entries.into_iter().next().map(|(key, _)| key)),
         }
     }
 }
@@ -145,7 +146,7 @@ impl Session {
         for (index, _) in read.values() {
             // An index of a past state may have lost its keyspace.
             let open = self.transaction();
-            if open.begin.at.is_some() || is_incomplete(&mut *open.store, index).await? {
+            if open.begin.at.is_some() || first_marker(&mut *open.store, index).await?.is_some() {
                 let mut bound = self.bind_again(execution)?;
                 bound.optimize(&self.optimizer(execution.environment))?;
                 *planned = Arc::new(bound);
