@@ -84,3 +84,21 @@ fn missing_feature(place: Place, rest: &[Token<'_>]) -> Option<String> {
         _ => return None,
     })
 }
+
+/// Refuses the forms of `ALTER` and `DROP PROPERTY GRAPH` that the grammar lacks.
+pub(crate) fn check_statement(words: &[Token<'_>], origin: usize) -> Result<()> {
+    let [command, property, .., third_last, _, last] = words else { return Ok(()) };
+    let feature = if !property.is_any(&["property"]) {
+        return Ok(());
+    } else if command.is_any(&["drop"]) && words.iter().any(|word| word.text == ",") {
+        "dropping several property graphs in one statement"
+    } else if command.is_any(&["alter"])
+        && third_last.is_any(&["label"])
+        && last.is_any(&["cascade", "restrict"])
+    {
+        "CASCADE or RESTRICT after DROP LABEL"
+    } else {
+        return Ok(());
+    };
+    Err(ParseError::unsupported(feature, command.start.saturating_sub(origin)))
+}

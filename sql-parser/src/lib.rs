@@ -12,6 +12,7 @@
 //! Parsing recurses. The deepest accepted text needs a stack of [`STACK_BYTES`].
 
 pub mod ast;
+mod bulk_insert;
 mod cst;
 mod error;
 mod graph_syntax;
@@ -60,6 +61,11 @@ pub struct Script {
 /// # Errors
 /// `42601` for a syntax error, `54001` for a text that is nested too deeply.
 pub fn script(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
+    let parse = |text: &str| script_by_grammar(text, keeps_name);
+    bulk_insert::script(text, parse).map_or_else(|| parse(text), Ok)
+}
+
+fn script_by_grammar(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
     let tree = repair::parse(text, 0, Dialect::Postgres)?;
     let mut lowering = Lowering::new(Dialect::Postgres, keeps_name);
     let statements = lowering.script(tree.root())?;

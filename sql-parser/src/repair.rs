@@ -5,7 +5,7 @@
 
 use crate::cst::{Failure, Tree, syntax_error};
 use crate::error::{ParseError, Result, shortened};
-use crate::graph_syntax::wildcards;
+use crate::graph_syntax::{check_statement, wildcards};
 use crate::limits;
 use crate::precedence::Dialect;
 use crate::token::{Kind, Token, significant, tokens};
@@ -121,7 +121,10 @@ pub(crate) fn parse(text: &str, origin: usize, dialect: Dialect) -> Result<Tree<
     let mut masked = Masked { seen: text.to_owned(), ranges: Vec::new() };
     mask_phrases(&words, &mut masked);
     wildcards(&words, origin)?.into_iter().for_each(|wildcard| masked.mask(wildcard, "", "_"));
-    words.split(|word| word.text == ";").for_each(|statement| mask_clauses(statement, &mut masked));
+    for statement in words.split(|word| word.text == ";") {
+        check_statement(statement, origin)?;
+        mask_clauses(statement, &mut masked);
+    }
     let mut failure = match parse(&masked.seen, &masked.ranges) {
         Ok(tree) => return Ok(tree),
         Err(failure) => failure,

@@ -22,7 +22,7 @@ pub(super) const MARKER: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffscan\
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 
 /// After so many bytes from one node, each further page has a single entry.
-const NODE_BYTES_MAX: usize = 16 << 20;
+pub(super) const NODE_BYTES_MAX: usize = 16 << 20;
 
 /// The ordinary scans that run concurrently.
 const CONCURRENT_MAX: usize = 64;
@@ -40,7 +40,7 @@ struct Request {
 /// The entries and the continuation of the first ranges.
 type Answer = Vec<(Vec<(Bytes, Bytes)>, Option<Bytes>)>;
 
-fn bytes_of(page: &Page) -> usize {
+pub(super) fn bytes_of(page: &Page) -> usize {
     page.entries.iter().map(|(key, value)| key.len() + value.len()).sum()
 }
 

@@ -21,7 +21,7 @@ pub enum Expr {
     },
     Binary {
         operator: String,
-        /// The schema in `OPERATOR(schema.op)`, unless it is `pg_catalog` or `public`. It is not printed.
+        /// The schema in `OPERATOR(schema.op)`, unless it is `pg_catalog`.
         schema: Option<String>,
         /// The span of the operator.
         span: Span,

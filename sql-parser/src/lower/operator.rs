@@ -154,7 +154,7 @@ fn spelling(operator: &str) -> &str {
 /// Returns the characters of an operator. All operators are built in; dumps name those of extensions in `public`.
 pub(super) fn operator_name(node: Node<'_>) -> Result<String> {
     match qualified_operator(node)? {
-        (None, operator) => Ok(operator),
+        (schema, operator) if matches!(schema.as_deref(), None | Some("public")) => Ok(operator),
         _ => {
             let name = node.child(OP).unwrap_or(node);
             Err(ParseError::new("42883", format!("operator does not exist: {}", name.text()), name.offset()))
@@ -162,7 +162,7 @@ pub(super) fn operator_name(node: Node<'_>) -> Result<String> {
     }
 }
 
-/// Like [`operator_name`], but returns any other schema.
+/// Like [`operator_name`], but also returns the schema, unless it is `pg_catalog`.
 fn qualified_operator(node: Node<'_>) -> Result<(Option<String>, String)> {
     let (mut schema, mut operator) = (None, node);
     if matches!(node.kind(), OPERATOR_CALL | OP) {
@@ -170,8 +170,7 @@ fn qualified_operator(node: Node<'_>) -> Result<(Option<String>, String)> {
         let name = |path: Node<'_>| {
             Vec::from_iter(significant(path.text()).filter_map(|word| word.name())).join(".")
         };
-        schema =
-            parts.child(PATH_REF).map(name).filter(|schema| !matches!(&**schema, "pg_catalog" | "public"));
+        schema = parts.child(PATH_REF).map(name).filter(|schema| schema != "pg_catalog");
         operator = node.required(parts.children().last())?;
     }
     if operator.text().starts_with(char::is_alphabetic) {

@@ -18,6 +18,7 @@ fn levels(expr: &Expr) -> (Level, Level) {
         Expr::Between { .. } | Expr::InList { .. } | Expr::InSubquery { .. } | Expr::Like { .. } => {
             precedence::LIKE
         }
+        Expr::Binary { schema: Some(_), .. } => precedence::qualified(dialect),
         Expr::Binary { operator, .. } | Expr::Quantified { operator, .. } => {
             precedence::infix(operator, dialect)
         }
@@ -76,6 +77,15 @@ impl Display for Expr {
             Self::Paren(inner) => write!(f, "({inner})"),
             Self::Prefix { operator, operand } => {
                 write!(f, "{operator}{}{}", when(!matches!(&**operator, "+" | "-"), " "), self.right(operand))
+            }
+            Self::Binary { operator, schema: Some(schema), left, right, .. } => {
+                write!(
+                    f,
+                    "{} OPERATOR(\"{}\".{operator}) {}",
+                    self.left(left),
+                    schema.replace('"', "\"\""),
+                    self.right(right)
+                )
             }
             Self::Binary { operator, left, right, .. } => {
                 write!(f, "{} {operator} {}", self.left(left), self.right(right))

@@ -153,6 +153,12 @@ impl<'s> Stored<'s> {
         }
     }
 
+    /// The text of a definition for the session that asks. If it does not bind, it stays as it is.
+    pub(crate) fn shown(self, text: &str, environment: &Environment) -> String {
+        self.bind(text, environment)
+            .map_or_else(|_| text.to_owned(), |binder| binder.rewrite(text, Reader::Session))
+    }
+
     /// Returns the column references of a definition, in order. None if it does not bind.
     pub(crate) fn columns(
         self,

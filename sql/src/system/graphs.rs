@@ -4,12 +4,14 @@ use super::definition::{Definition, computed};
 use crate::bind::graph::{Term, elements_of};
 use crate::bind::object_name;
 use crate::catalog::graph::Element;
-use crate::catalog::{Object, View};
+use crate::catalog::{Catalog, Object, ObjectId, View};
 use crate::functions::Environment;
-use crate::functions::access::is_accessible;
+use crate::functions::access::{acl_value, column_acl_value, is_accessible};
+use crate::functions::definitions::classes::class_of;
 use crate::functions::names::type_name;
 use crate::types::Modifier;
 use crate::types::Type::{Int4, Name, Text};
+use crate::value::Value;
 use std::collections::BTreeSet;
 
 /// Pairs each graph that the user has a privilege on with each of some items.
@@ -54,6 +56,38 @@ fn components(element: Element<Term>) -> Vec<(&'static str, String, i32, (Term, 
         let pairs = (1..).zip(end.columns.into_iter().zip(end.referenced));
         all.extend(pairs.map(|(position, pair)| (side, end.vertex.clone(), position, pair)));
     }
+    all
+}
+
+/// Returns the views and functions that depend on a graph, directly or through each other. `pg_dump` does not know graphs, so it must
+/// skip these too.
+pub(super) fn undumpable(catalog: &Catalog) -> Vec<&Object> {
+    let mut found: BTreeSet<ObjectId> =
+        catalog.objects().filter(|object| object.is_graph()).map(Object::id).collect();
+    let (mut all, mut known) = (Vec::new(), 0);
+    while std::mem::replace(&mut known, found.len()) < found.len() {
+        for object in catalog
+            .objects()
+            .filter(|object| object.query().is_some() || matches!(object, Object::Function(_)))
+        {
+            if catalog.requirements(object).iter().any(|id| found.contains(id)) && found.insert(object.id()) {
+                all.push(object);
+            }
+        }
+    }
+    all
+}
+
+/// Returns the OID, class, column and privileges of those objects. `pg_dump` leaves out only the privileges that count as initial.
+pub(super) fn undumpable_privileges(environment: &Environment) -> Vec<(ObjectId, u32, u32, Value)> {
+    let mut all = Vec::new();
+    for object in undumpable(&environment.catalog) {
+        let (id, class) = (object.id(), class_of(object));
+        let columns = environment.catalog.column_names(id).into_iter();
+        all.push((id, class, 0, acl_value(id, environment)));
+        all.extend(columns.map(|(column, _)| (id, class, column, column_acl_value(id, column, environment))));
+    }
+    all.retain(|(.., acl)| !acl.is_null());
     all
 }
 

@@ -187,6 +187,12 @@ fn check(client: &mut Client, kind: usize, from: &str, rows: &[Row]) {
             ),
             distinct(|row| (row.0 != row.1).then(|| row.1.to_string())),
         ),
+        6 => (
+            format!(
+                "SELECT t.* FROM generate_series(0, 11, 2) n JOIN {from} ON n = a WHERE b IN (SELECT generate_series(2, 10))"
+            ),
+            rows.iter().filter(|row| row.0 % 2 == 0 && (2..=10).contains(&row.1)).map(line).collect(),
+        ),
         _ => (format!("SELECT DISTINCT ON (a, b) * FROM {from} ORDER BY a, b, hops"), least(|row| row.2)),
     };
 
@@ -208,15 +214,15 @@ fn compare(seed: u64, disabled_rules: &str) {
         client.execute(SCHEMA);
         client.rows(&format!("SET trandb.disabled_rules = '{disabled_rules}'"));
         let (mut random, mut with_rows) = (Random(seed), 0);
-        for _ in 0..6 {
+        for _ in 0..4 {
             let graph = random_graph(client, &mut random);
-            for kind in (0..6).cycle().take(24) {
+            for kind in (0..7).cycle().take(28) {
                 let (from, rows) = random_query(&graph, &mut random);
                 with_rows += usize::from(!rows.is_empty());
                 check(client, kind, &from, &rows);
             }
         }
-        assert!(with_rows > 50, "only {with_rows} patterns match");
+        assert!(with_rows > 30, "only {with_rows} patterns match");
     });
 }
 

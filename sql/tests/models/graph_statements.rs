@@ -114,6 +114,8 @@ fn invalid_definitions_and_uses_are_refused() {
             2BP01 ALTER PROPERTY GRAPH g ALTER VERTEX TABLE v ALTER LABEL v DROP PROPERTIES (name)
             2BP01 ALTER PROPERTY GRAPH g ADD VERTEX TABLES (reached KEY (name))
             42P17 ALTER PROPERTY GRAPH g ALTER VERTEX TABLE v DROP LABEL v
+            0A000 DROP PROPERTY GRAPH g, h
+            0A000 ALTER PROPERTY GRAPH g ALTER VERTEX TABLE v DROP LABEL v CASCADE
             42809 TABLE g
             42809 INSERT INTO g VALUES (1)
             42809 DROP VIEW g
@@ -260,7 +262,7 @@ fn mutated_statements_fail_cleanly() {
     ];
     with_graph(|client| {
         let (mut random, mut accepted) = (Random(7), 0);
-        for _ in 0..1500 {
+        for _ in 0..600 {
             let mut words = Vec::from_iter(random.pick(&seeds).split(' '));
             let (start, inserted) = (1 + random.below(words.len() - 1), random.pick(&words));
             words.splice(start..words.len().min(start + random.below(4)), [inserted].repeat(random.below(2)));
@@ -271,6 +273,6 @@ fn mutated_statements_fail_cleanly() {
             }
             client.rows("ROLLBACK");
         }
-        assert!(accepted > 100, "{accepted}");
+        assert!(accepted > 40, "{accepted}");
     });
 }

@@ -103,13 +103,16 @@ impl Store for Transaction {
         Box::pin(async move {
             let is_validated = self.begin.isolation == Isolation::Serializable && !self.begin.read_only;
             let (mut pages, mut direct) = (Vec::with_capacity(ranges.len()), Vec::new());
-            let mut snapshot = self.past_of(Reading::Snapshot);
+            let (mut snapshot, mut bytes) = (self.past_of(Reading::Snapshot), 0);
             for range in ranges {
                 if is_validated
                     || range.how != Reading::Snapshot
                     || self.keyspaces.contains_key(&range.keyspace)
                 {
-                    pages.push(Some(self.scan(range).await?));
+                    let limit = if bytes > batch_scan::NODE_BYTES_MAX { 1 } else { range.limit };
+                    let page = self.scan(Range { limit, ..range }).await?;
+                    bytes += batch_scan::bytes_of(&page);
+                    pages.push(Some(page));
                 } else if let Some(at) = snapshot {
                     self.note_scan(&range.keyspace, at);
                     pages.push(None);

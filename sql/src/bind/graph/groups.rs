@@ -3,7 +3,7 @@
 use super::pattern::{Pattern, VariableKind};
 use super::variables::{Binding, Instance, bare_variable};
 use crate::error::{Result, SqlError, state};
-use crate::plan::{Aggregate, AggregateKind, Expr, Kind, Plan};
+use crate::plan::{Aggregate, AggregateKind, Expr, Kind};
 use crate::types::Modifier;
 use std::collections::BTreeSet;
 
@@ -96,7 +96,9 @@ impl<'a> Groups<'a> {
 
 /// Whether it counts the variable itself, or a property that is never NULL.
 fn counts_edges(aggregate: &Aggregate, binding: &Binding) -> bool {
-    let is_not_null = |instance: &Instance, field: usize| matches!((&instance.plan, instance.values[field].as_column()), (Plan::Scan(scan), Some(column)) if scan.table.columns[column].not_null);
+    let is_not_null = |instance: &Instance, field: usize| {
+        instance.values[field].as_column().is_some_and(|column| instance.never_null.contains(&column))
+    };
     let counted = aggregate.args[0]
         .as_column()
         .filter(|_| aggregate.kind == AggregateKind::Count && !aggregate.distinct);

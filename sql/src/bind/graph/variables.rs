@@ -3,7 +3,7 @@
 use super::pattern::{Pattern, Variable, VariableKind};
 use crate::bind::{Binder, Field, Scope};
 use crate::error::{Result, SqlError, state};
-use crate::plan::{Expr, Plan};
+use crate::plan::{Expr, Plan, Scan};
 use crate::types::{Modifier, Type};
 use crate::value::Value;
 
@@ -14,6 +14,8 @@ pub(super) struct Instance {
     pub(super) row: Scope<'static>,
     /// The fields of its variable, computed from its row.
     pub(super) values: Vec<Expr>,
+    /// The columns of an edge's ends and of the primary key. A declared `NOT NULL` does not count, because it may still be unvalidated.
+    pub(super) never_null: Vec<usize>,
 }
 
 /// A variable under one assignment.
@@ -56,7 +58,15 @@ impl Binder<'_> {
                 value => value.unwrap_or_else(|| Ok(null_for(field))),
             };
             let values = fields.iter_mut().map(value).collect::<Result<_>>()?;
-            instances.push(Instance { element, plan, row, values });
+
+            let mut never_null = Vec::new();
+            for end in &table.ends {
+                never_null.extend(self.terms(&end.columns, &row)?.iter().filter_map(Expr::as_column));
+            }
+            if let Plan::Scan(Scan { table, .. }) = &plan {
+                never_null.extend(table.rows.columns.iter().filter_map(|part| table.place(part.column)));
+            }
+            instances.push(Instance { element, plan, row, values, never_null });
         }
         Ok(Binding { fields, instances })
     }

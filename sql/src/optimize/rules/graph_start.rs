@@ -1,7 +1,7 @@
 //! Chooses where a traversal starts. The binder gives it all pairs of end vertices. Unless these are few, it starts from the smaller side
 //! alone, and the other side is joined to the vertices that it reaches.
 
-use crate::optimize::predicate::{comparison, uses_only};
+use crate::optimize::predicate::{comparison, equality, strip_casts, uses_only};
 use crate::optimize::{Context, Estimator};
 use crate::plan::{Access, Branch, Endpoint, Expr, Join, JoinKind, Plan, Traversal, pass_through};
 use crate::value::Comparison;
@@ -10,6 +10,16 @@ use crate::value::Comparison;
 const TARGETS_MAX: f64 = 16.0;
 
 pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
+    let mut has_traversal = false;
+    plan.visit_up(&mut |node| match node {
+        Plan::Traverse(_) => has_traversal = true,
+        Plan::Join(join) if has_traversal && !join.is_lateral => reduce(join, context.estimator),
+        _ => {}
+    });
+    if !has_traversal {
+        return;
+    }
+
     plan.visit_up(&mut |node| {
         let Plan::Traverse(traversal) = node else { return };
         prefer_lookups(traversal);
@@ -80,4 +90,85 @@ fn opened(mut traversal: Box<Traversal>, join: Join, from_right: bool) -> Plan {
         pass_through((0..left_width + right_width).map(moved).chain(traversal.input.width()..first_key));
     Plan::from(Join::new(JoinKind::Inner, Plan::Traverse(traversal), right, Expr::all(conditions)))
         .project(columns)
+}
+
+/// Repeats a join on the end vertices of a traversal as a semi join below it, so that only the searches run whose result is used.
+fn reduce(join: &mut Join, estimator: &Estimator<'_>) {
+    let width = join.left_width;
+    for mut keys in Expr::conjuncts_of(join.on.as_ref()).into_iter().filter_map(equality) {
+        keys.sort_by_key(|key| strip_casts(key).as_column());
+        let [Some(first), Some(second)] = keys.map(|key| strip_casts(key).as_column()) else { continue };
+        if first >= width || second < width {
+            continue;
+        }
+        let (left, right) = (keys[0], &keys[1].moved(&|column| column - width));
+        if !join.kind.preserves_left() && is_repeatable(&join.right) {
+            Reduction { key: left, other: (&join.right, right), estimator }.push(
+                &mut join.left,
+                first,
+                false,
+            );
+        }
+        if !join.kind.preserves_right() && is_repeatable(&join.left) {
+            Reduction { key: right, other: (&join.left, left), estimator }.push(
+                &mut join.right,
+                second - width,
+                false,
+            );
+        }
+    }
+}
+
+/// Whether a second run returns the same rows.
+fn is_repeatable(plan: &Plan) -> bool {
+    let (exprs, inputs) = plan.parts();
+    let is_source =
+        inputs.is_empty() && !matches!(plan, Plan::System(_) | Plan::Sequence(_)) && !plan.is_volatile();
+    (is_source
+        || matches!(plan, Plan::Filter { .. } | Plan::Project { .. } | Plan::Join(_) | Plan::Append { .. }))
+        && exprs.into_iter().all(|expr| !expr.needs_database() && !expr.is_volatile())
+        && inputs.into_iter().all(|(input, _)| is_repeatable(input))
+}
+
+/// The condition that a column equals a key of another plan.
+struct Reduction<'a> {
+    key: &'a Expr,
+    other: (&'a Plan, &'a Expr),
+    estimator: &'a Estimator<'a>,
+}
+
+impl Reduction<'_> {
+    fn push(&self, plan: &mut Plan, column: usize, is_below_traversal: bool) {
+        let (other, value) = self.other;
+        match plan {
+            Plan::Traverse(traversal) if column < traversal.input.width() => {
+                self.push(&mut traversal.input, column, true)
+            }
+            Plan::Project { input, exprs } if let Some(column) = exprs[column].as_column() => {
+                self.push(input, column, is_below_traversal)
+            }
+            Plan::Filter { .. } | Plan::Append { .. } => {
+                plan.for_each_input(&mut |input| self.push(input, column, is_below_traversal))
+            }
+            Plan::Join(join)
+                if !join.is_lateral && (join.kind == JoinKind::Inner || !join.kind.returns_right()) =>
+            {
+                match column.checked_sub(join.left_width) {
+                    None => self.push(&mut join.left, column, is_below_traversal),
+                    Some(column) => self.push(&mut join.right, column, is_below_traversal),
+                }
+            }
+            _ if is_below_traversal
+                && self.estimator.estimate(other).rows < self.estimator.estimate(plan).rows =>
+            {
+                let on = comparison(
+                    Comparison::Equal,
+                    self.key.moved(&|_| column),
+                    value.moved(&|column| plan.width() + column),
+                );
+                *plan = Join::new(JoinKind::Semi, plan.take(), other.clone(), Some(on)).into();
+            }
+            _ => {}
+        }
+    }
 }
