@@ -152,6 +152,7 @@ def check_waiting_writers(first, second):
 
     after_waiting(first, lambda: convert(first, "keyless"), lambda: update("keyless"))
     after_waiting(first, unpack_and_pack, lambda: update("keyless"))
+    convert(first, "keyless")
     after_waiting(first, lambda: convert(first, "keyless", "decompress"), lambda: update("keyless"))
     assert after_waiting(first, lambda: convert(first, "keyed"), lambda: fails(second, errors.UniqueViolation, "INSERT INTO keyed VALUES (1, 1)"))
 
@@ -170,9 +171,9 @@ def check_old_snapshots(first, second):
 
 
 def check_privileges_and_dump(cluster, owner):
-    owner.execute(f"CREATE USER writer PASSWORD '{PASSWORD}'")
-    owner.execute("GRANT UPDATE, SELECT ON keyed, keyed_twin TO writer")
-    with cluster.connect(user="writer") as writer:
+    owner.execute(f"CREATE USER clerk PASSWORD '{PASSWORD}'")
+    owner.execute("GRANT UPDATE, SELECT ON keyed, keyed_twin TO clerk")
+    with cluster.connect(user="clerk") as clerk:
         for call in (
             "show_chunks('keyless')",
             "chunk_compression_stats('keyless')",
@@ -181,8 +182,8 @@ def check_privileges_and_dump(cluster, owner):
             "set_chunk_time_interval('keyed', 5)",
             "create_hypertable('keyed_twin', 't')",
         ):
-            assert fails(writer, errors.InsufficientPrivilege, f"SELECT {call}"), call
-        change_both(writer, "keyed", "UPDATE @ SET v = v + 1 WHERE t = 3")
+            assert fails(clerk, errors.InsufficientPrivilege, f"SELECT {call}"), call
+        change_both(clerk, "keyed", "UPDATE @ SET v = v + 1 WHERE t = 3")
 
     dump = subprocess.check_output(["pg_dump", "--table=keyed", cluster.url()], text=True)
     rows = ["\t".join(map(str, row)) for row in owner.execute("SELECT * FROM keyed_twin")]

@@ -248,6 +248,7 @@ impl DatabaseCopy {
             key.parent.iter_mut().for_each(|id| self.map(id));
         }
         table.comments.iter_mut().for_each(|(about, _)| self.map(about));
+        table.pause_retention();
         if let Some(compression) = table.compression_mut() {
             self.renumber_keyspace(&mut compression.keyspace);
         }

@@ -318,3 +318,24 @@ fn unsupported_definitions_are_refused() {
         }
     });
 }
+
+#[test]
+fn bulk_inserts_are_checked_and_invalidate_aggregates() {
+    with_client(|client| {
+        create_both(client, "", "s");
+        client.rows("CREATE MATERIALIZED VIEW counts WITH (timescaledb.continuous) AS SELECT time_bucket(10, t), count(*) FROM hyper GROUP BY 1");
+        let insert = |rows| {
+            format!(
+                "INSERT INTO @ (s, t) VALUES {}",
+                (0..rows).map(|n| format!("({n}, -{})", n % 50)).collect::<Vec<_>>().join(",")
+            )
+        };
+        assert!(on_both(client, &insert(1100)));
+        assert!(!on_both(client, &format!("{}, (1, NULL)", insert(100))));
+        on_both(client, &format!("WITH new AS ({}) SELECT count(*) FROM @", insert(100)));
+        on_both(client, "SELECT * FROM @");
+
+        client.rows("CALL refresh_continuous_aggregate('counts', NULL, NULL)");
+        assert_eq!(client.rows("SELECT sum(count) FROM counts"), ["1320"]);
+    });
+}

@@ -1,5 +1,6 @@
 //! `INSERT`, with `ON CONFLICT`.
 
+use super::append;
 use super::lock::find_conflicting;
 use super::part::{Part, assigned};
 use super::writer::Locked;
@@ -41,7 +42,11 @@ pub(super) async fn insert(
 
     let mut running = Running::new(source, Outer::default());
     let mut next = Some(std::mem::take(&mut part.incoming));
-    while let Some(rows) = next {
+    let mut appends = None;
+    while let Some(mut rows) = next {
+        if rows.len() >= append::ROWS_MIN && *appends.get_or_insert_with(|| append::applies(part, exec)) {
+            Box::pin(append::append(part, std::mem::take(&mut rows), places, exec)).await?;
+        }
         for (number, given) in (1..).zip(rows) {
             if number % BATCH == 0 {
                 exec.pause(BATCH).await?;
@@ -63,7 +68,7 @@ pub(super) async fn insert(
 }
 
 /// Puts values at their places in a row, whose other columns are NULL.
-fn whole_row(mut given: Row, places: &[usize], width: usize) -> Row {
+pub(super) fn whole_row(mut given: Row, places: &[usize], width: usize) -> Row {
     if given.capacity() >= width && places.iter().copied().eq(0..given.len()) {
         given.resize(width, Value::Null);
         return given;

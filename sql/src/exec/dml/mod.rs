@@ -7,9 +7,12 @@
 //! ```
 //!
 //! A row is locked before it is changed, and its condition is evaluated again if it has changed meanwhile. At `REPEATABLE READ` and
-//! above, that is a serialization failure instead. Every row goes through a `Writer`, also that of a foreign key action.
+//! above, that is a serialization failure instead. Every row goes through a `Writer`, also that of a foreign key action,
+//! except in `append` and `chunks`.
 
 mod actions;
+mod append;
+mod automatic;
 mod catch_up;
 pub(crate) mod chunks;
 pub(crate) mod continuous;

@@ -24,6 +24,8 @@ pub(super) struct Part<'a> {
     pub(super) filter: Option<&'a Expr>,
     /// The rows of `COPY FROM`, which come before those of the plan.
     pub(super) incoming: Vec<Row>,
+    /// It is not in a `WITH`.
+    pub(super) is_whole_statement: bool,
     pub(super) writer: Writer<'a>,
     pub(super) changed: Changed,
 }
@@ -34,6 +36,7 @@ impl<'a> Part<'a> {
             change,
             filter,
             incoming: Vec::new(),
+            is_whole_statement: true,
             writer: Writer::of_change(change),
             changed: Changed::default(),
         }

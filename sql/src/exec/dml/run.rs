@@ -20,7 +20,7 @@ const EVENTS: [TriggerEvent; 3] = [TriggerEvent::Insert, TriggerEvent::Update, T
 /// Those of constraints, expressions and the database. The transaction may hold a part of its changes then, and must not commit.
 pub async fn run(change: &Change, exec: &mut Exec<'_>) -> Result<Changed> {
     begin(change.has_overlap, exec);
-    let done = run_part(change, exec).await;
+    let done = run_rows(Part::new(change, None), exec).await;
     finish(done, exec).await
 }
 
@@ -36,7 +36,7 @@ pub(crate) async fn run_query(plan: &Plan, outer: &Outer, exec: &mut Exec<'_>) -
 
 /// Runs one of the changes of a statement. Its foreign keys and `AFTER` triggers wait for the end of the statement.
 pub(crate) async fn run_part(change: &Change, exec: &mut Exec<'_>) -> Result<Changed> {
-    run_rows(Part::new(change, None), exec).await
+    run_rows(Part { is_whole_statement: false, ..Part::new(change, None) }, exec).await
 }
 
 /// Inserts a batch of `COPY FROM`, and returns the number of rows. All batches are one statement, whose state is `written`.

@@ -162,6 +162,9 @@ async fn insert_entries(
         return Ok(());
     }
     for entry in entries {
+        if index.is_automatic && !super::automatic::is_maintained(index, exec).await? {
+            continue;
+        }
         let taken = entry.is_unique().then(|| taken(table, Some(place), row));
         exec.store.put(&index.keyspace, entry.key, Some(entry.value), taken).await?;
     }
@@ -170,6 +173,9 @@ async fn insert_entries(
 
 async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>) -> Result<()> {
     for entry in entries {
+        if index.is_automatic && !super::automatic::is_maintained(index, exec).await? {
+            continue;
+        }
         // The backfill may have written the entry after the snapshot. With the lock, that is no conflict.
         if index.is_building && index.is_automatic && exec.store.sees_one_moment() {
             exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await?;
