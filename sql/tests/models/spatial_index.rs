@@ -226,6 +226,7 @@ fn joins_find_the_same_pairs() {
         client.rows("UPDATE probes SET g = 'POINT EMPTY' WHERE id = 0");
         for on in [
             "a.g ~= b.g",
+            "a.kind > 0 AND b.g && st_translate(a.g, 1 / a.kind, 0)",
             "st_intersects(b.g, a.g)",
             "st_dwithin(a.g, b.g, 1e10)",
             "a.g && b.g AND a.kind = b.kind",

@@ -1,22 +1,14 @@
 //! Finds the candidates of a spatial join in an R-tree of its right rows.
 
+use super::region_of;
 use crate::exec::{Exec, Outer};
-use crate::index::spatial::{RTree, Region};
+use crate::index::spatial::RTree;
 use crate::plan::{SpatialCondition, SpatialJoinKey};
 use crate::value::{Row, Value};
 
 pub(in crate::exec) struct JoinTree {
     tree: RTree,
     left: SpatialCondition,
-}
-
-fn region_of(condition: &SpatialCondition, row: &[Value], outer: &Outer, exec: &Exec<'_>) -> Region {
-    let value = |expr| exec.value(expr, row, outer);
-    match (value(&condition.operand), condition.distance.as_ref().map(value).transpose()) {
-        (Ok(operand), Ok(distance)) => Region::around(&operand, distance.as_ref()),
-        // The join's condition reports the error, unless an earlier conjunct rejects the row.
-        _ => Region::EVERYTHING,
-    }
 }
 
 impl JoinTree {

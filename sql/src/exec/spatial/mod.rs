@@ -21,6 +21,15 @@ fn range(index: &Index, KeyRange { start, end }: KeyRange, limit: usize) -> Rang
     Range { keyspace: index.keyspace.clone(), start, end: Some(end), limit, how: Reading::Snapshot }
 }
 
+fn region_of(condition: &SpatialCondition, row: &[Value], outer: &Outer, exec: &Exec<'_>) -> Region {
+    let value = |expr| exec.value(expr, row, outer);
+    match (value(&condition.operand), condition.distance.as_ref().map(value).transpose()) {
+        (Ok(operand), Ok(distance)) => Region::around(&operand, distance.as_ref()),
+        // The recheck reports the error, unless an earlier conjunct rejects the row.
+        _ => Region::EVERYTHING,
+    }
+}
+
 /// Evaluates the conditions of an access path. `row` is the left row of a lookup.
 async fn regions_of(
     access: &Access,
@@ -30,13 +39,13 @@ async fn regions_of(
 ) -> Result<Vec<Region>> {
     let mut regions = Vec::new();
     let Some(search) = &access.spatial else { return Ok(regions) };
-    for SpatialCondition { operand, distance } in &search.conditions {
-        let operand = exec.compute(operand, row, outer).await?;
-        let distance = match distance {
-            Some(distance) => Some(exec.compute(distance, row, outer).await?),
-            None => None,
-        };
-        regions.push(Region::around(&operand, distance.as_ref()));
+    for condition in &search.conditions {
+        for expr in [Some(&condition.operand), condition.distance.as_ref()] {
+            if let Some(expr) = expr.filter(|expr| expr.needs_database()) {
+                exec.prepare(expr, row, outer).await?;
+            }
+        }
+        regions.push(region_of(condition, row, outer, exec));
     }
     Ok(regions)
 }
