@@ -113,6 +113,7 @@ impl Schema<'_> {
         }
 
         self.change_index_expression_types(&before, &mut table, !sources.is_empty())?;
+        super::index::update_spatial_classes(&mut table);
         table.all_indexes().try_for_each(|index| check_index(&table, index))?;
         if !sources.is_empty() {
             self.write_anew(&before, &mut table, &sources).await?;

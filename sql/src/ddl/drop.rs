@@ -97,6 +97,7 @@ impl Schema<'_> {
                 .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }
         self.drop_together(objects, true).await?;
+        self.check_extensions_in(schema)?;
         if name == "public" {
             return self.set_public_dropped(true).await;
         }

@@ -21,6 +21,12 @@ pub trait Introspection: std::fmt::Debug + Sync {
     /// The same for a stored expression.
     fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String;
 
+    /// The same for the condition of a trigger on a table.
+    fn shown_trigger_condition(&self, text: &str, table: &Table, environment: &Environment) -> String;
+
+    /// The same for the SQL-standard body of a routine.
+    fn shown_body(&self, routine: &Routine, environment: &Environment) -> String;
+
     /// Computes the rows of a system table.
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row>;
 

@@ -135,10 +135,15 @@ fn result(routine: &Routine, environment: &Environment) -> Option<String> {
 }
 
 /// The body of a routine, if it is not a string.
-pub(crate) fn standard_body(routine: &Routine) -> Option<String> {
+pub(crate) fn standard_body(routine: &Routine, environment: &Environment) -> Option<String> {
+    let body = || {
+        environment
+            .introspection
+            .map_or_else(|| routine.body.clone(), |layer| layer.shown_body(routine, environment))
+    };
     match routine.language {
-        Language::SqlReturn => Some(format!("RETURN {}", routine.body)),
-        Language::SqlAtomic => Some(format!("BEGIN ATOMIC\n{}END", routine.body)),
+        Language::SqlReturn => Some(format!("RETURN {}", body())),
+        Language::SqlAtomic => Some(format!("BEGIN ATOMIC\n{}END", body())),
         Language::Sql | Language::PlPgSql => None,
     }
 }
@@ -189,7 +194,7 @@ fn create_statement(routine: &Routine, environment: &Environment) -> Option<Stri
         result(routine, environment).map(|result| format!(" RETURNS {result}\n")).unwrap_or_default(),
         routine.language_name(),
         options(routine),
-        standard_body(routine).unwrap_or_else(|| format!("AS {tag}${}{tag}$", routine.body)),
+        standard_body(routine, environment).unwrap_or_else(|| format!("AS {tag}${}{tag}$", routine.body)),
     ))
 }
 
@@ -212,7 +217,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("pg_get_functiondef", &[Oid], Text, |args, environment| describe(args, environment, create_statement)),
     f("pg_get_function_result", &[Oid], Text, |args, environment| describe(args, environment, result)),
     f("pg_get_function_sqlbody", &[Oid], Text, |args, environment| {
-        describe(args, environment, |routine, _| standard_body(routine))
+        describe(args, environment, standard_body)
     }),
     f("pg_get_function_arguments", &[Oid], Text, |args, environment| {
         describe(args, environment, |routine, _| Some(parameter_list(routine, true, environment)))

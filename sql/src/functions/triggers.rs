@@ -15,8 +15,11 @@ pub(crate) fn column_names<'a>(relation: &'a Object, trigger: &Trigger) -> Vec<&
     trigger.columns.iter().filter_map(name).collect()
 }
 
-pub(crate) fn condition(trigger: &Trigger, environment: &Environment) -> Option<String> {
-    trigger.condition.as_ref().map(|text| environment.shown_expression(text, None))
+pub(crate) fn condition(relation: &Object, trigger: &Trigger, environment: &Environment) -> Option<String> {
+    trigger.condition.as_ref().map(|text| match (relation, environment.introspection) {
+        (Object::Table(table), Some(layer)) => layer.shown_trigger_condition(text, table, environment),
+        _ => environment.shown_expression(text, None),
+    })
 }
 
 /// The `EXECUTE FUNCTION` clause.
@@ -61,7 +64,7 @@ pub(crate) fn trigger_definition(id: i64, is_pretty: bool, environment: &Environ
     clauses.extend(trigger.old_table.as_ref().map(|name| format!("OLD TABLE AS {}", quote_name(name))));
     clauses.extend(trigger.new_table.as_ref().map(|name| format!("NEW TABLE AS {}", quote_name(name))));
     clauses.push(format!("FOR EACH {}", trigger.level()));
-    clauses.extend(condition(trigger, environment).map(|condition| format!("WHEN ({condition})")));
+    clauses.extend(condition(relation, trigger, environment).map(|condition| format!("WHEN ({condition})")));
     clauses.push(action(trigger, environment));
     Some(clauses.join(" "))
 }

@@ -4,7 +4,7 @@ use super::attributes::{alignment, collation_oid, storage};
 use super::definition::{Definition, computed};
 use super::indexes::operator_class;
 use super::pg::ACL;
-use crate::catalog::{Catalog, Domain, Object, PG_CATALOG};
+use crate::catalog::{Catalog, Domain, Object};
 use crate::functions::access::{acl_value, owner_oid};
 use crate::functions::definitions::classes::relation_of;
 use crate::functions::names::ARRAY_IN;

@@ -2,6 +2,7 @@
 
 use super::attributes::default_number;
 use super::definition::{Definition, computed};
+use crate::catalog::extensions::PLPGSQL;
 use crate::catalog::{
     Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, TIMESCALEDB_INFORMATION, Table, UserType,
 };
@@ -249,6 +250,9 @@ impl Dependencies<'_> {
     }
 
     fn extensions(&mut self) {
+        for object in super::graphs::undumpable(&self.environment.catalog) {
+            self.add((class_of(object), object.id(), 0), (EXTENSION, PLPGSQL.id, 0), Kind::Extension);
+        }
         for (extension, installed) in self.environment.catalog.extensions() {
             let place = (EXTENSION, extension.id, 0);
             self.add_object(place, installed.schema);

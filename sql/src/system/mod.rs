@@ -36,8 +36,8 @@ mod views;
 pub(crate) use activity::{rows_of, signal};
 pub(crate) use indexes::operator_class;
 
-use crate::bind::{check_domain, shown_expression, shown_query};
-use crate::catalog::{Catalog, ObjectId, SystemTable, Table, UserType};
+use crate::bind::{Stored, check_domain, shown_expression, shown_query};
+use crate::catalog::{Catalog, ObjectId, Routine, SystemTable, Table, UserType};
 use crate::error::Result;
 use crate::functions::{Environment, Introspection};
 use crate::value::{Row, Value};
@@ -99,6 +99,14 @@ impl Introspection for Describer {
 
     fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String {
         extensions::qualified(&shown_expression(text, table, environment), environment)
+    }
+
+    fn shown_trigger_condition(&self, text: &str, table: &Table, environment: &Environment) -> String {
+        extensions::qualified(&Stored::Trigger(table).shown(text, environment), environment)
+    }
+
+    fn shown_body(&self, routine: &Routine, environment: &Environment) -> String {
+        extensions::qualified(&Stored::Body(routine).shown(&routine.body, environment), environment)
     }
 
     fn check_domain(&self, domain: &UserType, value: &Value, environment: &Environment) -> Result<()> {

@@ -219,12 +219,15 @@ pub(super) const TABLES: &[Definition] = &[
     },
     computed! {
         3394 PG_CATALOG.pg_init_privs(environment, catalog)
-        for schema in [PG_CATALOG].into_iter().chain(catalog.has_extension("timescaledb").then_some(TIMESCALEDB_INFORMATION));
-        objoid: Oid = schema,
-        classoid: Oid = SCHEMA,
-        objsubid: Int4 = 0,
+        for (id, class, column, acl) in std::iter::once(PG_CATALOG)
+            .chain(catalog.has_extension("timescaledb").then_some(TIMESCALEDB_INFORMATION))
+            .map(|schema| (schema, SCHEMA, 0, acl_value(schema, environment)))
+            .chain(super::graphs::undumpable_privileges(environment));
+        objoid: Oid = id,
+        classoid: Oid = class,
+        objsubid: Int4 = column,
         privtype: OneChar = 'i',
-        initprivs: ACL = acl_value(schema, environment),
+        initprivs: ACL = acl,
     },
     computed! {
         2224 PG_CATALOG.pg_sequence(_, catalog)

@@ -50,7 +50,7 @@ fn mode_code(mode: Mode) -> Value {
 }
 
 fn row(routine: &Routine, environment: &Environment) -> Row {
-    let (all, standard_body) = (routine.all_parameters(), standard_body(routine));
+    let (all, standard_body) = (routine.all_parameters(), standard_body(routine, environment));
     let has_modes = all.iter().any(|parameter| parameter.mode != Mode::In);
     let defaults: Vec<&str> = all.iter().filter_map(|parameter| parameter.default.as_deref()).collect();
     let variadic = all

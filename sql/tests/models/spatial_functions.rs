@@ -55,7 +55,7 @@ fn extreme_coordinates_give_a_result_or_a_range_error() {
         &["0.1", "0.2", "0.3", "0.30000000000000004", "0.4"],
         &["1e15", "1000000000000000.1", "1000000000000000.4"],
         &["0", "5e-324", "1e-300", "-1e-160"],
-        &["0", "1e-300", "1", "1e70", "-1e70"],
+        &["0", "1e-70", "1", "1e70", "-1e70"],
         &["0", "1.7e308", "-1.7e308"],
     ];
     with_postgis(|client| {
@@ -63,7 +63,7 @@ fn extreme_coordinates_give_a_result_or_a_range_error() {
         for numbers in NUMBERS.iter().cycle().take(60) {
             let (pair, number) = (
                 random_pair(&mut random, numbers),
-                random.pick(&["1", "-1", "1e-320", "1e70", "NaN", "Infinity"]),
+                random.pick(&["1", "-1", "1e-70", "1e70", "NaN", "Infinity"]),
             );
             for calls in [
                 "st_relate(a, b), st_distance(a, b), st_isvalid(a)",
@@ -90,6 +90,7 @@ fn refuses_excessive_and_unsupported_calls() {
                 "54000",
                 "too complex",
             ),
+            ("st_buffer('LINESTRING(0 0,100 100)'::geometry, 1e-9)", "22003", "too small"),
             ("st_voronoipolygons(st_point(0, 0))", "0A000", "st_voronoipolygons"),
             ("st_union(st_point(0, 0), st_point(0, 0), 0.1)", "0A000", "st_union"),
             ("st_buffer(st_point(0, 0), 1, 'side=left')", "0A000", "side=left"),

@@ -13,7 +13,7 @@ select st_area(g), st_length(g), st_perimeter(g), st_astext(st_centroid(g), 9), 
 select st_point(0.1, 0) ~= st_point(0.1000000001, 0), 'SRID=4326;POINT(1 1)'::geometry && 'POINT(1 1)';
 select st_intersects('SRID=4326;POINT(1 1)'::geometry, 'POINT(5 5)');
 select st_distance('SRID=4326;POINT(1 1)'::geometry, 'POINT EMPTY');
-select st_union(st_setsrid(g, id)) from shapes;
+select st_collect(st_setsrid(g, id)) from shapes;
 select st_collect('POINT(1 1 1)', 'POINT(1 1)');
 select st_dwithin('POINT(1 1)'::geometry, 'POINT(1 1)', -1);
 select st_relate('POINT(1 1)', 'POINT(1 1)', 't*f**fff*'), st_distance('POINT(0 0)', 'POINT(3 4)');
@@ -27,6 +27,10 @@ select st_asewkt(st_intersection('SRID=3857;LINESTRING(0 0 1,2 0 3)'::geometry, 
 select st_astext(st_union('LINESTRING(0 0,2 2)'::geometry, 'LINESTRING(0 2,2 0)'::geometry));
 select st_astext(st_buffer('POINT(1 1)'::geometry, 1, 2), 6), st_astext(st_buffer('LINESTRING(0 0,1 1)'::geometry, -1));
 select st_buffer('POINT(1 1)'::geometry, 1, 'join=none');
+-- Small operands survive beside large ones, and neighbours merge without slivers.
+select st_area(st_intersection(st_makeenvelope(0.5, -1e12, 1e12, 1e12), st_makeenvelope(0, 0, 1, 1))), st_npoints(st_buffer('MULTIPOINT(0 0,1e7 0)'::geometry, 0.01));
+select st_npoints(st_union(cell)) from (select st_convexhull(st_collect(st_point((x + i) * 0.7 + (y + j) * 0.13, (y + j) * 0.9 - (x + i) * 0.31))) cell
+    from generate_series(1, 9) x, generate_series(1, 9) y, generate_series(0, 1) i, generate_series(0, 1) j group by x, y) cells;
 -- Aggregates
 select st_extent(g), st_area(st_union(g)), st_numgeometries(st_collect(g)), st_astext(st_makeline(g order by id desc)) from shapes;
 select st_extent(g), st_union(g), st_collect(g), st_makeline(g) from shapes where id = 1;

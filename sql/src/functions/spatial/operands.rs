@@ -9,11 +9,11 @@ use geo::orient::Direction;
 use geo::{Coord, LineString, Orient, Polygon};
 use std::sync::OnceLock;
 
-/// The largest coordinate or distance in a computation, which multiplies up to four of them. Larger ones fail with `22003`.
-const MAGNITUDE_MAX: f64 = 1e75;
+/// The magnitudes of coordinates and distances whose fourth powers neither overflow nor underflow. Others, except 0, fail with `22003`.
+const MAGNITUDES: std::ops::RangeInclusive<f64> = 1e-75..=1e75;
 
 pub(super) fn check_magnitude(number: f64) -> Result<()> {
-    if number.abs() <= MAGNITUDE_MAX {
+    if number == 0.0 || MAGNITUDES.contains(&number.abs()) {
         return Ok(());
     }
     Err(SqlError::new(
@@ -23,8 +23,13 @@ pub(super) fn check_magnitude(number: f64) -> Result<()> {
 }
 
 pub(super) fn check_range(geometry: &Geometry) -> Result<()> {
-    let limits = geometry.bounds().map(|bounds| [bounds.min_x, bounds.min_y, bounds.max_x, bounds.max_y]);
-    limits.into_iter().flatten().try_for_each(check_magnitude)
+    let mut outcome = Ok(());
+    geometry.shape().for_each(&mut |at| {
+        if outcome.is_ok() {
+            outcome = check_magnitude(at.x).and(check_magnitude(at.y));
+        }
+    });
+    outcome
 }
 
 /// The geometry or geography in an argument.

@@ -1,13 +1,18 @@
 //! The set operations on two geometries.
 
 use super::elevation::elevated;
-use super::operands::{assemble, pair, with_prepared};
+use super::operands::{assemble, collection, pair, with_prepared};
 use super::planar::overlay::overlay;
 use crate::error::Result;
 use crate::functions::{Function, f};
 use crate::types::Type::Geometry;
 use crate::value::Value;
+use crate::value::spatial::Shape;
 use geo::OpType::{self, Difference, Intersection, Union, Xor};
+
+fn members(shape: &Shape) -> &[Shape] {
+    if let Shape::Collection(_, members) = shape { members } else { std::slice::from_ref(shape) }
+}
 
 fn run(args: &[Value], operation: OpType) -> Result<Value> {
     let (a, b) = pair(args)?;
@@ -16,6 +21,12 @@ fn run(args: &[Value], operation: OpType) -> Result<Value> {
         (Intersection, _, true) | (Union, true, _) | (Xor, true, false) => return Ok(args[1].clone()),
         _ => return Ok(args[0].clone()),
     }
+    // As in PostGIS, operands with disjoint boxes are collected as they are.
+    if matches!(operation, Union | Xor) && a.bounds().zip(b.bounds()).is_some_and(|(a, b)| !a.intersects(b)) {
+        let shape = collection([members(a.shape()), members(b.shape())].concat());
+        return if a.has_z() { a } else { b }.with_shape(shape).map(Value::scalar);
+    }
+
     let shape = with_prepared(a, b, |a, b| {
         let (left, right) = (a.parts.dimension(), b.parts.dimension());
         let dimension = match operation {

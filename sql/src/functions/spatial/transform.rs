@@ -8,6 +8,8 @@ use crate::types::Type;
 use crate::value::Value;
 use crate::value::spatial::{Geometry, Position, reference_system, spatial_error};
 use proj4rs::Proj;
+use std::cell::Cell;
+use std::rc::Rc;
 
 /// The work of transforming one vertex.
 const VERTEX_EFFORT: usize = 512;
@@ -19,6 +21,19 @@ fn projection(srid: i32) -> Result<Proj> {
     Proj::from_proj_string(reference_system(srid)?.proj4).map_err(|error| {
         SqlError::unsupported(format!("st_transform with SRID {srid}")).detail(format!("{error}."))
     })
+}
+
+/// The projections from and to which a call converts. The last pair is kept, because parsing it costs more than converting a point.
+fn projections(srids: [i32; 2]) -> Result<Rc<[Proj; 2]>> {
+    type Entry = ([i32; 2], Rc<[Proj; 2]>);
+    thread_local!(static LAST: Cell<Option<Entry>> = const { Cell::new(None) });
+
+    let pair = match LAST.take() {
+        Some((known, pair)) if known == srids => pair,
+        _ => Rc::new([projection(srids[0])?, projection(srids[1])?]),
+    };
+    LAST.set(Some((srids, Rc::clone(&pair))));
+    Ok(pair)
 }
 
 fn convert(from: &Proj, to: &Proj, at: Position) -> Result<Position> {
@@ -53,9 +68,9 @@ fn transform(args: &[Value]) -> Result<Value> {
         (from, to) if from == to => return Ok(args[0].clone()),
         _ => {}
     }
-    let (from, to) = (projection(geometry.srid())?, projection(srid)?);
+    let [from, to] = &*projections([geometry.srid(), srid])?;
     let shape = geometry.shape().try_map(&mut |at| {
-        convert(&from, &to, at).map(|at| if geometry.has_z() { at } else { Position::xy(at.x, at.y) })
+        convert(from, to, at).map(|at| if geometry.has_z() { at } else { Position::xy(at.x, at.y) })
     })?;
     Geometry::new(shape, srid, geometry.has_z()).map(Value::scalar)
 }

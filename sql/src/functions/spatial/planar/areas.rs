@@ -1,115 +1,117 @@
 //! The overlay of polygons. In arguments and results, the interior lies to the left of each ring.
 //!
-//! `geo` computes on an integer grid of about 2³⁰ steps across the operands. Each vertex of its result is moved back to the input vertex or
-//! the crossing that it stands for, so results have full precision. Details smaller than a few steps can disappear.
+//! The pieces with the result on exactly one side are linked into rings. That keeps every input vertex, so neighbours merge without slivers.
+//! If rounded crossings make the outcome invalid, the overlay is repeated on a [`grid`].
 
-use super::edges::{EdgeTree, Window, cross, dot, edges_of, separation};
-use super::parts::{Parts, rings};
-use super::{guard, validity};
+use super::edges::{Edge, EdgeTree, by_angle, edges_of};
+use super::noding::{self, selects};
+use super::parts::{Key, Parts, key};
+use super::prepared::Prepared;
+use super::{grid, validity};
 use crate::error::Result;
-use geo::bool_ops::FillRule;
-use geo::{BooleanOps, Coord, LineString, MultiPolygon, OpType, Polygon};
+use geo::{Area, Coord, LineString, OpType, Polygon, Winding};
+use std::collections::BTreeMap;
 
-/// How far the grid may move a vertex, relative to the extent of the operands.
-const GRID_ERROR: f64 = 1e-8;
-
-/// Edges that cross at a shallow angle move their crossing by up to this multiple of the grid's error.
-const SHALLOW_FACTOR: f64 = 1e3;
-
-/// The most edges near a vertex among which its crossing is sought.
-const NEAR_EDGES_MAX: usize = 16;
-
-/// The most polygons that are dissolved in one step.
-const DISSOLVE_BATCH: usize = 32;
-
+/// Each operand is a valid multipolygon.
 pub(super) fn combine(a: Vec<Polygon>, b: Vec<Polygon>, operation: OpType) -> Result<Vec<Polygon>> {
-    match (a.is_empty(), b.is_empty(), operation) {
-        (false, false, _) => on_grid(a, b, operation, FillRule::NonZero),
-        (_, _, OpType::Intersection) => Ok(Vec::new()),
-        (_, true, _) | (_, _, OpType::Difference) => Ok(a),
-        _ => Ok(b),
+    let (a, b) = (Prepared::new(a.into())?, Prepared::new(b.into())?);
+    if !a.intersects(&b)? {
+        let kept = [(a, [true, false]), (b, [false, true])]
+            .into_iter()
+            .filter(|(_, side)| selects(operation, *side));
+        return Ok(kept.flat_map(|(operand, _)| operand.parts.polygons).collect());
     }
-}
 
-/// The union of polygons that may overlap or intersect themselves. Merging halves discards inner edges early.
-pub(super) fn dissolve(polygons: &[Polygon]) -> Result<Vec<Polygon>> {
-    if polygons.len() <= DISSOLVE_BATCH {
-        return on_grid(polygons.to_vec(), Vec::new(), OpType::Union, FillRule::NonZero);
-    }
-    let (left, right) = polygons.split_at(polygons.len() / 2);
-    combine(dissolve(left)?, dissolve(right)?, OpType::Union)
-}
-
-/// The area around which the curves have a positive winding number.
-pub(super) fn fill(curves: Vec<Vec<Coord>>) -> Result<Vec<Polygon>> {
-    let polygons = curves.into_iter().map(|curve| Polygon::new(LineString(curve), Vec::new()));
-    on_grid(polygons.collect(), Vec::new(), OpType::Union, FillRule::Positive)
-}
-
-fn on_grid(a: Vec<Polygon>, b: Vec<Polygon>, operation: OpType, rule: FillRule) -> Result<Vec<Polygon>> {
-    let (a, b) = (Parts::from(a), Parts::from(b));
-    let inputs = EdgeTree::new([edges_of(&a), edges_of(&b)].concat())?;
-    let Some(Window { min, max }) = inputs.window() else { return Ok(Vec::new()) };
-    let (a, b) = (MultiPolygon(a.polygons), MultiPolygon(b.polygons));
-    let rounded = guard::bounded(&[&inputs], || a.boolean_op_with_fill_rule(&b, operation, rule))?.0;
-
-    let radius = separation(min, max) * GRID_ERROR;
-    let mut restored = Parts::default();
-    for polygon in &rounded {
-        let mut holes =
-            rings(polygon).map(|ring| restore_ring(ring, &inputs, radius)).collect::<Result<Vec<_>>>()?;
-        let shell = holes.remove(0);
-        holes.retain(|hole| !hole.0.is_empty());
-        if !shell.0.is_empty() {
-            restored.polygons.push(Polygon::new(shell, holes));
+    let outline = noding::pieces([&a, &b])?.into_iter().filter_map(|piece| {
+        match [piece.left, piece.right].map(|side| selects(operation, side)) {
+            [true, false] => Some(piece.edge),
+            [false, true] => Some(Edge::new(piece.edge.to, piece.edge.from)),
+            _ => None,
         }
+    });
+    if let Some(rings) = link(outline)
+        && let Some(result) = nest(rings)?
+        && validity::is_valid(&result.polygons, &EdgeTree::new(edges_of(&result))?)?
+    {
+        return Ok(result.polygons);
     }
-    let is_valid = validity::is_valid(&restored.polygons, &EdgeTree::new(edges_of(&restored))?)?;
-    Ok(if is_valid { restored.polygons } else { rounded })
+    grid::combine(a.parts.polygons, b.parts.polygons, operation)
 }
 
-/// Returns an open ring, which is empty if it was only a sliver made by rounding.
-fn restore_ring(ring: &LineString, inputs: &EdgeTree, radius: f64) -> Result<LineString> {
-    let mut vertices = std::collections::VecDeque::<Coord>::new();
-    for rounded in ring.0.iter().skip(1) {
-        let at = restore_vertex(*rounded, inputs, radius)?;
-        while vertices.len() > 1 && is_spike(vertices[vertices.len() - 2], vertices[vertices.len() - 1], at) {
-            vertices.pop_back();
-        }
-        vertices.push_back(at);
-    }
-    while let count @ 3.. = vertices.len() {
-        if is_spike(vertices[count - 2], vertices[count - 1], vertices[0]) {
-            vertices.pop_back();
-        } else if is_spike(vertices[count - 1], vertices[0], vertices[1]) {
-            vertices.pop_front();
+/// The union of polygons that may overlap or be invalid. Merging neighbours first discards inner edges early.
+pub(super) fn dissolve(mut polygons: Vec<Polygon>) -> Result<Vec<Polygon>> {
+    if polygons.len() <= 1 {
+        let only = Prepared::new(polygons.into())?;
+        return if only.is_valid()? {
+            Ok(only.parts.polygons)
         } else {
-            return Ok(LineString(vertices.into()));
+            grid::combine(only.parts.polygons, Vec::new(), OpType::Union)
+        };
+    }
+    // The axis alternates with each halving.
+    let (half, axis) = (polygons.len() / 2, polygons.len().ilog2() as usize % 2);
+    polygons.select_nth_unstable_by_key(half, |polygon| key(polygon.exterior()[0])[axis]);
+    let second = polygons.split_off(half);
+    combine(dissolve(polygons)?, dissolve(second)?, OpType::Union)
+}
+
+/// Links directed edges into rings that do not touch themselves. None if they do not close.
+fn link(outline: impl Iterator<Item = Edge>) -> Option<Vec<LineString>> {
+    let edges: Vec<Edge> = outline.collect();
+    let mut exits: BTreeMap<Key, Vec<usize>> = BTreeMap::new();
+    edges.iter().enumerate().for_each(|(place, edge)| exits.entry(key(edge.from)).or_default().push(place));
+    exits
+        .values_mut()
+        .for_each(|exits| exits.sort_by(|a, b| by_angle(edges[*a].from, edges[*a].to, edges[*b].to)));
+
+    let (mut rings, mut is_used) = (Vec::new(), vec![false; edges.len()]);
+    for first in 0..edges.len() {
+        let (mut walk, mut place) = (vec![edges[first].from], first);
+        while !std::mem::replace(&mut is_used[place], true) {
+            // The sharpest left turn stays in the same face.
+            let Edge { from, to, .. } = edges[place];
+            let exits = exits.get(&key(to))?;
+            place = exits
+                [exits.partition_point(|exit| by_angle(to, edges[*exit].to, from).is_le()) % exits.len()];
+            walk.push(to);
         }
+        if place != first {
+            return None;
+        }
+        split_loops(walk, &mut rings);
     }
-    Ok(LineString(Vec::new()))
+    Some(rings)
 }
 
-/// Whether a vertex is repeated, or the ring doubles back there to within the precision of its coordinates.
-fn is_spike(before: Coord, at: Coord, after: Coord) -> bool {
-    let length = separation(before, at).max(separation(after, at));
-    let precision = 4.0 * f64::EPSILON * (at.x.abs() + at.y.abs() + length);
-    dot(before - at, after - at) >= 0.0 && cross(before - at, after - at).abs() <= precision * length
+/// Cuts a closed walk into rings wherever it returns to a vertex.
+fn split_loops(walk: Vec<Coord>, rings: &mut Vec<LineString>) {
+    let (mut open, mut places) = (Vec::new(), BTreeMap::new());
+    for at in walk {
+        if let Some(&place) = places.get(&key(at))
+            && open.get(place) == Some(&at)
+        {
+            rings.push(open.drain(place..).chain([at]).collect());
+        }
+        places.insert(key(at), open.len());
+        open.push(at);
+    }
 }
 
-fn restore_vertex(at: Coord, inputs: &EdgeTree, radius: f64) -> Result<Coord> {
-    let closest = |candidates: &mut dyn Iterator<Item = Coord>, limit: f64| {
-        let best = candidates.min_by(|a, b| separation(*a, at).total_cmp(&separation(*b, at)));
-        best.filter(|best| separation(*best, at) <= limit)
-    };
-    let mut near = inputs.within(Window::around(at, radius))?;
-    if let Some(vertex) = closest(&mut near.iter().map(|edge| edge.from), radius) {
-        return Ok(vertex);
+/// Puts each hole into the smallest shell around it. None if it has none.
+fn nest(rings: Vec<LineString>) -> Result<Option<Parts>> {
+    let (shells, holes): (Vec<_>, Vec<_>) =
+        rings.into_iter().filter(|ring| ring.0.len() > 3).partition(Winding::is_ccw);
+    let mut result =
+        Parts::from(shells.into_iter().map(|shell| Polygon::new(shell, Vec::new())).collect::<Vec<_>>());
+    if holes.is_empty() {
+        return Ok(Some(result));
     }
-
-    near.retain(|edge| edge.distance_to(at) <= radius);
-    near.truncate(NEAR_EDGES_MAX);
-    let mut crossings =
-        near.iter().enumerate().flat_map(|(place, a)| near[..place].iter().filter_map(|b| a.crossing(b)));
-    Ok(closest(&mut crossings, radius * SHALLOW_FACTOR).unwrap_or(at))
+    let tree = EdgeTree::new(edges_of(&result))?;
+    let sizes: Vec<f64> = result.polygons.iter().map(Area::unsigned_area).collect();
+    for hole in holes {
+        let around = validity::enclosing_rings(&tree, &hole, None)?.into_iter().flatten();
+        let Some(shell) = around.min_by(|a, b| sizes[*a].total_cmp(&sizes[*b])) else { return Ok(None) };
+        result.polygons[shell].interiors_push(hole);
+    }
+    Ok(Some(result))
 }

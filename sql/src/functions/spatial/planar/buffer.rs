@@ -7,7 +7,7 @@ use super::edges::{cross, dot, separation, turn};
 use super::guard::{NODES_MAX, check_limit};
 use super::parts::rings;
 use super::prepared::Prepared;
-use super::{areas, simplify};
+use super::{areas, grid, simplify};
 use crate::effort::reserve;
 use crate::error::Result;
 use geo::{Coord, LineString, OpType, Polygon};
@@ -59,17 +59,19 @@ pub(crate) fn buffer(geometry: &Prepared, distance: f64, style: Style) -> Result
     }
     let mut members = Vec::new();
     for polygon in &parts.polygons {
+        grid::check_resolution(pen.radius, polygon.exterior())?;
         members.push(pen.polygon(polygon, distance > 0.0)?);
     }
     if distance > 0.0 {
         for line in &parts.lines {
+            grid::check_resolution(pen.radius, line)?;
             members.push(pen.line(&line.0)?);
         }
         for at in &parts.points {
             members.push(pen.point(*at)?);
         }
     }
-    if members.len() == 1 { Ok(members.remove(0)) } else { areas::dissolve(&members.concat()) }
+    if members.len() == 1 { Ok(members.remove(0)) } else { areas::dissolve(members.concat()) }
 }
 
 struct Pen {
@@ -133,14 +135,14 @@ impl Pen {
                 self.cap(before, last, cap, &mut curve)?;
             }
         }
-        areas::fill(vec![curve])
+        grid::fill(vec![curve])
     }
 
     fn polygon(&self, polygon: &Polygon, grows: bool) -> Result<Vec<Polygon>> {
         if rings(polygon).map(|ring| ring.0.len()).sum::<usize>() > SECTION_VERTICES {
             let strokes = rings(polygon).map(|ring| self.line(&ring.0)).collect::<Result<Vec<_>>>()?;
             let operation = if grows { OpType::Union } else { OpType::Difference };
-            return areas::combine(vec![polygon.clone()], areas::dissolve(&strokes.concat())?, operation);
+            return areas::combine(vec![polygon.clone()], areas::dissolve(strokes.concat())?, operation);
         }
         let directed = |path: &[Coord]| if grows { path.to_vec() } else { reversed(path) };
         let offset = |ring: &LineString| {
@@ -148,7 +150,7 @@ impl Pen {
             path.extend(path.get(1).copied());
             self.joins(&path, &mut curve).map(|()| directed(&curve))
         };
-        areas::fill(rings(polygon).map(offset).collect::<Result<_>>()?)
+        grid::fill(rings(polygon).map(offset).collect::<Result<_>>()?)
     }
 
     /// The direction of a segment, with the radius as its length.

@@ -19,6 +19,12 @@ pub(super) fn turn(from: Coord, via: Coord, to: Coord) -> i32 {
     }
 }
 
+/// Orders points clockwise around a centre, exactly.
+pub(super) fn by_angle(centre: Coord, a: Coord, b: Coord) -> std::cmp::Ordering {
+    let half = |end: Coord| end.x_y() < centre.x_y();
+    half(a).cmp(&half(b)).then_with(|| turn(centre, a, b).cmp(&0))
+}
+
 pub(super) fn cross(a: Coord, b: Coord) -> f64 {
     a.x * b.y - a.y * b.x
 }
@@ -125,7 +131,8 @@ impl Edge {
         let ordered = if first < second { [first, second] } else { [second, first] };
         let [[a, b], [c, d]] = ordered.map(|ends| ends.map(Coord::from));
 
-        // With a single division, concurrent lines on an integer grid meet in the same point.
+        // Starting on the shorter edge keeps the error small. With a single division, concurrent lines on an integer grid meet in one point.
+        let [a, b, c, d] = if separation(a, b) <= separation(c, d) { [a, b, c, d] } else { [c, d, a, b] };
         let divisor = cross(b - a, d - c);
         let at = (a * divisor + (b - a) * cross(c - a, d - c)) / divisor;
         Some([self.window(), other.window()].iter().fold(at, |at, Window { min, max }| Coord {

@@ -1,12 +1,13 @@
 //! Algorithms in the plane, independent of SQL values. All coordinates are finite.
 //!
-//! The `geo` crate provides exact orientation tests, the intersection matrix and the overlay of polygons. Its calls cannot be cancelled and
+//! The `geo` crate provides exact orientation tests, the intersection matrix and a robust overlay of polygons. Its calls cannot be cancelled and
 //! assume valid input, so [`guard`] bounds them beforehand. The other algorithms use an index of segments and can be cancelled anywhere.
 
 mod areas;
 pub(super) mod buffer;
 pub(super) mod centres;
 mod edges;
+mod grid;
 mod guard;
 pub(super) mod hull;
 mod noding;
@@ -14,6 +15,7 @@ pub(super) mod overlay;
 mod parts;
 mod prepared;
 pub(super) mod relate;
+mod repair;
 pub(super) mod simplify;
 mod validity;
 

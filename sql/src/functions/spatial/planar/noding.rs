@@ -9,20 +9,32 @@ use super::parts::key;
 use super::prepared::Prepared;
 use crate::effort::reserve;
 use crate::error::Result;
-use geo::Coord;
 use geo::coordinate_position::CoordPos;
+use geo::{Coord, OpType};
 use std::collections::BTreeMap;
 
 /// A segment and its position relative to each operand.
 #[derive(Clone, Copy)]
 pub(super) struct Piece {
     pub(super) edge: Edge,
+    /// How many input segments run along it.
+    pub(super) count: usize,
     /// Whether the segment belongs to the operand.
     pub(super) covered: [bool; 2],
     /// Whether the area to its left does.
     pub(super) left: [bool; 2],
     /// Whether the area to its right does.
     pub(super) right: [bool; 2],
+}
+
+/// Whether a place is part of the result, given whether it is part of each operand.
+pub(super) fn selects(operation: OpType, [a, b]: [bool; 2]) -> bool {
+    match operation {
+        OpType::Intersection => a && b,
+        OpType::Union => a || b,
+        OpType::Difference => a && !b,
+        OpType::Xor => a != b,
+    }
 }
 
 /// The pieces of two valid geometries, in the order and direction of their first occurrence.
@@ -55,13 +67,20 @@ fn distinct_segments(operands: [&Prepared; 2]) -> Result<Vec<Piece>> {
                 let (from, to) = (key(edge.from), key(edge.to));
                 let place = *places.entry((from.min(to), from.max(to))).or_insert(segments.len());
                 if place == segments.len() {
-                    segments.push(Piece { edge, covered: [false; 2], left: [false; 2], right: [false; 2] });
+                    segments.push(Piece {
+                        edge,
+                        count: 0,
+                        covered: [false; 2],
+                        left: [false; 2],
+                        right: [false; 2],
+                    });
                 }
                 let segment = &mut segments[place];
                 let interior =
                     if segment.edge.from == edge.from { &mut segment.left } else { &mut segment.right };
                 interior[side] |= whole.ring.is_some();
                 segment.covered[side] = true;
+                segment.count += 1;
             }
         }
     }

@@ -5,7 +5,7 @@
 
 use super::areas;
 use super::edges::Window;
-use super::noding::{self, Piece};
+use super::noding::{self, Piece, selects};
 use super::parts::{Key, Parts, key};
 use super::prepared::Prepared;
 use crate::error::Result;
@@ -17,21 +17,12 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 struct Node {
     at: Coord,
-    /// The number of pieces that end here, and of input lines that start here.
+    /// The number of input segments that end here, and of input lines that start here.
     degree: usize,
     /// Whether it belongs to each operand.
     covered: [bool; 2],
     /// It is part of a line or a polygon of the result.
     is_taken: bool,
-}
-
-fn selects(operation: OpType, [a, b]: [bool; 2]) -> bool {
-    match operation {
-        OpType::Intersection => a && b,
-        OpType::Union => a || b,
-        OpType::Difference => a && !b,
-        OpType::Xor => a != b,
-    }
 }
 
 pub(crate) fn overlay(a: &Prepared, b: &Prepared, operation: OpType) -> Result<Parts> {
@@ -78,7 +69,7 @@ fn nodes(pieces: &[Piece], operands: [&Prepared; 2], operation: OpType) -> BTree
     for piece in pieces {
         for at in [piece.edge.from, piece.edge.to] {
             let node = nodes.entry(key(at)).or_insert(Node { at, ..Node::default() });
-            node.degree += 1;
+            node.degree += piece.count;
             node.covered = [0, 1].map(|side| node.covered[side] || piece.covered[side]);
             node.is_taken |= is_in_area(piece, operation) || selects(operation, piece.covered);
         }
@@ -92,12 +83,10 @@ fn nodes(pieces: &[Piece], operands: [&Prepared; 2], operation: OpType) -> BTree
 /// Joins consecutive pieces wherever nothing else meets them.
 fn lines(pieces: &[Piece], nodes: &BTreeMap<Key, Node>, operation: OpType) -> Vec<LineString> {
     let mut lines: Vec<LineString> = Vec::new();
-    for Piece { edge, covered, left, right } in
+    for Piece { edge, .. } in
         pieces.iter().filter(|piece| selects(operation, piece.covered) && !is_in_area(piece, operation))
     {
-        // As in PostGIS, each segment that both operands have in common is a line of its own.
-        let is_shared = [0, 1].into_iter().all(|side| covered[side] && !(left[side] && right[side]));
-        let continues = !is_shared && nodes.get(&key(edge.from)).is_some_and(|node| node.degree == 2);
+        let continues = nodes.get(&key(edge.from)).is_some_and(|node| node.degree == 2);
         match lines.last_mut() {
             Some(line) if continues && line.0.last() == Some(&edge.from) => line.0.push(edge.to),
             _ => lines.push(LineString(vec![edge.from, edge.to])),

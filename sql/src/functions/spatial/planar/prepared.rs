@@ -2,7 +2,7 @@
 
 use super::edges::{Edge, EdgeTree, Window, edges_of};
 use super::parts::Parts;
-use super::{areas, validity};
+use super::validity;
 use crate::error::Result;
 use geo::coordinate_position::CoordPos;
 use geo::orient::Direction;
@@ -15,7 +15,7 @@ pub(crate) struct Prepared {
     pub(crate) parts: Parts,
     pub(super) tree: EdgeTree,
     /// Holds None if the geometry needs no repair.
-    repaired: OnceLock<Option<Box<Prepared>>>,
+    pub(super) repaired: OnceLock<Option<Box<Prepared>>>,
 }
 
 impl Prepared {
@@ -33,24 +33,9 @@ impl Prepared {
             && validity::is_valid(&self.parts.polygons, &self.tree)?)
     }
 
-    /// Itself if it is valid. Otherwise its polygons are dissolved, and lines without length become points.
-    pub(super) fn repaired(&self) -> Result<&Self> {
-        if let Some(known) = self.repaired.get() {
-            return Ok(known.as_deref().unwrap_or(self));
-        }
-        let repaired = if self.is_valid()? {
-            None
-        } else {
-            let Parts { mut points, mut lines, polygons } = self.parts.clone();
-            points.extend(lines.extract_if(.., |line| line.0.len() < 2).flatten());
-            Some(Box::new(Self::new(Parts { points, lines, polygons: areas::dissolve(&polygons)? })?))
-        };
-        Ok(self.repaired.get_or_init(|| repaired).as_deref().unwrap_or(self))
-    }
-
     /// The position of a point relative to the polygons, by its winding number.
     pub(crate) fn locate_in_area(&self, at: Coord) -> Result<CoordPos> {
-        if self.parts.polygons.is_empty() {
+        if self.parts.polygons.is_empty() || self.tree.window().is_some_and(|all| at.x < all.min.x) {
             return Ok(CoordPos::Outside);
         }
         let mut winding = 0;

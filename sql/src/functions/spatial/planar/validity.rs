@@ -1,6 +1,6 @@
 //! The validity of a multipolygon by the OGC rules. The test in `geo` compares all pairs of rings and cannot be cancelled.
 
-use super::edges::{Edge, EdgeTree, Window, turn};
+use super::edges::{Edge, EdgeTree, Window, by_angle};
 use super::parts::{Key, key, rings};
 use crate::error::Result;
 use geo::{Coord, LineString, Polygon};
@@ -59,10 +59,8 @@ impl Checker<'_> {
                 );
             }
         }
-        let half = |end: Coord| end.x_y() < at.x_y();
-        let by_angle = |a: Coord, b: Coord| half(a).cmp(&half(b)).then_with(|| turn(at, a, b).cmp(&0));
-        spokes.sort_by(|a, b| by_angle(a.0, b.0));
-        if spokes.windows(2).any(|pair| by_angle(pair[0].0, pair[1].0).is_eq()) {
+        spokes.sort_by(|a, b| by_angle(at, a.0, b.0));
+        if spokes.windows(2).any(|pair| by_angle(at, pair[0].0, pair[1].0).is_eq()) {
             return Ok(false);
         }
         if spokes.len() == 2 {
@@ -99,33 +97,40 @@ impl Checker<'_> {
 
     /// A hole lies in its shell and in none of that shell's other holes. A shell lies in no polygon's interior.
     fn is_nested_correctly(&self, number: usize, ring: &LineString) -> Result<bool> {
-        // Every vertex may touch another ring. Touches at this irrational fraction of every segment are not realistic.
-        let between = ring.lines().map(|line| line.start + line.delta() * std::f64::consts::FRAC_1_PI);
-        for at in ring.0.iter().copied().chain(between) {
-            let Some(around) = self.rings_around(at, number)? else { continue };
-            let shell = self.shells[number];
-            return Ok(if shell == number {
-                around.len() == 2 * around.iter().filter(|ring| self.shells[**ring] == **ring).count()
-            } else {
-                around.into_iter().filter(|ring| self.shells[*ring] == shell).eq([shell])
-            });
-        }
-        Ok(false)
+        let Some(around) = enclosing_rings(self.tree, ring, Some(number))? else { return Ok(false) };
+        let shell = self.shells[number];
+        Ok(if shell == number {
+            around.len() == 2 * around.iter().filter(|ring| self.shells[**ring] == **ring).count()
+        } else {
+            around.into_iter().filter(|ring| self.shells[*ring] == shell).eq([shell])
+        })
     }
+}
 
-    /// The other rings that enclose a point, or None if it lies on one.
-    fn rings_around(&self, at: Coord, except: usize) -> Result<Option<BTreeSet<usize>>> {
+/// The rings around one that crosses none of them. `number` identifies it, if it is in the tree. None if it runs along others everywhere.
+pub(super) fn enclosing_rings(
+    tree: &EdgeTree,
+    ring: &LineString,
+    number: Option<usize>,
+) -> Result<Option<BTreeSet<usize>>> {
+    // Every vertex may touch another ring. Touches at this irrational fraction of every segment are not realistic.
+    let between = ring.lines().map(|line| line.start + line.delta() * std::f64::consts::FRAC_1_PI);
+    for at in ring.0.iter().copied().chain(between) {
         let mut around = BTreeSet::new();
-        let is_on_ring = self.tree.any(Window::ray(at), &mut |edge: &Edge| {
-            let Some(ring) = edge.ring.map(|ring| ring as usize).filter(|ring| *ring != except) else {
+        let is_on_ring = tree.any(Window::ray(at), &mut |edge: &Edge| {
+            let Some(other) = edge.ring.map(|other| other as usize).filter(|other| Some(*other) != number)
+            else {
                 return false;
             };
             let Some(step) = edge.winding(at) else { return true };
-            if step != 0 && !around.remove(&ring) {
-                around.insert(ring);
+            if step != 0 && !around.remove(&other) {
+                around.insert(other);
             }
             false
         })?;
-        Ok((!is_on_ring).then_some(around))
+        if !is_on_ring {
+            return Ok(Some(around));
+        }
     }
+    Ok(None)
 }
