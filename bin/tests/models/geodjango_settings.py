@@ -3,6 +3,8 @@
 import os
 import unittest
 
+from django.apps import apps
+from django.conf import settings
 from django.test.runner import DiscoverRunner
 
 DATABASES = {alias: {"ENGINE": "django.contrib.gis.db.backends.postgis", "NAME": os.environ["PGDATABASE"], "TEST": {"NAME": f"test_{alias}"}} for alias in ("default", "other")}
@@ -22,3 +24,8 @@ class Result(unittest.TextTestResult):
 class Runner(DiscoverRunner):
     def get_resultclass(self):
         return Result
+
+    def run_tests(self, test_labels, **options):
+        # runtests.py installs all GIS applications, also those that need rasters and are not tested.
+        apps.set_installed_apps([app for app in settings.INSTALLED_APPS if not app.startswith("gis_tests.") or app in test_labels])
+        return super().run_tests(test_labels, **options)

@@ -24,15 +24,18 @@ DJANGO_PASSES_MIN = 150
 DUMPED = """
     create schema gis;
     create extension postgis schema gis;
-    create domain outline as geometry(Polygon) check (st_isvalid(value));
+    create domain outline as geometry(Polygon) check (st_isvalid(value) and value @ 'LINESTRING(0 0,9 9)'::geometry);
     create table sites (
         id int primary key, g geometry(PointZ, 4326) default 'POINT(0 0 0)' check (g && st_makeenvelope(-9, -9, 9, 9, 4326)),
         earth geography generated always as (g::geography) stored, parts geometry[], area outline, extent box2d);
     create index on sites using gist (g);
     create index on sites using gist (g gist_geometry_ops_nd);
     create index on sites using gist (earth);
-    create index on sites using gist (st_centroid(area)) where not st_isempty(area);
-    create function easting(g geometry) returns float8 language sql return st_x(g::geometry(PointZ));
+    create index on sites using gist (st_centroid(area)) where area && earth::geometry;
+    create function easting(g geometry) returns float8 language sql return st_x(g::geometry(PointZ)) + (g <-> g);
+    create function keep() returns trigger language plpgsql as 'begin return old; end';
+    create trigger moved before update on sites for each row when (not old.g ~= new.earth::geometry) execute function keep();
+    create policy near on sites using (g && st_buffer(earth::geometry, 1));
     create view nearby as select id, easting(g), g <-> st_point(1, 0, 4326) as distance, parts[1] = geometry 'POINT(1 2)' as same, auth_name,
         cast(earth as geometry(PointZ, 4326)), st_extent(g) over () from sites join spatial_ref_sys on srid = st_srid(g);
     insert into sites values (1, 'POINT(1 2 0.1)', default, '{POINT(1 2):LINESTRING EMPTY}', st_makeenvelope(0, 0, 1, 1), 'BOX(1 2,3 4)');

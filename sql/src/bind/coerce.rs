@@ -21,6 +21,9 @@ impl Binder<'_> {
         object_name(&written.name).map_or(Ok(()), |name| self.require_schema(&name))?;
         type_name::resolve(written, catalog, &|name| {
             let name = object_name(name).ok()?;
+            if let Some(ty) = self.stored_spatial_type(&name) {
+                return Some((ty, Modifier::NONE));
+            }
             let anywhere = || self.is_stored.get().then(|| catalog.type_in_any_schema(&name.name)).flatten();
             catalog.declared_type(catalog.type_oid_named(&name, path).or_else(anywhere)?)
         })

@@ -7,7 +7,6 @@ use super::{
     AccessData, AccessRecord, Catalog, Name, ObjectId, PG_CATALOG, PUBLIC, SystemTable,
     TIMESCALEDB_INFORMATION,
 };
-use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use serde::{Deserialize, Serialize};
 
@@ -135,10 +134,7 @@ impl Catalog {
     /// The key of the current database's record.
     pub(crate) fn own_database_key(&self) -> ObjectId {
         // `Self::schema` would recurse, as the list of schemas depends on the extensions.
-        let mut own = self
-            .schema_records
-            .values()
-            .filter(|schema| schema.database == self.database && !schema.is_dropped);
+        let mut own = self.schema_records.values().filter(|schema| schema.database == self.database);
         own.find(|schema| schema.name == "public").map_or(PUBLIC, |schema| schema.id)
     }
 
@@ -146,15 +142,6 @@ impl Catalog {
     pub(crate) fn has_extension(&self, name: &str) -> bool {
         let record = self.access_data(AccessRecord::id_for_database(self.own_database_key()));
         matches!(record, Some(AccessData::Database(database)) if database.extensions.contains_key(name))
-    }
-
-    /// Fails with `42883` unless an extension is installed.
-    pub(crate) fn require_extension(&self, name: &str) -> Result<()> {
-        if self.has_extension(name) {
-            return Ok(());
-        }
-        Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("extension \"{name}\" is not installed"))
-            .hint(format!("Run CREATE EXTENSION {name}.")))
     }
 
     /// Whether a name can refer to an object of an installed extension.

@@ -3,7 +3,7 @@
 use super::Schema;
 use super::errors::fail;
 use crate::catalog::extensions::{AVAILABLE, Extension, Installed, PLPGSQL, extension_of};
-use crate::catalog::{Catalog, Name, Object, OperatorClass, PG_CATALOG, Privileges, TEMPORARY};
+use crate::catalog::{Catalog, Name, Object, ObjectId, OperatorClass, PG_CATALOG, Privileges, TEMPORARY};
 use crate::error::{Result, SqlError, state};
 use crate::parse::ast::Ident;
 use crate::parse::token::significant;
@@ -106,19 +106,32 @@ impl Schema<'_> {
                 self.skip_if(if_exists, error)?;
             } else if name == PLPGSQL.name {
                 return Err(SqlError::unsupported("dropping the extension plpgsql"));
-            } else if let Some(object) =
-                self.catalog.objects().find(|object| uses(object, name, &self.catalog))
-            {
-                let message = format!(
-                    "cannot drop extension {name}, even with CASCADE, because {} depends on it",
-                    object.description()
-                );
-                return fail(state::DEPENDENT_OBJECTS_STILL_EXIST, message);
             } else {
+                self.check_unused(name)?;
                 self.put_extension(name, None)?;
             }
         }
         Ok(())
+    }
+
+    fn check_unused(&self, name: &str) -> Result<()> {
+        let Some(object) = self.catalog.objects().find(|object| uses(object, name, &self.catalog)) else {
+            return Ok(());
+        };
+        let message = format!(
+            "cannot drop extension {name}, even with CASCADE, because {} depends on it",
+            object.description()
+        );
+        fail(state::DEPENDENT_OBJECTS_STILL_EXIST, message)
+    }
+
+    /// An extension is dropped with its schema. If its types or relations would disappear, no remaining object may use it.
+    pub(super) fn check_extensions_in(&self, schema: ObjectId) -> Result<()> {
+        let all = self.catalog.extensions();
+        let mut dropped = all
+            .iter()
+            .filter(|(extension, installed)| installed.schema == schema && extension.needs_data_models());
+        dropped.try_for_each(|(extension, _)| self.check_unused(extension.name))
     }
 
     pub(super) fn installed(&self, Ident { name, .. }: &Ident) -> Result<(&'static Extension, Installed)> {

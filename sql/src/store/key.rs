@@ -91,13 +91,18 @@ pub struct KeyBuilder {
 impl KeyBuilder {
     /// Adds a column.
     pub fn push(&mut self, value: &Value, part: Part) {
+        /// Most keys fit, and need no second allocation.
+        const USUAL_BYTES: usize = 32;
         let start = self.bytes.len();
+        self.bytes.reserve(USUAL_BYTES.saturating_sub(start));
         encode(value, &mut self.bytes);
         if part.descending {
             self.bytes[start..].iter_mut().for_each(|byte| *byte = !*byte);
         }
         if self.columns == 0 {
-            self.bytes = escape(&self.bytes);
+            if self.bytes.iter().any(|byte| matches!(*byte, ESCAPE | SEPARATOR)) {
+                self.bytes = escape(&self.bytes);
+            }
             self.bytes.push(SEPARATOR);
         }
         self.columns += 1;

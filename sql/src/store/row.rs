@@ -143,18 +143,26 @@ fn mark(id: u32, is_null: bool) -> u64 {
 /// # Errors
 /// `0A000` for values that cannot be stored.
 pub fn encode_row<'a>(columns: impl IntoIterator<Item = Cell<'a>>, others: &[(u64, Bytes)]) -> Result<Bytes> {
-    let (mut out, mut scratch) = (Vec::with_capacity(128), Vec::with_capacity(128));
+    let mut out = Vec::with_capacity(128);
     for Cell { id, ty, value, writes_null } in columns {
         if value.is_null() && !writes_null {
             continue;
         }
-        scratch.clear();
-        if !value.is_null() {
-            put_value(value, ty, &mut scratch)?;
-        }
         put_number(mark(id, value.is_null()), &mut out);
-        put_number(scratch.len() as u64, &mut out);
-        out.extend(&scratch);
+        // The length usually takes one byte.
+        let length_at = out.len();
+        out.push(0);
+        if !value.is_null() {
+            put_value(value, ty, &mut out)?;
+        }
+        match out.len() - length_at - 1 {
+            short @ 0..0x80 => out[length_at] = short as u8,
+            long => {
+                let mut length = Vec::new();
+                put_number(long as u64, &mut length);
+                out.splice(length_at..=length_at, length);
+            }
+        }
     }
     for (id, bytes) in others {
         put_number(*id, &mut out);

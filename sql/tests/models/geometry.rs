@@ -89,3 +89,20 @@ fn features_outside_of_the_subset_are_refused() {
         }
     });
 }
+
+#[test]
+fn a_schema_is_not_dropped_while_its_extension_is_in_use() {
+    with_client(|client| {
+        client.execute(
+            "create schema gis;
+            create extension postgis schema gis;
+            create table gis.inside (g geometry);
+            create table outside (g gis.geometry);
+            ",
+        );
+        assert_eq!(client.error("drop schema gis cascade"), "2BP01");
+        client.rows("drop table outside");
+        client.rows("drop schema gis cascade");
+        assert_eq!(client.error("select null::geometry"), "42704");
+    });
+}

@@ -2,8 +2,9 @@
 
 use crate::bind::Binder;
 use crate::catalog::extensions::{POSTGIS, extension_of};
+use crate::catalog::{Name, ObjectId, PG_CATALOG};
 use crate::error::{Result, SqlError, state};
-use crate::functions::names::type_name;
+use crate::functions::names::{name_in, type_name};
 use crate::functions::text::quote_name;
 use crate::functions::{Environment, Function, exists, resolve, spatial};
 use crate::parse::ast::{Span, TypeName};
@@ -39,12 +40,20 @@ impl Binder<'_> {
         self.environment.catalog.has_extension(POSTGIS.name)
     }
 
+    /// A stored definition was checked when it was created. It must also bind where its table was restored without the extension.
+    fn is_checked(&self) -> bool {
+        self.is_stored.get() && self.record.borrow().is_none()
+    }
+
+    pub(in crate::bind) fn stored_spatial_type(&self, name: &Name) -> Option<Type> {
+        let is_built_in = self.is_checked() && name.schema.as_deref() == Some("pg_catalog");
+        is_built_in.then(|| Type::named(&name.name))?.filter(|ty| ty.is_spatial())
+    }
+
     /// Resolves a built-in function. A spatial one needs its extension.
     pub(super) fn visible_function(&self, name: &str, args: &[Type]) -> Result<&'static Function> {
-        // A stored definition was checked when it was created, and may be bound with the catalog of another database.
-        let is_checked = || self.is_stored.get() && self.record.borrow().is_none();
         match resolve(name, args) {
-            Ok(function) if is_spatial(function) && !is_checked() && !self.has_postgis() => {
+            Ok(function) if is_spatial(function) && !self.is_checked() && !self.has_postgis() => {
                 Err(Function::undefined(name, args)
                     .detail("Spatial functions and operators need CREATE EXTENSION postgis."))
             }
@@ -68,6 +77,21 @@ impl Binder<'_> {
         }
     }
 
+    /// Like [`Self::mention_spatial_type`], for a relation of any extension.
+    pub(in crate::bind) fn mention_extension_relation(&self, span: Span, id: ObjectId) {
+        let catalog = &self.environment.catalog;
+        if self.record.borrow().is_some()
+            && let Some(table) =
+                catalog.system_tables().find(|table| table.id == id && table.schema == PG_CATALOG)
+            && let Some(extension) = table.extension()
+        {
+            let (home, stored) = (catalog.extension_schema(extension), format!("pg_catalog.{}", table.name));
+            let is_hidden = catalog.is_taken(home, table.name);
+            let shown = if is_hidden { stored.clone() } else { name_in(home, table.name, catalog, &[]) };
+            self.mention_extension(span, stored, shown);
+        }
+    }
+
     /// Binds an operator with its schema and position. A spatial one is shown with its schema if PostgreSQL would not find it otherwise.
     pub(in crate::bind) fn written_binary(
         &self,
@@ -77,22 +101,23 @@ impl Binder<'_> {
         right: Expr,
     ) -> Result<Expr> {
         let Environment { catalog, path, .. } = self.environment;
-        if let Some(schema) = schema.filter(|schema| !catalog.has_extension_in(schema)) {
+        if let Some(schema) = schema.filter(|schema| *schema != "public" && !catalog.has_extension_in(schema))
+        {
             return Err(SqlError::new(
                 state::UNDEFINED_FUNCTION,
                 format!("operator does not exist: {schema}.{operator}"),
             ));
         }
-        let is_spatial = |ty: &Type| ty.is_spatial() && ty.element().is_none();
-        if self.record.borrow().is_some() && operator != "||" && [left.ty, right.ty].iter().any(is_spatial) {
+        let is_spatial = || {
+            operator != "||" && [left.ty, right.ty].iter().any(|ty| ty.is_spatial() && ty.element().is_none())
+        };
+        if self.record.borrow().is_some() && (schema.is_some() || is_spatial()) {
+            let qualified = |schema: &str| format!("OPERATOR({}.{operator})", quote_name(schema));
+            // A written schema may be renamed later, and it affects the precedence.
+            let stored = schema.map_or_else(|| operator.to_owned(), |_| qualified("pg_catalog"));
             let home = catalog.schema_name(catalog.extension_schema(POSTGIS.name));
-            if !path.contains(&home) {
-                self.mention_extension(
-                    span,
-                    operator.to_owned(),
-                    format!("OPERATOR({}.{operator})", quote_name(&home)),
-                );
-            }
+            let shown = if is_spatial() && !path.contains(&home) { qualified(&home) } else { stored.clone() };
+            self.mention_extension(span, stored, shown);
         }
         self.binary(operator, left, right)
     }

@@ -38,6 +38,9 @@ pub(crate) fn parse_date(text: &str) -> Result<i32> {
 
 /// With `local`, a text without a zone is local time there, and the result is in UTC. Without, a zone in the text is ignored.
 pub(crate) fn parse_timestamp(text: &str, local: Option<&Zone>) -> Result<i64> {
+    if let Some(timestamp) = super::iso::timestamp(text, local) {
+        return Ok(timestamp);
+    }
     let type_name = if local.is_some() { "timestamp with time zone" } else { "timestamp" };
     let (days, time, zone) = match &*text.trim().to_ascii_lowercase() {
         "infinity" => return Ok(i64::MAX),

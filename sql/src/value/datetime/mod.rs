@@ -4,6 +4,7 @@ mod abbreviations;
 mod calendar;
 mod decode;
 mod input;
+mod iso;
 mod output;
 mod template;
 mod template_input;

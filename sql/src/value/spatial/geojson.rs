@@ -1,9 +1,9 @@
 //! The geometry objects of GeoJSON (RFC 7946), with the member `crs` of its 2008 edition.
 
-use super::number::write_position;
+use super::number::{POSITION_TEXT_BYTES, write_position};
 use super::shape::check_depth;
 use super::{Box3d, Geometry, Kind, Position, Shape, reference_system, spatial_error};
-use crate::effort::{STEP, reserve, spend};
+use crate::effort::reserve;
 use crate::error::{Result, SqlError};
 use crate::types::spatial::WGS84;
 use crate::value::{Json, JsonParts};
@@ -152,7 +152,7 @@ impl Writer {
 
     fn numbers(&mut self, position: &Position) -> Result<()> {
         write_position(*position, self.has_z, self.digits, ',', &mut self.out);
-        spend(4 * STEP)
+        reserve(POSITION_TEXT_BYTES)
     }
 
     fn path(&mut self, positions: &[Position]) -> Result<()> {

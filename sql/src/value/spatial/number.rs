@@ -5,6 +5,9 @@ use super::Position;
 /// The most digits after the decimal point in WKT, unless a call asks for another number.
 pub(crate) const DEFAULT_DIGITS: usize = 15;
 
+/// About the length of a position with all its digits.
+pub(super) const POSITION_TEXT_BYTES: usize = 64;
+
 /// Rounds the text of a number that has no sign and no exponent.
 fn rounded(text: &str, digits: usize) -> String {
     let Some(point) = text.find('.').filter(|point| text.len() - point - 1 > digits) else {

@@ -2,7 +2,7 @@
 //!
 //! Two geometries are equal if their EWKB is. B-tree indexes store these keys, so they must never change.
 
-use super::{Geometry, WGS84, wkb};
+use super::{Bounds, Geometry, WGS84, wkb};
 
 /// The position of a cell on the Hilbert curve through a grid of 2³² by 2³² cells.
 fn hilbert(mut x: u32, mut y: u32) -> u64 {
@@ -18,17 +18,20 @@ fn hilbert(mut x: u32, mut y: u32) -> u64 {
 }
 
 pub(super) fn write_key(geometry: &Geometry, out: &mut Vec<u8>) {
-    // The bits of a float jump at zero, so the common reference systems are shifted away from it.
-    let offset: f32 = match geometry.srid() {
-        WGS84 => 512.0,
-        3395 | 3857 => 67_108_864.0,
-        _ => 0.0,
+    // The bits of a float are linear between 1 and 2, so the common reference systems are scaled into that range.
+    let (offset, width, height) = match geometry.srid() {
+        WGS84 => (1.5, 512.0, 256.0),
+        3395 | 3857 => (1.5, 67_108_864.0, 67_108_864.0),
+        _ => (0.0, 1.0, 1.0),
     };
-    let cell = |min: f64, max: f64| (min.midpoint(max) as f32 + offset).to_bits();
+    let cell = |min: f64, max: f64, scale: f32| (offset + min.midpoint(max) as f32 / scale).to_bits();
 
     out.push(u8::from(!geometry.is_empty()));
-    if let Some(bounds) = geometry.bounds().map(super::Bounds::rounded) {
-        out.extend(hilbert(cell(bounds.min_y, bounds.max_y), cell(bounds.min_x, bounds.max_x)).to_be_bytes());
+    if let Some(bounds) = geometry.bounds().map(Bounds::rounded) {
+        out.extend(
+            hilbert(cell(bounds.min_y, bounds.max_y, height), cell(bounds.min_x, bounds.max_x, width))
+                .to_be_bytes(),
+        );
     }
     wkb::Format::EXTENDED.write(geometry, out);
 }

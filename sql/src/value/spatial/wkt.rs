@@ -1,9 +1,9 @@
 //! Well-known text, in the ISO form and in PostGIS's extended form (EWKT).
 
-use super::number::write_position;
+use super::number::{POSITION_TEXT_BYTES, write_position};
 use super::shape::check_depth;
 use super::{Geometry, Kind, Position, Shape, spatial_error};
-use crate::effort::{STEP, reserve, spend};
+use crate::effort::reserve;
 use crate::error::{Result, SqlError};
 use crate::types::spatial::{checked_srid, measures_unsupported, split_dimensions};
 
@@ -171,7 +171,7 @@ struct Writer {
 impl Writer {
     fn position(&mut self, position: &Position) -> Result<()> {
         write_position(*position, self.has_z, self.digits, ' ', &mut self.out);
-        spend(4 * STEP)
+        reserve(POSITION_TEXT_BYTES)
     }
 
     fn list<T>(&mut self, items: &[T], write: impl Fn(&mut Self, &T) -> Result<()>) -> Result<()> {
