@@ -72,7 +72,9 @@ pub(crate) struct SessionState {
     door: &'static str,
     peer: String,
     sql: Option<Arc<SqlControl>>,
-    _pump: Pump,
+    /// None once the pump runs.
+    create_pump: Option<CreatePump>,
+    pump: Option<Pump>,
 }
 
 /// The pump's task; ends with the actor, however that ends.
@@ -91,17 +93,27 @@ impl Actor for Session {
 
     async fn pre_start(
         &self,
-        myself: ActorRef<SessionMessage>,
+        _myself: ActorRef<SessionMessage>,
         arguments: SessionArguments,
     ) -> Result<SessionState, ActorProcessingErr> {
         let SessionArguments { pump, close, door, peer } = arguments;
-        let pump = pump(myself.clone());
+        Ok(SessionState { close: Some(close), door, peer, sql: None, create_pump: Some(pump), pump: None })
+    }
+
+    /// Only now is the actor linked to its listener, which the pump needs for embedded sessions.
+    async fn post_start(
+        &self,
+        myself: ActorRef<SessionMessage>,
+        state: &mut SessionState,
+    ) -> Result<(), ActorProcessingErr> {
+        let pump = state.create_pump.take().expect("an actor starts once")(myself.clone());
         let task = tokio::spawn(async move {
             let closed = AssertUnwindSafe(pump).catch_unwind().await.unwrap_or(Closed::Panicked);
             // The actor is gone only when it was stopped, and then nobody wants to know.
             let _ = myself.cast(SessionMessage::Ended(closed));
         });
-        Ok(SessionState { close: Some(close), door, peer, sql: None, _pump: Pump(task) })
+        state.pump = Some(Pump(task));
+        Ok(())
     }
 
     async fn handle(

@@ -4,7 +4,7 @@ use crate::postgres::SqlEngine;
 use crate::sql_kv::roles::background_user;
 use crate::sql_kv::watch::Limits;
 use bytes::Bytes;
-use metrics::{counter, gauge, histogram};
+use metrics::{Gauge, counter, gauge, histogram};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,7 +79,6 @@ impl Actor for SqlJobsActor {
                 jobs.into_iter().for_each(|job| scheduler.start_job(job, &shared, &user));
             }
         }
-        gauge!("trandb_sql_jobs_running").set(scheduler.running.len() as f64);
         Ok(())
     }
 }
@@ -119,8 +118,19 @@ impl Scheduler {
     }
 }
 
+/// Counts a job as running, until its task ends or is aborted.
+struct Running(Gauge);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.decrement(1);
+    }
+}
+
 async fn run(session: Session, job: DueJob) {
     let (began, kind, key) = (Instant::now(), job.kind(), String::from_utf8_lossy(&job.key));
+    let running = Running(gauge!("trandb_sql_jobs_running", "kind" => kind));
+    running.0.increment(1);
     let outcome = match session.run_due_job(&job).await {
         Ok(JobRun::Skipped) => return,
         Ok(JobRun::Succeeded) => "ok",

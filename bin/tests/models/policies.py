@@ -83,11 +83,7 @@ def check_takeover(cluster, job):
     time.sleep(LEASE_SECONDS + 3)
     assert stats(0) == running and running[0] == "Running", running
 
-    busy = {0, 1, 2}
-    while len(busy) > 1:
-        busy = {node for node in busy if metric(cluster, node, "jobs_running")}
-        assert stats(0) == running
-    [victim] = busy
+    [victim] = [node for node in range(3) if metric(cluster, node, 'jobs_running.*"refresh".*')]
     rows(cluster, f"SELECT alter_job({job}, max_runtime => '3 s')")
     cluster.kill(victim)
     killed = time.monotonic()

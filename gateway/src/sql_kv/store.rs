@@ -396,6 +396,10 @@ impl Database for Source {
         }
     }
 
+    fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(async { Ok(self.fresh_timestamp().await?.millis() as i64 * 1000 - TO_2000) })
+    }
+
     fn random(&self) -> u64 {
         self.options.random.next_u64()
     }

@@ -98,6 +98,13 @@ pub(crate) struct Job {
     pub(crate) is_scheduled: bool,
 }
 
+impl Table {
+    /// For a copy that is restored from a backup, whose old rows are wanted.
+    pub(crate) fn pause_retention(&mut self) {
+        self.jobs.iter_mut().for_each(|job| job.is_scheduled &= job.action.kind() != JobKind::Retention);
+    }
+}
+
 impl Catalog {
     /// The jobs of the current database.
     pub(crate) fn jobs(&self) -> impl Iterator<Item = (&Arc<Table>, &Job)> {

@@ -26,7 +26,7 @@ pub(crate) fn state_key(object: ObjectId, job: impl std::fmt::Display) -> Bytes 
     format!("job/{object}/{job}").into()
 }
 
-/// Times are microseconds since 2000.
+/// Times are those of [`Database::cluster_time`].
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct JobState {
     /// The number of the last run that has started. It identifies the holder of the lease.
@@ -135,7 +135,7 @@ pub(crate) async fn update_state(
         let old =
             JobState::decode(store.lock(&keyspace, std::slice::from_ref(key), lock).await?.pop().flatten())?;
         let mut new = old.clone();
-        change(&mut new, database.now());
+        change(&mut new, database.cluster_time().await?);
         if new == old {
             return Ok(None);
         }

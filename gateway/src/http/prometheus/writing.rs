@@ -14,6 +14,9 @@ const ROWS_MAX: usize = 100_000;
 /// A series whose labels are longer, or such metadata, is rejected.
 const TEXT_BYTES_MAX: usize = 64 << 10;
 
+/// The labels of the new series in one transaction. Each has an index entry.
+const LABELS_AT_ONCE: usize = 50_000;
+
 const METRIC_TYPES: [&str; 8] =
     ["unknown", "counter", "gauge", "histogram", "gaugehistogram", "summary", "info", "stateset"];
 
@@ -154,11 +157,16 @@ impl Batch {
         connection
             .query(SELECT_SERIES, &ids, |[id]| fixed(id).map(|id: Id| new.remove(&id)).map(drop))
             .await?;
-        if new.is_empty() {
-            return Ok(());
+
+        let longest = new.values().map(|labels| labels.len()).max().unwrap_or(1);
+        for part in Vec::from_iter(new).chunks(LABELS_AT_ONCE.div_ceil(longest)) {
+            let (ids, labels): (Vec<Id>, Vec<_>) =
+                part.iter().map(|(id, labels)| (*id, json(labels))).unzip();
+            connection
+                .execute(INSERT_SERIES, &[array(Type::Uuid, ids.iter()), array(Type::Text, labels.iter())])
+                .await?;
         }
-        let params = [array(Type::Uuid, new.keys()), array(Type::Text, new.into_values().map(json))];
-        connection.execute(INSERT_SERIES, &params).await
+        Ok(())
     }
 
     async fn insert_samples(&self, connection: &mut Connection<'_>) -> Result<(), Failed> {

@@ -34,9 +34,11 @@ pub(super) async fn run_job(call: Call<'_>) -> Result<Value> {
         Action::Compression { compress_after } => (COMPRESS, vec![Some(compress_after)]),
         Action::Refresh { start_offset, end_offset } => (REFRESH, vec![start_offset, end_offset]),
     };
+    // One clock that is ahead must not make retention drop recent data.
+    let now = call.session.transaction().now.min(call.session.shared.database.cluster_time().await?);
     let mut params = vec![(Value::Int(table.id.into()), Type::Regclass)];
     for age in ages {
-        params.push(call.session.time_ago(age, time_type(&table)?).await?);
+        params.push(call.session.time_before(now, age, time_type(&table)?).await?);
     }
     call.session.nesting.may_detach = call.session.nesting.may_commit;
     Box::pin(call.session.run_non_atomic(statement, params, Demand::All)).await?;
@@ -44,9 +46,14 @@ pub(super) async fn run_job(call: Call<'_>) -> Result<Value> {
 }
 
 impl Session {
-    async fn time_ago(&mut self, age: Option<Period>, ty: Type) -> Result<Typed> {
+    async fn time_before(&mut self, now: i64, age: Option<Period>, ty: Type) -> Result<Typed> {
         let age = (age.map_or(Value::Null, |age| Value::Interval(age.interval())), Type::Interval);
-        let rows = self.query_text(&format!("SELECT (pg_catalog.now() - $1)::{ty}"), vec![age]).await?;
+        let rows = self
+            .query_text(
+                &format!("SELECT ($1 - $2)::{ty}"),
+                vec![(Value::Timestamp(now), Type::Timestamptz), age],
+            )
+            .await?;
         Ok((rows.into_iter().flatten().next().unwrap_or(Value::Null), ty))
     }
 }

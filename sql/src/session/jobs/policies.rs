@@ -4,7 +4,7 @@ use super::actions::time_type;
 use super::arguments::{invalid, period, refuse_unsupported, with_schedule};
 use crate::catalog::continuous::BucketWidth;
 use crate::catalog::jobs::{Action, Job, JobKind, Period, Timing};
-use crate::catalog::{Catalog, ObjectId, TEMPORARY, Table};
+use crate::catalog::{ObjectId, TEMPORARY, Table};
 use crate::ddl::Schema;
 use crate::error::{Result, SqlError, state};
 use crate::session::Session;
@@ -57,8 +57,8 @@ impl Session {
         self.edit_catalog(&[table.id], |schema| Box::pin(std::future::ready(store(schema)))).await
     }
 
-    async fn next_job_id(&self, catalog: &Catalog) -> Result<i32> {
-        let database = &self.shared.database;
+    async fn next_job_id(&self) -> Result<i32> {
+        let (database, catalog) = (&self.shared.database, self.open_catalog()?);
         let mut id = RESERVED_IDS + database.allocate(ID_COUNTER, 1).await?;
         // A restored database keeps the IDs of another cluster.
         if let Some(highest) =
@@ -80,11 +80,10 @@ pub(super) async fn add(call: Call<'_>, relation: &str, kind: JobKind) -> Result
     if table.schema == TEMPORARY {
         return Err(SqlError::unsupported("a policy on a temporary table"));
     }
-    let environment = call.session.current_environment();
     let defaults = Timing {
         interval: default_interval(&table, time_type(&table)?, kind),
         retry_period: Period::of_micros(RETRY_MICROS),
-        requested_start: environment.now,
+        requested_start: call.session.shared.database.cluster_time().await?,
         ..Timing::default()
     };
     let (action, timing) = (action(&call, &table, kind)?, with_schedule(&call, defaults)?);
@@ -99,7 +98,7 @@ pub(super) async fn add(call: Call<'_>, relation: &str, kind: JobKind) -> Result
         call.session.notices.push(notice);
         return Ok(Value::Int(-1));
     }
-    let id = call.session.next_job_id(&environment.catalog).await?;
+    let id = call.session.next_job_id().await?;
     call.session.store_job(&table, kind, Some(Job { id, action, timing, is_scheduled: true })).await?;
     Ok(Value::Int(id.into()))
 }

@@ -45,6 +45,11 @@ impl DueJob {
         }
     }
 
+    /// Whether a run continues from the memory of its node, as the backfill of an index does.
+    pub(super) fn has_local_progress(&self) -> bool {
+        matches!(self.work, Work::AutomaticIndexes)
+    }
+
     /// Renews the lease of a run. Returns when the run has to stop, with the reason.
     async fn keep_lease(&self, run: i64, database: &dyn Database) -> SqlError {
         let limit = Some(self.timing.max_runtime.micros()).filter(|limit| *limit > 0);

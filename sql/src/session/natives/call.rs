@@ -119,17 +119,4 @@ impl Session {
     ) -> Result<()> {
         Box::pin(self.define(Definition::Edit(targets, &edit))).await.map(drop)
     }
-
-    /// Commits and begins the next transaction, in a job or in a `CALL` outside of a transaction block. Elsewhere it does nothing.
-    pub(in crate::session) async fn commit_step(&mut self) -> Result<()> {
-        self.go_on().await?;
-        if !self.nesting.may_commit {
-            return Ok(());
-        }
-        let modes = self.modes();
-        Box::pin(self.commit()).await?;
-        self.routines.has_committed = true;
-        self.begin(Some(modes.isolation), Some(modes.read_only), true, None).await?;
-        self.begin_statement().await
-    }
 }
