@@ -27,6 +27,7 @@ select st_asewkt(st_intersection('SRID=3857;LINESTRING(0 0 1,2 0 3)'::geometry, 
 select st_astext(st_union('LINESTRING(0 0,2 2)'::geometry, 'LINESTRING(0 2,2 0)'::geometry));
 select st_astext(st_buffer('POINT(1 1)'::geometry, 1, 2), 6), st_astext(st_buffer('LINESTRING(0 0,1 1)'::geometry, -1));
 select st_buffer('POINT(1 1)'::geometry, 1, 'join=none');
+select round(st_area(st_buffer(st_makeenvelope(0, 0, width, 0), 1))::numeric, 6) from generate_series(0, 1) width;
 -- Small operands survive beside large ones, and neighbours merge without slivers.
 select st_area(st_intersection(st_makeenvelope(0.5, -1e12, 1e12, 1e12), st_makeenvelope(0, 0, 1, 1))), st_npoints(st_buffer('MULTIPOINT(0 0,1e7 0)'::geometry, 0.01));
 select st_npoints(st_union(cell)) from (select st_convexhull(st_collect(st_point((x + i) * 0.7 + (y + j) * 0.13, (y + j) * 0.9 - (x + i) * 0.31))) cell

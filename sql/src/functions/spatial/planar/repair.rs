@@ -1,12 +1,19 @@
 //! Valid operands for the algorithms that need them.
 
 use super::areas;
+use super::edges::turn;
 use super::parts::Parts;
 use super::prepared::Prepared;
 use crate::error::Result;
+use geo::Coord;
+
+/// The first two vertices differ.
+fn is_collinear(path: &[Coord]) -> bool {
+    path.iter().skip(2).all(|at| turn(path[0], path[1], *at) == 0)
+}
 
 impl Prepared {
-    /// Itself if it is valid. Otherwise its polygons are dissolved, and lines without length become points.
+    /// Itself if it is valid. Otherwise collapsed members become lines or points, and the polygons are dissolved.
     pub(super) fn repaired(&self) -> Result<&Self> {
         if let Some(known) = self.repaired.get() {
             return Ok(known.as_deref().unwrap_or(self));
@@ -14,7 +21,9 @@ impl Prepared {
         let repaired = if self.is_valid()? {
             None
         } else {
-            let Parts { mut points, mut lines, polygons } = self.parts.clone();
+            let Parts { mut points, mut lines, mut polygons } = self.parts.clone();
+            let collapsed = polygons.extract_if(.., |polygon| is_collinear(&polygon.exterior().0));
+            lines.extend(collapsed.map(|polygon| polygon.into_inner().0));
             points.extend(lines.extract_if(.., |line| line.0.len() < 2).flatten());
             Some(Box::new(Self::new(Parts { points, lines, polygons: areas::dissolve(polygons)? })?))
         };
