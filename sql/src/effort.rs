@@ -86,7 +86,7 @@ pub fn watched<F: Future + Unpin>(
 /// # Errors
 /// Those of [`Watch::check`].
 #[inline]
-pub(crate) fn spend(units: usize) -> Result<()> {
+pub fn spend(units: usize) -> Result<()> {
     count(units, 0)
 }
 

@@ -185,6 +185,18 @@ def check_transactions(db, other, a, b):
         other.execute(remove)
 
 
+def check_own_writes(db, graph, start):
+    """A batch of ranges sees the transaction's writes, whether they are few or many."""
+    edges = sorted(set(graph.edges(networkx.single_source_shortest_path_length(graph, start, 4))))
+    near = sorted(set(graph.edges(networkx.descendants_at_distance(graph, start, 1))))
+    for removed in near[::3], random.Random(2).sample(edges, 1100):
+        rest = networkx.DiGraph(sorted(set(edges) - set(removed)))
+        with db.transaction(force_rollback=True):
+            db.execute("DELETE FROM pointer WHERE (source, target) IN (VALUES " + ", ".join(map(str, removed)) + ")")
+            found = db.execute(f"SELECT id, min(hops) FROM {ENDS.format('-[e]->{0,3}')} GROUP BY id", [start]).fetchall()
+        assert dict(found) == networkx.single_source_shortest_path_length(rest, start, 3), len(removed)
+
+
 def report(times):
     for name, average in ("median", statistics.median), ("mean", statistics.mean):
         ms = {system: average(each) for system, each in times.items()}
@@ -225,6 +237,7 @@ def main():
         check_requests(cluster, dbs[2], graph, dog)
         check_limits(dbs[0], dog, options.mode == "full")
         check_transactions(dbs[0], dbs[1], dog, min(networkx.descendants_at_distance(graph, dog, 4)))
+        check_own_writes(dbs[0], graph, dog)
         cluster.kill(2)
         for a, b in pairs:
             check_path(dbs[0], graph, a, b)

@@ -1,5 +1,6 @@
 //! An open transaction as SQL asks for it.
 
+mod ranges;
 mod store;
 
 use super::alone::Alone;

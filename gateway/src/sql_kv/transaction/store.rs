@@ -1,11 +1,10 @@
 //! Translates the operations of [`Store`] to requests.
 
 use super::{
-    Transaction, catalog_lease, condition, lease_end, lock_op, named, page_of, reverse_page_of, scan_of,
-    upto, values,
+    Transaction, catalog_lease, condition, lease_end, lock_op, named, reverse_page_of, scan_of, upto, values,
 };
+use crate::sql_kv::pushdown;
 use crate::sql_kv::store::{REQUEST_MAX, translated, unexpected};
-use crate::sql_kv::{batch_scan, pushdown};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, OnceLock};
@@ -98,36 +97,8 @@ impl Store for Transaction {
         })
     }
 
-    /// The coordinator reads the first range, which tells the statement's snapshot, and those that it must validate or overlay with writes.
     fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
-        Box::pin(async move {
-            let is_validated = self.begin.isolation == Isolation::Serializable && !self.begin.read_only;
-            let (mut pages, mut direct) = (Vec::with_capacity(ranges.len()), Vec::new());
-            let (mut snapshot, mut bytes) = (self.past_of(Reading::Snapshot), 0);
-            for range in ranges {
-                if is_validated
-                    || range.how != Reading::Snapshot
-                    || self.keyspaces.contains_key(&range.keyspace)
-                {
-                    let limit = if bytes > batch_scan::NODE_BYTES_MAX { 1 } else { range.limit };
-                    let page = self.scan(Range { limit, ..range }).await?;
-                    bytes += batch_scan::bytes_of(&page);
-                    pages.push(Some(page));
-                } else if let Some(at) = snapshot {
-                    self.note_scan(&range.keyspace, at);
-                    pages.push(None);
-                    direct.push(range);
-                } else {
-                    let page = self.wire_page(TxnOp::Scan(scan_of(range.clone()).0)).await?;
-                    self.note_scan(&range.keyspace, *snapshot.insert(page.at));
-                    pages.push(Some(page_of(page)));
-                }
-            }
-
-            let Some(at) = snapshot else { return Ok(pages.into_iter().flatten().collect()) };
-            let mut found = batch_scan::scan_all(&self.source, direct, at).await?.into_iter();
-            Ok(pages.into_iter().filter_map(|page| page.or_else(|| found.next())).collect())
-        })
+        Box::pin(self.scan_ranges(ranges))
     }
 
     /// The leaders read committed rows at the statement's snapshot. That misses the transaction's own writes, and is not validated.
