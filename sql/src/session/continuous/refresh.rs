@@ -77,7 +77,7 @@ impl Refresh {
             session.notices.push((
                 "NOTICE",
                 format!(
-                    "continuous aggregate \"{name}\" ignores changes in buckets that overlap dropped chunks"
+                    "continuous aggregate \"{name}\" ignores changes in buckets that overlap dropped chunks; force => true recomputes them from the remaining rows"
                 ),
             ));
         } else if !self.has_recomputed {
