@@ -1,10 +1,14 @@
 //! Reads and writes the records of the catalog.
 
 use super::Store;
-use crate::catalog::{Catalog, Object, ObjectId, Resource};
+use crate::catalog::{
+    AccessData, AccessRecord, BOOTSTRAP_ROLE, Catalog, FIRST_ID, Object, ObjectAccess, ObjectId, Resource,
+    Schema,
+};
 use crate::error::{Result, SqlError, state};
 use crate::store::{CATALOG, Lock, LockMode, Range, Reading};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The key of the catalog's version.
@@ -103,5 +107,22 @@ pub async fn load(store: &mut dyn Store, earlier: &Catalog) -> Result<Catalog> {
         }
         start = page.next;
     }
+    adopt_orphans(&mut catalog);
     Ok(catalog)
+}
+
+/// `DROP OWNED` of cluster version 6 could drop a schema without its contents. These get a schema in the built-in database, where a
+/// superuser can recover or drop them.
+fn adopt_orphans(catalog: &mut Catalog) {
+    let schemas = catalog.records().map(Object::schema);
+    let lost: BTreeSet<_> = schemas.filter(|id| *id >= FIRST_ID && catalog.object(*id).is_none()).collect();
+    for id in lost {
+        let schema = Schema { id, name: format!("lost_and_found_{id}"), database: None, is_dropped: false };
+        catalog.put(Object::Schema(Arc::new(schema)));
+        if catalog.stored_access(id).is_none() {
+            let data = AccessData::Object(ObjectAccess::owned_by(BOOTSTRAP_ROLE));
+            let access = AccessRecord { id: AccessRecord::id_for_object(id), data, is_temporary: false };
+            catalog.put(Object::Access(Arc::new(access)));
+        }
+    }
 }

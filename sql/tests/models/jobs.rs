@@ -73,6 +73,10 @@ fn a_failure_is_recorded_and_retried_early() {
         assert!(matches!(run(client, &due(client, "refresh").expect("due")), JobRun::Failed(_)));
         let stats = "SELECT last_run_status, total_failures, last_error, next_start < now() + '6 min' FROM timescaledb_information.job_stats";
         assert_eq!(client.rows(stats), ["Failed|1|division by zero|t"]);
+        client.rows(
+            "SELECT delete_job(job_id) FROM timescaledb_information.jobs WHERE hypertable_name = 'daily'",
+        );
+        assert!(client.rows(stats).is_empty());
     });
 }
 
@@ -126,6 +130,7 @@ fn invalid_and_unauthorized_calls_fail() {
             for statement in [
                 "CALL run_job(1000)",
                 "SELECT alter_job(1000)",
+                "SELECT delete_job(1000)",
                 "SELECT remove_retention_policy('m')",
                 "SELECT add_retention_policy('m', '1 day')",
             ] {

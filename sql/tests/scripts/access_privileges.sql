@@ -164,3 +164,18 @@ SELECT rolconfig, has_table_privilege(oid, 'later', 'SELECT'), pg_has_role('acl_
 DROP OWNED BY acl_owner;
 DROP OWNED BY acl_guest, acl_staff CASCADE;
 DROP ROLE acl_owner, acl_guest, acl_staff, acl_clerk;
+CREATE ROLE acl_host;
+CREATE SCHEMA hosted AUTHORIZATION acl_host;
+CREATE TYPE hosted.hosted_mood AS ENUM ('calm');
+CREATE TABLE hosted.hosted_rows (id serial);
+CREATE FUNCTION hosted.hosted_one() RETURNS int RETURN 1;
+CREATE VIEW public.hosted_view AS TABLE hosted.hosted_rows;
+CREATE TABLE public.visitor (id int DEFAULT hosted.hosted_one(), mood hosted.hosted_mood);
+DROP OWNED BY acl_host;
+SELECT count(*) FROM hosted.hosted_rows;
+DROP OWNED BY acl_host CASCADE;
+SELECT relname FROM pg_class WHERE relname LIKE 'hosted%' UNION ALL SELECT proname FROM pg_proc WHERE proname LIKE 'hosted%' UNION ALL SELECT typname FROM pg_type WHERE typname LIKE 'hosted%';
+INSERT INTO public.visitor DEFAULT VALUES RETURNING *;
+CREATE SCHEMA hosted AUTHORIZATION acl_host CREATE TABLE own_rows (id serial);
+DROP OWNED BY acl_host;
+DROP ROLE acl_host;

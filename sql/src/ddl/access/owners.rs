@@ -38,12 +38,36 @@ impl Schema<'_> {
         let is_database =
             |object: &Object| matches!(object, Object::Schema(schema) if schema.name == "public");
         let owned = editor.owned_by(&roles).into_iter().filter_map(|id| editor.catalog.object(id));
-        let owned: Vec<Object> = owned.filter(|object| !is_database(object)).cloned().collect();
+        let (schemas, owned): (Vec<_>, _) = owned
+            .filter(|object| !is_database(object))
+            .cloned()
+            .partition(|object| matches!(object, Object::Schema(_)));
 
         editor.revoke_all(&roles).await?;
         self.remove_from_policies(&roles);
         self.drop_together(owned, cascade).await?;
+        for schema in schemas {
+            self.drop_owned_schema(&schema, cascade).await?;
+        }
         self.editor().remove_orphans();
+        Ok(())
+    }
+
+    /// The objects that are still in it belong to other roles.
+    async fn drop_owned_schema(&mut self, schema: &Object, cascade: bool) -> Result<()> {
+        let id = schema.id();
+        let contents: Vec<_> = self
+            .catalog
+            .objects()
+            .filter(|object| object.schema() == id && object.id() != id)
+            .cloned()
+            .collect();
+        for object in &contents {
+            self.note_cascade(&schema.description(), &object.description(), cascade)?;
+        }
+        self.drop_together(contents, true).await?;
+        self.check_extensions_in(id)?;
+        self.remove(id);
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! `alter_job`.
+//! `alter_job` and `delete_job`.
 
 use super::arguments::{named_job, refuse_unsupported, with_schedule};
 use crate::error::Result;
@@ -29,4 +29,13 @@ pub(super) async fn alter_job(call: Call<'_>) -> Result<Value> {
     Ok(set_of(states.iter().map(|state| {
         Value::Record(settings_row(&job).into_iter().chain([next_start(&job, state)]).collect())
     })))
+}
+
+pub(super) async fn delete_job(call: Call<'_>) -> Result<Value> {
+    call.require_writable()?;
+    let (table, _) = named_job(&call, &*call.session.open_catalog()?)?;
+    call.session.lock_job_table(table.id).await?;
+
+    let (table, job) = named_job(&call, &*call.session.open_catalog()?)?;
+    call.session.store_job(&table, job.action.kind(), None).await.map(|()| Value::text(""))
 }

@@ -1,7 +1,7 @@
 //! The routines for jobs, with TimescaleDB's names and parameters.
 
 use super::actions::run_job;
-use super::alter::alter_job;
+use super::alter::{alter_job, delete_job};
 use super::policies::{add, remove};
 use crate::catalog::jobs::JobKind::{Compression, Refresh, Retention};
 use crate::session::natives::{Input, Native, Returns, optional, required};
@@ -80,6 +80,12 @@ pub(in crate::session) const NATIVES: &[Native] = &[
         inputs: &[required("job_id", Int4)],
         returns: Returns::Procedure,
         body: |call| Box::pin(run_job(call)),
+    },
+    Native {
+        name: "delete_job",
+        inputs: &[required("job_id", Int4)],
+        returns: Returns::Value(Void),
+        body: |call| Box::pin(delete_job(call)),
     },
     Native {
         name: "alter_job",
