@@ -32,12 +32,13 @@ DUMPED = """
     create index on sites using gist (g gist_geometry_ops_nd);
     create index on sites using gist (earth);
     create index on sites using gist (st_centroid(area)) where area && earth::geometry;
-    create function easting(g geometry) returns float8 language sql return st_x(g::geometry(PointZ)) + (g <-> g);
+    create function easting(g geometry) returns float8 language sql return ST_X(g::geometry(PointZ)) + (g <-> g);
     create function keep() returns trigger language plpgsql as 'begin return old; end';
-    create trigger moved before update on sites for each row when (not old.g ~= new.earth::geometry) execute function keep();
+    create trigger moved before update on sites for each row when (not new.g ~= old.earth::geometry) execute function keep();
     create policy near on sites using (g && st_buffer(earth::geometry, 1));
     create view nearby as select id, easting(g), g <-> st_point(1, 0, 4326) as distance, parts[1] = geometry 'POINT(1 2)' as same, auth_name,
         cast(earth as geometry(PointZ, 4326)), st_extent(g) over () from sites join spatial_ref_sys on srid = st_srid(g);
+    create view named_alike as with st_x (n) as (values (1)), st_y (n) as (table st_x) table st_y;
     insert into sites values (1, 'POINT(1 2 0.1)', default, '{POINT(1 2):LINESTRING EMPTY}', st_makeenvelope(0, 0, 1, 1), 'BOX(1 2,3 4)');
     insert into sites values (2);
 """

@@ -33,18 +33,22 @@ fn uses(object: &Object, extension: &str, catalog: &Catalog) -> bool {
 
 /// In a stored definition, the user's own objects have a schema.
 fn mentions(text: &str, extension: &str, catalog: &Catalog) -> bool {
+    let folded: Vec<String> =
+        significant(text).map(|word| word.name().unwrap_or_else(|| word.text.to_owned())).collect();
     let words: Vec<&str> =
-        ["", ""].into_iter().chain(significant(text).map(|word| word.text)).chain([""]).collect();
+        ["", ""].into_iter().chain(folded.iter().map(String::as_str)).chain([""]).collect();
     words.array_windows().any(|&[schema, before, word, after]| {
         let is_users = || {
-            let name = Name { schema: Some(schema.trim_matches('"').to_owned()), name: word.to_owned() };
+            let name = Name { schema: Some(schema.to_owned()), name: word.to_owned() };
             before == "."
                 && (!catalog.routines(&name, &[]).is_empty()
                     || catalog.schemas_of(&name, &[]).iter().any(|id| catalog.is_taken(*id, word)))
         };
-        let is_call_or_type =
-            after == "(" || schema == "pg_catalog" || before.ends_with(':') || before == "AS" && after == ")";
-        let is_relation = matches!(before, "FROM" | "JOIN" | ".")
+        let is_call_or_type = after == "(" && before != "fetch"
+            || schema == "pg_catalog"
+            || before.ends_with(':')
+            || before == "as" && after == ")";
+        let is_relation = before == "."
             && catalog.system_tables().any(|table| {
                 table.name == word
                     && table.extension() == Some(extension)

@@ -171,6 +171,10 @@ impl Schema<'_> {
                 }
                 ("oids", _) if option.is_on() == Some(false) => {}
                 ("oids", _) => return Err(SqlError::unsupported("a table declared WITH OIDS")),
+                (name, _) if name.starts_with("tsdb.") || name.starts_with("timescaledb.") => {
+                    let error = SqlError::unsupported(format!("the option {name} in CREATE TABLE"));
+                    return Err(error.hint("Use create_hypertable and ALTER TABLE."));
+                }
                 _ => set_parameters(&mut table.options, std::slice::from_ref(option), of_table)?,
             }
         }

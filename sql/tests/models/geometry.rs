@@ -106,3 +106,15 @@ fn a_schema_is_not_dropped_while_its_extension_is_in_use() {
         assert_eq!(client.error("select null::geometry"), "42704");
     });
 }
+
+#[test]
+fn distances_between_points_neither_overflow_nor_underflow() {
+    with_client(|client| {
+        client.rows("create extension postgis");
+        assert_eq!(
+            client
+                .rows("select st_point(0, 0) <-> st_point(1e200, 0), st_point(0, 0) <-> st_point(0, 1e-200)"),
+            ["1e+200|1e-200"]
+        );
+    });
+}

@@ -96,7 +96,7 @@ fn refuses_excessive_and_unsupported_calls() {
             ("st_buffer(st_point(0, 0), 1, 'side=left')", "0A000", "side=left"),
             ("st_buffer(st_point(0, 0)::geography, 1)", "0A000", "st_buffer"),
             ("st_distance('LINESTRING(0 0,1 1)'::geography, 'POINT(0 0)')", "0A000", "st_distance"),
-            ("st_transform(st_point(2, 48, 4326), 2000)", "0A000", "2000"),
+            ("st_transform(st_point(2, 48, 4326), 6871)", "0A000", "6871"),
             ("st_transform(st_point(2, 48, 4326), 4807)", "0A000", "4807"),
             ("st_transform(st_point(2, 48, 4326), 5513)", "0A000", "5513"),
             ("st_transform('SRID=4267;POINT(-100 40)', 4326)", "0A000", "4267"),

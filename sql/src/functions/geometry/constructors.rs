@@ -72,6 +72,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     f("st_geomfromgeojson", &[Json], Type::Geometry, from_geojson),
     f("st_geomfromgeojson", &[Jsonb], Type::Geometry, from_geojson),
     f("st_geogfromtext", &[Text], Type::Geography, |args, _| geography(wkt::read(text_at(args, 0))?)),
+    f("st_geographyfromtext", &[Text], Type::Geography, |args, _| geography(wkt::read(text_at(args, 0))?)),
     f("st_geogfromwkb", &[Bytea], Type::Geography, |args, _| geography(wkb::read(bytes(&args[0]))?)),
     f("st_point", &[Float8, Float8], Type::Geometry, point),
     f("st_point", &[Float8, Float8, Int4], Type::Geometry, point),

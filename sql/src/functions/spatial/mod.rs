@@ -8,13 +8,14 @@
 //! | `measures`, `geodesic` | distance, length and area in the plane; on the ellipsoid |
 //! | `constructions`, `buffer`, `overlay` | geometries derived from one or two others |
 //! | `aggregates` | geometries made of many others |
-//! | `transform` | conversion between reference systems |
+//! | `transform`, `inaccurate_srids` | conversion between reference systems |
 
 mod aggregates;
 mod buffer;
 mod constructions;
 mod elevation;
 mod geodesic;
+mod inaccurate_srids;
 mod measures;
 mod operands;
 mod overlay;

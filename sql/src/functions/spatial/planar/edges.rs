@@ -35,7 +35,9 @@ pub(super) fn dot(a: Coord, b: Coord) -> f64 {
 
 /// The distance between two points.
 pub(crate) fn separation(a: Coord, b: Coord) -> f64 {
-    dot(a - b, a - b).sqrt()
+    let square = dot(a - b, a - b);
+    // `hypot` cannot overflow or underflow, but is slower and rounds differently from PostGIS.
+    if square.is_normal() { square.sqrt() } else { (a.x - b.x).hypot(a.y - b.y) }
 }
 
 /// Where a segment comes closest to a point, from 0 at its start to 1 at its end.
