@@ -237,6 +237,30 @@ fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
     }
 }
 
+#[test]
+fn a_storm_on_the_data_models_holds_and_replays() {
+    let report = replay(&["--scenario", "models", "--seed", "2"]);
+    for path in ["data model audits", "SQL policies", "automatic indexes"] {
+        assert!(covered(&report, path) > 0, "{report}");
+    }
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn storms_find_faults_of_the_data_models() {
+    for (fault, finding) in [
+        ("spatial-index-ignores-updates", "the spatial index"),
+        ("deletes-skip-invalidation", "the continuous aggregate yields"),
+        ("writes-ignore-compressed-rows", "the hypertable yields"),
+        ("traversal-skips-last-level", "the graph"),
+        ("jobs-run-unclaimed", "a job that was due once"),
+    ] {
+        let flags = format!("--scenario models --seeds 4..20 --jobs 1 --fail-fast --plant {fault}");
+        let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
+        assert!(code == Some(1) && report.contains(finding), "{report}");
+    }
+}
+
 /// Only storms in which one node grows to several voters can find this fault. The first seed is such a storm.
 #[test]
 #[cfg(debug_assertions)]

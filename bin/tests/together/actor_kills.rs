@@ -10,7 +10,7 @@ use trandb_client::blocking::Client;
 
 /// The kinds of actors below the root supervisor.
 const KINDS: &str =
-    "control controller coordinator coordinators group jobs oracle partition replicas router wal";
+    "control controller coordinator coordinators group jobs oracle partition replicas router sql_jobs wal";
 
 /// Well below `txn.idle_timeout_ms`, after which any lock is released.
 const RELEASE_MAX: Duration = Duration::from_secs(20);

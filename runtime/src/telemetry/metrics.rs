@@ -113,7 +113,7 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Requests that a retired partition refused, and that were sent to its successors.",
     ),
-    row("trandb_sql_jobs_running", Gauge, &[], "SQL jobs that this node is running."),
+    row("trandb_sql_jobs_running", Gauge, &["kind"], "SQL jobs that this node is running."),
     row("trandb_sql_job_runs_total", Counter, &["kind", "outcome"], "Finished runs of SQL jobs."),
     row("trandb_sql_job_duration_seconds", SECONDS, &["kind"], "Duration of the runs of SQL jobs."),
     row("trandb_prometheus_samples_total", Counter, &["kind"], "Samples of remote writes and reads."),

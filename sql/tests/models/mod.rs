@@ -8,6 +8,7 @@ mod graph_patterns;
 mod graph_statements;
 mod hypertables;
 mod jobs;
+mod lost_schemas;
 mod spatial_functions;
 mod spatial_index;
 mod time_buckets;

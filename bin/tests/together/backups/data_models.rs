@@ -71,6 +71,31 @@ fn a_backup_carries_all_data_models() {
 }
 
 #[test]
+fn a_backup_carries_automatic_indexes() {
+    const SEARCH: &str = "SELECT id FROM tickets WHERE code = -7";
+    let cluster = single_node();
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    run(
+        &mut client,
+        "CREATE TABLE tickets (id int PRIMARY KEY, code int); ALTER DATABASE trandb SET trandb.auto_index = on",
+    );
+    run(&mut client, "INSERT INTO tickets SELECT n, -n FROM generate_series(1, 3000) n");
+    run(&mut client, "ANALYZE tickets");
+    let search = |client: &mut Client| {
+        assert_eq!(ask(client, SEARCH), "7");
+        let plan = ask(client, &format!("EXPLAIN {SEARCH}"));
+        if plan.contains("_auto") { Ok(()) } else { Err(plan) }
+    };
+    eventually("an index is built", || search(&mut client));
+
+    let folder = tempfile::tempdir().expect("a folder");
+    cli(&cluster, &format!("backup create {}", folder.path().display()));
+    cli(&cluster, &format!("restore {} --database trandb --as copy", folder.path().display()));
+    run(&mut client, "DROP TABLE tickets");
+    assert_eq!(search(&mut connect_to(&cluster, "user=trandb dbname=copy")), Ok(()));
+}
+
+#[test]
 #[ignore = "needs pg_dump: .ci/run drivers"]
 fn a_dump_carries_spatial_objects_and_all_rows() {
     let cluster = single_node();

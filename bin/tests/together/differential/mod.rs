@@ -7,6 +7,7 @@
 //! | `DIFFERENTIAL_SEED` | the seed of the first round | 1 |
 //! | `DIFFERENTIAL_TRANSACTIONS` | how many to run of each workload | 200 or 60 |
 //! | `DIFFERENTIAL_NODES` | the size of the cluster; transactions go through all its nodes | 1 |
+//! | `DIFFERENTIAL_PLANT` | a fault to plant in debug nodes, which the test should find | |
 //! | `TRANDB_BIN_DIR` | a directory with another `trandb-node` | |
 //! | `POSTGRES_BIN_DIR` | the directory of `initdb` and `postgres` | Debian's |
 
@@ -173,7 +174,9 @@ fn compare(workload: &Workload, default_count: u64) {
     let (first, count) =
         (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_TRANSACTIONS", default_count));
     let postgres = Postgres::start();
-    let cluster = Cluster::start(setting("DIFFERENTIAL_NODES", 1) as usize, &[]);
+    let planted = std::env::var("DIFFERENTIAL_PLANT").map(|fault| ("TRANDB_PLANT", fault));
+    let cluster =
+        Cluster::start_with(setting("DIFFERENTIAL_NODES", 1) as usize, &[], planted.into_iter().collect());
     let sessions = cluster.nodes.iter().map(|node| connect(&node.ports.postgres)).collect();
     let mut pair = Pair { reference: postgres.connect("ada"), sessions, node: 0 };
     assert!(pair.compare("CREATE ROLE tenant", &mut History::new(first, false)));

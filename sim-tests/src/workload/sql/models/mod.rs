@@ -72,14 +72,7 @@ impl Workload for Models {
                 }
             }
             if node == 0 {
-                let last_audit = async || {
-                    audit(&mut session).await?;
-                    series::expect_refreshed(&mut session).await
-                };
-                self.board
-                    .eventually(last_audit)
-                    .await
-                    .map_err(|problem| format!("the last audit: {problem:?}"))?;
+                self.finish(&mut session).await?;
             }
             Ok(())
         })
@@ -107,6 +100,25 @@ impl Models {
         }
         self.is_ready.set(true);
         Ok(())
+    }
+
+    async fn finish(&self, session: &mut Session) -> turmoil::Result {
+        let last_audit = async || match audit(session).await {
+            Err(Problem::Failed(failure)) => Err(format!("models: the last audit cannot be run: {failure}")),
+            Err(Problem::Violation(violation)) => Ok(Err(violation)),
+            Ok(()) => Ok(Ok(())),
+        };
+        self.board.eventually(last_audit).await??;
+
+        let refreshed = async || {
+            sleep(Duration::from_secs(1)).await;
+            series::expect_refreshed(session).await
+        };
+        Ok(self
+            .board
+            .eventually(refreshed)
+            .await
+            .map_err(|problem| format!("after the last refresh: {problem:?}"))?)
     }
 }
 
