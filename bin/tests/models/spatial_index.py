@@ -5,6 +5,7 @@ full:  the same with all 235,000 cities, and again after a node is killed.
 race:  the median time of each query, relative to PostGIS's.
 """
 
+import math
 import random
 import statistics
 import time
@@ -23,14 +24,14 @@ def box(side):
     return f"st_makeenvelope(%(x)s - {side / 2}, %(y)s - {side / 2}, %(x)s + {side / 2}, %(y)s + {side / 2}, 4326)"
 
 
-# Each runs for many locations.
+# Each runs for many locations. With a second sort key, PostgreSQL 15 would not use its index for the nearest rows.
 SEARCHES = {
     "box of 1 degree": f"SELECT id, name FROM cities WHERE geom && {box(1)}",
     "box of 10 degrees, count": f"SELECT count(*) FROM cities WHERE geom && {box(10)}",
     "within 25 km": f"SELECT id, name FROM cities WHERE st_dwithin(geog, {POINT}::geography, 25000)",
-    "ten nearest": f"SELECT id, name FROM cities ORDER BY geom <-> {POINT}, id LIMIT 10",
-    "ten nearest, geography": f"SELECT id, name FROM cities ORDER BY geog <-> {POINT}::geography, id LIMIT 10",
-    "ten nearest, filtered": f"SELECT id, name FROM cities WHERE population > 20000 ORDER BY geom <-> {POINT}, id LIMIT 10",
+    "ten nearest": f"SELECT geom <-> {POINT}, name FROM cities ORDER BY 1 LIMIT 10",
+    "ten nearest, geography": f"SELECT geog <-> {POINT}::geography, name FROM cities ORDER BY 1 LIMIT 10",
+    "ten nearest, filtered": f"SELECT geom <-> {POINT}, name FROM cities WHERE population > 20000 ORDER BY 1 LIMIT 10",
     "country of a point": f"SELECT name FROM countries WHERE st_contains(geom, {POINT})",
 }
 JOINS = {
@@ -38,8 +39,8 @@ JOINS = {
     "join with one country": "SELECT sum(population) FROM countries n JOIN cities c ON st_intersects(n.geom, c.geom) WHERE n.name = 'Peru'",
     "join by distance": """SELECT a.id, count(*) FROM cities a JOIN cities b ON st_dwithin(a.geom, b.geom, 0.1234567)
                            WHERE a.id < 200 GROUP BY 1""",
-    "lateral nearest": """SELECT a.id, b.id FROM cities a, LATERAL (SELECT id FROM cities ORDER BY geom <-> a.geom, id LIMIT 3) b
-                          WHERE a.id < 200""",
+    "lateral nearest": """SELECT b.* FROM cities a, LATERAL (SELECT geom <-> a.geom, name FROM cities ORDER BY 1 LIMIT 3) b
+                          WHERE a.id < 200 ORDER BY a.id, 1""",
 }
 EDGES = [{"x": x, "y": y} for x, y in [(180.0, -16.8), (-179.99, -16.5), (0.0, 90.0), (77.0, -90.0), (-140.0, -40.0)]]
 
@@ -75,6 +76,13 @@ def load(session, cities):
     session.execute("VACUUM ANALYZE")
 
 
+def are_equal(query, ours, theirs):
+    """Neighbours are compared by their distances, because ties come in any order."""
+    if "<->" not in query:
+        return sorted(ours) == sorted(theirs)
+    return all(math.isclose(own[0], other[0], rel_tol=1e-7) for own, other in zip(ours, theirs, strict=True))
+
+
 def compare(ours, theirs, query, all_parameters):
     """Checks that both return the same rows. Returns the median time of each, in milliseconds."""
     times, rows = ([], []), 0
@@ -84,8 +92,8 @@ def compare(ours, theirs, query, all_parameters):
             start = time.perf_counter()
             cursor = session.execute(query, parameters)
             own_times.append(1000 * (time.perf_counter() - start))
-            answers.append(cursor.fetchall() if query.endswith("LIMIT 10") else sorted(cursor))
-        assert answers[0] == answers[1], (query, parameters, set(answers[0]) ^ set(answers[1]))
+            answers.append(cursor.fetchall())
+        assert are_equal(query, *answers), (query, parameters, set(answers[0]) ^ set(answers[1]))
         rows += len(answers[0])
     assert rows, f"no rows for {query}"
     return [statistics.median(own_times) for own_times in times]
