@@ -60,9 +60,11 @@ impl Database {
         let (at, keyspace) = (scan.at?, self.keyspace(scan.keyspace.as_deref()).ok()?);
         let range = Range::of(scan, keyspace).ok()?;
         let [partition] = range.partitions(&self.routes.borrow().table)[..] else { return None };
+        // Only one node issues timestamps. The others go by the last one that they received.
+        let is_past = self.context.granted.recent(self.context.uptime_ms()) >= Some(at);
         if keyspace.compression() != Compression::None
             || range.is_reverse
-            || at > self.context.timestamps_now(1)?
+            || !is_past && at > self.context.timestamps_now(1)?
         {
             return None;
         }

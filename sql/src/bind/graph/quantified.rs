@@ -139,8 +139,12 @@ impl Quantified<'_, '_> {
                 values.extend(self.key_of_end(edge, end, vertex)?);
             }
         }
+        let conditions = self.conditions(hop)?;
+        if conditions.is_empty() && args.is_empty() {
+            return Ok(edge.plan.clone().project(values.split_off(edge.values.len())));
+        }
         let output = [args, &pass_through(edge.values.len()..values.len())].concat();
-        Ok(edge.plan.clone().project(values).filter(self.conditions(hop)?).project(output))
+        Ok(edge.plan.clone().project(values).filter(conditions).project(output))
     }
 
     /// Returns the columns of one end of an edge, in the order of the vertex key.

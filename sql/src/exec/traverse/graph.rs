@@ -52,7 +52,15 @@ pub(super) struct Graph {
     pub(super) edge_rows: Vec<Row>,
     /// After a collision, a vertex takes the next free hash.
     ids: ByHash<VertexId>,
+    /// For each table, the vertices whose key is one integer. Finding them needs no comparison, which would miss the cache.
+    by_integer: Vec<ByHash<VertexId>>,
     pub(super) bytes: usize,
+}
+
+/// A hash without collisions: each step can be inverted.
+pub(super) fn perfect_hash(number: u64) -> u64 {
+    let mixed = (number ^ (number >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    mixed ^ (mixed >> 32)
 }
 
 impl Graph {
@@ -61,18 +69,29 @@ impl Graph {
         if key.iter().any(Value::is_null) {
             return None;
         }
+        let id = self.number(table, key);
+        if id == self.vertices.len() {
+            self.bytes += 2 * size_of::<Vertex>() + key.iter().map(Value::weight).sum::<usize>();
+            self.vertices.push(Vertex { table, key: key.to_vec(), ..Vertex::default() });
+        }
+        Some(id)
+    }
+
+    /// An unknown key gets the next number.
+    fn number(&mut self, table: usize, key: &[Value]) -> VertexId {
+        if let [Value::Int(number)] = key {
+            self.by_integer.resize_with(self.by_integer.len().max(table + 1), ByHash::default);
+            return *self.by_integer[table]
+                .entry(perfect_hash(number.cast_unsigned()))
+                .or_insert(self.vertices.len());
+        }
         let mut slot = hash(key);
         loop {
             let id = *self.ids.entry(slot).or_insert(self.vertices.len());
-            match self.vertices.get(id) {
-                Some(known) if known.table == table && equal(&known.key, key) => return Some(id),
-                Some(_) => slot = slot.wrapping_add(1),
-                None => {
-                    self.bytes += 2 * size_of::<Vertex>() + key.iter().map(Value::weight).sum::<usize>();
-                    self.vertices.push(Vertex { table, key: key.to_vec(), ..Vertex::default() });
-                    return Some(id);
-                }
+            if self.vertices.get(id).is_none_or(|known| known.table == table && equal(&known.key, key)) {
+                return id;
             }
+            slot = slot.wrapping_add(1);
         }
     }
 

@@ -58,7 +58,7 @@ impl<'p> Traverse<'p> {
     /// Returns the next rows, or none at the end. A batch may be empty.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         let room = exec.batch_room();
-        while self.found.len() < BATCH && (self.found.is_empty() || room.is_left()) {
+        while self.found.len() < self.batch_min(exec) || self.found.len() < BATCH && room.is_left() {
             if self.cursor.is_some() {
                 self.step(exec).await?;
             } else if let Some(row) = self.waiting.next() {
@@ -75,6 +75,16 @@ impl<'p> Traverse<'p> {
             exec.pause(0).await?;
         }
         Ok(Some(std::mem::take(&mut self.found)))
+    }
+
+    /// A wide search returns large batches, so that the join above changes to a hash table before it has looked up many rows.
+    fn batch_min(&self, exec: &Exec<'_>) -> usize {
+        match &self.cursor {
+            Some(Cursor::Levels(_, returned)) if *returned > 4 * BATCH && self.plan.aggregates.is_empty() => {
+                1 + exec.memory_max / 16 / (size_of::<Value>() * (self.row.len() + 4))
+            }
+            _ => 1,
+        }
     }
 
     fn max_hops(&self, exec: &Exec<'_>) -> u32 {

@@ -6,7 +6,7 @@ use crate::exec::fetch::{Entries, KEYS_AT_ONCE, rows_of};
 use crate::exec::gather::Each;
 use crate::exec::keys::after;
 use crate::exec::{Exec, Outer, Running, place_of};
-use crate::plan::{Access, Branch, Plan, Traversal};
+use crate::plan::{Access, Branch, Expr, Plan, Traversal};
 use crate::store::{KeyBuilder, Range, Reading};
 use crate::value::{Row, equal};
 
@@ -17,7 +17,7 @@ const RANGES_MAX: usize = 16_384;
 const PAGE: usize = 1024;
 
 /// The costs of a range and of a batch, in rows of a sequential scan.
-const RANGE_COST: u64 = 12;
+const RANGE_COST: u64 = 16;
 const BATCH_COST: u64 = 100;
 
 /// Smaller tables are costed as if they had this number of rows, because statistics lag behind a growing table.
@@ -39,7 +39,13 @@ struct Source<'p> {
 }
 
 impl<'p> Source<'p> {
-    fn new(plan: &'p Plan, role: Role) -> Self {
+    fn new(mut plan: &'p Plan, role: Role) -> Self {
+        // After column pruning, the projection mostly changes nothing.
+        if let Plan::Project { input, exprs } = plan
+            && exprs.iter().map(Expr::as_column).eq((0..input.width()).map(Some))
+        {
+            plan = input;
+        }
         let has_no_path = |branch: &Branch<'_>| branch.scan.access == Access::default();
         let branches =
             Branch::all_of(plan, role.near.1.clone().collect()).filter(|all| all.iter().all(has_no_path));

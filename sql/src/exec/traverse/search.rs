@@ -1,6 +1,6 @@
 //! Breadth-first search.
 
-use super::graph::{Aspect, Edge, VertexId};
+use super::graph::{Aspect, Edge, VertexId, perfect_hash};
 use super::reader::Reader;
 use crate::error::Result;
 use crate::exec::Exec;
@@ -30,9 +30,8 @@ pub(super) struct Search {
     visited: ByHash<usize>,
 }
 
-/// A hash without collisions: the factor is odd.
 fn slot(vertex: VertexId) -> u64 {
-    (vertex as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    perfect_hash(vertex as u64)
 }
 
 impl Search {
