@@ -77,7 +77,7 @@ impl Candidates {
             if self.queue.peek().is_some_and(|entry| entry.0.0 == least) {
                 entries.extend(self.queue.pop().map(|Reverse((_, key, value))| (key, value)));
             } else if let Some([before, after]) = self.frontier.take_nearest() {
-                self.page_size = (self.page_size + self.page_size / 8).max(count).min(KEYS_AT_ONCE);
+                self.page_size = (self.page_size + self.page_size / 8).max(count / 2).min(KEYS_AT_ONCE);
                 self.read(scan, before, true, exec).await?;
                 self.read(scan, after, false, exec).await?;
             }
@@ -226,7 +226,7 @@ impl<'p> NearestScan<'p> {
         }
 
         let entries = candidates.take(scan, self.batch, exec).await?;
-        self.batch = (2 * self.batch).min(KEYS_AT_ONCE);
+        self.batch = (self.batch + self.batch.div_ceil(4)).min(KEYS_AT_ONCE);
         self.enqueue(&scan.access, entries, None, exec).await
     }
 

@@ -14,8 +14,11 @@ use bytes::Bytes;
 const PIECES_MAX: usize = 4;
 
 /// The waste that a span may have relative to the rectangle's area: at first, and after a full page.
-const FIRST_WASTE_MAX: f64 = 4.0;
+const FIRST_WASTE_MAX: f64 = 2.0;
 const WASTE_MAX: f64 = 0.2;
+
+/// The same at first for a class of boxes. Its rectangle is mostly a few boxes wide, so requests cost more than entries.
+const BOX_WASTE_MAX: f64 = 32.0;
 
 /// The size of a span's first page, and the size that pages grow to.
 const PAGE_MIN: usize = 64;
@@ -60,7 +63,10 @@ impl WindowSearch {
         let smallest = self.regions.first().copied().unwrap_or(Region::EVERYTHING);
         for window in smallest.boxes().map(GridBox::of) {
             let min = window.min.map(|cell| cell.saturating_sub(class.size()));
-            self.add_pieces(&span(GridBox { min, ..window }), FIRST_WASTE_MAX);
+            self.add_pieces(
+                &span(GridBox { min, ..window }),
+                if class == Class::POINTS { FIRST_WASTE_MAX } else { BOX_WASTE_MAX },
+            );
         }
     }
 
@@ -113,7 +119,7 @@ impl WindowSearch {
             }
         }
         if let Some(next) = page.next {
-            let page_size = (3 * span.page_size).min(PAGE_MAX);
+            let page_size = (2 * span.page_size).min(PAGE_MAX);
             self.add_pieces(&Span { keys: next..span.keys.end, page_size, ..span }, WASTE_MAX);
         }
         Ok(())
