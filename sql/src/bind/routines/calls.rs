@@ -253,8 +253,8 @@ impl<'a> Binder<'a> {
             let Environment { catalog, path, .. } = self.environment;
             let names_parameters = !call.arg_names.is_empty()
                 && !crate::functions::exists(call.name.name())
-                && !(catalog.routines(&object_name(&call.name)?, path).is_empty()
-                    && self.natives(call).is_empty());
+                && (!catalog.routines(&object_name(&call.name)?, path).is_empty()
+                    || !self.natives(call).is_empty());
             return if may_be_built_in(call, catalog) && !names_parameters {
                 Ok(None)
             } else {
