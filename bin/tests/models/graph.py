@@ -227,8 +227,8 @@ def main():
         }
         times = check_shortest(systems, graph, pairs)
         seconds = check_reachability(dbs[1], graph, dog)
+        report(times)
         if options.mode == "race":
-            report(times)
             return
 
         for a, b in pairs:
