@@ -261,6 +261,10 @@ impl Database for Source {
         self.backend.cluster_version() >= ClusterVersion::V6
     }
 
+    fn has_data_models(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V7
+    }
+
     fn can_ingest(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V3
     }
@@ -282,6 +286,12 @@ impl Database for Source {
             Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
             Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
             Fault::TableLocksIgnored => Planted::TableLocksIgnored,
+            Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,
+            Fault::DeletesSkipInvalidation => Planted::DeletesSkipInvalidation,
+            Fault::WritesIgnoreCompressedRows => Planted::WritesIgnoreCompressedRows,
+            Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
+            Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
+            Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
         })
     }
 
@@ -336,6 +346,14 @@ impl Database for Source {
         Box::pin(self.list_sessions())
     }
 
+    fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
+        Box::pin(self.list_workloads())
+    }
+
+    fn is_under_pressure(&self) -> bool {
+        self.backend.is_under_pressure()
+    }
+
     fn session(&self, pid: i32, signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
         let request = signal.map_or(SessionRequest::Find(pid), |signal| SessionRequest::Signal(pid, signal));
         Box::pin(self.ask_session(pid, request))
@@ -376,6 +394,10 @@ impl Database for Source {
         match self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last))) {
             Ok(last) | Err(last) => next(last),
         }
+    }
+
+    fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(async { Ok(self.fresh_timestamp().await?.millis() as i64 * 1000 - TO_2000) })
     }
 
     fn random(&self) -> u64 {

@@ -21,6 +21,10 @@ pub enum Expr {
     },
     Binary {
         operator: String,
+        /// The schema in `OPERATOR(schema.op)`, unless it is `pg_catalog`.
+        schema: Option<String>,
+        /// The span of the operator.
+        span: Span,
         left: Box<Self>,
         right: Box<Self>,
     },

@@ -18,6 +18,7 @@ fn levels(expr: &Expr) -> (Level, Level) {
         Expr::Between { .. } | Expr::InList { .. } | Expr::InSubquery { .. } | Expr::Like { .. } => {
             precedence::LIKE
         }
+        Expr::Binary { schema: Some(_), .. } => precedence::qualified(dialect),
         Expr::Binary { operator, .. } | Expr::Quantified { operator, .. } => {
             precedence::infix(operator, dialect)
         }
@@ -77,7 +78,16 @@ impl Display for Expr {
             Self::Prefix { operator, operand } => {
                 write!(f, "{operator}{}{}", when(!matches!(&**operator, "+" | "-"), " "), self.right(operand))
             }
-            Self::Binary { operator, left, right } => {
+            Self::Binary { operator, schema: Some(schema), left, right, .. } => {
+                write!(
+                    f,
+                    "{} OPERATOR(\"{}\".{operator}) {}",
+                    self.left(left),
+                    schema.replace('"', "\"\""),
+                    self.right(right)
+                )
+            }
+            Self::Binary { operator, left, right, .. } => {
                 write!(f, "{} {operator} {}", self.left(left), self.right(right))
             }
             Self::And(operands) => self.junction(f, operands, " AND "),

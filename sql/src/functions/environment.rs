@@ -21,6 +21,12 @@ pub trait Introspection: std::fmt::Debug + Sync {
     /// The same for a stored expression.
     fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String;
 
+    /// The same for the condition of a trigger on a table.
+    fn shown_trigger_condition(&self, text: &str, table: &Table, environment: &Environment) -> String;
+
+    /// The same for the SQL-standard body of a routine.
+    fn shown_body(&self, routine: &Routine, environment: &Environment) -> String;
+
     /// Computes the rows of a system table.
     fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row>;
 
@@ -65,6 +71,8 @@ type OpenDetached = fn(&Environment) -> Box<dyn DetachedSession>;
 /// The state of a statement's calls of user-defined functions.
 #[derive(Debug, Default)]
 pub struct Calls {
+    /// The built-in routines that the session runs.
+    pub(crate) natives: &'static [Arc<Routine>],
     open_detached: Option<OpenDetached>,
     detached: Mutex<Option<Box<dyn DetachedSession>>>,
     /// The session's settings after the last call.
@@ -72,8 +80,8 @@ pub struct Calls {
 }
 
 impl Calls {
-    pub(crate) fn new(open_detached: OpenDetached) -> Self {
-        Self { open_detached: Some(open_detached), ..Self::default() }
+    pub(crate) fn new(open_detached: OpenDetached, natives: &'static [Arc<Routine>]) -> Self {
+        Self { natives, open_detached: Some(open_detached), ..Self::default() }
     }
 }
 
@@ -98,6 +106,8 @@ pub struct Environment {
     pub clock: Option<Arc<dyn Clock>>,
     /// The connection's number.
     pub connection: i32,
+    /// The session's hypothetical indexes.
+    pub hypothetical: crate::advisor::Hypotheticals,
     /// Settings by name.
     pub settings: Arc<BTreeMap<String, String>>,
     /// The state of the random number generator.
@@ -135,6 +145,7 @@ impl Environment {
             statement_time,
             clock: None,
             connection: 0,
+            hypothetical: crate::advisor::Hypotheticals::default(),
             settings: Arc::default(),
             random: AtomicU64::default(),
             wishes: Mutex::default(),

@@ -1,6 +1,8 @@
 //! The transactional key-value database beneath SQL. The gateway implements these traits.
 
 pub mod catalog;
+pub(crate) mod jobs;
+pub(crate) mod rows;
 
 use crate::error::{Result, SqlError, state};
 use crate::privileges::{Authority, RoleChange};
@@ -214,6 +216,18 @@ pub enum Fault {
     TriggersIgnoreDeletes,
     /// Statements on a table do not wait for its `LOCK TABLE`.
     TableLocksIgnored,
+    /// An update leaves the entry of a spatial index as it is.
+    SpatialIndexIgnoresUpdates,
+    /// Deleting rows does not invalidate the buckets of continuous aggregates.
+    DeletesSkipInvalidation,
+    /// `UPDATE` and `DELETE` do not decompress the rows that they match.
+    WritesIgnoreCompressedRows,
+    /// A graph traversal ends one level early.
+    TraversalSkipsLastLevel,
+    /// Every node runs a due SQL job, without claiming it.
+    JobsRunUnclaimed,
+    /// Statements that read an automatic index become slower.
+    AutomaticIndexRegresses,
 }
 
 /// The cluster.
@@ -248,6 +262,10 @@ pub trait Database: Send + Sync {
     /// Whether all nodes understand the objects, types and functions of cluster version 6.
     fn has_extended_catalog(&self) -> bool {
         self.is_upgraded()
+    }
+    /// Whether all nodes understand those of cluster version 7: graphs, spatial data, time series and automatic indexes.
+    fn has_data_models(&self) -> bool {
+        self.has_extended_catalog()
     }
     /// True only in a simulation with this planted fault.
     fn is_planted(&self, _fault: Fault) -> bool {
@@ -308,6 +326,14 @@ pub trait Database: Send + Sync {
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(std::future::ready(Vec::new()))
     }
+    /// The [`Workload::encoded`](crate::advisor::Workload::encoded) of each other node. None for a node that does not respond.
+    fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+    /// Whether this node is short of memory or disk space, so that optional work should wait.
+    fn is_under_pressure(&self) -> bool {
+        false
+    }
     /// The session with this process ID, after sending it the signal if there is one.
     fn session(&self, _pid: i32, _signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
         Box::pin(std::future::ready(Ok(None)))
@@ -328,6 +354,10 @@ pub trait Database: Send + Sync {
     fn sleep(&self, micros: u64) -> BoxFuture<'static, ()>;
     /// Microseconds since 2000-01-01, by this node's clock.
     fn now(&self) -> i64;
+    /// The same by the cluster's timestamps, which one node's wrong clock does not move. It may take a request.
+    fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(std::future::ready(Ok(self.now())))
+    }
     /// A random number.
     fn random(&self) -> u64;
 }

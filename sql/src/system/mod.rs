@@ -2,16 +2,21 @@
 
 mod absent;
 mod activity;
+mod advisor;
 mod aggregates;
 mod attributes;
 mod code;
 mod constraints;
+mod continuous;
 mod data_types;
 mod databases;
 mod definition;
 mod depend;
 mod extensions;
+mod graphs;
+pub(crate) mod hypertables;
 mod indexes;
+pub(crate) mod jobs;
 mod partition;
 mod pg;
 mod policies;
@@ -21,6 +26,7 @@ mod roles;
 mod routines;
 mod rows;
 mod shared_dependencies;
+mod spatial;
 mod standard;
 mod statements;
 mod statistics;
@@ -30,8 +36,8 @@ mod views;
 pub(crate) use activity::{rows_of, signal};
 pub(crate) use indexes::operator_class;
 
-use crate::bind::{check_domain, shown_expression, shown_query};
-use crate::catalog::{Catalog, ObjectId, SystemTable, Table, UserType};
+use crate::bind::{Stored, check_domain, shown_expression, shown_query};
+use crate::catalog::{Catalog, ObjectId, Routine, SystemTable, Table, UserType};
 use crate::error::Result;
 use crate::functions::{Environment, Introspection};
 use crate::value::{Row, Value};
@@ -58,13 +64,19 @@ fn definitions() -> impl Iterator<Item = &'static Definition> {
         depend::TABLES,
         shared_dependencies::TABLES,
         standard::TABLES,
+        graphs::TABLES,
         absent::TABLES,
         activity::TABLES,
+        advisor::TABLES,
         roles::TABLES,
         code::TABLES,
         statements::TABLES,
         statistics::TABLES,
         views::TABLES,
+        hypertables::TABLES,
+        spatial::TABLES,
+        jobs::TABLES,
+        continuous::TABLES,
     ]
     .into_iter()
     .flatten()
@@ -87,6 +99,14 @@ impl Introspection for Describer {
 
     fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String {
         extensions::qualified(&shown_expression(text, table, environment), environment)
+    }
+
+    fn shown_trigger_condition(&self, text: &str, table: &Table, environment: &Environment) -> String {
+        extensions::qualified(&Stored::Trigger(table).shown(text, environment), environment)
+    }
+
+    fn shown_body(&self, routine: &Routine, environment: &Environment) -> String {
+        extensions::qualified(&Stored::Body(routine).shown(&routine.body, environment), environment)
     }
 
     fn check_domain(&self, domain: &UserType, value: &Value, environment: &Environment) -> Result<()> {

@@ -97,6 +97,10 @@ impl Store for Transaction {
         })
     }
 
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        Box::pin(self.scan_ranges(ranges))
+    }
+
     /// The leaders read committed rows at the statement's snapshot. That misses the transaction's own writes, and is not validated.
     fn send(
         &mut self,

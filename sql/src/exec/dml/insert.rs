@@ -1,11 +1,12 @@
 //! `INSERT`, with `ON CONFLICT`.
 
+use super::append;
 use super::lock::find_conflicting;
 use super::part::{Part, assigned};
 use super::writer::Locked;
 use crate::catalog::{Catalog, Index, ObjectId, Table, TriggerEvent};
 use crate::error::{Result, SqlError, state};
-use crate::exec::{Exec, Outer, Running};
+use crate::exec::{BATCH, Exec, Outer, Running};
 use crate::plan::{CheckedRow, Conflict, Expr, Plan};
 use crate::stored::StoredRow;
 use crate::value::{Row, Value};
@@ -40,10 +41,17 @@ pub(super) async fn insert(
     }
 
     let mut running = Running::new(source, Outer::default());
-    while let Some(rows) = running.next(exec).await? {
-        for given in rows {
-            let mut row = vec![Value::Null; change.table.columns.len()];
-            places.iter().zip(given).for_each(|(place, value)| row[*place] = value);
+    let mut next = Some(std::mem::take(&mut part.incoming));
+    let mut appends = None;
+    while let Some(mut rows) = next {
+        if rows.len() >= append::ROWS_MIN && *appends.get_or_insert_with(|| append::applies(part, exec)) {
+            Box::pin(append::append(part, std::mem::take(&mut rows), places, exec)).await?;
+        }
+        for (number, given) in (1..).zip(rows) {
+            if number % BATCH == 0 {
+                exec.pause(BATCH).await?;
+            }
+            let mut row = whole_row(given, places, change.table.columns.len());
             for (place, expr) in defaults {
                 row[*place] = exec.of_row(expr, &[]).await?;
             }
@@ -54,8 +62,20 @@ pub(super) async fn insert(
                 part.output(row, XMAX_INSERTED, exec).await?;
             }
         }
+        next = running.next(exec).await?;
     }
     Ok(())
+}
+
+/// Puts values at their places in a row, whose other columns are NULL.
+pub(super) fn whole_row(mut given: Row, places: &[usize], width: usize) -> Row {
+    if given.capacity() >= width && places.iter().copied().eq(0..given.len()) {
+        given.resize(width, Value::Null);
+        return given;
+    }
+    let mut row = vec![Value::Null; width];
+    places.iter().zip(given).for_each(|(place, value)| row[*place] = value);
+    row
 }
 
 async fn upsert(part: &mut Part<'_>, conflict: &Conflict, row: Row, exec: &mut Exec<'_>) -> Result<()> {
