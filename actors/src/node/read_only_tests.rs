@@ -26,7 +26,9 @@ async fn a_read_only_disk_stops_writes_with_the_reason_and_nothing_else() {
 
         disk.read_only_after(calls);
         let meeting = execute(&node, write("meeting", 100), Duration::from_millis(1500)).await.unwrap_err();
-        assert_eq!(meeting.code, ErrorCode::Unknown, "{meeting}");
+        // If a background write meets the read-only disk first, this one is refused.
+        let is_refused = meeting.code == ErrorCode::Unavailable;
+        assert!(is_refused || meeting.code == ErrorCode::Unknown, "{meeting}");
         eventually("the node says why", || reasons(&node).contains("the disk is read-only")).await;
         for _ in 0..3 {
             let refused = put(&node, "while read-only").await.unwrap_err();
@@ -49,7 +51,11 @@ async fn a_read_only_disk_stops_writes_with_the_reason_and_nothing_else() {
         eventually("the node is ready again", || node.database().health().ready).await;
         put(&node, "after").await.unwrap();
         assert!(is_there(&node, "before").await && !is_there(&node, "while read-only").await);
-        assert!(is_lost || is_there(&node, "meeting").await, "it waited for the disk");
+        if is_refused {
+            assert!(!is_there(&node, "meeting").await, "a refused write has no effect");
+        } else {
+            assert!(is_lost || is_there(&node, "meeting").await, "it waited for the disk");
+        }
         node.shutdown().await;
     }
 }
