@@ -4,7 +4,7 @@ use crate::error::{ParseError, Result};
 use crate::token::Token;
 use std::ops::Range;
 
-/// What the tokens within one pair of brackets are.
+/// The syntactic context within one pair of brackets.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
     Other,

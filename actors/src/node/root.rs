@@ -52,7 +52,7 @@ enum Child {
 }
 
 impl Child {
-    /// Those that start with the root.
+    /// The children that start with the root.
     const INITIAL: [Self; 6] =
         [Self::Router, Self::Oracle, Self::Control, Self::Controller, Self::Coordinators, Self::Jobs];
 

@@ -51,7 +51,7 @@ impl Catalog {
         all.filter(move |aggregate| aggregate.source == source)
     }
 
-    /// Those that another catalog lacks.
+    /// A table's continuous aggregates that another catalog lacks.
     pub(crate) fn aggregates_not_in<'a>(
         &'a self,
         other: &'a Self,

@@ -85,7 +85,7 @@ pub(crate) fn batches_of(chunk: TimeSpan, series: &[SeriesHash], from: Option<i6
     }
 }
 
-/// What a batch's key tells about its rows.
+/// The decoded key of a batch.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BatchKey {
     pub(crate) series: Vec<SeriesHash>,

@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// Runs before it is worth it.
 const RUNS: usize = 3;
 
-/// What is known of a scan that has run before, or of a spatial index.
+/// The cached state of a repeated scan, or of a spatial index.
 #[derive(Default)]
 pub(super) struct Known {
     pub(super) size_classes: Option<Vec<Class>>,

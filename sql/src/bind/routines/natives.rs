@@ -17,7 +17,7 @@ impl Routine {
 }
 
 impl Binder<'_> {
-    /// Those that have the name of a call.
+    /// The native routines with the name of a call.
     pub(super) fn natives(&self, call: &ast::Call) -> Vec<&'static Arc<Routine>> {
         self.environment.calls.natives.iter().filter(|native| native.name == call.name.name()).collect()
     }

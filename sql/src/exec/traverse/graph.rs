@@ -6,7 +6,7 @@ use std::ops::Range;
 
 pub(super) type VertexId = usize;
 
-/// What can be read about a vertex.
+/// A kind of data that a traversal reads for a vertex.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Aspect {
     /// The edges that lead away from the start of the traversal.

@@ -26,7 +26,7 @@ const STEP_BYTES: usize = 1 << 20;
 const STEP_BATCHES_DECOMPRESSED: usize = 8;
 const STEP_BATCHES_DROPPED: usize = 1024;
 
-/// What becomes of a chunk.
+/// An operation on a whole chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
     Compress,
