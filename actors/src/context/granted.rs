@@ -1,9 +1,10 @@
-//! A timestamp that was given out a moment ago: for reads that only have to know a point in time that has been.
+//! The last timestamp that this node received. It proves that a snapshot is in the past. It is no snapshot itself, because acknowledged
+//! writes can be newer.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use trandb_cluster::Timestamp;
 
-/// How old it may be. Transactions and scans that go on later read there, and history must still reach back so far.
+/// How old it may be.
 const AGE_MS_MAX: u64 = 100;
 
 /// See the [module](self).

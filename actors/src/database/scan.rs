@@ -41,11 +41,12 @@ impl Database {
         {
             return Ok(page);
         }
-        let now = self.timestamp(context).await?;
-        let at = match (range.at, scan.at) {
-            (Some(at), _) | (None, Some(at)) => at,
-            (None, None) => now,
+        let chosen = range.at.or(scan.at);
+        let now = match chosen.filter(|at| self.is_known_past(*at)) {
+            Some(at) => at,
+            None => self.timestamp(context).await?,
         };
+        let at = chosen.unwrap_or(now);
         if at > now {
             return Err(Error::invalid(format!("{at} is in the future, the current timestamp is {now}")));
         }
@@ -60,11 +61,9 @@ impl Database {
         let (at, keyspace) = (scan.at?, self.keyspace(scan.keyspace.as_deref()).ok()?);
         let range = Range::of(scan, keyspace).ok()?;
         let [partition] = range.partitions(&self.routes.borrow().table)[..] else { return None };
-        // Only one node issues timestamps. The others go by the last one that they received.
-        let is_past = self.context.granted.recent(self.context.uptime_ms()) >= Some(at);
         if keyspace.compression() != Compression::None
             || range.is_reverse
-            || !is_past && at > self.context.timestamps_now(1)?
+            || !self.is_known_past(at) && at > self.context.timestamps_now(1)?
         {
             return None;
         }
@@ -81,6 +80,11 @@ impl Database {
         let page = self.scan_here(partition, &part, context.trace.as_ref(), PartitionState::scan_packed)?;
         self.context.gauges.scanned(1);
         Some(page)
+    }
+
+    /// Only one node issues timestamps. The others go by the last one that they received.
+    fn is_known_past(&self, at: Timestamp) -> bool {
+        self.context.granted.recent(self.context.uptime_ms()) >= Some(at)
     }
 
     fn check_direction(&self, range: &Range) -> Result<(), Error> {
@@ -101,6 +105,8 @@ impl Database {
     }
 
     /// The first page of a range that lies in one partition which this node leads, if nothing has to be waited for.
+    ///
+    /// Callers read other partitions at the page's timestamp. So it must be a new one, even if this partition has not changed.
     fn scan_now(
         &self,
         range: &Range,
@@ -113,7 +119,7 @@ impl Database {
         let scan = RangeScan {
             start: range.start.clone(),
             end: Some(range.end.clone()),
-            at: self.context.granted.recent(self.context.uptime_ms())?,
+            at: self.context.timestamps_now(1)?,
             limit: limit as u32,
             bytes_max: SCAN_PAGE_BYTES_MAX as u32,
             keys_only,

@@ -42,6 +42,7 @@ mod past;
 mod places;
 mod privileges;
 mod pushdown;
+mod recency;
 mod recovery;
 mod removal;
 mod repair;
