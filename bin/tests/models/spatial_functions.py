@@ -7,8 +7,10 @@ valid if that of PostGIS is. Its Hausdorff distance from that one must be within
 
 import math
 import sys
+from collections.abc import Callable
 from dataclasses import dataclass
 
+import shapely
 from harness import Cluster, Postgres, argument_parser
 from random_geometries import Generator
 
@@ -18,6 +20,11 @@ PLAIN = "is_defined and 'GEOMETRYCOLLECTION' not in (geometrytype(a), geometryty
 # In an overlay with points, GEOS 3.11 ignores members of a mixed collection, and misses points on a line whose crossings it has rounded.
 POINT_OVERLAY_FAULT = """exists (select from (values (a, b), (b, a)) pair(points, other) where st_dimension(points) = 0
     and st_dimension(other) > 0 and (geometrytype(other) = 'GEOMETRYCOLLECTION' or not st_issimple(other)))"""
+# Where three segments meet, GEOS can round their crossings differently. Its result then has a sliver, and may have a line twice.
+SLIVER_FAULT = """st_hausdorffdistance(ours, theirs) <= 1e-9 and abs(st_area(ours) - st_area(theirs)) <= 1e-9
+    and exists (select from st_dumppoints(theirs) x, st_dumppoints(theirs) y where x.geom <-> y.geom between 1e-300 and 1e-12)"""
+# Rounding decides between two vertices that are equally far from the centroid.
+TIE = "st_dimension(a) < 2 and st_intersects(ours, a) and abs((ours <-> st_centroid(a)) - (theirs <-> st_centroid(a))) < 1e-12"
 REFERENCE_FUNCTIONS = """
 create function is_defined(g geometry) returns boolean language sql return case
     when not st_isvalid(g, 0) then false
@@ -43,13 +50,18 @@ class Check:
     tolerance: float | None = None
     is_aggregate: bool = False
     relative_error: float = 1e-9
-    # A condition on a case and the results `ours` and `theirs` under which PostGIS is wrong. Such cases must be rare.
+    # A condition on a case and the results `ours` and `theirs` under which PostGIS is wrong or arbitrary. Such cases must be rare.
     reference_fault: str | None = None
+    # An equivalent expression for PostGIS.
+    reference: str | None = None
+    # The same function in GEOS 3.14, which decides the rare cases in which 3.11 relates a collection incorrectly.
+    arbiter: Callable | None = None
 
-    def query(self):
+    def query(self, is_reference):
+        expression = is_reference and self.reference or self.expression
         if self.is_aggregate:
-            return f"select min(id), {self.expression} from cases where {self.where} group by id / 6"
-        return f"select id, {self.expression} from cases where {self.where}"
+            return f"select min(id), {expression} from cases where {self.where} group by id / 6"
+        return f"select id, {expression} from cases where {self.where}"
 
 
 def planar_checks():
@@ -58,9 +70,12 @@ def planar_checks():
         yield Check(f"a {operator} b")
     for name in "intersects", "disjoint", "distance":
         yield Check(f"st_{name}(a, b)")
-    for name in "contains containsproperly within covers coveredby touches crosses overlaps equals".split():
-        yield Check(f"st_{name}(a, b)")
+    for name in "contains contains_properly within covers covered_by touches crosses overlaps equals".split():
+        yield Check(f"st_{name.replace('_', '')}(a, b)", arbiter=getattr(shapely, name))
     yield Check("st_relate(a, b)", PLAIN)
+    # Adding one of its own points makes a geometry a mixed collection, and changes no relationship.
+    mixed = "st_collect(st_force2d(a), st_force2d(st_pointonsurface(a)))"
+    yield Check(f"st_relate({mixed}, b)", PLAIN, reference="st_relate(a, b)", arbiter=shapely.relate)
     yield Check("st_equals(a, st_multi(a))")
     yield Check("st_dwithin(a, b, 1.01)")
     for name in "area", "length", "perimeter":
@@ -68,20 +83,23 @@ def planar_checks():
 
 
 def construction_checks():
-    for call in "centroid(a)", "pointonsurface(a)", "envelope(a)", "convexhull(a)", "translate(a, 1.5, -2, 3)":
+    yield Check("st_pointonsurface(a)", tolerance=1e-9, reference_fault=TIE)
+    for call in "centroid(a)", "envelope(a)", "convexhull(a)", "translate(a, 1.5, -2, 3)":
         yield Check(f"st_{call}", tolerance=1e-9)
     for arguments in "0.01", "1", "3, true":
         yield Check(f"st_simplify(a, {arguments})", tolerance=0)
     for name in "intersection", "difference", "symdifference", "union":
-        yield Check(f"st_{name}(a, b)", tolerance=1e-9, reference_fault=POINT_OVERLAY_FAULT)
+        yield Check(f"st_{name}(a, b)", tolerance=1e-9, reference_fault=f"{POINT_OVERLAY_FAULT} or {SLIVER_FAULT}")
     for distance in 0.37, -0.23, 4.1:
         # GEOS sometimes leaves a hole or a notch that is closer to the input than the distance.
         fault = f"{0.985 * distance} between st_distance(a, st_boundary(theirs)) and st_distance(a, st_boundary(ours))"
         yield Check(f"st_buffer(a, {distance})", f"{DEFINED} and st_ndims(a) = 2", 0.02 * abs(distance), reference_fault=fault)
     for style in "quad_segs=2", "endcap=square join=mitre mitre_limit=2", "endcap=flat join=bevel":
         yield Check(f"st_buffer(st_convexhull(a), 0.1, '{style}')", f"{DEFINED} and st_ndims(a) = 2", tolerance=0.002)
-    for call in "union(a)", "collect(a order by id)", "extent(a)::geometry":
-        yield Check(f"st_{call}", f"{DEFINED} and st_ndims(a) = 2 and not st_isempty(a)", 1e-9, is_aggregate=True)
+    flat = f"{DEFINED} and st_ndims(a) = 2 and not st_isempty(a)"
+    yield Check("st_union(a)", flat, 1e-9, is_aggregate=True, reference_fault=SLIVER_FAULT)
+    for call in "collect(a order by id)", "extent(a)::geometry":
+        yield Check(f"st_{call}", flat, 1e-9, is_aggregate=True)
     yield Check("st_makeline(a order by id)", "st_ndims(a) = 2 and st_npoints(a) > 1", 0, is_aggregate=True)
 
 
@@ -130,14 +148,20 @@ def agree(theirs, check, actual, expected):
     return isinstance(expected, float) and math.isclose(actual, expected, rel_tol=check.relative_error, abs_tol=1e-8)
 
 
+def is_reference_fault(theirs, check, case, actual, expected):
+    if check.arbiter:
+        return check.arbiter(*shapely.from_wkt(case[1:3])) == actual
+    query = f"select {check.reference_fault or 'false'} from cases, (values (%s::geometry, %s::geometry)) results(ours, theirs) where id = %s"
+    return check.tolerance is not None and theirs.execute(query, [actual, expected, case[0]]).fetchone()[0]
+
+
 def compare(ours, theirs, check, cases):
     """Prints the shortest cases that differ. Returns the numbers of results and of differences."""
-    actual, expected = (dict(server.execute(check.query()).fetchall()) for server in (ours, theirs))
+    actual, expected = (dict(server.execute(check.query(server is theirs)).fetchall()) for server in (ours, theirs))
     assert expected and actual.keys() == expected.keys(), check
     wrong = [number for number in expected if not agree(theirs, check, actual[number], expected[number])]
-    if wrong and check.reference_fault:
-        query = f"select {check.reference_fault} from cases, (values (%s::geometry, %s::geometry)) results(ours, theirs) where id = %s"
-        faults = [number for number in wrong if theirs.execute(query, [actual[number], expected[number], number]).fetchone()[0]]
+    faults = [number for number in wrong if is_reference_fault(theirs, check, cases[number], actual[number], expected[number])]
+    if faults:
         print(f"{check.expression}: known faults of PostGIS in cases {faults}")
         assert len(faults) <= 1 + len(expected) / 300
         wrong = [number for number in wrong if number not in faults]

@@ -106,3 +106,24 @@ fn refuses_excessive_and_unsupported_calls() {
         }
     });
 }
+
+#[test]
+fn a_mixed_collection_relates_as_the_union_of_its_members() {
+    with_postgis(|client| {
+        let mixed = "GEOMETRYCOLLECTION(POLYGON((6 1,0 6,0 4,6 1)),POINT(1 2),LINESTRING(1 4,-2 4))";
+        for (other, matrix) in [
+            ("LINESTRING(1 2,0 4)", "FF100F212"),
+            ("LINESTRING(-1 0,-1 9)", "0F1FF0212"),
+            ("LINESTRING(-2 4,0 4)", "1FFF0F212"),
+            ("POINT(1 4)", "0FFFFF212"),
+            ("POLYGON((1 2,0 0,2 0,1 2))", "FF20F1212"),
+            (mixed, "2FFF1FFF2"),
+        ] {
+            assert_eq!(
+                client.rows(&format!("select st_relate('{other}'::geometry, '{mixed}')")),
+                [matrix],
+                "{other}"
+            );
+        }
+    });
+}

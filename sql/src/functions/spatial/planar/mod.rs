@@ -10,6 +10,7 @@ mod edges;
 mod grid;
 mod guard;
 pub(super) mod hull;
+mod mixed;
 mod noding;
 pub(super) mod overlay;
 mod parts;

@@ -18,6 +18,12 @@ impl Parts {
         [self.points.len(), self.lines.len(), self.polygons.len()].iter().rposition(|count| *count > 0)
     }
 
+    /// Whether its members differ in dimension.
+    pub(super) fn is_mixed(&self) -> bool {
+        [self.points.len(), self.lines.len(), self.polygons.len()].iter().filter(|count| **count > 0).count()
+            > 1
+    }
+
     /// The vertices of each point, line and ring.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &[Coord]> {
         let lines = self.lines.iter().chain(self.polygons.iter().flat_map(rings));

@@ -1,7 +1,7 @@
 //! The dimensionally extended nine-intersection model (DE-9IM).
 
-use super::guard;
 use super::prepared::Prepared;
+use super::{guard, mixed};
 use crate::error::Result;
 use geo::Relate;
 use geo::coordinate_position::CoordPos::{Inside, OnBoundary, Outside};
@@ -13,6 +13,9 @@ pub(crate) struct Matrix(pub(crate) [char; 9]);
 impl Matrix {
     pub(crate) fn of(a: &Prepared, b: &Prepared) -> Result<Self> {
         let (a, b) = (a.repaired()?, b.repaired()?);
+        if a.parts.is_mixed() || b.parts.is_mixed() {
+            return Self::of_mixed(a, b);
+        }
         // The library locates each isolated member by scanning the other geometry.
         for (own, other) in [(a, b), (b, a)] {
             guard::check_limit(
@@ -28,6 +31,20 @@ impl Matrix {
             Dimensions::OneDimensional => '1',
             Dimensions::TwoDimensional => '2',
         })))
+    }
+
+    fn of_mixed(a: &Prepared, b: &Prepared) -> Result<Self> {
+        let mut cells = [None; 9];
+        mixed::each_cell([a, b], &mut |positions, dimension| {
+            let [row, column] = positions.map(|position| match position {
+                Inside => 0,
+                OnBoundary => 1,
+                Outside => 2,
+            });
+            let cell = &mut cells[3 * row + column];
+            *cell = Some(dimension).max(*cell);
+        })?;
+        Ok(Self(cells.map(|dimension| dimension.unwrap_or('F'))))
     }
 
     /// In a pattern, `T` stands for any dimension and `*` for anything.
