@@ -70,6 +70,14 @@ const TIME_SERIES_FUNCTIONS: &[&str] = &[
     "time_bucket_gapfill",
 ];
 
+/// Functions of `timescaledb` and `hypopg` that are not implemented.
+const UNSUPPORTED_FUNCTIONS: &str = "add_columnstore_policy add_job add_reorder_policy approximate_row_count attach_tablespace \
+    chunk_columnstore_stats chunks_detailed_size convert_to_columnstore convert_to_rowstore detach_tablespace detach_tablespaces \
+    disable_chunk_skipping enable_chunk_skipping histogram hypertable_approximate_size hypertable_columnstore_stats \
+    hypertable_detailed_size hypertable_index_size hypertable_size hypopg_get_indexdef hypopg_hide_index hypopg_relation_size \
+    hypopg_unhide_index merge_chunks move_chunk recompress_chunk remove_columnstore_policy remove_reorder_policy reorder_chunk \
+    set_number_partitions show_tablespaces split_chunk timescaledb_post_restore timescaledb_pre_restore";
+
 pub(crate) const AVAILABLE: &[Extension] = &[
     PLPGSQL,
     extension(1, "btree_gin", "1.3", "scalar columns in GIN indexes"),
@@ -131,6 +139,12 @@ pub(crate) fn extension_of(name: &str) -> Option<&'static str> {
 }
 
 impl Catalog {
+    /// Whether a function belongs to an installed extension and is not implemented.
+    pub(crate) fn is_unsupported_function(&self, name: &str) -> bool {
+        UNSUPPORTED_FUNCTIONS.split(' ').any(|known| known == name)
+            && self.has_extension(extension_of(name).unwrap_or("timescaledb"))
+    }
+
     /// The key of the current database's record.
     pub(crate) fn own_database_key(&self) -> ObjectId {
         // `Self::schema` would recurse, as the list of schemas depends on the extensions.

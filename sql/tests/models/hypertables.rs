@@ -339,3 +339,16 @@ fn bulk_inserts_are_checked_and_invalidate_aggregates() {
         assert_eq!(client.rows("SELECT sum(count) FROM counts"), ["1320"]);
     });
 }
+
+#[test]
+fn other_functions_of_the_extension_are_refused_by_name() {
+    with_client(|client| {
+        assert_eq!(client.error("SELECT histogram(1, 0, 9, 3)"), "42883");
+        client.rows("CREATE EXTENSION timescaledb");
+        for call in ["histogram(1, 0, 9, 3)", "hypertable_size('t')", "* FROM chunks_detailed_size('t')"] {
+            assert_eq!(client.error(&format!("SELECT {call}")), "0A000", "{call}");
+        }
+        client.rows("CREATE FUNCTION histogram(n int) RETURNS int RETURN n");
+        assert_eq!(client.rows("SELECT histogram(7)"), ["7"]);
+    });
+}

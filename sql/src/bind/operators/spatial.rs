@@ -57,6 +57,9 @@ impl Binder<'_> {
                 Err(Function::undefined(name, args)
                     .detail("Spatial functions and operators need CREATE EXTENSION postgis."))
             }
+            Err(_) if self.environment.catalog.is_unsupported_function(name) => {
+                Err(SqlError::unsupported(format!("function {name}")))
+            }
             Err(error) if self.has_postgis() => Err(refusal(name, args).unwrap_or(error)),
             resolved => resolved,
         }
