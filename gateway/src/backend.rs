@@ -16,7 +16,7 @@ use trandb_cluster::extension::Extension;
 use trandb_cluster::health::Health;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
-use trandb_cluster::txn::{TxnRequest, TxnResponse};
+use trandb_cluster::txn::{Bounds, TxnRequest, TxnResponse};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{
@@ -223,6 +223,10 @@ pub trait Backend: Send + Sync + 'static {
     /// `overloaded`, with the figures.
     fn check_memory(&self, _bytes: u64) -> Result<(), Error> {
         Ok(())
+    }
+    /// The configured size limits of a transaction.
+    fn transaction_bounds(&self) -> Bounds {
+        Bounds::default()
     }
     /// Whether the node is short of memory or disk space, so that optional work should wait.
     fn is_under_pressure(&self) -> bool {

@@ -332,6 +332,9 @@ impl Database {
             TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
                 self.allow_scan(rules, user, scan)
             }
+            TxnOp::Sql(SqlOp::DoubleBounds) => {
+                Err(Error::denied("only SQL raises the limits of a transaction"))
+            }
             TxnOp::Sql(SqlOp::Discard(keyspace)) => rules.protect_sql(*keyspace),
             TxnOp::Sql(op) => {
                 let rights: &[Right] = if op.blocks_updates() { &[Read, Write] } else { &[Read] };

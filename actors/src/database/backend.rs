@@ -18,7 +18,7 @@ use trandb_cluster::extension::Extension;
 use trandb_cluster::health::Health;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
-use trandb_cluster::txn::{TxnRequest, TxnResponse};
+use trandb_cluster::txn::{Bounds, TxnRequest, TxnResponse};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{
@@ -338,6 +338,12 @@ impl Backend for Database {
     /// Needs no right: it only measures.
     fn check_memory(&self, bytes: u64) -> Result<(), Error> {
         self.context.headroom.check(bytes, self.context.now())
+    }
+
+    /// Needs no right: it only reads the configuration.
+    fn transaction_bounds(&self) -> Bounds {
+        let config = &self.context.config.txn;
+        Bounds { ops: config.ops_max as usize, bytes: config.bytes_max as usize }
     }
 
     /// Needs no right: it only counts, and the commit itself is checked.

@@ -154,6 +154,37 @@ def schema_changes_overtake_a_build(cluster):
     assert states(nodes[2]) == []
 
 
+def removal_fails_no_serializable_writer(cluster):
+    nodes = create_table(cluster, "removal")
+    query_until(nodes, "SELECT id FROM t WHERE a = 1", "verifying", "kept")
+    with cluster.connect(1, "removal") as client:
+        client.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET a = -1 WHERE a = 1")
+        nodes[0].execute("ALTER DATABASE removal SET trandb.auto_index_budget = 0")
+        query_until(nodes, "SELECT", "dropped", "reverted")
+        client.execute("COMMIT")
+    assert nodes[2].execute("SELECT id FROM t WHERE a = -1").fetchall() == [(1,)]
+
+
+def entries_do_not_use_up_the_size_limit(program, limit=5000):
+    """A new row takes two operations, and its entry would take a third."""
+    count = limit // 2 - 100
+    insert = f"INSERT INTO t SELECT -n, -n FROM generate_series(1, {count}) n"
+    with Cluster(program, 1, environment={"TRANDB_TXN__OPS_MAX": str(limit)}) as cluster:
+        nodes, query = create_table(cluster, "limited"), f"SELECT id FROM t WHERE a = -{count}"
+        with cluster.connect(0, "limited") as older:
+            older.execute(f"BEGIN; {insert}")
+            query_until(nodes * 3, query, "verifying", "kept")
+            assert older.execute(query).fetchall() == [(-count,)]
+            older.execute("ROLLBACK")
+
+        nodes[0].execute(f"BEGIN; SAVEPOINT s; {insert}; ROLLBACK TO s; INSERT INTO t VALUES (0, -{count})")
+        assert nodes[0].execute(query).fetchall() == [(0,)]
+        nodes[0].execute("ROLLBACK")
+        assert "t_a_auto" in plan(nodes[0], f"ANALYZE {query}")
+        nodes[0].execute(insert)
+        assert nodes[0].execute(query).fetchall() == [(-count,)]
+
+
 def regression_is_reverted(program):
     with Cluster(program, 1, environment={"TRANDB_PLANT": "automatic-index-regresses"}) as cluster:
         nodes, query = create_table(cluster, "planted"), "SELECT id FROM t WHERE a = 1"
@@ -167,9 +198,11 @@ def regression_is_reverted(program):
 
 
 def quick(program):
-    checks = clients_do_not_notice, schema_changes_overtake_a_build, recommends_from_all_nodes, writes_build_nothing
-    with Cluster(program) as cluster, ThreadPoolExecutor(len(checks) + 1) as pool:
-        for check in [pool.submit(regression_is_reverted, program), *(pool.submit(check, cluster) for check in checks)]:
+    shared = [clients_do_not_notice, schema_changes_overtake_a_build, removal_fails_no_serializable_writer]
+    shared += [recommends_from_all_nodes, writes_build_nothing]
+    separate = [regression_is_reverted, entries_do_not_use_up_the_size_limit]
+    with Cluster(program) as cluster, ThreadPoolExecutor(len(shared + separate)) as pool:
+        for check in [pool.submit(check, cluster if check in shared else program) for check in shared + separate]:
             check.result()
 
 

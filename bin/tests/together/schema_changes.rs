@@ -443,3 +443,14 @@ fn no_node_reads_an_index_after_its_drop() {
     run(&mut changer, "DROP INDEX goes");
     assert_eq!(ask(&mut reader, query), "1");
 }
+
+#[test]
+fn a_new_index_does_not_fail_an_older_snapshot_that_updates_its_column() {
+    let (_cluster, [mut changer, mut writer, _]) = start();
+    for level in ["REPEATABLE READ", "SERIALIZABLE"] {
+        run(&mut writer, &format!("BEGIN ISOLATION LEVEL {level}; SELECT FROM t WHERE id = 2"));
+        run(&mut changer, "CREATE INDEX later ON t (n)");
+        run(&mut writer, "UPDATE t SET n = n + 1 WHERE id = 1; COMMIT; DROP INDEX later");
+    }
+    assert_eq!(ask(&mut changer, "SELECT n FROM t WHERE id = 1"), "12");
+}

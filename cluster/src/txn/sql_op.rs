@@ -45,6 +45,8 @@ pub enum SqlOp {
     Written(ScanRequest),
     /// Takes back all writes to a keyspace. It goes by number, because it may have been dropped.
     Discard(KeyspaceId),
+    /// Doubles the size limits, to make room for automatic indexes. Repeating it has no effect.
+    DoubleBounds,
 }
 
 impl SqlOp {
@@ -57,7 +59,8 @@ impl SqlOp {
             | Self::Savepoints(_)
             | Self::RollBack
             | Self::Written(_)
-            | Self::Discard(_) => &[],
+            | Self::Discard(_)
+            | Self::DoubleBounds => &[],
         }
     }
 

@@ -29,6 +29,7 @@ use trandb_sql::kv::{Database, Fault, Scratch, Store, TableKeyspaces, repeat_if_
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
     Activity, Begin, CATALOG, Notification, Once, Placement, Put, ReadAt, Reading, Signal, Snapshot,
+    TransactionSize,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -271,6 +272,11 @@ impl Database for Source {
 
     fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(self.write_batch(puts))
+    }
+
+    fn transaction_limits(&self) -> TransactionSize {
+        let bounds = self.backend.transaction_bounds();
+        TransactionSize { operations: bounds.ops as u64, bytes: bounds.bytes as u64 }
     }
 
     fn has_memory_for(&self, bytes: u64) -> bool {

@@ -148,8 +148,13 @@ impl Table {
 
     /// Whether rows that were written by this definition are as a later one wants them: no index lacks them, and they keep to all rules.
     pub fn writes_as(&self, later: &Self) -> bool {
+        self.writes_as_declared(later) && later.automatic_indexes().all(|index| self.maintains(index))
+    }
+
+    /// The same, apart from automatic indexes.
+    pub(crate) fn writes_as_declared(&self, later: &Self) -> bool {
         self.rows.keyspace == later.rows.keyspace
-            && later.indexes.iter().all(|index| self.maintains(index))
+            && later.indexes.iter().all(|index| index.is_automatic || self.maintains(index))
             && self.keeps_to_rules_of(later)
     }
 

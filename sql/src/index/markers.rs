@@ -20,8 +20,8 @@ pub(super) fn of_row(row_key: &[u8]) -> Bytes {
     [REMOVED, &Sha256::digest(row_key)[..]].concat().into()
 }
 
-/// The marker of a statement that has left entries out. It is random, so that two such statements do not conflict.
-pub(crate) fn of_statement(random: u64) -> Bytes {
+/// The marker of a transaction that has left entries out. It is random, so that two such transactions do not conflict.
+pub(crate) fn of_transaction(random: u64) -> Bytes {
     [REMOVED, &random.to_be_bytes()].concat().into()
 }
 

@@ -8,8 +8,8 @@ use crate::error::{Result, SqlError, state};
 use crate::privileges::{Authority, RoleChange};
 use crate::pushdown::{Answers, Fragment};
 use crate::store::{
-    Activity, Amendment, Begin, Lease, Lock, Notification, Page, Patience, Placement, Put, Range, Reading,
-    Signal, Snapshot, Taken, Values,
+    Activity, Amendment, AutomaticWrites, Begin, Lease, Lock, Notification, Page, Patience, Placement, Put,
+    Range, Reading, Signal, Snapshot, Taken, TransactionSize, Values,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -154,6 +154,10 @@ pub trait Store: Send + Sync {
     /// Whether it has written to this keyspace with [`Database::ingest`].
     fn has_ingested(&self, _keyspace: &str) -> bool {
         false
+    }
+    /// Its work on automatic indexes. Only the transaction of a session counts that.
+    fn automatic_writes(&mut self) -> Option<&mut AutomaticWrites> {
+        None
     }
     /// Makes all writes durable and visible, together.
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>>;
@@ -301,6 +305,10 @@ pub trait Database: Send + Sync {
     /// number.
     fn ingest(&self, _puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(std::future::ready(Err(SqlError::internal("this database does not support bulk ingest"))))
+    }
+    /// The configured size limits of a transaction.
+    fn transaction_limits(&self) -> TransactionSize {
+        TransactionSize { operations: u64::MAX, bytes: u64::MAX }
     }
     /// Whether the node could allocate so many more bytes.
     fn has_memory_for(&self, _bytes: u64) -> bool {

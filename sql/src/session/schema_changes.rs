@@ -13,8 +13,10 @@ use super::migration::{is_replaced, replaced, replaced_since};
 use crate::catalog::{Catalog, Index, Object, TEMPORARY, Table};
 use crate::error::{Result, SqlError};
 use crate::exec::dml::catch_up;
-use crate::kv::Store;
-use crate::store::{Amendment, Lease};
+use crate::index::markers;
+use crate::kv::{Database, Store, repeat_if_unknown};
+use crate::store::{Amendment, Begin, Lease, Put};
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,7 +30,7 @@ fn dropped<'a>(table: &'a Table, later: &'a Table) -> impl Iterator<Item = &'a I
     table.indexes.iter().filter(|index| later.indexes.iter().all(|other| other.id != index.id))
 }
 
-/// Whether the rows that were written to these keyspaces under `then` can be committed unchanged under `now`.
+/// Whether the rows that were written to these keyspaces under `then` can be committed unchanged under `now`, apart from automatic indexes.
 fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bool {
     let agrees = |table: &Arc<Table>| {
         // A table that was dropped refuses the commit by itself.
@@ -43,13 +45,42 @@ fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bo
         };
         !is_replaced(table, later, then, now)
             && !now.has_new_triggers(later, then)
-            && table.writes_as(later)
+            && table.writes_as_declared(later)
             && now.aggregates_not_in(then, table.id).next().is_none()
             && then.access.lockers.contains_key(&table.id) == now.access.lockers.contains_key(&table.id)
             && references(now, later).is_subset(&references(then, table))
     };
     then.version == now.version
         || then.tables().filter(|table| written.contains(&table.rows.keyspace)).all(agrees)
+}
+
+/// Marks as incomplete the automatic indexes that were started during a commit. The commit is decided later, so whoever sees its rows
+/// sees the markers.
+async fn abandon_missed_indexes(
+    database: &dyn Database,
+    then: &Catalog,
+    written: &BTreeSet<Arc<str>>,
+    now: &Catalog,
+) -> Result<()> {
+    let mut puts = Vec::new();
+    for table in then.tables().filter(|table| written.contains(&table.rows.keyspace)) {
+        let indexes = now.table(table.id).into_iter().flat_map(|later| later.automatic_indexes());
+        puts.extend(indexes.filter(|index| !table.maintains(index)).map(|index| Put {
+            keyspace: index.keyspace.clone(),
+            key: markers::of_transaction(database.random()),
+            value: Some(Bytes::new()),
+            is_new: false,
+        }));
+    }
+    if puts.is_empty() {
+        return Ok(());
+    }
+    repeat_if_unknown(|| async {
+        let mut store = database.begin(Begin::default()).await?;
+        store.write_all(puts.clone()).await?;
+        store.commit().await
+    })
+    .await
 }
 
 impl Session {
@@ -126,7 +157,12 @@ impl Session {
                 let (shared, locks, database, then, written) = &*commit;
                 let (now, at) = shared.verified_catalog(true).await?;
                 locks.require_held(&*shared.database).await?;
-                Ok(rows_agree(then, written, &shared.of_database(now, database.as_ref())).then_some(at))
+                let now = shared.of_database(now, database.as_ref());
+                if !rows_agree(then, written, &now) {
+                    return Ok(None);
+                }
+                abandon_missed_indexes(&*shared.database, then, written, &now).await?;
+                Ok(Some(at))
             }) as BoxFuture<'static, Result<Option<u64>>>
         };
         open.store.set_lease(Lease { verified_at, renew: Arc::new(renew) });

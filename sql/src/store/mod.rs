@@ -1,6 +1,7 @@
 //! The encodings of keys and rows, and the data types of requests to the [key-value database](crate::kv).
 
 mod activity;
+mod automatic;
 mod key;
 mod lease;
 mod lock;
@@ -11,6 +12,7 @@ mod snapshot;
 
 pub use activity::{Activity, LockList, SessionState, Signal};
 pub(crate) use activity::{ListedLock, LockTarget};
+pub use automatic::{AutomaticWrites, TransactionSize};
 pub(crate) use key::each_key_column;
 pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
 pub use lease::{Lease, Renew};
@@ -125,6 +127,8 @@ pub enum Amendment {
     Create(Arc<str>),
     /// The next batch of writes begins a large load, whatever its own size.
     ExpectBulk,
+    /// Double the size limits, to make room for automatic indexes. Repeating it has no effect.
+    DoubleLimits,
     /// Take back all writes to a keyspace, which may have been dropped.
     Discard(Arc<str>),
     /// Refuse to commit if another transaction commits a reference to this key that [`Reading::Current`] does not show now. A lock in the mode

@@ -158,7 +158,9 @@ impl Entry<'_> {
             State::Removed(Reason::Redundant) => ("dropped", "another index begins with the same columns"),
             State::Removed(Reason::OverBudget) => ("dropped", "trandb.auto_index_budget was exceeded"),
             State::Removed(Reason::Disabled) => ("dropped", "trandb.auto_index was changed during the build"),
-            State::Removed(Reason::BulkWrite) => ("dropped", "a very large write did not maintain it"),
+            State::Removed(Reason::BulkWrite) => {
+                ("dropped", "a very large or slow transaction did not maintain it")
+            }
             State::Removed(Reason::Stalled) => ("dropped", "the build did not finish within a day"),
         }
     }

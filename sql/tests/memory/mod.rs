@@ -9,7 +9,9 @@ use std::time::Duration;
 use trandb_sql::kv::{Database, Scratch, Store};
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
-use trandb_sql::store::{Amendment, Begin, Lock, Notification, Page, Placement, Put, Range, Reading, Values};
+use trandb_sql::store::{
+    Amendment, Begin, Lease, Lock, Notification, Page, Placement, Put, Range, Reading, Values,
+};
 use trandb_sql::{Result, SqlError, state};
 
 type Key = (Arc<str>, Bytes);
@@ -38,6 +40,8 @@ struct State {
     /// Every session is a superuser, as in a cluster without users.
     roles: Roles,
     authority: Option<Arc<Authority>>,
+    /// Runs during the next commit of a session, whose lease then expires.
+    during_commit: Option<Box<dyn FnOnce() + Send>>,
 }
 
 /// See the module.
@@ -79,6 +83,12 @@ impl Memory {
         self.state().values.values().filter(|value| String::from_utf8_lossy(value).contains(text)).count()
     }
 
+    /// Delays the next commit of a session until `action` has run.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn during_next_commit(&self, action: impl FnOnce() + Send + 'static) {
+        self.state().during_commit = Some(Box::new(action));
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("nobody panics with it")
     }
@@ -92,6 +102,7 @@ struct Txn {
     written: BTreeMap<Key, Option<Bytes>>,
     checked: BTreeSet<Key>,
     savepoints: Vec<BTreeMap<Key, Option<Bytes>>>,
+    lease: Option<Lease>,
 }
 
 impl Txn {
@@ -176,6 +187,7 @@ impl Store for Txn {
             Amendment::Create(_)
             | Amendment::Snapshot(_)
             | Amendment::ExpectBulk
+            | Amendment::DoubleLimits
             | Amendment::ForbidReferences(..)
             | Amendment::ForbidWrites { .. } => {}
         }
@@ -261,7 +273,24 @@ impl Store for Txn {
         ready(Ok(count))
     }
 
+    fn set_lease(&mut self, lease: Lease) {
+        self.lease = Some(lease);
+    }
+
     fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+        let delayed =
+            self.lease.take().and_then(|lease| Some((lease, self.memory.state().during_commit.take()?)));
+        if let Some((lease, action)) = delayed {
+            let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
+            std::thread::scope(|scope| thread.spawn_scoped(scope, action).expect("starts").join())
+                .expect("passes");
+            return Box::pin(async move {
+                (lease.renew)()
+                    .await?
+                    .ok_or_else(|| SqlError::new(state::SERIALIZATION_FAILURE, "the lease has expired"))?;
+                self.commit().await
+            });
+        }
         self.snapshot = Arc::default();
         let mut state = self.memory.state();
         let is_stale = |key: &Key| state.changed.get(key).is_some_and(|at| *at > self.since);
@@ -353,6 +382,7 @@ impl Database for Memory {
             written: BTreeMap::new(),
             checked: BTreeSet::new(),
             savepoints: Vec::new(),
+            lease: None,
         };
         ready(Ok(Box::new(txn) as Box<dyn Store>))
     }

@@ -16,10 +16,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::access::UserId;
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
-use trandb_cluster::txn::{
-    Bounds, Coordinator, DEADLOCK, Isolation, TxnOp, TxnOutcome, TxnResponse, TxnWrite,
-};
+use trandb_cluster::txn::{Coordinator, DEADLOCK, Isolation, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Timestamp, TxnId};
+use trandb_gateway::Backend as _;
 
 /// The reason that is recorded for an abort by the client.
 const ABORTED_BY_CLIENT: &str = "its client aborted it";
@@ -86,8 +85,7 @@ async fn start(
     let txn = TxnId { begin, node: context.node };
     let snapshot = OpenSnapshot::new(context.clone(), txn, read_at);
     span.record("txn", tracing::field::display(txn));
-    let config = &context.config.txn;
-    let bounds = Bounds { ops: config.ops_max as usize, bytes: config.bytes_max as usize };
+    let bounds = database.transaction_bounds();
     let core = Coordinator::new(txn, isolation, read_only, read_at).with_bounds(bounds);
     let stopped = || Error::unavailable("the node's coordinators are not running");
     let supervisor = context.coordinators.load().as_ref().as_ref().ok_or_else(stopped)?.get_cell();

@@ -34,6 +34,10 @@ pub(super) async fn run(
         }
         SqlOp::Written(scan) => written(storage, core, &scan).map(TxnResponse::Page),
         SqlOp::Discard(keyspace) => core.discard(keyspace).map(done),
+        SqlOp::DoubleBounds => {
+            core.double_bounds();
+            Ok(TxnResponse::Done)
+        }
     }
 }
 

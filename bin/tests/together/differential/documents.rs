@@ -15,6 +15,7 @@ pub(super) const DOCUMENTS: Workload = Workload {
         "INSERT INTO doc (k, v, tags, body, title) SELECT g, g % 10, ARRAY[g % 7, g], jsonb_build_object('a', g % 10, 'b', jsonb_build_array(g)), \
          (ARRAY['red foxes', 'running dogs', 'the dog runs'])[1 + g % 3] FROM generate_series(1, least({size}, 1200)) g WHERE g % {gap} <> 0",
     ],
+    automatic_index_for: None,
     dml: DML,
     queries: QUERIES,
     ddl: DDL,

@@ -11,6 +11,7 @@
 //! | `TRANDB_BIN_DIR` | a directory with another `trandb-node` | |
 //! | `POSTGRES_BIN_DIR` | the directory of `initdb` and `postgres` | Debian's |
 
+mod automatic;
 mod documents;
 mod dumps;
 mod models;
@@ -19,7 +20,8 @@ pub(crate) mod reference;
 mod templates;
 mod workload;
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, eventually};
+use crate::row_locks::ask;
 use crate::sql::connect;
 use pair::{History, Pair};
 use reference::Postgres;
@@ -72,6 +74,13 @@ impl<'a> Round<'a> {
             [&["BEGIN"], workload.create, &indexes, &["COMMIT", "BEGIN"], workload.fill, &["COMMIT"]].concat()
         {
             assert!(round.run_one_of(&[template]), "seed {seed}: {template} failed on both servers");
+        }
+        if let Some(query) = workload.automatic_index_for.filter(|_| !round.history.is_abandoned) {
+            eventually("an automatic index", || {
+                round.pair.compare(query, &mut round.history);
+                let plan = ask(&mut round.pair.sessions[0], &format!("EXPLAIN {query}"));
+                if plan.contains("_auto") { Ok(()) } else { Err(plan) }
+            });
         }
         round
     }
@@ -168,6 +177,12 @@ fn triggers_policies_and_inverted_indexes_agree_with_postgresql() {
 #[ignore = "needs PostgreSQL 15 and PostGIS: .ci/run models"]
 fn data_models_agree_with_postgresql() {
     compare(&models::MODELS, 60);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 15: .ci/run differential"]
+fn automatic_indexes_agree_with_postgresql() {
+    compare(&automatic::AUTOMATIC, 60);
 }
 
 fn compare(workload: &Workload, default_count: u64) {

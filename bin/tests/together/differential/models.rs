@@ -18,6 +18,7 @@ pub(super) const MODELS: Workload = Workload {
         COMPRESS,
         "BEGIN",
     ],
+    automatic_index_for: None,
     dml: DML,
     queries: QUERIES,
     ddl: DDL,

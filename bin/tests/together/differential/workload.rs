@@ -11,6 +11,8 @@ pub(super) struct Workload {
     /// Small tables get only some of them.
     pub(super) indexes: Templates,
     pub(super) fill: Templates,
+    /// A query that is repeated until it reads an automatic index.
+    pub(super) automatic_index_for: Option<&'static str>,
     pub(super) dml: Templates,
     pub(super) queries: Templates,
     pub(super) ddl: Templates,
@@ -23,6 +25,7 @@ pub(super) const FOREIGN_KEYS: Workload = Workload {
     create: CREATE,
     indexes: INDEXES,
     fill: FILL,
+    automatic_index_for: None,
     dml: DML,
     queries: QUERIES,
     ddl: DDL,

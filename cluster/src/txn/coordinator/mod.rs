@@ -92,6 +92,7 @@ pub struct Coordinator {
     write_bytes: usize,
     read_bytes: usize,
     bounds: Bounds,
+    has_doubled_bounds: bool,
 }
 
 /// How large a transaction may become.
@@ -129,6 +130,7 @@ impl Coordinator {
             write_bytes: 0,
             read_bytes: 0,
             bounds: Bounds::default(),
+            has_doubled_bounds: false,
         }
     }
 
@@ -136,6 +138,14 @@ impl Coordinator {
     #[must_use]
     pub fn with_bounds(self, bounds: Bounds) -> Self {
         Self { bounds, ..self }
+    }
+
+    /// See [`SqlOp::DoubleBounds`](super::SqlOp::DoubleBounds).
+    pub fn double_bounds(&mut self) {
+        if !std::mem::replace(&mut self.has_doubled_bounds, true) {
+            let Bounds { ops, bytes } = self.bounds;
+            self.bounds = Bounds { ops: ops.saturating_mul(2), bytes: bytes.saturating_mul(2) };
+        }
     }
 
     /// The transaction.

@@ -38,6 +38,7 @@ pub(crate) struct Transaction {
     written: u32,
     /// It has asked for a lock, and so may have seen more than its snapshot.
     has_locked: bool,
+    has_doubled_limits: bool,
     /// The numbers of the keyspaces that it has written to. A dropped keyspace has no name any more.
     keyspaces: BTreeMap<Arc<str>, KeyspaceId>,
     /// The timestamp of the first snapshot scan of each keyspace.
@@ -70,6 +71,7 @@ impl Transaction {
             snapshots: Snapshots::default(),
             written: 0,
             has_locked: false,
+            has_doubled_limits: false,
             keyspaces: BTreeMap::new(),
             first_scans: BTreeMap::new(),
             lease: None,

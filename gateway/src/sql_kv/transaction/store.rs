@@ -146,6 +146,11 @@ impl Store for Transaction {
                 Amendment::Create(_) | Amendment::ExpectBulk => return Ok(()),
                 Amendment::Savepoints(count) => SqlOp::Savepoints(count),
                 Amendment::RollBack => SqlOp::RollBack,
+                Amendment::DoubleLimits if self.has_doubled_limits => return Ok(()),
+                Amendment::DoubleLimits => {
+                    self.has_doubled_limits = true;
+                    SqlOp::DoubleBounds
+                }
                 Amendment::Discard(keyspace) => match self.keyspaces.get(&keyspace) {
                     Some(&id) => SqlOp::Discard(id),
                     None => return Ok(()),

@@ -1,40 +1,51 @@
-//! A very large write stops maintaining automatic indexes, so that their entries do not use up the size of its transaction.
+//! Keeps automatic indexes from using up the size limits of a transaction.
+//!
+//! The first entry doubles the limits. Entries may take a fraction of the original limits. Beyond that, the transaction marks the indexes
+//! as incomplete instead.
 
-use crate::catalog::{Index, ObjectId};
+use crate::catalog::Index;
 use crate::error::Result;
 use crate::exec::Exec;
-use crate::index::markers;
-use std::collections::BTreeSet;
+use crate::index::{Entry, markers};
+use crate::store::{Amendment, TransactionSize};
 
-/// The entries that a statement writes to automatic indexes: a fifth of the default `txn.ops_max`.
-const ENTRIES_MAX: u64 = 2_000_000;
+/// The limits are this many times the share of entries. The margin covers their locks, their copies in savepoints, and reads.
+const SHARES: u64 = 5;
 
 /// After each such number of entries, the node must have this many bytes free for each entry so far, which the commit needs.
 const CHECK_EVERY: u64 = 50_000;
 const COMMIT_BYTES_PER_ENTRY: u64 = 512;
 
-/// A statement's writes to automatic indexes.
-#[derive(Debug, Default)]
-pub(super) struct AutomaticWrites {
-    entries: u64,
-    is_exhausted: bool,
-    abandoned: BTreeSet<ObjectId>,
+/// Counts work for automatic indexes. False if the transaction cannot afford it.
+pub(super) async fn charge(work: TransactionSize, exec: &mut Exec<'_>) -> Result<bool> {
+    let limits = exec.database.transaction_limits();
+    let Some(writes) = exec.store.automatic_writes() else { return Ok(true) };
+    let before = writes.size;
+    let (operations, bytes) = (before.operations + work.operations, before.bytes + work.bytes);
+    let lacks_memory = before.operations / CHECK_EVERY < operations / CHECK_EVERY
+        && !exec.database.has_memory_for(operations * COMMIT_BYTES_PER_ENTRY);
+    writes.size = TransactionSize { operations, bytes };
+    writes.is_exhausted |=
+        lacks_memory || operations > limits.operations / SHARES || bytes > limits.bytes / SHARES;
+
+    let is_affordable = !writes.is_exhausted;
+    if before.operations == 0 {
+        exec.store.amend(Amendment::DoubleLimits).await?;
+    }
+    Ok(is_affordable)
 }
 
-/// Whether to write an entry of an automatic index. If not, the index has a marker, which is rolled back only with the statement.
-pub(super) async fn is_maintained(index: &Index, exec: &mut Exec<'_>) -> Result<bool> {
-    let entries = exec.pending().automatic.entries + 1;
-    let lacks_memory = entries.is_multiple_of(CHECK_EVERY)
-        && !exec.database.has_memory_for(entries * COMMIT_BYTES_PER_ENTRY);
-    let writes = &mut exec.pending().automatic;
-    writes.entries = entries;
-    writes.is_exhausted |= lacks_memory || entries > ENTRIES_MAX;
-    if !writes.is_exhausted {
-        return Ok(true);
-    }
-    if writes.abandoned.insert(index.id) {
-        let marker = markers::of_statement(exec.database.random());
+/// Marks an index as incomplete, within the transaction.
+pub(super) async fn abandon(index: &Index, exec: &mut Exec<'_>) -> Result<()> {
+    if exec.store.automatic_writes().is_none_or(|writes| writes.abandoned.insert(index.keyspace.clone())) {
+        let marker = markers::of_transaction(exec.database.random());
         exec.store.put(&index.keyspace, marker, Some(Default::default()), None).await?;
     }
-    Ok(false)
+    Ok(())
+}
+
+/// Whether to write or delete an entry of an automatic index. If not, the index has a marker.
+pub(super) async fn is_maintained(index: &Index, entry: &Entry, exec: &mut Exec<'_>) -> Result<bool> {
+    let work = TransactionSize { operations: 1, bytes: (entry.key.len() + entry.value.len()) as u64 };
+    if charge(work, exec).await? { Ok(true) } else { abandon(index, exec).await.map(|()| false) }
 }

@@ -2,12 +2,12 @@
 
 use super::references::{ParentChange, Reference, note_child, referencing_tables};
 use super::statement::run_queues;
-use super::{unique, write};
+use super::{automatic, unique, write};
 use crate::catalog::{Catalog, Deferral, OnChange, Table};
 use crate::error::{Result, SqlError, state};
 use crate::exec::Exec;
 use crate::kv::Store;
-use crate::store::{Begin, Once, Range, Reading};
+use crate::store::{Begin, Once, Range, Reading, TransactionSize};
 use crate::stored::{StoredRow, read_row, row_value};
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -58,6 +58,13 @@ pub(crate) async fn catch_up(
     references.iter_mut().for_each(|reference| Arc::make_mut(reference).key.on_delete = OnChange::NoAction);
     let is_new = |&place: &usize| !old.maintains(&table.indexes[place]);
     let indexes: Vec<usize> = (0..table.indexes.len()).filter(is_new).collect();
+    let is_only_automatic = old.writes_as_declared(table) && references.is_empty();
+    if is_only_automatic && !can_afford_rereading(table, exec).await? {
+        for &place in &indexes {
+            automatic::abandon(&table.indexes[place], exec).await?;
+        }
+        return exec.store.settle().await;
+    }
     let rules = crate::bind::write_rules(table, true, exec.environment)?;
     // The rows are locked, so what is committed is what they were before.
     let begin = Begin { read_only: true, once: Some(Once::More), ..Begin::default() };
@@ -76,12 +83,14 @@ pub(crate) async fn catch_up(
     next = Some(Bytes::new());
     while let Some(keys) = written_keys(table, &mut next, exec).await? {
         for StoredRow { key, mut values, others } in rows(&mut *exec.store, table, keys).await? {
-            write::generate(&rules, &mut values, exec).await?;
-            write::check(table, &rules, &values, exec).await?;
-            write::check_partition(table, &rules, &values, exec).await?;
-            exec.store
-                .write(&table.rows.keyspace, key.clone(), Some(row_value(table, &values, &others)?))
-                .await?;
+            if !is_only_automatic {
+                write::generate(&rules, &mut values, exec).await?;
+                write::check(table, &rules, &values, exec).await?;
+                write::check_partition(table, &rules, &values, exec).await?;
+                exec.store
+                    .write(&table.rows.keyspace, key.clone(), Some(row_value(table, &values, &others)?))
+                    .await?;
+            }
             let values = Arc::from(values);
             for &place in &indexes {
                 write::index_row(table, place, &values, &key, exec).await?;
@@ -114,6 +123,17 @@ pub(crate) async fn catch_up(
     }
     committed.abort().await;
     Ok(())
+}
+
+/// Whether the transaction may read its rows again for the sake of automatic indexes.
+async fn can_afford_rereading(table: &Table, exec: &mut Exec<'_>) -> Result<bool> {
+    let mut next = Some(Bytes::new());
+    let mut is_affordable = automatic::charge(TransactionSize::default(), exec).await?;
+    while is_affordable && let Some(keys) = written_keys(table, &mut next, exec).await? {
+        let work = TransactionSize { operations: keys.len() as u64, bytes: 0 };
+        is_affordable = automatic::charge(work, exec).await?;
+    }
+    Ok(is_affordable)
 }
 
 /// The next keys of rows that the transaction has written or removed; none at the end.

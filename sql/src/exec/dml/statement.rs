@@ -15,7 +15,6 @@ use std::sync::{Arc, LazyLock};
 /// The state that all changes of one statement share.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
-    pub(super) automatic: super::automatic::AutomaticWrites,
     pub(super) foreign_keys: ForeignKeyQueue,
     pub(super) triggers: TriggerQueue,
     /// New values of deferrable unique constraints, each with the position of its index.

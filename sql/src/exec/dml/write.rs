@@ -162,7 +162,7 @@ async fn insert_entries(
         return Ok(());
     }
     for entry in entries {
-        if index.is_automatic && !super::automatic::is_maintained(index, exec).await? {
+        if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
             continue;
         }
         let taken = entry.is_unique().then(|| taken(table, Some(place), row));
@@ -173,11 +173,11 @@ async fn insert_entries(
 
 async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>) -> Result<()> {
     for entry in entries {
-        if index.is_automatic && !super::automatic::is_maintained(index, exec).await? {
+        if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
             continue;
         }
         // The backfill may have written the entry after the snapshot. With the lock, that is no conflict.
-        if index.is_building && index.is_automatic && exec.store.sees_one_moment() {
+        if index.is_building && exec.store.sees_one_moment() {
             exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await?;
         }
         // Until a unique index is filled, the entry may be that of another row with the same values.

@@ -17,6 +17,7 @@ use crate::plan::{Change, Plan};
 use crate::session::planning::{Planned, Plans};
 use crate::session::{Prepared, Session};
 use crate::statistics::{query_id, without_constants};
+use crate::store::{Amendment, Begin, Isolation};
 use crate::value::Value;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -103,6 +104,12 @@ fn text_of(prepared: &Prepared) -> Arc<str> {
     without_constants(&printed).text
 }
 
+/// An index of a past state may have lost its keyspace. A transaction whose reads are validated would fail if the index were removed.
+fn may_read_automatic(begin: Begin) -> bool {
+    let is_validated = begin.isolation == Isolation::Serializable && !begin.read_only && begin.once.is_none();
+    begin.at.is_none() && !is_validated
+}
+
 /// None if an automatic index is complete at the store's snapshot.
 pub(super) async fn first_marker(store: &mut dyn Store, index: &Index) -> Result<Option<Bytes>> {
     let mut range = markers::range(index);
@@ -143,10 +150,13 @@ impl Session {
             })
         });
 
+        let may_read = may_read_automatic(self.transaction().begin);
         for (index, _) in read.values() {
-            // An index of a past state may have lost its keyspace.
             let open = self.transaction();
-            if open.begin.at.is_some() || first_marker(&mut *open.store, index).await?.is_some() {
+            if may_read && open.begin.once.is_none() {
+                open.store.amend(Amendment::DoubleLimits).await?;
+            }
+            if !may_read || first_marker(&mut *open.store, index).await?.is_some() {
                 let mut bound = self.bind_again(execution)?;
                 bound.optimize(&self.optimizer(execution.environment))?;
                 *planned = Arc::new(bound);
@@ -171,6 +181,11 @@ impl Session {
     ) {
         let Execution { prepared, plans, environment, .. } = execution;
         let Some(watch) = &plans.watch else { return };
+        // An execution that could not read an index is no reason to build one.
+        let may_read = self.open.as_ref().is_none_or(|open| may_read_automatic(open.begin));
+        if !may_read && Mode::of(&environment.catalog) == Mode::On {
+            return;
+        }
         let (workload, now) = (&environment.statements.workload, self.shared.database.now());
         let identity = watch.identity(prepared, environment.authority.user());
         if workload.record_run(identity, &indexes, began..now, environment.catalog.version)

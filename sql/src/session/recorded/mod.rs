@@ -13,7 +13,7 @@ use crate::catalog::Table;
 use crate::error::{Result, SqlError};
 use crate::kv::Store;
 use crate::locks::{Locks, TransactionLocks};
-use crate::store::{ListedLock, Lock, LockTarget, Patience, Put, Taken, Values};
+use crate::store::{AutomaticWrites, ListedLock, Lock, LockTarget, Patience, Put, Taken, Values};
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -63,6 +63,7 @@ pub(super) struct Recorded {
     read_whole: BTreeSet<Arc<str>>,
     /// Keyspaces that are newer than the snapshot, with the name of their table.
     refused: BTreeMap<Arc<str>, String>,
+    automatic: AutomaticWrites,
 }
 
 impl Recorded {
@@ -84,6 +85,7 @@ impl Recorded {
             written,
             read_whole,
             refused: BTreeMap::new(),
+            automatic: AutomaticWrites::default(),
         }
     }
 

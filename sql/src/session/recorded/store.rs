@@ -4,7 +4,9 @@ use super::{Recorded, WAITING_BYTES_MAX, WAITING_MAX};
 use crate::error::Result;
 use crate::kv::Store;
 use crate::pushdown::{Answers, Fragment};
-use crate::store::{Amendment, Lease, Lock, Page, Put, Range, Reading, Snapshot, Taken, Values};
+use crate::store::{
+    Amendment, AutomaticWrites, Lease, Lock, Page, Put, Range, Reading, Snapshot, Taken, Values,
+};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -60,7 +62,10 @@ impl Store for Recorded {
             self.locks.amend(&amendment);
             match &amendment {
                 Amendment::Savepoints(_) => self.settle().await?,
-                Amendment::RollBack => self.forget_waiting(),
+                Amendment::RollBack => {
+                    self.forget_waiting();
+                    self.automatic.abandoned.clear();
+                }
                 Amendment::Discard(keyspace) => {
                     self.waiting.retain(|(put, _)| put.keyspace != *keyspace);
                     let keys = self.waiting.iter().map(|(put, _)| (put.keyspace.clone(), put.key.clone()));
@@ -69,6 +74,7 @@ impl Store for Recorded {
                 Amendment::Create(_)
                 | Amendment::Snapshot(_)
                 | Amendment::ExpectBulk
+                | Amendment::DoubleLimits
                 | Amendment::ForbidReferences(..)
                 | Amendment::ForbidWrites { .. } => {}
             }
@@ -252,6 +258,10 @@ impl Store for Recorded {
 
     fn has_ingested(&self, keyspace: &str) -> bool {
         self.inner.has_ingested(keyspace)
+    }
+
+    fn automatic_writes(&mut self) -> Option<&mut AutomaticWrites> {
+        Some(&mut self.automatic)
     }
 
     fn set_lease(&mut self, lease: Lease) {
