@@ -5,6 +5,7 @@
 use super::{CopyIn, Format, ROW_BYTES_MAX};
 use crate::error::{Result, SqlError, state};
 use crate::value::{Value, from_text};
+use memchr::{memchr_iter, memchr3};
 use std::borrow::Cow;
 
 /// How the lines of a file end.
@@ -109,7 +110,8 @@ impl Format {
     /// Bytes before the first line end that is neither quoted nor escaped.
     fn line_length(&self, bytes: &[u8]) -> usize {
         let (quote, escape) = (self.quote as u8, self.escape as u8);
-        let (mut is_quoted, mut at) = (false, 0);
+        let special = if self.is_csv { quote } else { b'\\' };
+        let (mut is_quoted, mut at) = (false, memchr3(b'\n', b'\r', special, bytes).unwrap_or(bytes.len()));
         while let Some(&byte) = bytes.get(at) {
             let is_escape = match self.is_csv {
                 true => is_quoted && byte == escape && escape != quote,
@@ -125,12 +127,16 @@ impl Format {
         bytes.len()
     }
 
+    /// The fields of a line without quotes and escapes. The delimiter is ASCII.
+    fn split<'l>(&self, line: &'l str) -> impl Iterator<Item = &'l str> {
+        let mut start = 0;
+        let ends = memchr_iter(self.delimiter as u8, line.as_bytes()).chain([line.len()]);
+        ends.map(move |end| &line[std::mem::replace(&mut start, end + 1)..end])
+    }
+
     fn text_fields<'l>(&self, line: &'l str) -> Result<Vec<Option<Cow<'l, str>>>> {
         if !line.contains('\\') {
-            return Ok(line
-                .split([self.delimiter])
-                .map(|raw| (raw != self.null).then_some(raw.into()))
-                .collect());
+            return Ok(self.split(line).map(|raw| (raw != self.null).then_some(raw.into())).collect());
         }
         let mut is_escaped = false;
         let is_delimiter = |character: char| {
@@ -149,7 +155,7 @@ impl Format {
             let field = |(at, raw): (usize, &'l str)| {
                 (raw != null || self.force_not_null.contains(at)).then_some(raw.into())
             };
-            return Ok(line.split([*delimiter]).enumerate().map(field).collect());
+            return Ok(self.split(line).enumerate().map(field).collect());
         }
         let mut fields = Vec::new();
         let (mut field, mut is_quoted, mut was_quoted) = (String::new(), false, false);
