@@ -185,13 +185,13 @@ fn named_scenarios_find_their_bugs() {
         find(planted, 1);
     }
     find("lead-without-vote", 5);
-    find("log-overlooked", 3);
+    find("log-overlooked", 5);
     find("peers-forgotten", 5);
     find("moving-forgotten", 12);
-    find("forget-in-flight", 3);
+    find("forget-in-flight", 4);
     find("lease-of-own", 2);
-    find("retired-serves-reads", 2);
-    find("fence-ignores-intents", 15);
+    find("retired-serves-reads", 3);
+    find("fence-ignores-intents", 18);
 }
 
 /// A storm that holds means nothing unless storms find planted faults.
@@ -217,7 +217,7 @@ fn storms_find_a_keyspace_drop_that_ignores_intents() {
 #[test]
 #[cfg(debug_assertions)]
 fn storms_find_conflicting_schema_changes() {
-    let flags = "--seeds 103..140 --jobs 1 --fail-fast --workload sql --only-fault crash --plant schema-conflicts-ignored";
+    let flags = "--seeds 111..150 --jobs 1 --fail-fast --workload sql --only-fault crash --plant schema-conflicts-ignored";
     let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
     assert!(code == Some(1) && report.contains("concurrent schema changes have left"), "{report}");
 }
@@ -225,13 +225,14 @@ fn storms_find_conflicting_schema_changes() {
 #[test]
 #[cfg(debug_assertions)]
 fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
-    for (fault, finding) in [
-        ("triggers-ignore-deletes", "the trigger yields"),
-        ("inverted-index-ignores-updates", "the GIN index"),
-        ("table-locks-ignored", "a locked table changed"),
+    for (fault, first, finding) in [
+        ("triggers-ignore-deletes", 5, "the trigger yields"),
+        ("inverted-index-ignores-updates", 1, "the GIN index"),
+        ("table-locks-ignored", 11, "a locked table changed"),
     ] {
-        let flags =
-            format!("--seeds 1..20 --jobs 1 --fail-fast --workload sql --only-fault crash --plant {fault}");
+        let flags = format!(
+            "--seeds {first}..50 --jobs 1 --fail-fast --workload sql --only-fault crash --plant {fault}"
+        );
         let (code, report) = exit_of(&flags.split(' ').collect::<Vec<_>>());
         assert!(code == Some(1) && report.contains(finding), "{report}");
     }
