@@ -189,7 +189,7 @@ impl Txn {
     fn control(&mut self, op: &TxnOp, now: State) -> Result<(), String> {
         match op {
             TxnOp::Statement => self.statement = now,
-            TxnOp::Close(_) | TxnOp::Sql(SqlOp::ForbidReferences(_)) => {}
+            TxnOp::Close(_) | TxnOp::Sql(SqlOp::ForbidReferences(_) | SqlOp::DoubleBounds) => {}
             TxnOp::Sql(SqlOp::Savepoints(0)) => self.savepoint = None,
             TxnOp::Sql(SqlOp::Savepoints(_)) => drop(self.savepoint.get_or_insert(self.pending.clone())),
             TxnOp::Sql(SqlOp::RollBack) => {

@@ -51,6 +51,7 @@ pub(super) fn all(version: Timestamp) -> Vec<TxnOp> {
         SqlOp::Savepoints(0),
         SqlOp::RollBack,
         SqlOp::Discard(KeyspaceId::DEFAULT),
+        SqlOp::DoubleBounds,
     ];
     for number in 0..KEYS.len() {
         ops.push(TxnOp::Checked(Box::new(TxnOp::Get(key(number)))));
