@@ -120,23 +120,42 @@ pub(super) fn write_cost(report: &Report, table: &Table, key: &[KeyColumn], cata
     ENTRY_COST * (entries(table) + catalog.ancestors(table).iter().map(|parent| share(parent)).sum::<f64>())
 }
 
-/// An analysis, with the executions that it stands for.
+/// An analysis or one partition's part of it, with the executions that it stands for.
 struct Demand<'a> {
     query_id: i64,
     calls: f64,
     /// With the existing indexes and those selected so far.
     cost: f64,
-    analysis: &'a Analysis,
+    alternatives: Vec<(&'a Candidate, f64)>,
 }
 
 impl<'a> Demand<'a> {
-    fn all_of(statement: &'a Observed) -> impl Iterator<Item = Self> {
+    /// Each partition of a table is judged by its share of the cost. No single one would save enough of the whole.
+    fn all_of(statement: &'a Observed, analysis: &'a Analysis, catalog: &Catalog) -> Vec<Self> {
         let (query_id, calls) = (statement.label.query_id, statement.calls / statement.analyses.len() as f64);
-        statement.analyses.iter().map(move |analysis| Self { query_id, calls, cost: analysis.cost, analysis })
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for (candidate, cost) in &analysis.alternatives {
+            let partition =
+                catalog.table(candidate.table).filter(|table| !catalog.ancestors(table).is_empty());
+            groups
+                .entry(partition.map(|table| (table.id, rows(table))))
+                .or_default()
+                .push((candidate, *cost));
+        }
+
+        let all_rows = groups.keys().flatten().map(|(_, rows)| rows).sum::<u64>().max(1);
+        let demands = groups.into_iter().map(|(partition, mut alternatives)| {
+            let cost = analysis.cost * partition.map_or(1.0, |(_, rows)| rows as f64 / all_rows as f64);
+            alternatives
+                .iter_mut()
+                .for_each(|(_, lower)| *lower = (*lower - (analysis.cost - cost)).max(0.0));
+            Self { query_id, calls, cost, alternatives }
+        });
+        demands.collect()
     }
 
     fn cost_with(&self, is_available: impl Fn(&Candidate) -> bool) -> f64 {
-        let available = self.analysis.alternatives.iter().filter(|(candidate, _)| is_available(candidate));
+        let available = self.alternatives.iter().filter(|(candidate, _)| is_available(candidate));
         available.map(|(_, cost)| *cost).fold(self.cost, f64::min)
     }
 }
@@ -151,7 +170,7 @@ impl Evidence {
             (Self { write_cost, ..Self::default() }, BTreeMap::<i64, f64>::new());
         for demand in demands {
             let cost = demand.cost_with(|other| candidate.serves(other));
-            if cost <= demand.cost * (1.0 - SAVING_MIN) {
+            if cost < demand.cost * (1.0 - SAVING_MIN) {
                 evidence.calls += demand.calls;
                 evidence.cost_before += demand.calls * demand.cost;
                 evidence.cost_after += demand.calls * cost;
@@ -175,14 +194,19 @@ pub(crate) fn recommend(
     let tables: BTreeMap<ObjectId, &Table> = catalog.tables().map(|table| (table.id, &**table)).collect();
     let exists =
         |candidate: &Candidate| tables.get(&candidate.table).is_some_and(|table| candidate.exists_on(table));
-    let mut demands: Vec<Demand<'_>> = report.statements.values().flat_map(Demand::all_of).collect();
+    let mut demands = Vec::new();
+    for statement in report.statements.values() {
+        demands.extend(
+            statement.analyses.iter().flat_map(|analysis| Demand::all_of(statement, analysis, catalog)),
+        );
+    }
 
     // Only the demands with an alternative on the same leading column can gain from a candidate.
     let leading = |candidate: &Candidate| (candidate.table, candidate.key.first().copied());
     let (mut related, mut write_costs) = (BTreeMap::<_, BTreeSet<usize>>::new(), BTreeMap::new());
     for (at, demand) in demands.iter_mut().enumerate() {
         demand.cost = demand.cost_with(exists);
-        for (candidate, _) in &demand.analysis.alternatives {
+        for &(candidate, _) in &demand.alternatives {
             related.entry(leading(candidate)).or_default().insert(at);
             if let Some(table) = tables.get(&candidate.table)
                 && candidate.is_allowed_on(table)

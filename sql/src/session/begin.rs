@@ -92,6 +92,9 @@ impl Session {
         self.open = Some(Open {
             store: self.recorded(store),
             begin,
+            validates_reads: begin.isolation == Isolation::Serializable
+                && !begin.read_only
+                && begin.once.is_none(),
             is_implicit,
             has_run: false,
             now: self.shared.database.now(),

@@ -49,6 +49,10 @@ impl Session {
             if is_generic { plans.generic.clone() } else { self.plan_for(&plans, &values, environment)? };
         let nothing_to_show = || SqlError::unsupported(format!("EXPLAIN {}", shown.command()));
         let (mut measured, mut done) = (BTreeMap::new(), None);
+        let execution = Execution { prepared: explained, plans: &plans, params: &values, environment };
+        if !is_run && !is_generic && !is_hypothetical && !self.may_read_automatic() {
+            self.begin_watched(execution, &mut planned).await?;
+        }
         if is_run {
             if may_wait && let Some(table) = paused(&planned, catalog, environment.statement_time) {
                 return self.run_after_pause(table, prepared, statement, params, None).await;
@@ -62,11 +66,7 @@ impl Session {
             if changes_rows {
                 self.refuse_read_only(shown)?;
             }
-            self.begin_watched(
-                Execution { prepared: explained, plans: &plans, params: &values, environment },
-                &mut planned,
-            )
-            .await?;
+            self.begin_watched(execution, &mut planned).await?;
             let mut exec = self.exec(environment, &values);
             exec.measure();
             let rows = match &*planned {

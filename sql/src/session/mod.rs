@@ -107,6 +107,8 @@ pub enum Status {
 struct Open {
     store: Box<Recorded>,
     begin: Begin,
+    /// Its commit validates its reads, even if it has become read-only since it began.
+    validates_reads: bool,
     /// The statement stands alone: it ends with it.
     is_implicit: bool,
     /// A statement has read or written something.

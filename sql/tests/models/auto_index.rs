@@ -167,6 +167,48 @@ fn a_build_during_a_slow_commit_neither_fails_it_nor_hides_its_rows() {
 }
 
 #[test]
+fn transactions_with_validated_reads_do_not_read_automatic_indexes() {
+    with_client(|client| {
+        let query = "SELECT id FROM t WHERE a = 1";
+        client.execute(TABLE);
+        build_for(client, query);
+        for (begin, is_read) in [
+            ("REPEATABLE READ", true),
+            ("SERIALIZABLE READ ONLY", true),
+            ("SERIALIZABLE;\nSET TRANSACTION READ ONLY", true),
+            ("SERIALIZABLE", false),
+            ("READ COMMITTED;\nSET TRANSACTION ISOLATION LEVEL SERIALIZABLE", false),
+            ("SERIALIZABLE;\nINSERT INTO t VALUES (0);\nSET TRANSACTION READ ONLY", false),
+            ("SERIALIZABLE;\nSAVEPOINT s;\nSET TRANSACTION READ ONLY", false),
+        ] {
+            client.execute(&format!("BEGIN ISOLATION LEVEL {begin};"));
+            for option in ["", "ANALYZE"] {
+                assert_eq!(
+                    plan(client, &format!("{option} {query}")).contains("_auto"),
+                    is_read,
+                    "{begin} {option}"
+                );
+            }
+            client.rows("ROLLBACK");
+        }
+    });
+}
+
+#[test]
+fn each_partition_gets_a_recommendation() {
+    with_client(|client| {
+        client.rows("CREATE TABLE p (id int PRIMARY KEY, a int) PARTITION BY RANGE (id)");
+        for (name, from, to) in [("p1", 0, 500), ("p2", 500, 1000), ("p3", 1000, 1800)] {
+            client.rows(&format!("CREATE TABLE {name} PARTITION OF p FOR VALUES FROM ({from}) TO ({to})"));
+        }
+        client.execute("INSERT INTO p SELECT n, n % 300 FROM generate_series(0, 1799) n;\nANALYZE;");
+        repeat(client, "SELECT * FROM p WHERE a = 7", 5);
+        let expected = [1, 2, 3].map(|number| format!("CREATE INDEX ON public.p{number} (a)"));
+        assert_eq!(client.rows(&format!("{DEFINITIONS} ORDER BY 1")), expected);
+    });
+}
+
+#[test]
 fn only_explain_sees_hypothetical_indexes() {
     with_client(|client| {
         client.execute(TABLE);

@@ -17,7 +17,7 @@ use crate::plan::{Change, Plan};
 use crate::session::planning::{Planned, Plans};
 use crate::session::{Prepared, Session};
 use crate::statistics::{query_id, without_constants};
-use crate::store::{Amendment, Begin, Isolation};
+use crate::store::Amendment;
 use crate::value::Value;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -104,12 +104,6 @@ fn text_of(prepared: &Prepared) -> Arc<str> {
     without_constants(&printed).text
 }
 
-/// An index of a past state may have lost its keyspace. A transaction whose reads are validated would fail if the index were removed.
-fn may_read_automatic(begin: Begin) -> bool {
-    let is_validated = begin.isolation == Isolation::Serializable && !begin.read_only && begin.once.is_none();
-    begin.at.is_none() && !is_validated
-}
-
 /// None if an automatic index is complete at the store's snapshot.
 pub(super) async fn first_marker(store: &mut dyn Store, index: &Index) -> Result<Option<Bytes>> {
     let mut range = markers::range(index);
@@ -134,6 +128,11 @@ fn cost_with(mut bound: Planned, candidate: Option<&Candidate>, optimizer: &Opti
 }
 
 impl Session {
+    /// An index of a past state may have lost its keyspace. A transaction whose reads are validated would fail if the index were removed.
+    pub(in crate::session) fn may_read_automatic(&self) -> bool {
+        self.open.as_ref().is_none_or(|open| open.begin.at.is_none() && !open.validates_reads)
+    }
+
     /// After the statement has its snapshot. Replaces a plan that would read an incomplete index.
     pub(in crate::session) async fn begin_watched(
         &mut self,
@@ -150,7 +149,7 @@ impl Session {
             })
         });
 
-        let may_read = may_read_automatic(self.transaction().begin);
+        let may_read = self.may_read_automatic();
         for (index, _) in read.values() {
             let open = self.transaction();
             if may_read && open.begin.once.is_none() {
@@ -182,8 +181,7 @@ impl Session {
         let Execution { prepared, plans, environment, .. } = execution;
         let Some(watch) = &plans.watch else { return };
         // An execution that could not read an index is no reason to build one.
-        let may_read = self.open.as_ref().is_none_or(|open| may_read_automatic(open.begin));
-        if !may_read && Mode::of(&environment.catalog) == Mode::On {
+        if !self.may_read_automatic() && Mode::of(&environment.catalog) == Mode::On {
             return;
         }
         let (workload, now) = (&environment.statements.workload, self.shared.database.now());
