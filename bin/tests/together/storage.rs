@@ -261,3 +261,17 @@ fn a_copy_into_a_new_or_empty_table_is_not_limited_by_memory() {
         assert_eq!(inserted, "23505");
     }
 }
+
+#[test]
+fn a_delimiter_of_copy_can_have_several_bytes() {
+    let cluster = Cluster::start(1, &["--partitions", "1"]);
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    run(&mut client, "CREATE TABLE t (a text, b text)");
+    for format in ["text", "csv"] {
+        let mut writer =
+            client.copy_in(&format!("COPY t FROM STDIN (FORMAT {format}, DELIMITER '§')")).expect("begins");
+        writeln!(writer, "1°§£2").expect("is sent");
+        writer.finish().expect("is loaded");
+        assert_eq!(ask(&mut client, "DELETE FROM t RETURNING b || a"), "£21°");
+    }
+}

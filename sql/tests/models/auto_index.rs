@@ -202,6 +202,7 @@ fn each_partition_gets_a_recommendation() {
             client.rows(&format!("CREATE TABLE {name} PARTITION OF p FOR VALUES FROM ({from}) TO ({to})"));
         }
         client.execute("INSERT INTO p SELECT n, n % 300 FROM generate_series(0, 1799) n;\nANALYZE;");
+        client.rows("SELECT pg_stat_statements_reset()");
         repeat(client, "SELECT * FROM p WHERE a = 7", 5);
         let expected = [1, 2, 3].map(|number| format!("CREATE INDEX ON public.p{number} (a)"));
         assert_eq!(client.rows(&format!("{DEFINITIONS} ORDER BY 1")), expected);

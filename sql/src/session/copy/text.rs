@@ -127,11 +127,14 @@ impl Format {
         bytes.len()
     }
 
-    /// The fields of a line without quotes and escapes. The delimiter is ASCII.
+    /// The fields of a line without quotes and escapes. The delimiter can have several bytes.
     fn split<'l>(&self, line: &'l str) -> impl Iterator<Item = &'l str> {
-        let mut start = 0;
-        let ends = memchr_iter(self.delimiter as u8, line.as_bytes()).chain([line.len()]);
-        ends.map(move |end| &line[std::mem::replace(&mut start, end + 1)..end])
+        let (delimiter, mut start) = (self.delimiter, 0);
+        let first_byte = delimiter.encode_utf8(&mut [0; 4]).as_bytes()[0];
+        let ends = memchr_iter(first_byte, line.as_bytes())
+            .filter(move |at| delimiter.is_ascii() || line[*at..].starts_with(delimiter));
+        ends.chain([line.len()])
+            .map(move |end| &line[std::mem::replace(&mut start, end + delimiter.len_utf8())..end])
     }
 
     fn text_fields<'l>(&self, line: &'l str) -> Result<Vec<Option<Cow<'l, str>>>> {
