@@ -127,3 +127,14 @@ fn a_mixed_collection_relates_as_the_union_of_its_members() {
         }
     });
 }
+
+#[test]
+fn a_union_absorbs_a_line_along_one_of_two_overlapping_polygons() {
+    with_postgis(|client| {
+        let members = "('POLYGON((1 1,1 0,5 3,4 4,5 6,2 6,1 1))'), ('POLYGON((2 1,6 1,1 4,2 1))'), ('LINESTRING(1 4,6 1,0 3,4 6)')";
+        let length = format!(
+            "select round(st_length(st_union(g::geometry))::numeric, 4) from (values {members}) v(g)"
+        );
+        assert_eq!(client.rows(&length), ["3.2942"]);
+    });
+}

@@ -4,7 +4,7 @@
 //! nodes and input points outside both.
 
 use super::areas;
-use super::edges::Window;
+use super::edges::{Edge, Window};
 use super::noding::{self, Piece, selects};
 use super::parts::{Key, Parts, key};
 use super::prepared::Prepared;
@@ -26,11 +26,15 @@ struct Node {
 }
 
 pub(crate) fn overlay(a: &Prepared, b: &Prepared, operation: OpType) -> Result<Parts> {
+    let inputs = [a, b];
     let operands @ [a, b] = [a.repaired()?, b.repaired()?];
     let polygons = areas::combine(a.parts.polygons.clone(), b.parts.polygons.clone(), operation)?;
     let has_lines =
         operation == OpType::Intersection || operands.iter().any(|operand| !operand.parts.lines.is_empty());
-    let pieces = if has_lines { noding::pieces(operands)? } else { Vec::new() };
+    let mut pieces = if has_lines { noding::pieces(operands)? } else { Vec::new() };
+    for side in (0..2).filter(|side| !std::ptr::eq(inputs[*side], operands[*side])) {
+        absorb_lines_along_rings(&mut pieces, operands[side], side)?;
+    }
 
     let nodes = nodes(&pieces, operands, operation);
     let lines = lines(&pieces, &nodes, operation);
@@ -44,6 +48,20 @@ pub(crate) fn overlay(a: &Prepared, b: &Prepared, operation: OpType) -> Result<P
         }
     }
     Ok(Parts { points: points.into_values().collect(), lines, polygons })
+}
+
+/// Dissolving polygons rounds their crossings. A line that ran along a ring can then lie just outside of it.
+fn absorb_lines_along_rings(pieces: &mut [Piece], dissolved: &Prepared, side: usize) -> Result<()> {
+    for piece in pieces.iter_mut().filter(|piece| !is_in_area(piece, OpType::Union)) {
+        let ends = [piece.edge.from, piece.edge.to];
+        let error = 16.0 * f64::EPSILON * ends.iter().map(|at| at.x.abs() + at.y.abs()).sum::<f64>();
+        let mut runs_along =
+            |edge: &Edge| edge.ring.is_some() && ends.iter().all(|at| edge.distance_to(*at) <= error);
+        if dissolved.tree.any(Window::around(ends[0], error), &mut runs_along)? {
+            (piece.covered[side], piece.left[side]) = (true, true);
+        }
+    }
+    Ok(())
 }
 
 /// The union of all members of a geometry.
