@@ -122,7 +122,7 @@ def check_reachability(db, graph, start):
     """Returns the median seconds of a distinct {1,40} pattern. The start lies on a cycle."""
     distances, times = networkx.single_source_shortest_path_length(graph, start, 40), []
     assert dict(db.execute(f"SELECT id, min(hops) FROM {ENDS.format('-[e]->{0,40}')} GROUP BY id", [start]).fetchall()) == distances
-    for _ in range(3):
+    for _ in range(25 if len(distances) > 10_000 else 1):
         began = time.perf_counter()
         assert value(db, f"SELECT count(DISTINCT id) FROM {ENDS.format('-[e]->{1,40}')}", start) == len(distances)
         times.append(time.perf_counter() - began)
