@@ -19,6 +19,9 @@ const POLL_MAX: Duration = Duration::from_millis(250);
 /// How long the cluster may be unreachable while a job is awaited.
 const OUTAGE_MAX: Duration = Duration::from_secs(120);
 
+/// How long a new job may be unknown to a node. If the leader fails, the node learns of it only after an election.
+const LAG_MAX: Duration = Duration::from_secs(5);
+
 /// The least timeout of a request that makes a node read a destination.
 const DESTINATION_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -116,6 +119,9 @@ pub(super) async fn wait(
                 ));
             }
         };
+        if job.is_none() && answered.elapsed() < LAG_MAX {
+            continue;
+        }
         let job = job.ok_or_else(|| Failure::new(FAILED, format!("there is no job {id}")))?;
         answered = Instant::now();
 
