@@ -91,6 +91,8 @@ fn node_at_its_reserve(engine: EngineKind) -> (TempDir, Mount, Node, Vec<String>
     node.wait_ready();
     let (client, mut acknowledged) = (impatient_client(&node), Vec::new());
     for number in 0..2000 {
+        // At full speed, the writes can overrun the reserve of so small a disk.
+        std::thread::sleep(Duration::from_millis(25));
         let key = format!("filler {number}");
         match client.put(&key, noise(VALUE_BYTES, number)) {
             Ok(_) => acknowledged.push(key),

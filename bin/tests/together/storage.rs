@@ -154,6 +154,10 @@ fn damage_runs(node: &mut Node) {
     node.kill9();
     for run in runs_in(&node.data_dir()) {
         let mut bytes = std::fs::read(&run).expect("is there");
+        // A node that joins late causes a checkpoint without keys. Damage to that would prevent the start.
+        if bytes.len() < 4000 {
+            continue;
+        }
         bytes[200] ^= 1;
         std::fs::write(&run, bytes).expect("is ours");
     }
@@ -166,6 +170,7 @@ fn start_filled(nodes: usize) -> Cluster {
         &["--partitions", "1"],
         vec![("TRANDB_STORAGE__ENGINE", "fjall".to_owned())],
     );
+    assert_eq!(cluster.wait_identical(nodes), 0);
     fill(&cluster.client(), 200, 0, 4000);
     assert_eq!(cluster.wait_identical(nodes), 200);
     checkpoint(&cluster.client());
