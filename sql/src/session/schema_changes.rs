@@ -54,8 +54,8 @@ fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bo
         || then.tables().filter(|table| written.contains(&table.rows.keyspace)).all(agrees)
 }
 
-/// Marks as incomplete the automatic indexes that were started during a commit. The commit is decided later, so whoever sees its rows
-/// sees the markers.
+/// Marks as incomplete the automatic indexes that were started during a commit. The commit is decided later, so a snapshot with its rows
+/// includes the markers.
 async fn abandon_missed_indexes(
     database: &dyn Database,
     then: &Catalog,
