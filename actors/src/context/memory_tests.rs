@@ -9,7 +9,7 @@ use std::net::TcpListener;
 use std::sync::Mutex;
 use tokio::time::Instant;
 use trandb_cluster::command::{Condition, Write};
-use trandb_cluster::txn::{Isolation, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
+use trandb_cluster::txn::{Isolation, SqlOp, TxnKey, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, ErrorCode, InstanceId, KeyspaceId, Timestamp};
 use trandb_runtime::datadir::Identity;
@@ -127,6 +127,25 @@ async fn a_node_without_memory_refuses_values_and_nothing_else() {
     meter.full(false);
     until_refused(&node, "after", false).await;
     assert!(node.database().health().details.is_empty());
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_value_client_cannot_raise_the_size_limits_of_its_transaction() {
+    let node =
+        start(testing::options(&SimDisk::new(), |_| {})).await.unwrap_or_else(|error| panic!("{error}"));
+    testing::wait_ready(&node).await;
+    let ask = |asked| trandb_gateway::Backend::txn(node.database(), asked, request());
+    let begin = TxnRequest::Begin {
+        isolation: Isolation::default(),
+        read_only: false,
+        at: None,
+        idle_timeout_ms: 0,
+        run: 0,
+    };
+    let TxnResponse::Begun { txn, .. } = ask(begin).await.unwrap() else { panic!("not begun") };
+    let refused = ask(TxnRequest::Op { txn, op: TxnOp::Sql(SqlOp::DoubleBounds) }).await.unwrap_err();
+    assert!(refused.message.contains("only SQL raises"), "{refused}");
     node.shutdown().await;
 }
 

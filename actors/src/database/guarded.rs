@@ -171,16 +171,17 @@ impl Database {
         context: &RequestContext,
     ) -> Result<TxnResponse, Error> {
         let rules = self.current_rules()?;
-        let is_harmless = || !rules.has_sql_keyspaces() || self.allow_txn(&rules, None, &request).is_ok();
-        if rules.are_silent() && is_harmless() {
-            return self.txn(request, context).await;
-        }
-        let user = self.user(&rules, context);
         let ops = match &request {
             TxnRequest::Op { op, .. } => from_ref(op),
             TxnRequest::Batch(batch) => &batch.ops[..],
             _ => &[],
         };
+        let involves_sql = rules.has_sql_keyspaces() || ops.iter().any(|op| matches!(op, TxnOp::Sql(_)));
+        let is_harmless = || !involves_sql || self.allow_txn(&rules, None, &request).is_ok();
+        if rules.are_silent() && is_harmless() {
+            return self.txn(request, context).await;
+        }
+        let user = self.user(&rules, context);
         let allowed = self
             .allow_txn(&rules, user, &request)
             .and_then(|()| ops.iter().map(|op| self.asked_in_txn(op)).collect::<Result<Vec<_>, _>>())

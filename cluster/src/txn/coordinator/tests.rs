@@ -177,6 +177,18 @@ fn a_rollback_takes_back_writes_and_locks_but_not_serializable_reads() {
 }
 
 #[test]
+fn the_byte_limit_doubles_only_once() {
+    let values_that_fit = |doublings: usize| {
+        let mut txn = open(Isolation::Statements).with_bounds(Bounds { ops: 100, bytes: 24_000 });
+        (0..doublings).for_each(|_| txn.double_bounds());
+        (0..10)
+            .take_while(|nth| txn.write(key(&nth.to_string()), Some(vec![0; 10_000].into()), None).is_ok())
+            .count()
+    };
+    assert_eq!([0, 1, 2].map(values_that_fit), [2, 4, 4]);
+}
+
+#[test]
 fn savepoints_are_bounded() {
     let mut txn = open(Isolation::Statements).with_bounds(Bounds { ops: 100, bytes: 2500 });
     txn.roll_back().expect_err("there is no savepoint");
