@@ -183,14 +183,16 @@ fn a_damaged_block_is_an_error_and_never_an_absent_key() {
     damage_runs(&mut cluster.nodes[0]);
     let node = &cluster.nodes[0];
     node.wait_logged("data on disk is corrupt");
-    let get = |number| node.http("GET", &format!("/keys/{}", key(number)), &[], b"");
+    let get = |number| node.http_once("GET", &format!("/keys/{}", key(number)), &[], b"");
     eventually("the other blocks", || {
         Some(get(199)).filter(|answer| answer.status != 200).map_or(Ok(()), |answer| Err(answer.text()))
     });
     let if_absent = [("if-none-match", "*")];
-    for answer in
-        [get(0), node.http("PUT", "/keys/k00000", &if_absent, b"new"), node.http("GET", "/keys", &[], b"")]
-    {
+    for answer in [
+        get(0),
+        node.http_once("PUT", "/keys/k00000", &if_absent, b"new"),
+        node.http_once("GET", "/keys", &[], b""),
+    ] {
         assert!(answer.status == 503 && answer.text().contains("storage error"), "{}", answer.text());
     }
     assert_eq!(node.http("PUT", "/keys/k00199", &[], b"new").status, 200);
