@@ -83,6 +83,14 @@ pub(crate) struct Memory {
     is_stalled: AtomicBool,
 }
 
+/// Why a put was not admitted.
+#[derive(Debug)]
+pub(crate) struct Rejection {
+    pub(crate) error: Error,
+    /// Whether the put should be retried before the client sees the error.
+    pub(crate) is_transient: bool,
+}
+
 /// The allowance that `count` values with this total size consume.
 fn cost(count: usize, bytes: usize) -> u64 {
     (bytes + count * PUT_OVERHEAD_BYTES) as u64
@@ -247,11 +255,15 @@ impl NodeContext {
         keyspace: Option<KeyspaceId>,
         count: usize,
         bytes: usize,
-    ) -> Result<(), Error> {
+    ) -> Result<(), Rejection> {
         let is_catalog =
             || keyspace.is_some() && keyspace == self.routes.borrow().table.keyspace(Some(SQL_CATALOG)).ok();
-        if let Some(full) = self.no_disk_space().filter(|_| !is_catalog()) {
-            return Err(full);
+        if let Some(error) = self.no_disk_space().filter(|_| !is_catalog()) {
+            return Err(Rejection { error, is_transient: false });
+        }
+        if !self.storage.admit(bytes) && !is_catalog() {
+            let why = format!("{} temporarily rejects puts because its disk is nearly full", self.node);
+            return Err(Rejection { error: Error::unavailable(why), is_transient: true });
         }
         let refused = match self.no_memory_at(partition) {
             None if self.memory.admit(count, bytes) => return Ok(()),
@@ -265,14 +277,15 @@ impl NodeContext {
             return Ok(());
         }
 
-        if self.is_freeing_memory() {
+        let is_transient = self.is_freeing_memory();
+        if is_transient {
             self.memory.wanted_bytes.fetch_max(cost(count, bytes), Ordering::Relaxed);
         } else {
             self.memory.refused.store(SHORT_READINGS, Ordering::Relaxed);
             counter!("trandb_memory_refused_writes_total").increment(count as u64);
         }
 
-        Err(refused)
+        Err(Rejection { error: refused, is_transient })
     }
 }
 

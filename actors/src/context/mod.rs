@@ -30,7 +30,7 @@ pub(crate) use feeds::{Feeds, SortedWindow};
 pub(crate) use granted::Granted;
 pub(crate) use headroom::Headroom;
 pub(crate) use load::{Load, tell_loads};
-pub(crate) use memory::{Memory, watch_memory};
+pub(crate) use memory::{Memory, Rejection, watch_memory};
 pub(crate) use meters::{Held, Meters, Whose};
 pub(crate) use observed::Observed;
 pub(crate) use others::Others;

@@ -3,6 +3,7 @@
 //! | condition | reaction |
 //! |---|---|
 //! | unflushed versions take over an eighth of `memory.limit`, eviction is behind, or a partition has too many runs | leaders pace their batches |
+//! | puts since the last measurement take an eighth of the space above the reserve | further puts wait for the next measurement |
 //! | the disk has less than 1.5 times its reserve left | history is shortened |
 //! | the disk has only its reserve left | the node transfers leadership, or rejects puts; deletes, drops and compaction use the reserve |
 
@@ -10,16 +11,20 @@ use super::{NodeContext, ReplicaState};
 use metrics::gauge;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use trandb_cluster::Error;
 use trandb_cluster::run::{Tier, compaction_debt};
 use trandb_runtime::disk::{Space, space};
 
 const TICK: Duration = Duration::from_secs(1);
 
-/// The part of the reserve for the log is a twentieth of the file system, and at most this.
+/// The interval between measurements while puts wait for them.
+const TICK_MIN: Duration = Duration::from_millis(100);
+
+/// The part of the reserve for logging deletes is a twentieth of the file system, and at most this.
 const LOG_RESERVE_BYTES_MAX: u64 = 1 << 30;
 
 /// Bounds of the unflushed bytes at which a partition is checkpointed at once.
@@ -33,15 +38,31 @@ pub(crate) struct StorageLoad {
     /// Of all partitions.
     unflushed_bytes: AtomicU64,
     free_bytes: AtomicU64,
+    /// Bytes that may be put until the next measurement.
+    allowance: AtomicI64,
+    /// Requests an early measurement.
+    exhausted: Notify,
     is_short: AtomicBool,
     is_full: AtomicBool,
     /// Announces changes of `is_full`.
     fullness: watch::Sender<bool>,
 }
 
-/// The free space that puts must leave. Deleted data is freed only by a merge, which first writes a copy of its partition's live data.
-fn reserve(total: u64, largest_live_bytes: u64) -> u64 {
-    (total / 20).min(LOG_RESERVE_BYTES_MAX) + largest_live_bytes.min(total / 4)
+/// The free space that puts must leave.
+///
+/// The log grows by whole segments, and shrinks only after checkpoints have written the unflushed data. Deleted data is freed only by a
+/// merge, which first writes a copy of its partition's live data.
+fn reserve(total: u64, segment_bytes: u64, unflushed_bytes: u64, largest_live_bytes: u64) -> u64 {
+    let log = (total / 20).min(LOG_RESERVE_BYTES_MAX) + segment_bytes.min(total / 4);
+    log + unflushed_bytes + largest_live_bytes.min(total / 4)
+}
+
+/// The bytes that may be put between two measurements.
+///
+/// A value is written to the log and to a run, and a node follows about twice as many puts as it admits. The minimum keeps large
+/// transactions moving just above the reserve.
+fn allowance(free: u64, reserve: u64) -> u64 {
+    (free.saturating_sub(reserve) / 8).max(reserve / 64)
 }
 
 impl StorageLoad {
@@ -51,6 +72,8 @@ impl StorageLoad {
             is_volatile,
             unflushed_bytes,
             free_bytes: AtomicU64::new(u64::MAX),
+            allowance: AtomicI64::new(i64::MAX),
+            exhausted: Notify::new(),
             is_short,
             is_full,
             fullness,
@@ -76,7 +99,7 @@ impl StorageLoad {
     }
 
     /// Whether only the reserve is left on the disk.
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Relaxed)
     }
 
@@ -90,13 +113,22 @@ impl StorageLoad {
         self.is_short.load(Ordering::Relaxed)
     }
 
-    fn measure(&self, Space { free, total }: Space, largest_live_bytes: u64) {
-        let reserve = reserve(total, largest_live_bytes);
+    /// Charges a put to the allowance, and returns whether any was left. A put may overdraw it, so a large one does not starve.
+    pub(super) fn admit(&self, bytes: usize) -> bool {
+        let is_admitted = self.allowance.fetch_sub(bytes as i64, Ordering::Relaxed) > 0;
+        if !is_admitted {
+            self.exhausted.notify_one();
+        }
+        is_admitted
+    }
+
+    fn measure(&self, free: u64, reserve: u64) {
         let (is_short, is_full) = (free < reserve + reserve / 2, free < reserve);
         self.free_bytes.store(free, Ordering::Relaxed);
         if self.is_full.swap(is_full, Ordering::Relaxed) != is_full {
             self.fullness.send_replace(is_full);
         }
+        self.allowance.store(allowance(free, reserve) as i64, Ordering::Relaxed);
         if !self.is_short.swap(is_short, Ordering::Relaxed) && is_short {
             tracing::warn!(
                 free_bytes = free,
@@ -150,6 +182,7 @@ impl NodeContext {
 pub(crate) async fn watch_storage(context: Arc<NodeContext>, directory: Option<PathBuf>) {
     let mut shown = None;
     loop {
+        let unflushed = context.storage.unflushed_bytes();
         let (mut tiers, mut runs, mut runs_max, mut largest) = ([0; 3], 0, 0, 0);
         for replica in context.local.load().values() {
             tiers[0] += replica.load().resident_bytes();
@@ -159,7 +192,7 @@ pub(crate) async fn watch_storage(context: Arc<NodeContext>, directory: Option<P
             tiers[2] += checkpointed.stored_bytes(Tier::Cold);
             runs += checkpointed.runs.len();
             runs_max = checkpointed.runs.len().max(runs_max);
-            largest = replica.load().now().bytes.min(warm).max(largest);
+            largest = replica.load().now().bytes.min(warm + unflushed).max(largest);
         }
         let pressure = context.write_pressure(runs_max);
         if shown.replace((tiers, runs, pressure)) != Some((tiers, runs, pressure)) {
@@ -169,10 +202,19 @@ pub(crate) async fn watch_storage(context: Arc<NodeContext>, directory: Option<P
             gauge!("trandb_runs").set(runs as f64);
             gauge!("trandb_write_pressure").set(pressure);
         }
-        if let Some(space) = directory.as_deref().and_then(space) {
-            context.storage.measure(space, largest);
+        // Some file systems report no size.
+        match directory.as_deref().and_then(space).filter(|space| space.total > 0) {
+            Some(Space { free, total }) => {
+                let segment_bytes = context.config.storage.wal_segment_bytes;
+                context.storage.measure(free, reserve(total, segment_bytes, unflushed, largest));
+            }
+            None => context.storage.allowance.store(i64::MAX, Ordering::Relaxed),
         }
         context.delete_retired_runs();
-        tokio::time::sleep(TICK).await;
+
+        let measured = Instant::now();
+        if tokio::time::timeout(TICK, context.storage.exhausted.notified()).await.is_ok() {
+            tokio::time::sleep_until(measured + TICK_MIN).await;
+        }
     }
 }

@@ -149,11 +149,11 @@ impl Copier<'_> {
             let count = versions.iter().take(BATCH_WRITES_MAX).take_while(fits).count().max(1);
             let until = Instant::now() + PATIENCE;
             while is_throttled
-                && let Err(error) =
+                && let Err(rejection) =
                     self.database.context().admit(target, None, count, bytes.min(2 * PAGE_BYTES))
             {
                 if Instant::now() >= until {
-                    return Err(error);
+                    return Err(rejection.error);
                 }
                 sleep(RETRY).await;
             }

@@ -168,7 +168,7 @@ impl Database {
     /// kept.
     ///
     /// # Errors
-    /// `overloaded` for lack of memory at either.
+    /// `overloaded` for lack of memory at either; `unavailable` for lack of disk space.
     pub(crate) async fn admit(
         &self,
         key: &EncodedKey,
@@ -178,12 +178,11 @@ impl Database {
         let partition = self.partition_of(key);
         // Without a map nothing is committed, either; whoever commits is told so.
         let Some(partition) = partition else { return Ok(()) };
-        let may_wait =
-            || self.context.is_freeing_memory() && Instant::now() + MEMORY_MARGIN < request.deadline;
+        let may_wait = || Instant::now() + MEMORY_MARGIN < request.deadline;
         loop {
             match self.context.admit(partition, Some(key.keyspace()), 1, key.as_bytes().len() + bytes) {
-                Err(error) if error.out_of_memory && may_wait() => tokio::time::sleep(RETRY).await,
-                result => return result,
+                Err(rejection) if rejection.is_transient && may_wait() => tokio::time::sleep(RETRY).await,
+                result => return result.map_err(|rejection| rejection.error),
             }
         }
     }

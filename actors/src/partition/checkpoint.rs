@@ -138,12 +138,13 @@ impl Partition {
 
     /// Whether a checkpoint is worth its cost for the memory or the disk space that it frees.
     fn frees_space(&self, since_last: Duration) -> bool {
-        let (flush_bytes, is_evicting) = (self.context.flush_bytes(), self.context.memory.is_evicting());
+        let flush_bytes = self.context.flush_bytes();
+        let needs_space = self.context.memory.is_evicting() || self.context.storage.is_full();
         let reclaimable_at = self.merges.reclaimable_at;
         self.state(|state| {
             let (unflushed, history) = (state.unflushed_bytes(), state.unflushed_history_bytes());
             let is_worth_it = history >= HISTORY_BYTES
-                || is_evicting && unflushed > 0
+                || needs_space && unflushed > 0
                 || state.has_purged_keys()
                 || reclaimable_at.is_some_and(|floor| floor <= state.gc_floor());
             let is_due = unflushed >= flush_bytes

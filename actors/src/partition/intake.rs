@@ -2,7 +2,7 @@
 //! next turn.
 
 use super::{ReplicaState, trace};
-use crate::context::NodeContext;
+use crate::context::{NodeContext, Rejection};
 use crate::mailboxes::{Answer, Asker, Port, ends_at};
 use crate::mailboxes::{LockCall, PartitionMessage, PeerCall, ScanCall};
 use std::sync::Arc;
@@ -34,14 +34,14 @@ pub(crate) fn deliver(
                 reply.send(Answer::Elsewhere(error));
                 return true;
             }
-            let refused = admit(context, id, replica, &call.ops);
-            if let Some(error) =
-                refused.as_ref().filter(|error| error.out_of_memory && context.is_freeing_memory())
-            {
-                // The caller repeats the call.
-                reply.send(Answer::Failed(error.clone()));
-                return true;
-            }
+            let refused = match admit(context, id, replica, &call.ops) {
+                Some(Rejection { error, is_transient: true }) => {
+                    // The caller repeats the call.
+                    reply.send(Answer::Failed(error));
+                    return true;
+                }
+                rejection => rejection.map(|rejection| rejection.error),
+            };
             let name = if is_write { "partition write" } else { "partition read" };
             let caller = Asker::new(Port::Keys(reply), span(name, call.trace.as_ref()));
             Input::Keys { refused, ops: call.ops, caller }
@@ -126,7 +126,7 @@ fn other_map(id: PartitionId, epoch: Epoch) -> Error {
 }
 
 /// Why the values among these are not put, for lack of memory.
-fn admit(context: &NodeContext, id: PartitionId, replica: &ReplicaState, ops: &[KeyOp]) -> Option<Error> {
+fn admit(context: &NodeContext, id: PartitionId, replica: &ReplicaState, ops: &[KeyOp]) -> Option<Rejection> {
     let (mut count, mut bytes) = (0, 0);
     for op in ops {
         let KeyOp::Write(write) = op else { continue };

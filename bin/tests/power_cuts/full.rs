@@ -64,19 +64,19 @@ impl Drop for Mount {
 }
 
 /// Of values with which a disk is filled.
-const VALUE_BYTES: usize = 300_000;
+pub(crate) const VALUE_BYTES: usize = 300_000;
 
 /// What a node says that cannot start for lack of room.
 const WAITS: &str = "of free space on the disk of its data directory";
 
 /// Bytes that cannot be compressed.
-fn noise(bytes: usize, seed: usize) -> Vec<u8> {
+pub(crate) fn noise(bytes: usize, seed: usize) -> Vec<u8> {
     let mut noise = vec![0; bytes];
     StdRng::seed_from_u64(seed as u64).fill_bytes(&mut noise);
     noise
 }
 
-fn impatient_client(node: &Node) -> Client {
+pub(crate) fn impatient_client(node: &Node) -> Client {
     let builder = trandb_client::Client::builder().timeout(Duration::from_secs(3));
     Client::connect_with(builder, &node.ports.native).expect("is let in")
 }
@@ -91,8 +91,6 @@ fn node_at_its_reserve(engine: EngineKind) -> (TempDir, Mount, Node, Vec<String>
     node.wait_ready();
     let (client, mut acknowledged) = (impatient_client(&node), Vec::new());
     for number in 0..2000 {
-        // At full speed, the writes can overrun the reserve of so small a disk.
-        std::thread::sleep(Duration::from_millis(25));
         let key = format!("filler {number}");
         match client.put(&key, noise(VALUE_BYTES, number)) {
             Ok(_) => acknowledged.push(key),
@@ -118,22 +116,6 @@ fn full_node(engine: EngineKind) -> (TempDir, Mount, Node, Vec<String>, trandb_c
         client.delete("absent").err().filter(|error| error.message.contains("the disk is full"))
     });
     (folder, mount, node, acknowledged, refusal.expect("the log fills up"))
-}
-
-#[test]
-#[ignore = "mounts a file system, which takes root: just system-tests"]
-fn deletes_free_a_disk_that_has_only_its_reserve_left() {
-    let (folder, mount, node, acknowledged) = node_at_its_reserve(EngineKind::default());
-    assert!(node.http_once("GET", "/readyz", &[], b"").text().contains("disk is full"));
-    let (client, used) = (node.client(), || node.metric("trandb_tier_bytes", &["warm"]));
-    let (before, (deleted, kept)) = (used(), acknowledged.split_at(acknowledged.len() * 3 / 4));
-    for key in deleted {
-        eventually("a delete", || client.delete(key));
-    }
-    eventually("free space", || if used() < before / 2.0 { Ok(()) } else { Err(used()) });
-    eventually("a put", || client.put("after", noise(VALUE_BYTES, 0)));
-    all_there(&client, kept);
-    drop((node, mount, folder));
 }
 
 #[test]

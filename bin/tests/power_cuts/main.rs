@@ -49,5 +49,6 @@ mod load;
 mod outside;
 mod read_only;
 mod recording;
+mod reserve;
 mod settings;
 mod strace;
