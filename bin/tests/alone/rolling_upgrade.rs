@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use trandb_client::blocking::Client;
+use trandb_runtime::datadir::FORMAT;
 
 /// Names the previous release's `trandb-node`.
 const PREVIOUS: &str = "TRANDB_PREVIOUS_NODE";
@@ -171,13 +172,13 @@ fn a_rolling_upgrade_under_load_loses_nothing() {
     point(&links[2], &previous);
     node.restart_with(&[]);
     assert_eq!(node.wait_exit(), Some(78));
-    assert!(node.log().contains("has format 2, this release reads up to 1"), "{}", node.log());
+    assert!(node.log().contains(&format!("has format {FORMAT}, this release reads up to")), "{}", node.log());
     let mut arguments = cluster.invite().to_vec();
     arguments.extend(["--seeds".to_owned(), cluster.nodes[0].ports.peer.clone()]);
     let late = Node::start_by(
         through(&links[2]),
         &folder.path().join("late"),
-        Ports::free(1).remove(0),
+        Ports { grpc: String::new(), ..Ports::free(1).remove(0) },
         &arguments,
         Vec::new(),
     );
