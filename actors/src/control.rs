@@ -62,10 +62,10 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
             Ok(ControlAnswer::Done)
         }
         ControlCall::Sessions(request) => {
-            Ok(ControlAnswer::Sessions(context.sql_sessions.serve(request).await))
+            Ok(ControlAnswer::Sessions(context.sql.serve_sessions(request).await))
         }
         ControlCall::Workload => {
-            Ok(ControlAnswer::Workload(context.sql_sessions.workload(context.is_under_pressure())))
+            Ok(ControlAnswer::Workload(context.sql.workload(context.is_under_pressure())))
         }
         ControlCall::Fragment(call) => {
             Ok(ControlAnswer::Fragment(crate::database::serve_fragment(context, call).await))

@@ -2,13 +2,12 @@
 
 use super::{CHECKPOINT_REST_MAX, LargeWrites, at_once};
 use crate::database::RequestContext;
-use crate::node;
 use crate::testing;
 use crate::testing::write;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::LARGE_BYTES;
 use trandb_cluster::ErrorCode;
-use trandb_gateway::LARGE_BYTES;
 use trandb_runtime::disk::SimDisk;
 
 #[test]
@@ -32,7 +31,7 @@ fn a_checkpoint_rests_only_where_there_is_lag_and_not_for_long() {
 async fn a_large_value_waits_for_its_turn_until_its_deadline() {
     let disk = SimDisk::new();
     let options = testing::options(&disk, |config| config.node.threads = 2);
-    let node = node::start(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let within = async |key: &str, bytes: usize, limit: Duration| {
         let context = RequestContext::until(Instant::now() + limit);

@@ -4,7 +4,6 @@
 //! short where there is little live data.
 
 use crate::database::RequestContext;
-use crate::node;
 use crate::node::{NodeOptions, RunningNode};
 use crate::testing;
 use crate::testing::write;
@@ -37,7 +36,7 @@ fn segments(disk: &SimDisk) -> Vec<u64> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_groups_do_not_keep_old_segments_alive() {
     let disk = SimDisk::new();
-    let node = node::start(options(&disk)).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options(&disk)).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     // Every partition gets something to hold on to.
     execute(&node, (0..64).map(|key| write(&format!("idle {key}"), 10)).collect()).await;
@@ -57,7 +56,7 @@ async fn the_log_of_few_live_data_is_short() {
     let disk = SimDisk::new();
     let options = testing::options(&disk, |config| config.storage.wal_segment_bytes = LARGE_SEGMENT_BYTES);
     let kept = super::segments_behind(&options.config.storage, LARGE_BYTES as u64) as u64;
-    let node = node::start(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     for _ in 0..400 {
         execute(&node, vec![write("busy", LARGE_BYTES)]).await;

@@ -1,12 +1,16 @@
-//! A node alone on a simulated disk, for tests that need a whole one.
+//! A single node on a simulated disk, for tests that need a whole one.
 
-use crate::node::{DiskWork, Doors, NodeOptions, RunningNode, StorageDoor};
+use crate::node::{DiskWork, Doors, NodeOptions, RunningNode, StartError, StorageDoor, open};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::{Activity, Backend, CatalogSnapshot, RequestContext, SessionRequest, SqlService};
+use trandb_cluster::access::Rules;
 use trandb_cluster::command::{Condition, Write};
 use trandb_cluster::wire::KeyOp;
-use trandb_cluster::{EncodedKey, InstanceId, KeyspaceId};
+use trandb_cluster::{EncodedKey, Error, InstanceId, KeyspaceId};
 use trandb_runtime::config::Config;
 use trandb_runtime::datadir::Identity;
 use trandb_runtime::disk::SimDisk;
@@ -53,4 +57,44 @@ pub(crate) async fn wait_ready(node: &RunningNode) {
 pub(crate) fn write(key: &str, bytes: usize) -> KeyOp {
     let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, key.as_bytes());
     KeyOp::Write(Write::new(key, Some(vec![b'v'; bytes].into()), Condition::Any))
+}
+
+/// Starts a key-value node without SQL or protocols.
+pub(crate) async fn start(options: NodeOptions) -> Result<RunningNode, StartError> {
+    let (opened, _listeners) = open(options).await?;
+    let mut node = opened.start(Arc::new(NoSql)).await?;
+    node.set_serving(Vec::new());
+    Ok(node)
+}
+
+struct NoSql;
+
+impl SqlService for NoSql {
+    fn run_fragment(
+        &self,
+        _backend: Arc<dyn Backend>,
+        _fragment: Bytes,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        Box::pin(async { Err(Error::invalid("this node has no SQL")) })
+    }
+
+    fn serve_sessions(&self, _request: SessionRequest) -> BoxFuture<'_, Vec<Activity>> {
+        Box::pin(async { Vec::new() })
+    }
+
+    fn workload(&self, _is_under_pressure: bool) -> Bytes {
+        Bytes::new()
+    }
+
+    fn has_row_security(&self, _keyspace: &str, _rules: &Rules) -> bool {
+        true
+    }
+
+    fn parse_catalog<'a>(
+        &self,
+        _entries: &mut dyn Iterator<Item = (&'a Bytes, &'a Bytes)>,
+    ) -> Result<Arc<dyn CatalogSnapshot>, Error> {
+        Err(Error::invalid("this node has no SQL"))
+    }
 }

@@ -2,7 +2,6 @@
 
 use super::listen::{BoxedStream, CertifiedUser};
 use metrics::Gauge;
-use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,6 +10,7 @@ use trandb_cluster::Error;
 use trandb_runtime::descriptors::Descriptor;
 
 pub(crate) use trandb_runtime::net::farewell;
+pub(crate) use trandb_sql_service::connection::Closed;
 
 /// A connection on its way to whoever serves it.
 pub(crate) struct Connection {
@@ -23,21 +23,6 @@ pub(crate) struct Connection {
     pub(crate) close: oneshot::Receiver<Error>,
     /// Held as long as the connection counts.
     pub(crate) slot: Slot,
-}
-
-/// Why a connection ended.
-#[derive(Debug)]
-pub(crate) enum Closed {
-    /// The client went, with nothing left to answer.
-    ByClient,
-    /// It was told to, with this reason.
-    Ordered(Error),
-    /// The client broke the rules of the protocol.
-    Fault(Error),
-    /// The network failed.
-    Io(io::Error),
-    /// A fault of ours.
-    Panicked,
 }
 
 /// Counts a door's connections.

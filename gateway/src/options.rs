@@ -7,6 +7,7 @@ use trandb_runtime::clock::Clock;
 use trandb_runtime::random::Random;
 use trandb_runtime::scratch::Scratch;
 use trandb_runtime::strangers::Places;
+use trandb_sql_service::SqlOptions;
 
 /// Limits of one door. Each field says what happens at it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,7 +16,7 @@ pub struct GatewayOptions {
     pub connections_max: usize,
     /// Requests in flight on one native connection; beyond it the connection is not read from.
     pub in_flight_max: u32,
-    /// Bytes of requests in flight that came in frames or bodies of up to [`LARGE_BYTES`], over all
+    /// Bytes of requests in flight that came in frames or bodies of up to [`trandb_backend::LARGE_BYTES`], over all
     /// connections of the door. At it the native door stops reading, HTTP answers `overloaded`.
     pub small_bytes_max: usize,
     /// The same for larger ones. Separate, so that slow senders of large values hold up only each other.
@@ -28,10 +29,6 @@ pub struct GatewayOptions {
     /// Where clients are sent that come to the wrong door.
     pub places: Places,
 }
-
-/// A frame or body above this counts as large: it is received on its own budget and executed alone, so
-/// that it never stands in front of small requests.
-pub const LARGE_BYTES: usize = 64 << 10;
 
 /// Longest deadline that a client may ask for, in milliseconds; a longer one is cut to this, so that no
 /// request can hold its memory for ever.
@@ -82,6 +79,14 @@ pub struct PostgresOptions {
     pub clock: Arc<dyn Clock>,
     /// Where random numbers come from.
     pub random: Random,
+}
+
+// TEMPORARY
+impl PostgresOptions {
+    pub(crate) fn sql(&self) -> SqlOptions {
+        let Self { statement_bytes_max, scratch, clock, random, .. } = self.clone();
+        SqlOptions { statement_bytes_max, scratch, clock, random }
+    }
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
+use trandb_backend::Probed;
 use trandb_cluster::times::parse_ms;
 
 /// Further connections wait in the listen queue.
@@ -31,19 +32,8 @@ const CHECK_MAX: Duration = Duration::from_secs(10);
 /// The pause after a failed check or `accept`.
 const RETRY: Duration = Duration::from_millis(200);
 
-/// A node as probes see it.
-pub trait Probed: Send + Sync {
-    /// Whether it should receive requests.
-    ///
-    /// # Errors
-    /// Why not.
-    fn ready(&self) -> Result<(), String>;
-
-    /// Whether every group keeps a majority without it, or why not.
-    fn safe_to_stop(&self) -> BoxFuture<'_, Result<(), String>>;
-}
-
 /// Serves probes until the future is dropped.
+#[inline(never)]
 pub fn serve_probes(listener: Box<dyn Listener>, node: Arc<dyn Probed>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut connections = JoinSet::new();

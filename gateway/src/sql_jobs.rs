@@ -4,17 +4,22 @@ use crate::postgres::SqlEngine;
 use crate::sql_kv::roles::background_user;
 use crate::sql_kv::watch::Limits;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use metrics::{Gauge, counter, gauge, histogram};
-use ractor::{Actor, ActorProcessingErr, ActorRef};
+use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, SpawnErr};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use trandb_backend::SqlJobs;
 use trandb_cluster::version::ClusterVersion;
 use trandb_sql::session::{DueJob, JobRun, Schedule, Session, Shared};
 use trandb_sql::store::CATALOG;
+
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_gateway::sql_jobs";
 
 const TICK: Duration = Duration::from_secs(1);
 
@@ -23,7 +28,7 @@ const RUNNING_MAX: usize = 4;
 
 /// The messages of the scheduler.
 #[derive(Debug)]
-pub enum SqlJobsMessage {
+enum SqlJobsMessage {
     /// It is time to look for due jobs.
     Tick,
     /// A poll has found these.
@@ -33,7 +38,17 @@ pub enum SqlJobsMessage {
 impl ractor::Message for SqlJobsMessage {}
 
 /// Runs the SQL jobs that are due. Its handler never waits: polls and runs are tasks that end with it.
-pub struct SqlJobsActor;
+struct SqlJobsActor;
+
+impl SqlJobs for SqlEngine {
+    #[inline(never)]
+    fn spawn_scheduler(&self, supervisor: ActorCell) -> BoxFuture<'static, Result<ActorCell, SpawnErr>> {
+        let engine = self.clone();
+        Box::pin(async move {
+            Ok(Actor::spawn_linked(None, SqlJobsActor, engine, supervisor).await?.0.get_cell())
+        })
+    }
+}
 
 struct Task(JoinHandle<()>);
 
@@ -44,7 +59,7 @@ impl Drop for Task {
 }
 
 /// The state of the actor.
-pub struct Scheduler {
+struct Scheduler {
     engine: SqlEngine,
     schedule: Arc<Mutex<Schedule>>,
     poll: Option<Task>,
@@ -101,7 +116,7 @@ impl Scheduler {
                 Ok(jobs) if jobs.is_empty() => {}
                 // If the actor has died, its successor polls again.
                 Ok(jobs) => drop(me.cast(SqlJobsMessage::Due(jobs))),
-                Err(error) => tracing::debug!(%error, "cannot look for due SQL jobs"),
+                Err(error) => tracing::debug!(target: LOG_TARGET, %error, "cannot look for due SQL jobs"),
             }
         })));
     }
@@ -136,11 +151,11 @@ async fn run(session: Session, job: DueJob) {
         Ok(JobRun::Succeeded) => "ok",
         Ok(JobRun::Failed(error)) => {
             // The message may contain users' data. `job_stats` shows it to the owner.
-            tracing::warn!(job = %key, kind, state = error.state(), "a SQL job has failed");
+            tracing::warn!(target: LOG_TARGET, job = %key, kind, state = error.state(), "a SQL job has failed");
             "failed"
         }
         Err(error) => {
-            tracing::info!(job = %key, kind, %error, "cannot update the lease of a SQL job");
+            tracing::info!(target: LOG_TARGET, job = %key, kind, %error, "cannot update the lease of a SQL job");
             return;
         }
     };

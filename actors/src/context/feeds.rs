@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
+use trandb_backend::CatalogSnapshot;
 use trandb_cluster::feed::{FeedPosition, Window};
 use trandb_cluster::{EncodedKey, Timestamp};
-use trandb_gateway::CatalogSnapshot;
 
 /// Windows that are filled at once. Further feeds wait.
 const PASSES_MAX: usize = 16;
@@ -34,7 +34,7 @@ pub(crate) struct Feeds {
     pub(crate) large_windows: Arc<Semaphore>,
     sorted: Mutex<Vec<(Instant, SortedWindow)>>,
     /// By the timestamp of the catalog's last change.
-    catalogs: Mutex<VecDeque<(Timestamp, Arc<CatalogSnapshot>)>>,
+    catalogs: Mutex<VecDeque<(Timestamp, Arc<dyn CatalogSnapshot>)>>,
 }
 
 impl Default for Feeds {
@@ -80,11 +80,11 @@ impl Feeds {
         lock(&self.sorted).retain(|(since, _)| since.elapsed() < WINDOW_IDLE_MAX);
     }
 
-    pub(crate) fn catalog(&self, changed: Timestamp) -> Option<Arc<CatalogSnapshot>> {
+    pub(crate) fn catalog(&self, changed: Timestamp) -> Option<Arc<dyn CatalogSnapshot>> {
         lock(&self.catalogs).iter().find(|(at, _)| *at == changed).map(|(_, catalog)| catalog.clone())
     }
 
-    pub(crate) fn keep_catalog(&self, changed: Timestamp, catalog: Arc<CatalogSnapshot>) {
+    pub(crate) fn keep_catalog(&self, changed: Timestamp, catalog: Arc<dyn CatalogSnapshot>) {
         let mut catalogs = lock(&self.catalogs);
         catalogs.push_front((changed, catalog));
         catalogs.truncate(CATALOGS_MAX);

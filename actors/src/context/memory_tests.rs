@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::database::RequestContext;
-use crate::node::{NodeOptions, RunningNode, StorageDoor, start};
+use crate::node::{NodeOptions, RunningNode, StorageDoor};
 use crate::testing;
 use crate::testing::write;
 use std::net::TcpListener;
@@ -74,7 +74,7 @@ async fn a_node_without_memory_refuses_values_and_nothing_else() {
     let meter = Arc::new(Told::default());
     let options =
         NodeOptions { meter: meter.clone(), memory_bytes: Some(1 << 30), ..testing::options(&disk, |_| ()) };
-    let node = start(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     execute(&node, write("before", 100)).await.unwrap();
     execute(&node, write("deleted", 100)).await.unwrap();
@@ -132,10 +132,11 @@ async fn a_node_without_memory_refuses_values_and_nothing_else() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_value_client_cannot_raise_the_size_limits_of_its_transaction() {
-    let node =
-        start(testing::options(&SimDisk::new(), |_| {})).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(testing::options(&SimDisk::new(), |_| {}))
+        .await
+        .unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
-    let ask = |asked| trandb_gateway::Backend::txn(node.database(), asked, request());
+    let ask = |asked| trandb_backend::KeyValue::txn(node.database(), asked, request());
     let begin = TxnRequest::Begin {
         isolation: Isolation::default(),
         read_only: false,
@@ -165,7 +166,7 @@ async fn one_of_three(at: usize, peers: &[String], meter: Arc<Told>) -> RunningN
         *identity = Arc::new(Mutex::new(Identity::fresh(instance)));
     }
     let options = NodeOptions { meter, memory_bytes: Some(1 << 30), ..options };
-    start(options).await.unwrap_or_else(|error| panic!("{error}"))
+    testing::start(options).await.unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -219,7 +220,7 @@ async fn nothing_is_put_where_another_node_keeps_it_without_memory() {
 async fn an_idle_partition_forgets_its_past() {
     let disk = SimDisk::new();
     let options = testing::options(&disk, |config| config.storage.history_ms = 1000);
-    let node = start(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let Ok(KeyResult::Write(first)) = execute(&node, write("key", 1)).await else { panic!("not written") };
     let trandb_cluster::command::WriteOutcome::Done { version, .. } = first else { panic!("{first:?}") };

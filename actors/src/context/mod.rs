@@ -155,8 +155,8 @@ pub(crate) struct NodeContext {
     pub alarms: Alarms,
     /// Notifications (`NOTIFY` of SQL) for the clients of this node.
     pub announcements: broadcast::Sender<Arc<Announcement>>,
-    /// This node's SQL sessions.
-    pub sql_sessions: Arc<trandb_gateway::Sessions>,
+    /// This node's SQL layer.
+    pub sql: Arc<dyn trandb_backend::SqlService>,
     /// What partitions need of others.
     pub(crate) others: &'static dyn Others,
     /// Why the node can go on no more, once that is so.

@@ -1,5 +1,4 @@
 use crate::database::RequestContext;
-use crate::node::start;
 use crate::testing;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,8 +9,9 @@ use trandb_runtime::disk::SimDisk;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn timestamps_go_on_after_the_actor_that_held_them_back_has_died() {
-    let node =
-        start(testing::options(&SimDisk::new(), |_| ())).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(testing::options(&SimDisk::new(), |_| ()))
+        .await
+        .unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let context = node.database().context();
     // As it does before it hands the system group over.
@@ -46,7 +46,7 @@ async fn the_time_that_leases_are_measured_in_includes_a_suspend() {
     let clock = Arc::new(Suspendable { booted: Instant::now(), suspended_ms: AtomicU64::new(0) });
     let mut options = testing::options(&SimDisk::new(), |_| ());
     options.clock = clock.clone();
-    let node = start(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     clock.suspended_ms.store(3_600_000, Ordering::Relaxed);
     let now = node.database().context().turn_now(trandb_cluster::PartitionId(1));
     assert!(now.time > Duration::from_secs(3600), "{now:?}");

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
+use trandb_backend::Place;
 use trandb_cluster::access::{
     AccessCommand, AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Hidden, Need, Proof,
     Right, Rules, SignedIn, TokenView, UserId, UserView, is_sql_keyspace,
@@ -15,7 +16,6 @@ use trandb_cluster::txn::{SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{KeyOp, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId};
-use trandb_gateway::{Place, has_row_security};
 use trandb_runtime::password;
 use trandb_runtime::peer::Token;
 
@@ -276,7 +276,7 @@ impl Database {
         let is_raw_sql = !self.is_sql && rules.protect_sql(keyspace).is_err();
         if is_raw_sql
             && rules.check(user, &Need::Administrator).is_err()
-            && has_row_security(&self.keyspace_name(keyspace), rules)
+            && self.context.sql.has_row_security(&self.keyspace_name(keyspace), rules)
         {
             return Err(Error::denied("permission denied: the keyspace holds data with row-level security"));
         }

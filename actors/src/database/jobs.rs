@@ -6,6 +6,7 @@ use crate::mailboxes::{ControlCall, ControlMessage};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt};
 use std::time::Duration;
+use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION};
 use trandb_cluster::access::{Need, is_sql_keyspace};
 use trandb_cluster::jobs::{
     BackupView, Destination, JobCommand, JobRequest, JobResponse, JobSpec, JobState, JobView, Progress,
@@ -16,7 +17,6 @@ use trandb_cluster::limits::HISTORY_MS_MAX;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, Timestamp};
-use trandb_gateway::{CATALOG_OBJECTS, CATALOG_VERSION};
 use trandb_runtime::backup::{Repository, normalize_url};
 use trandb_runtime::calendar::{format_time, next_run};
 

@@ -56,6 +56,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
+use trandb_backend::LARGE_BYTES;
+pub(crate) use trandb_backend::{OpReply, RequestContext};
 use trandb_cluster::compression::{self, Compression};
 use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::replica::keyspace_dropped;
@@ -63,8 +65,6 @@ use trandb_cluster::reshape::is_moved;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{ClusterId, EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
-use trandb_gateway::LARGE_BYTES;
-pub(crate) use trandb_gateway::{OpReply, RequestContext};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::{Reply, RpcError};
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
-use trandb_gateway::run_fragment;
 
 /// Runs another node's fragment.
 pub(crate) async fn serve_fragment(context: &Arc<NodeContext>, call: FragmentCall) -> Result<Bytes, Error> {
@@ -18,7 +17,8 @@ pub(crate) async fn serve_fragment(context: &Arc<NodeContext>, call: FragmentCal
     let asked = RequestContext { user, from, ..RequestContext::until(until) };
     // A node of version 1 relies on this one to check the user's rights.
     let is_sql = context.system().version() >= ClusterVersion::V2;
-    run_fragment(Arc::new(Database { is_sql, ..Database::new(context.clone()) }), &fragment, asked).await
+    let backend = Arc::new(Database { is_sql, ..Database::new(context.clone()) });
+    context.sql.run_fragment(backend, fragment, asked).await
 }
 
 impl Database {

@@ -3,9 +3,9 @@
 use super::Database;
 use super::access::wrong;
 use std::net::IpAddr;
+use trandb_backend::SignInMethod;
 use trandb_cluster::Error;
 use trandb_cluster::access::{Proof, SignedIn, UserId};
-use trandb_gateway::SignInMethod;
 use trandb_runtime::password::scram::{self, Challenge};
 
 impl Database {

@@ -5,9 +5,9 @@ use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::{Activity, SessionRequest};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId};
-use trandb_gateway::{Activity, SessionRequest};
 
 /// What a request counts against a link's budget, in bytes.
 const REQUEST_WEIGHT: usize = 64;
@@ -33,7 +33,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Vec<Activity>, Error> {
         if node == self.node() {
-            return Ok(self.context.sql_sessions.serve(request).await);
+            return Ok(self.context.sql.serve_sessions(request).await);
         }
         if self.context.system().version() < ClusterVersion::V2 {
             return Err(Error::unavailable(format!(

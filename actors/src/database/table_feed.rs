@@ -4,15 +4,13 @@ use super::feed::FEED_PAGE_BYTES;
 use super::{Database, RequestContext};
 use bytes::Bytes;
 use std::sync::Arc;
+use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, TableRows};
 use trandb_cluster::feed::{FeedChange, FeedPosition};
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 use trandb_cluster::wire::{Entry, KeyOp, KeyResult, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
-use trandb_gateway::{
-    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DATABASE, TableRows, from_sql, readable_table,
-};
 
 fn replaced(table: &str) -> Error {
     Error::not_found(format!(
@@ -29,9 +27,9 @@ impl Database {
         context: &RequestContext,
     ) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
         let current = self.catalog_at(now, context).await?;
-        let find = |catalog: &CatalogSnapshot| {
+        let find = |catalog: &dyn CatalogSnapshot| {
             let rules = self.rules();
-            readable_table((catalog, &current), table, &rules, self.user(&rules, context))
+            catalog.readable_table(&*current, table, &rules, self.user(&rules, context))
         };
         let gone = |error: Error| if error.code == ErrorCode::NotFound { replaced(table.1) } else { error };
         let before = self.catalog_at(from.resolved(), context).await?;
@@ -41,13 +39,11 @@ impl Database {
             None => (before.clone(), now),
         };
         let absent = |error: Error| match error.code {
-            ErrorCode::NotFound if before.table(table.0.unwrap_or(DATABASE), table.1).is_ok() => {
-                replaced(table.1)
-            }
+            ErrorCode::NotFound if before.has_table(table) => replaced(table.1),
             ErrorCode::NotFound => Error::not_found(format!("{} at the cursor", error.message)),
             _ => error,
         };
-        let (old, rows) = (find(&before).map_err(absent)?, find(&catalog).map_err(gone)?);
+        let (old, rows) = (find(&*before).map_err(absent)?, find(&*catalog).map_err(gone)?);
         if old.keyspace() != rows.keyspace() {
             return Err(replaced(table.1));
         }
@@ -56,8 +52,8 @@ impl Database {
         let [start, end] = [keyspace, KeyspaceId(keyspace.0 + 1)].map(|id| EncodedKey::from_parts(id, b""));
         let (versions, position) =
             self.range_changes((start, end), from, upto, context).await.map_err(gone)?;
-        find(&catalog)?;
-        let (changes, position) = as_json(&rows, &versions, position)?;
+        find(&*catalog)?;
+        let (changes, position) = as_json(&*rows, &versions, position)?;
         self.pay_for_changes((keyspace, &Bytes::new()), &changes, context)?;
         Ok((changes, position))
     }
@@ -79,7 +75,7 @@ impl Database {
         &self,
         at: Timestamp,
         context: &RequestContext,
-    ) -> Result<Arc<CatalogSnapshot>, Error> {
+    ) -> Result<Arc<dyn CatalogSnapshot>, Error> {
         let version = self.value_at((SQL_CATALOG, CATALOG_VERSION), Some(at), context).await?;
         let changed = version.map_or(Timestamp::ZERO, |version| version.version);
         if let Some(catalog) = self.context.feeds.catalog(changed) {
@@ -87,8 +83,8 @@ impl Database {
         }
         let entries =
             if changed == Timestamp::ZERO { Vec::new() } else { self.catalog_objects(at, context).await? };
-        let catalog = CatalogSnapshot::parse(entries.iter().map(|entry| (&entry.key, &entry.value)));
-        let catalog = Arc::new(catalog.map_err(from_sql)?);
+        let catalog =
+            self.context.sql.parse_catalog(&mut entries.iter().map(|entry| (&entry.key, &entry.value)))?;
         self.context.feeds.keep_catalog(changed, catalog.clone());
         Ok(catalog)
     }
@@ -135,20 +131,15 @@ impl Database {
 
 /// JSON is larger than stored rows, so the page may end earlier.
 fn as_json(
-    rows: &TableRows,
+    rows: &dyn TableRows,
     versions: &[KeyVersion],
     end: FeedPosition,
 ) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
     let (mut changes, mut bytes) = (Vec::new(), 0);
     for (nth, version) in versions.iter().enumerate() {
         let stored_key = version.key.user_key();
-        let key = rows.key_json(&stored_key).map_err(from_sql)?;
-        let row = version
-            .value
-            .clone()
-            .map(|value| rows.row_json(stored_key, value))
-            .transpose()
-            .map_err(from_sql)?;
+        let key = rows.key_json(&stored_key)?;
+        let row = version.value.clone().map(|value| rows.row_json(stored_key, value)).transpose()?;
         bytes += version.weight() + key.len() + row.as_ref().map_or(0, Bytes::len);
         if let Some(last) = versions[..nth].last().filter(|_| bytes > FEED_PAGE_BYTES) {
             let key = (last.timestamp == version.timestamp).then(|| last.key.clone());

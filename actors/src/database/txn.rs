@@ -14,11 +14,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::{LARGE_BYTES, rules};
 use trandb_cluster::txn::{
     Conflict, Coordinator, Plan, TxnApplied, TxnOp, TxnOutcome, TxnRequest, TxnResponse, TxnStep,
 };
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
-use trandb_gateway::{LARGE_BYTES, rules};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::RpcError;
 

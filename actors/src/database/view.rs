@@ -2,11 +2,11 @@
 
 use super::Database;
 use crate::group_health::GroupHealth;
+use trandb_backend::Endpoint;
 use trandb_cluster::PartitionId;
 use trandb_cluster::health::{Health, PartitionsHealth, names};
 use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::wire::{ClusterView, NodeView, PartitionView, Topology};
-use trandb_gateway::Endpoint;
 
 impl Database {
     /// The partition map, for clients that go to leaders directly.

@@ -6,11 +6,11 @@ use super::run::{Run, persist, request};
 use super::source::Source;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use trandb_backend::CATALOG_VERSION;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Destination, RestorePoint, RestoreScope};
 use trandb_cluster::keyspace::{NewKeyspace, SQL_CATALOG, is_hidden};
 use trandb_cluster::{EncodedKey, Error};
-use trandb_gateway::{CATALOG_VERSION, CatalogSnapshot, from_sql};
 use trandb_runtime::calendar::format_time;
 
 pub(super) async fn restore(
@@ -78,7 +78,7 @@ async fn outdate_caches(run: &Run, source: &Source, loader: &Loader<'_>) -> Resu
     .await?;
     let (Some(_), Ok((catalog, _))) = (own, source.keyspace(SQL_CATALOG)) else { return Ok(()) };
     let entries = source.entries(catalog).await?;
-    let generations = CatalogSnapshot::parse(&entries).map_err(from_sql)?.sequence_generations();
+    let generations = run.context.sql.parse_catalog(&mut entries.iter())?.sequence_generations();
 
     // A time in milliseconds is above any count of changes, also one that an earlier restore has set.
     let counter = Bytes::from(run.now().await?.millis().to_string());

@@ -6,14 +6,15 @@ use super::source::Source;
 use super::transaction::{Transaction, put};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use tokio::time::Instant;
+use trandb_backend::{CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER};
 use trandb_cluster::access::{Access, Acl, AclChange, Grantee};
 use trandb_cluster::change::{Change, Increment};
 use trandb_cluster::command::{Condition, Write, WriteOutcome};
 use trandb_cluster::keyspace::{KeyspaceRequest, NewKeyspace, SQL_CATALOG};
 use trandb_cluster::wire::{KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode};
-use trandb_gateway::{CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, from_sql};
 
 /// The catalog transaction writes this key, so that a later attempt knows that it has committed.
 fn marker(run: &Run) -> Bytes {
@@ -33,7 +34,7 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
     let no_sql = |_| Error::not_found("the backup has no SQL database at that time");
     let (catalog, definition) = source.keyspace(SQL_CATALOG).map_err(no_sql)?;
     let entries = source.entries(catalog).await?;
-    let snapshot = CatalogSnapshot::parse(&entries).map_err(from_sql)?;
+    let snapshot = run.context.sql.parse_catalog(&mut entries.iter())?;
 
     if run.database.keyspace(Some(SQL_CATALOG)).is_err() {
         let create = &KeyspaceRequest::Make(definition.clone());
@@ -41,8 +42,7 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
             .await?;
     }
     let target = persist(|_| Box::pin(check_name_is_free(run, new_name))).await?;
-    let copy =
-        |counter| snapshot.copy_database(&entries, (name, new_name), &target, counter).map_err(from_sql);
+    let copy = |counter| snapshot.copy_database(&entries, (name, new_name), &*target, counter);
     let oids = copy(0)?.ids.len() as i64;
     let copy = copy(allocate_oids(run, oids).await? - oids)?;
 
@@ -64,10 +64,10 @@ pub(super) async fn restore(run: &Run, source: &Source, name: &str, new_name: &s
 }
 
 /// Returns the current catalog.
-async fn check_name_is_free(run: &Run, name: &str) -> Result<CatalogSnapshot, Error> {
+async fn check_name_is_free(run: &Run, name: &str) -> Result<Arc<dyn CatalogSnapshot>, Error> {
     let entries = run.database.catalog_objects(run.now().await?, &request()).await?;
     let catalog =
-        CatalogSnapshot::parse(entries.iter().map(|entry| (&entry.key, &entry.value))).map_err(from_sql)?;
+        run.context.sql.parse_catalog(&mut entries.iter().map(|entry| (&entry.key, &entry.value)))?;
     match catalog.has_database(name) {
         true => Err(Error::invalid(format!("database \"{name}\" already exists"))),
         false => Ok(catalog),

@@ -11,6 +11,7 @@ use crate::database::{STANDBY_POSITION, StandbyPosition};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use trandb_backend::CATALOG_VERSION;
 use trandb_client::Client;
 use trandb_cluster::fault::{Planted, is_planted};
 use trandb_cluster::feed::FeedPosition;
@@ -22,7 +23,6 @@ use trandb_cluster::txn::TxnWrite;
 use trandb_cluster::{
     ClusterId, EncodedKey, Error, ErrorCode, KeyspaceId, NodeId, PartitionId, Timestamp, wire,
 };
-use trandb_gateway::CATALOG_VERSION;
 use trandb_runtime::calendar::format_time;
 
 /// Partitions that are copied concurrently.

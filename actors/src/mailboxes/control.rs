@@ -50,7 +50,7 @@ pub(crate) enum ControlCall {
     #[serde(rename = "Errand")]
     Fragment(FragmentCall),
     /// List or signal this node's SQL sessions. Needs cluster version 2.
-    Sessions(trandb_gateway::SessionRequest),
+    Sessions(trandb_backend::SessionRequest),
     /// Tell this node's clients.
     Announce(Vec<Announcement>),
     /// Of a group's leader: hand leadership to this node.
@@ -99,7 +99,7 @@ pub(crate) struct FragmentCall {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum ControlAnswer {
     /// The SQL sessions that a request concerns.
-    Sessions(Vec<trandb_gateway::Activity>),
+    Sessions(Vec<trandb_backend::Activity>),
     /// Done.
     Done,
     /// What applying the system command answered.

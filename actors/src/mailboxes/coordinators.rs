@@ -3,11 +3,11 @@
 use ractor::RpcReplyPort;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use trandb_backend::RequestContext;
 use trandb_cluster::access::{SignedIn, UserId};
 use trandb_cluster::txn::{Claim, HeldLock, Probe, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
 use trandb_cluster::wire::{KeyResult, TraceContext};
 use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, TxnId};
-use trandb_gateway::RequestContext;
 use trandb_runtime::rpc::Reply;
 
 /// Under which name a node's coordinators are reached by others.

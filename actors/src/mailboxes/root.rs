@@ -1,8 +1,8 @@
 //! Messages to the root supervisor.
 
 use ractor::RpcReplyPort;
+use trandb_backend::SqlJobs;
 use trandb_cluster::Error;
-use trandb_gateway::SqlEngine;
 
 /// A request to the root supervisor.
 #[derive(Debug)]
@@ -10,7 +10,7 @@ pub(crate) enum RootMessage {
     /// Kills all actors of the named kind. Only debug builds have a route that sends it.
     Kill(String, RpcReplyPort<Result<(), Error>>),
     /// The node has begun to serve SQL: starts the scheduler of SQL jobs.
-    ScheduleSqlJobs(SqlEngine),
+    ScheduleSqlJobs(Box<dyn SqlJobs>),
 }
 
 impl ractor::Message for RootMessage {}

@@ -2,14 +2,10 @@
 
 use super::forming::{self, Formed, Newcomer, Receptionist};
 use super::parts::Parts;
-use super::probes::Probes;
 use super::root::{self, RootArguments};
 use super::status::NodeStatus;
 use super::storage::Storage;
-use super::{
-    Addresses, StartError, catching_up, first_admin, gateway_options, members, monitor, readiness, room,
-    upgrade,
-};
+use super::{Addresses, StartError, catching_up, first_admin, members, monitor, readiness, room, upgrade};
 use crate::alarms::Alarms;
 use crate::context::{
     ClusterClock, ExpectedSystem, Fatal, Granted, Headroom, Memory, Meters, NodeContext, ReplicaHealth,
@@ -21,7 +17,7 @@ use crate::gauges::Gauges;
 use crate::large;
 use crate::large::LargeWrites;
 use crate::lending::Lending;
-use crate::mailboxes::{RootMessage, Turns};
+use crate::mailboxes::Turns;
 use crate::replica::SystemMachine;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
@@ -29,27 +25,18 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SetOnce, broadcast, watch};
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use trandb_backend::{SqlService, Startup};
 use trandb_cluster::system::{NodeAddresses, NodeInfo};
 use trandb_cluster::{ClusterId, InstanceId, NodeId};
-use trandb_gateway::{
-    HttpOptions, PostgresOptions, SqlEngine, Startup, serve_grpc, serve_http, serve_native, serve_postgres,
-};
 use trandb_runtime::audit::AuditLog;
 use trandb_runtime::clock::Clock;
 use trandb_runtime::config::{Config, EngineKind};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::jwt::Issuer;
 use trandb_runtime::memory::Meter;
-use trandb_runtime::net::Listener;
 use trandb_runtime::peer::{PeerHub, Token};
 use trandb_runtime::random::Random;
-use trandb_runtime::scratch::Scratch;
-
-/// Bytes of the disk that stay free for the log. Statements that sort on disk end with an error before they take them.
-const SCRATCH_FREE_MIN: u64 = 1 << 30;
 
 /// A node that has taken its resources.
 pub(super) struct Beginning {
@@ -63,16 +50,11 @@ pub(super) struct Beginning {
     pub(super) storage: Storage,
     pub(super) seeds: Vec<String>,
     pub(super) addresses: Addresses,
-    pub(super) native: Box<dyn Listener>,
-    pub(super) http: Box<dyn Listener>,
-    pub(super) postgres: Option<Box<dyn Listener>>,
-    pub(super) grpc: Option<Box<dyn Listener>>,
     pub(super) receptionist: Arc<Receptionist>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) random: Random,
     pub(super) net: Arc<dyn trandb_runtime::net::Net>,
     pub(super) meter: Arc<dyn Meter>,
-    pub(super) http_options: HttpOptions,
 }
 
 /// What it has become, beside its parts.
@@ -81,18 +63,17 @@ pub(super) struct Serving {
     pub(super) database: Database,
     pub(super) addresses: Addresses,
     pub(super) failed: watch::Receiver<Option<Fatal>>,
-    pub(super) doors: Vec<JoinHandle<()>>,
-    pub(super) closing: CancellationToken,
+    pub(super) cluster: ClusterId,
     pub(super) storage: Storage,
 }
 
 impl Beginning {
     /// Finds out which node this is and starts its actors, which are among the `parts` from then on, be it that what comes
-    /// next fails. The `probes` are stopped when the node's own HTTP server takes over.
+    /// next fails.
     pub(super) async fn go_on(
         self,
         parts: &mut Parts,
-        probes: &mut Option<Probes>,
+        sql: Arc<dyn SqlService>,
     ) -> Result<Serving, StartError> {
         let Self { started, config, mut storage, addresses, .. } = self;
         let (hub, instance) = (parts.hub.clone(), storage.identity().instance);
@@ -142,7 +123,7 @@ impl Beginning {
             headroom: Headroom::new(self.memory_bytes, self.meter.clone()),
             gauges: Gauges::default(),
             alarms: Alarms::default(),
-            sql_sessions: Arc::default(),
+            sql,
             announcements: broadcast::Sender::new(ANNOUNCEMENTS_MAX),
             failed: watch::Sender::new(None),
             stopping: AtomicBool::new(false),
@@ -186,7 +167,7 @@ impl Beginning {
         .map_err(|error| context.failed.borrow().clone().map_or(error, StartError::Failed))?;
         self.receptionist.hand_over(&context);
 
-        parts.root = Some(root.clone());
+        parts.root = Some(root);
         parts.chores = vec![
             tokio::spawn(crate::replica::checkpoint_loop(context.clone(), system.clone())),
             tokio::spawn(catching_up::watch(context.clone(), system.clone())),
@@ -222,40 +203,13 @@ impl Beginning {
         first_admin::wait(&context).await?;
 
         let database = Database::new(context.clone());
-        let backend = Arc::new(database.clone());
-        let closing = CancellationToken::new();
-        let gateway = gateway_options(&config, addresses.places(&config));
-        let scratch = storage.directory().filter(|_| config.postgres.disk_bytes_max > 0).map(|directory| {
-            let (bytes_max, random) = (config.postgres.disk_bytes_max, context.random.clone());
-            Scratch::new(directory.to_owned(), bytes_max, SCRATCH_FREE_MIN, random)
-        });
-        let options = PostgresOptions {
-            gateway: gateway.clone(),
-            statement_bytes_max: config.postgres.statement_bytes_max as usize,
-            scratch,
-            clock: context.clock.clone(),
-            random: context.random.clone(),
-        };
-        let sql = SqlEngine::new(backend.clone(), options);
-        // A root that has stopped has failed the node.
-        let _ = root.cast(RootMessage::ScheduleSqlJobs(sql.clone()));
-        let postgres = self
-            .postgres
-            .map(|listener| tokio::spawn(serve_postgres(listener, sql.clone(), closing.clone())));
-        let grpc = self.grpc.map(|listener| {
-            tokio::spawn(serve_grpc(listener, backend.clone(), sql.clone(), gateway.clone(), closing.clone()))
-        });
-        let probes = probes.take().map(Probes::stop);
-        let doors = vec![
-            tokio::spawn(serve_native(self.native, backend.clone(), sql.clone(), gateway, closing.clone())),
-            tokio::spawn(serve_http(self.http, backend, sql, self.http_options, closing.clone())),
-        ];
-        let doors = doors.into_iter().chain(postgres).chain(grpc).chain(probes).collect();
-        self.status.set_serving();
-        tracing::info!(node = %place.me, %cluster, native = addresses.native, http = addresses.http,
-            postgres = addresses.postgres, grpc = addresses.grpc, peer = addresses.peer, "the node is serving requests");
-        Ok(Serving { context, database, addresses, failed, doors, closing, storage })
+        Ok(Serving { context, database, addresses, failed, cluster, storage })
     }
+}
+
+pub(super) fn log_serving(node: NodeId, cluster: ClusterId, addresses: &Addresses) {
+    tracing::info!(%node, %cluster, native = addresses.native, http = addresses.http,
+        postgres = addresses.postgres, grpc = addresses.grpc, peer = addresses.peer, "the node is serving requests");
 }
 
 /// Which node this is, and with whom it begins.

@@ -6,7 +6,7 @@ use crate::database::Database;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use trandb_gateway::RequestContext;
+use trandb_backend::RequestContext;
 
 /// How long one attempt may take.
 const DEADLINE: Duration = Duration::from_secs(3);

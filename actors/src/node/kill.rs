@@ -11,13 +11,13 @@ use crate::wal::WalMessage;
 use ractor::ActorCell;
 use std::any::TypeId;
 use trandb_cluster::Error;
-use trandb_gateway::SqlJobsMessage;
 
 /// Kills all actors of one kind below the root supervisor.
 ///
 /// # Errors
 /// `not_found` if there is none; the message lists the kinds that are running.
-pub(super) fn kill_actors(root: &ActorCell, wanted: &str) -> Result<(), Error> {
+pub(super) fn kill_actors(root: &ActorCell, sql_jobs: Option<&ActorCell>, wanted: &str) -> Result<(), Error> {
+    let kind = |actor: &ActorCell| if Some(actor) == sql_jobs { "sql_jobs" } else { kind_by_mailbox(actor) };
     let mut actors = root.get_children();
     actors.extend(actors.iter().flat_map(ActorCell::get_children).collect::<Vec<_>>());
     if !actors.iter().any(|actor| kind(actor) == wanted) {
@@ -30,7 +30,7 @@ pub(super) fn kill_actors(root: &ActorCell, wanted: &str) -> Result<(), Error> {
     Ok(())
 }
 
-fn kind(actor: &ActorCell) -> &'static str {
+fn kind_by_mailbox(actor: &ActorCell) -> &'static str {
     let kinds = [
         ("control", TypeId::of::<ControlMessage>()),
         ("controller", TypeId::of::<ControllerMessage>()),
@@ -42,7 +42,6 @@ fn kind(actor: &ActorCell) -> &'static str {
         ("partition", TypeId::of::<PartitionMessage>()),
         ("replicas", TypeId::of::<ReplicasMessage>()),
         ("router", TypeId::of::<RouterMessage>()),
-        ("sql_jobs", TypeId::of::<SqlJobsMessage>()),
         ("wal", TypeId::of::<WalMessage>()),
     ];
     kinds.iter().find(|(_, messages)| *messages == actor.get_type_id()).map_or("unknown", |(name, _)| name)

@@ -1,6 +1,6 @@
 //! What a node that ended leaves behind in its process: nothing.
 
-use super::{StorageDoor, start};
+use super::StorageDoor;
 use crate::database::RequestContext;
 use crate::testing;
 use crate::testing::write;
@@ -25,7 +25,7 @@ async fn a_node_that_ended_leaves_nothing_behind() {
     let options = testing::options(&SimDisk::new(), |_| ());
     let StorageDoor::Given { engine, .. } = &options.storage else { unreachable!() };
     let engine = Arc::downgrade(engine);
-    let node = start(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let context = RequestContext::until(Instant::now() + Duration::from_secs(20));
     for done in

@@ -1,5 +1,4 @@
 use super::*;
-use crate::node::start;
 use crate::testing;
 use trandb_runtime::disk::SimDisk;
 
@@ -8,8 +7,9 @@ const TIMES: u64 = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_says_nothing_new_costs_no_entry() {
-    let node =
-        start(testing::options(&SimDisk::new(), |_| ())).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(testing::options(&SimDisk::new(), |_| ()))
+        .await
+        .unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let context = node.database().context();
     let before = context.system();

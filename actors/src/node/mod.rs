@@ -7,7 +7,8 @@
 //!                                                             └ seeds: ask them, found or join
 //! ```
 //!
-//! HTTP probes are answered from the moment the port is bound. Every resource is taken before anything is promised: a port or
+//! The steps are [`open`], [`OpenedNode::start`] and [`RunningNode::set_serving`]; the caller runs the protocols on the [`Listeners`].
+//! Every resource is taken before anything is promised: a port or
 //! directory in use is refused with its own exit code, and nothing is left behind.
 
 mod beginning;
@@ -23,7 +24,6 @@ mod members;
 mod monitor;
 mod options;
 mod parts;
-mod probes;
 #[cfg(test)]
 mod read_only_tests;
 mod readiness;
@@ -35,7 +35,6 @@ mod root;
 mod status;
 mod storage;
 mod upgrade;
-mod waiting;
 
 use handover::hand_over;
 
@@ -43,17 +42,17 @@ pub use crate::context::Fatal;
 pub use error::StartError;
 pub use options::{DiskWork, Doors, NodeOptions, StorageDoor};
 pub use recovery::{Recovery, RecoveryError};
+pub use room::ENGINE_ROOM;
 pub use status::NodeStatus;
-pub use trandb_gateway::STACK_BYTES;
-pub use waiting::start_when_there_is_room;
 
 use crate::context::NodeContext;
 use crate::database::Database;
+use crate::mailboxes::RootMessage;
 use beginning::{Beginning, Serving};
 use forming::Receptionist;
 use futures_util::future::BoxFuture;
 use parts::Parts;
-use probes::Probes;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::Storage;
@@ -61,10 +60,10 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use trandb_cluster::NodeId;
+use trandb_backend::{Backend, SqlJobs, SqlService, Startup};
 use trandb_cluster::forming::normalize;
 use trandb_cluster::system::{LEVEL, NodeAddresses};
-use trandb_gateway::{Admission, GatewayOptions, HttpOptions, Startup};
+use trandb_cluster::{ClusterId, NodeId};
 use trandb_runtime::config::Config;
 use trandb_runtime::net::Listener;
 use trandb_runtime::peer::{PeerHub, PeerOptions};
@@ -88,7 +87,7 @@ pub struct Addresses {
 
 impl Addresses {
     /// As strangers are told.
-    fn places(&self, config: &Config) -> Places {
+    pub fn places(&self, config: &Config) -> Places {
         Places {
             native: self.native.clone(),
             http: self.http.clone(),
@@ -110,11 +109,33 @@ impl Addresses {
     }
 }
 
-/// A node that serves.
+/// The bound client ports.
+pub struct Listeners {
+    /// Native protocol.
+    pub native: Box<dyn Listener>,
+    /// HTTP.
+    pub http: Box<dyn Listener>,
+    /// The PostgreSQL protocol, if it is on.
+    pub postgres: Option<Box<dyn Listener>>,
+    /// gRPC, if it is on.
+    pub grpc: Option<Box<dyn Listener>>,
+}
+
+/// A node that holds its data directory and ports, and has not started its actors.
+pub struct OpenedNode {
+    beginning: Beginning,
+    parts: Parts,
+}
+
+/// A member of a cluster whose actors run.
 pub struct RunningNode {
     context: Arc<NodeContext>,
     database: Database,
     addresses: Addresses,
+    cluster: ClusterId,
+    /// Whether its data directory belonged to no cluster before this start.
+    is_new: bool,
+    status: Arc<NodeStatus>,
     parts: Parts,
     failed: watch::Receiver<Option<Fatal>>,
     doors: Vec<JoinHandle<()>>,
@@ -123,18 +144,18 @@ pub struct RunningNode {
     storage: Storage,
 }
 
-/// Starts a node; it is listening on all doors when this is done, and a member of its cluster, which may take
-/// as long as its seeds take to be started.
+/// Locks the data directory, recovers the log and binds all ports.
 ///
 /// Boxed, or each program that starts a node would compile the whole of it again: the code of an `async fn` is made where it is awaited.
 ///
 /// # Errors
 /// See [`StartError`]; nothing of the node is left running.
-pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<RunningNode, StartError>> {
+#[inline(never)]
+pub fn open(options: NodeOptions) -> BoxFuture<'static, Result<(OpenedNode, Listeners), StartError>> {
     Box::pin(begin(options))
 }
 
-async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
+async fn begin(options: NodeOptions) -> Result<(OpenedNode, Listeners), StartError> {
     let (started, started_since_boot) = (Instant::now(), options.clock.since_boot());
     let config = Arc::new(options.config);
     let memory_bytes = config.memory.limit.of(options.memory_bytes);
@@ -196,12 +217,9 @@ async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
         })
         .await?
     };
-    let mut parts = Parts::new(hub, storage.engine(), storage.runs());
+    let parts = Parts::new(hub, storage.engine(), storage.runs());
     let startup = Startup::new("the node is starting".to_owned());
     options.status.set_starting(startup.clone());
-    let http_options = http_options(&config, addresses.places(&config), options.doors);
-    let (probes, http) = Probes::start(http, startup.clone(), http_options.clone());
-    let mut probes = Some(probes);
     let beginning = Beginning {
         started,
         started_since_boot,
@@ -213,43 +231,101 @@ async fn begin(options: NodeOptions) -> Result<RunningNode, StartError> {
         storage,
         seeds,
         addresses,
-        native,
-        http,
-        postgres,
-        grpc,
         receptionist,
         clock: options.clock,
         random: options.random,
         meter: options.meter,
         net: options.net,
-        http_options,
     };
-    match beginning.go_on(&mut parts, &mut probes).await {
-        Ok(Serving { context, database, addresses, failed, doors, closing, storage }) => {
-            // Once for a cluster: to its first node, when its directory is new.
-            let is_open = context.config.tls.is_on() && !context.config.auth.declares_admin();
-            if identity.cluster.is_none() && context.node == NodeId(1) && is_open {
-                tracing::info!(
-                    "any client with a certificate has all privileges until the first user is created: \
-                     trandb --tls-dir {} --addr {} user create NAME --roles admin --new-password-file FILE",
-                    context.config.tls.dir.display(),
-                    addresses.native
-                );
+    Ok((OpenedNode { beginning, parts }, Listeners { native, http, postgres, grpc }))
+}
+
+impl OpenedNode {
+    /// The addresses of its listeners.
+    pub fn addresses(&self) -> &Addresses {
+        &self.beginning.addresses
+    }
+
+    /// The progress of [`Self::start`].
+    pub fn startup(&self) -> Startup {
+        self.beginning.startup.clone()
+    }
+
+    /// Founds or joins the cluster and starts the actors. This waits for as long as the seeds take to start.
+    ///
+    /// # Errors
+    /// See [`StartError`]; nothing of the node is left running.
+    #[inline(never)]
+    pub fn start(self, sql: Arc<dyn SqlService>) -> BoxFuture<'static, Result<RunningNode, StartError>> {
+        Box::pin(async move {
+            let Self { beginning, mut parts } = self;
+            let (status, is_new) = (beginning.status.clone(), beginning.storage.identity().cluster.is_none());
+            match beginning.go_on(&mut parts, sql).await {
+                Ok(Serving { context, database, addresses, failed, cluster, storage }) => Ok(RunningNode {
+                    context,
+                    database,
+                    addresses,
+                    cluster,
+                    is_new,
+                    status,
+                    parts,
+                    failed,
+                    doors: Vec::new(),
+                    closing: CancellationToken::new(),
+                    storage,
+                }),
+                Err(error) => {
+                    parts.end().await;
+                    Err(error)
+                }
             }
-            Ok(RunningNode { context, database, addresses, parts, failed, doors, closing, storage })
-        }
-        Err(error) => {
-            parts.end().await;
-            if let Some(probes) = probes {
-                // The next attempt needs the port. A server that panicked has released it.
-                let _ = probes.stop().await;
-            }
-            Err(error)
-        }
+        })
     }
 }
 
 impl RunningNode {
+    /// The database for protocols and SQL.
+    #[inline(never)]
+    pub fn backend(&self) -> Arc<dyn Backend> {
+        Arc::new(self.database.clone())
+    }
+
+    /// Its data directory, if it has one.
+    pub fn directory(&self) -> Option<&Path> {
+        self.storage.directory()
+    }
+
+    /// Cancelled during [`Self::shutdown`], when the listeners must drain.
+    pub fn closing(&self) -> CancellationToken {
+        self.closing.clone()
+    }
+
+    /// Starts the scheduler of SQL jobs under the root supervisor.
+    pub fn schedule_sql_jobs(&self, jobs: Box<dyn SqlJobs>) {
+        let root = self.parts.root.as_ref().expect("a running node has a root supervisor");
+        // A root that has stopped has failed the node.
+        let _ = root.cast(RootMessage::ScheduleSqlJobs(jobs));
+    }
+
+    /// Reports to probes and the log that the node serves. [`Self::shutdown`] waits for the listeners' tasks before it stops the actors.
+    pub fn set_serving(&mut self, tasks: Vec<JoinHandle<()>>) {
+        self.doors = tasks;
+        self.status.set_serving();
+        let Self { context, addresses, cluster, .. } = &*self;
+        beginning::log_serving(context.node, *cluster, addresses);
+
+        // Once for a cluster: to its first node, when its directory is new.
+        let is_open = context.config.tls.is_on() && !context.config.auth.declares_admin();
+        if self.is_new && context.node == NodeId(1) && is_open {
+            tracing::info!(
+                "any client with a certificate has all privileges until the first user is created: \
+                 trandb --tls-dir {} --addr {} user create NAME --roles admin --new-password-file FILE",
+                context.config.tls.dir.display(),
+                addresses.native
+            );
+        }
+    }
+
     /// Where its doors are.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
@@ -266,15 +342,19 @@ impl RunningNode {
     }
 
     /// Waits until the node has failed and can go on no more, and says why.
-    pub async fn failed(&self) -> Fatal {
+    #[inline(never)]
+    pub fn failed(&self) -> BoxFuture<'static, Fatal> {
         let mut failed = self.failed.clone();
-        match failed.wait_for(Option::is_some).await {
-            Ok(why) => why.clone().expect("waited for"),
-            Err(_) => Fatal::actor("the node's root actor has stopped".into()),
-        }
+        Box::pin(async move {
+            match failed.wait_for(Option::is_some).await {
+                Ok(why) => why.clone().expect("waited for"),
+                Err(_) => Fatal::actor("the node's root actor has stopped".into()),
+            }
+        })
     }
 
     /// Stops in order: not ready, leadership handed over, requests in flight answered, everything synced.
+    #[inline(never)]
     pub fn shutdown(self) -> BoxFuture<'static, ()> {
         Box::pin(self.stop())
     }
@@ -339,25 +419,4 @@ fn reachable(advertise: &str, listener: &dyn Listener) -> Result<String, StartEr
         return Ok(local.to_string());
     }
     Ok(format!("{advertise}:{}", local.port()))
-}
-
-fn http_options(config: &Config, places: Places, doors: Doors) -> HttpOptions {
-    HttpOptions {
-        admission: Admission::new(config, &doors.machine),
-        gateway: gateway_options(config, places),
-        metrics: doors.metrics,
-        version: doors.version,
-        commit: doors.commit,
-    }
-}
-
-fn gateway_options(config: &Config, places: Places) -> GatewayOptions {
-    GatewayOptions {
-        connections_max: config.limits.connections as usize,
-        in_flight_max: config.limits.in_flight_per_connection,
-        request_timeout_ms: config.limits.request_timeout_ms as u32,
-        drain_ms: config.shutdown.drain_ms,
-        places,
-        ..GatewayOptions::default()
-    }
 }

@@ -63,7 +63,7 @@ fn export(context: &NodeContext, database: &Database) {
 #[cfg(test)]
 mod tests {
     use crate::database::RequestContext;
-    use crate::node::{DiskWork, StorageDoor, start};
+    use crate::node::{DiskWork, StorageDoor};
     use crate::testing;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
@@ -82,7 +82,7 @@ mod tests {
             true => Duration::from_millis(2 * STALL_MS),
             false => Duration::ZERO,
         }));
-        let node = start(options).await.unwrap_or_else(|error| panic!("{error}"));
+        let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
         testing::wait_ready(&node).await;
 
         hangs.store(true, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! A node alone on a disk that becomes read-only, and is writable again.
 
 use super::room_tests::{eventually, execute, is_there, put, reasons};
-use super::{DiskWork, NodeOptions, StorageDoor, start};
+use super::{DiskWork, NodeOptions, StorageDoor};
 use crate::testing;
 use crate::testing::write;
 use std::time::Duration;
@@ -18,7 +18,7 @@ async fn a_read_only_disk_stops_writes_with_the_reason_and_nothing_else() {
         let begin = || {
             let (disk, engine, identity) = (door.clone(), engine.clone(), identity.clone());
             let storage = StorageDoor::Given { disk, engine, identity, work: DiskWork::Threads };
-            start(NodeOptions { storage, ..testing::options(&SimDisk::new(), |_| ()) })
+            testing::start(NodeOptions { storage, ..testing::options(&SimDisk::new(), |_| ()) })
         };
         let node = begin().await.unwrap_or_else(|error| panic!("{error}"));
         testing::wait_ready(&node).await;

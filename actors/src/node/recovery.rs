@@ -11,6 +11,7 @@
 
 use super::storage::Storage;
 use super::{NodeOptions, StartError};
+use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use trandb_cluster::recovery::Survivor;
@@ -67,7 +68,12 @@ impl Recovery {
     ///
     /// # Errors
     /// See [`RecoveryError`].
-    pub async fn open(mut options: NodeOptions) -> Result<Self, RecoveryError> {
+    #[inline(never)]
+    pub fn open(options: NodeOptions) -> BoxFuture<'static, Result<Self, RecoveryError>> {
+        Box::pin(Self::inspect(options))
+    }
+
+    async fn inspect(mut options: NodeOptions) -> Result<Self, RecoveryError> {
         let door = std::mem::replace(&mut options.storage, super::StorageDoor::Configured);
         let conversion = options.conversion.clone();
         let mut storage =
@@ -98,7 +104,12 @@ impl Recovery {
     ///
     /// # Errors
     /// See [`RecoveryError`]; nothing was changed then.
-    pub async fn run(mut self) -> Result<ClusterId, RecoveryError> {
+    #[inline(never)]
+    pub fn run(self) -> BoxFuture<'static, Result<ClusterId, RecoveryError>> {
+        Box::pin(self.recover())
+    }
+
+    async fn recover(mut self) -> Result<ClusterId, RecoveryError> {
         for (&node, peer) in &self.survivor.others {
             let dialed = tokio::time::timeout(REACH_MAX, self.options.net.dial(peer)).await;
             if matches!(dialed, Ok(Ok(_))) {

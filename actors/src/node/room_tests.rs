@@ -1,6 +1,6 @@
 //! A node alone on a disk that fills up, or that fails to sync.
 
-use super::{DiskWork, NodeOptions, RunningNode, StartError, StorageDoor, start};
+use super::{DiskWork, NodeOptions, RunningNode, StartError, StorageDoor};
 use crate::database::RequestContext;
 use crate::testing;
 use crate::testing::write;
@@ -55,7 +55,7 @@ pub(super) fn reasons(node: &RunningNode) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_stops_writes_with_the_reason_and_nothing_else() {
     let disk = SimDisk::new();
-    let node = start(options(&disk)).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options(&disk)).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     put(&node, "before").await.unwrap();
 
@@ -94,7 +94,7 @@ async fn a_failed_sync_ends_the_node_which_is_to_be_rebuilt_from_its_disk() {
         work: DiskWork::Threads,
     };
     let again = NodeOptions { storage: storage(), ..testing::options(&disk, |_| ()) };
-    let node = start(NodeOptions { storage: storage(), ..testing::options(&disk, |_| ()) })
+    let node = testing::start(NodeOptions { storage: storage(), ..testing::options(&disk, |_| ()) })
         .await
         .unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
@@ -106,7 +106,7 @@ async fn a_failed_sync_ends_the_node_which_is_to_be_rebuilt_from_its_disk() {
     assert!(why.rebuild && why.exit_code == 74, "{why:?}");
     node.shutdown().await;
 
-    let node = start(again).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(again).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     assert!(is_there(&node, "before").await);
     put(&node, "after").await.unwrap();
@@ -173,7 +173,7 @@ async fn an_engine_without_room_while_partitions_load_is_to_be_opened_anew() {
             identity: identity.clone(),
             work: DiskWork::Threads,
         };
-        start(NodeOptions { storage, ..testing::options(&disk, |_| ()) })
+        testing::start(NodeOptions { storage, ..testing::options(&disk, |_| ()) })
     };
     let node = begin().await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;

@@ -21,8 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use trandb_backend::SqlJobs;
 use trandb_cluster::{NodeId, PartitionId};
-use trandb_gateway::{SqlEngine, SqlJobsActor};
 use trandb_runtime::peer::PeerState;
 use trandb_runtime::wal::{RecoveredGroup, WalError, Writer};
 
@@ -79,7 +79,7 @@ struct Root {
     watchers: Vec<JoinHandle<()>>,
     restarts: Restarts,
     /// None until the node serves requests.
-    sql: Option<SqlEngine>,
+    sql: Option<Box<dyn SqlJobs>>,
     log_failed: watch::Receiver<Option<WalError>>,
 }
 
@@ -157,7 +157,9 @@ impl Actor for RootActor {
     ) -> Result<(), ActorProcessingErr> {
         match message {
             // The caller may have stopped waiting.
-            RootMessage::Kill(kind, reply) => drop(reply.send(kill_actors(&me, &kind))),
+            RootMessage::Kill(kind, reply) => {
+                drop(reply.send(kill_actors(&me, root.children.get(&Child::SqlJobs), &kind)));
+            }
             RootMessage::ScheduleSqlJobs(sql) => {
                 root.sql = Some(sql);
                 root.spawn(Child::SqlJobs, &me).await?;
@@ -265,8 +267,8 @@ impl Root {
             }
             Child::Jobs => Actor::spawn_linked(None, JobsActor, context, supervisor).await?.0.get_cell(),
             Child::SqlJobs => {
-                let sql = self.sql.clone().ok_or("the node does not serve SQL yet")?;
-                Actor::spawn_linked(None, SqlJobsActor, sql, supervisor).await?.0.get_cell()
+                let sql = self.sql.as_ref().ok_or("the node does not serve SQL yet")?;
+                sql.spawn_scheduler(supervisor).await?
             }
             Child::Controller => {
                 Actor::spawn_linked(None, ControllerActor, context, supervisor).await?.0.get_cell()

@@ -1,17 +1,14 @@
 //! The answers of the probe listener. They concern this node alone, so that a partial outage does not empty a load balancer.
 
-use super::StartError;
 use crate::context::NodeContext;
 use crate::partition::digest;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use trandb_backend::{Probed, Startup};
 use trandb_cluster::health::names;
 use trandb_cluster::{NodeId, PartitionId};
-use trandb_gateway::{Probed, Startup, serve_probes};
-use trandb_runtime::net::Net;
 
 /// Log entries by which another replica may trail this one and still count as caught up.
 const LAG_MAX: u64 = 1024;
@@ -35,18 +32,8 @@ struct Phase {
 }
 
 impl NodeStatus {
-    /// Answers probes at `addr` until the guard is dropped.
-    ///
-    /// # Errors
-    /// When the address cannot be bound.
-    pub async fn listen(self: Arc<Self>, net: &dyn Net, addr: &str) -> Result<DropGuard, StartError> {
-        let failed = |error| StartError::Bind { door: "probe", addr: addr.to_owned(), error };
-        let (listener, stop) = (net.bind(addr).await.map_err(failed)?, CancellationToken::new());
-        tokio::spawn(stop.clone().run_until_cancelled_owned(serve_probes(listener, self)));
-        Ok(stop.drop_guard())
-    }
-
-    pub(super) fn set_starting(&self, startup: Startup) {
+    /// Reports the node as not ready, for the reason in `startup`.
+    pub fn set_starting(&self, startup: Startup) {
         *self.phase() = Phase { startup: Some(startup), ..Phase::default() };
     }
 

@@ -93,7 +93,7 @@ async fn a_checkpoint_that_cannot_be_decoded_is_corrupt() {
 #[tokio::test]
 async fn what_the_log_says_of_the_cluster_is_known_without_a_checkpoint() {
     let disk = SimDisk::new();
-    let node = crate::node::start(crate::testing::options(&disk, |_| ())).await.expect("starts");
+    let node = crate::testing::start(crate::testing::options(&disk, |_| ())).await.expect("starts");
     crate::testing::wait_ready(&node).await;
     let (cluster, peer) = (node.database().context().system().cluster_id, node.addresses().peer.clone());
     node.shutdown().await;

@@ -14,6 +14,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::LARGE_BYTES;
 use trandb_cluster::log_bounds::LogBounds;
 use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::partition::{Flush, PartitionState};
@@ -21,7 +22,6 @@ use trandb_cluster::raft::MembershipAt;
 use trandb_cluster::run::Tier;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{PartitionId, wire};
-use trandb_gateway::LARGE_BYTES;
 use trandb_runtime::engine::Engine;
 
 /// How long the actor is waited for within a checkpoint. It answers in microseconds unless it is dead.

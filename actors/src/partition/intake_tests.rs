@@ -13,7 +13,7 @@ use trandb_runtime::rpc::Reply;
 async fn a_key_that_lies_elsewhere_is_refused_whoever_has_the_older_map() {
     let disk = SimDisk::new();
     let node =
-        crate::node::start(testing::options(&disk, |_| {})).await.unwrap_or_else(|error| panic!("{error}"));
+        testing::start(testing::options(&disk, |_| {})).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let context = node.database().context().clone();
     let table = context.routes.borrow().table.clone();

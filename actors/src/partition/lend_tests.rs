@@ -3,7 +3,6 @@
 use crate::database::RequestContext;
 use crate::mailboxes::PartitionMessage;
 use crate::mailboxes::{DigestCall, DigestReply, LendAnswer, LendCall, Opened};
-use crate::node;
 use crate::node::RunningNode;
 use crate::testing;
 use crate::testing::write;
@@ -23,7 +22,7 @@ const KEYS: usize = 40;
 async fn started() -> (RunningNode, ActorRef<PartitionMessage>) {
     let disk = SimDisk::new();
     let options = testing::options(&disk, |config| config.node.partitions = 1);
-    let node = node::start(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;
     let context = RequestContext::until(Instant::now() + Duration::from_secs(20));
     let ops = (0..KEYS).map(|key| write(&format!("k{key}"), 16 << 10)).collect();

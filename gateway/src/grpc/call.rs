@@ -1,13 +1,11 @@
 //! The state of the listener, of a connection and of a call: users, deadlines, traces and metrics.
 
 use super::budget::{Budget, Reservation};
-use crate::backend::{Backend, Place, RequestContext};
 use crate::credentials::parse_authorization;
 use crate::listen::CertifiedUser;
 use crate::metrics::{Kind, Outcome, RequestMetrics};
-use crate::options::{GatewayOptions, LARGE_BYTES};
+use crate::options::GatewayOptions;
 use crate::postgres::SqlEngine;
-use crate::rules;
 use crate::trace::{parse_traceparent, request_span};
 use hyper::header::{AUTHORIZATION, HeaderMap};
 use ractor::ActorCell;
@@ -20,6 +18,9 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
+use trandb_backend::LARGE_BYTES;
+use trandb_backend::rules;
+use trandb_backend::{Backend, Place, RequestContext};
 use trandb_cluster::access::{SignedIn, UserId};
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode};

@@ -7,7 +7,6 @@ use super::cluster::Cluster;
 use super::kv::Kv;
 use super::sql::Sql;
 use super::status::{label_refusal, status};
-use crate::backend::Backend;
 use crate::connection::{Closed, Connection};
 use crate::door::{self, DoorArguments, Protocol};
 use crate::listen::{BoxedStream, Listener};
@@ -34,6 +33,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic_health::pb::health_server::HealthServer;
+use trandb_backend::Backend;
 use trandb_cluster::Error;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_proto::cluster_service_server::ClusterServiceServer;
@@ -93,6 +93,7 @@ struct Grpc {
 }
 
 /// Serves gRPC until `shutdown`. Then requests in flight are answered, and streams end as `unavailable`.
+#[inline(never)]
 pub fn serve_grpc(
     listener: Box<dyn Listener>,
     backend: Arc<dyn Backend>,

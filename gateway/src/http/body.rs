@@ -2,7 +2,6 @@
 
 use super::Http;
 use super::problem::Failure;
-use crate::options::LARGE_BYTES;
 use axum::body::Body;
 use axum::http::StatusCode;
 use bytes::{Buf, Bytes};
@@ -11,6 +10,7 @@ use hyper::body::Body as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_cluster::limits::VALUE_BYTES_MAX;
 

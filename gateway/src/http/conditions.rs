@@ -1,8 +1,8 @@
 //! Versions as entity tags, and the conditions that requests make with them.
 
 use super::problem::Failure;
-use crate::rules;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
+use trandb_backend::rules;
 use trandb_cluster::command::Condition;
 use trandb_cluster::{Error, Timestamp};
 

@@ -3,13 +3,13 @@
 use super::problem::Failure;
 use super::query::{Query, percent_decode};
 use super::{Http, RequestInfo, body, conditions, json};
-use crate::rules;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde_json::json;
 use std::sync::Arc;
+use trandb_backend::rules;
 use trandb_cluster::command::WriteOutcome;
 use trandb_cluster::extension::Extension;
 use trandb_cluster::layout::FollowerRead;

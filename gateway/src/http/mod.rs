@@ -12,13 +12,13 @@ mod answer;
 mod body;
 mod change;
 mod conditions;
+mod console;
 #[cfg(debug_assertions)]
 mod debug;
 mod invitations;
 mod keys;
 mod keyspaces;
 mod paced;
-mod page;
 mod problem;
 mod prometheus;
 mod query;
@@ -35,16 +35,13 @@ mod watch;
 
 pub use admission::Admission;
 
-use super::backend::{Backend, RequestContext};
 use super::connection::{Closed, Connection};
 use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
 use super::postgres::SqlEngine;
-use super::rules;
 use super::session::SessionMessage;
-use super::waiting::Startup;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -61,6 +58,9 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use trandb_backend::Startup;
+use trandb_backend::rules;
+use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::Error;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
@@ -207,6 +207,7 @@ impl Protocol for HttpProtocol {
 
 /// Serves HTTP until `shutdown`, then drains: requests in flight are answered, idle connections closed, and
 /// what is left after [`GatewayOptions::drain_ms`] is cut.
+#[inline(never)]
 pub fn serve_http(
     listener: Box<dyn Listener>,
     backend: Arc<dyn Backend>,
@@ -218,6 +219,7 @@ pub fn serve_http(
 }
 
 /// The same while there is no database: `/readyz` and all that is asked of keys say why.
+#[inline(never)]
 pub fn serve_waiting(
     listener: Box<dyn Listener>,
     startup: Startup,

@@ -3,6 +3,7 @@
 
 use super::problem::Failure;
 use bytes::Bytes;
+use std::borrow::Cow;
 use std::str::FromStr;
 use trandb_cluster::Error;
 use trandb_cluster::Timestamp;
@@ -98,22 +99,13 @@ pub(super) fn point_in_time(text: &str) -> Result<Timestamp, Error> {
 /// Replaces `%XX` by the byte that it stands for.
 pub(super) fn percent_decode(text: &str) -> Result<Vec<u8>, Error> {
     let bytes = text.as_bytes();
-    let mut decoded = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while let Some(&byte) = bytes.get(at) {
-        if byte == b'%' {
-            let digit = |index: usize| bytes.get(index).and_then(|byte| char::from(*byte).to_digit(16));
-            let (Some(high), Some(low)) = (digit(at + 1), digit(at + 2)) else {
-                return Err(Error::invalid(format!("bad percent-encoding at byte {at}")));
-            };
-            decoded.push((high * 16 + low) as u8);
-            at += 3;
-        } else {
-            decoded.push(byte);
-            at += 1;
+    // The library would keep a malformed escape as text.
+    for (at, _) in text.match_indices('%') {
+        if !bytes.get(at + 1..at + 3).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit)) {
+            return Err(Error::invalid(format!("bad percent-encoding at byte {at}")));
         }
     }
-    Ok(decoded)
+    Ok(Cow::from(percent_encoding::percent_decode(bytes)).into_owned())
 }
 
 fn decode_text(text: &str) -> Result<String, Error> {

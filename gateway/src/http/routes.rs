@@ -4,7 +4,7 @@
 use super::debug;
 use super::problem::Failure;
 use super::{
-    Http, access, admin, change, invitations, keys, keyspaces, page, prometheus, scan, session, sql, txn,
+    Http, access, admin, change, console, invitations, keys, keyspaces, prometheus, scan, session, sql, txn,
     watch,
 };
 use axum::Router;
@@ -27,7 +27,7 @@ struct Route {
 fn routes() -> Vec<Route> {
     let route = |patterns, methods| Route { patterns, documented: patterns, methods };
     vec![
-        route(&["/"], get(page::page)),
+        route(&["/"], get(console::page)),
         route(&[session::PATH], post(session::begin).delete(session::end)),
         route(&["/keys"], get(scan::page)),
         Route {

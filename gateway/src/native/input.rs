@@ -5,7 +5,6 @@
 //! buffer of its size, which its caller has budgeted for first.
 
 use super::super::listen::BoxedStream;
-use super::super::options::LARGE_BYTES;
 use bytes::{Buf, BytesMut};
 use std::future::Future;
 use std::io;
@@ -13,6 +12,7 @@ use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
+use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 
 /// Bytes of a frame's length.

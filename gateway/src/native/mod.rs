@@ -22,7 +22,6 @@ mod request;
 #[cfg(test)]
 mod tests;
 
-use super::backend::Backend;
 use super::connection::{Closed, Connection, farewell};
 use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
@@ -36,6 +35,7 @@ use ractor::ActorRef;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
+use trandb_backend::Backend;
 use trandb_cluster::Error;
 use trandb_cluster::wire::ServerFrame;
 
@@ -86,6 +86,7 @@ impl Protocol for NativeProtocol {
 
 /// Serves the native protocol until `shutdown`, then drains: what is in flight is answered, every connection
 /// is told that the node stops, and what is left after [`GatewayOptions::drain_ms`] is cut.
+#[inline(never)]
 pub fn serve_native(
     listener: Box<dyn Listener>,
     backend: Arc<dyn Backend>,

@@ -10,7 +10,6 @@
 
 use super::super::connection::{Closed, Connection, Slot, farewell};
 use super::super::listen::{BoxedStream, CertifiedUser};
-use super::super::options::LARGE_BYTES;
 use super::super::used::Used;
 use super::Native;
 use super::greeting::{HELLO_BYTES_MAX, HELLO_TIMEOUT, greet};
@@ -32,6 +31,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::PollSemaphore;
+use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::ServerFrame;

@@ -1,13 +1,10 @@
 //! From results to frames.
 
-use super::super::backend::Backend;
 use super::super::metrics::{Outcome, RequestMetrics};
-use super::super::rules::{overdue, response};
 use super::super::trace::request_span;
 use super::Native;
 use super::output::Output;
 use super::request::{Batch, Call, Terms, Waiting};
-use crate::backend::{OpReply, Place, RequestContext};
 use bytes::Bytes;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,6 +12,9 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument, Span};
+use trandb_backend::Backend;
+use trandb_backend::rules::{overdue, response};
+use trandb_backend::{OpReply, Place, RequestContext};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::txn::TxnResponse;

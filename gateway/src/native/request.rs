@@ -3,12 +3,12 @@
 //! Requests of one run go into as few calls of the database as keep them independent: reads do not wait for
 //! writes, nothing waits for a large value, and requests with different deadlines or traces stay apart.
 
-use super::super::backend::Backend;
 use super::super::metrics::Kind;
-use super::super::options::LARGE_BYTES;
-use super::super::rules;
 use bytes::Bytes;
 use serde::Deserialize;
+use trandb_backend::Backend;
+use trandb_backend::LARGE_BYTES;
+use trandb_backend::rules;
 use trandb_cluster::access::{AccessRequest, Credentials};
 use trandb_cluster::extension::{Extension, ExtensionFrame, SqlFrame};
 use trandb_cluster::invitations::InvitationRequest;

@@ -61,7 +61,7 @@ impl Postgres {
     }
 
     fn new_shared(&self, user: User) -> Arc<Shared> {
-        let source = Source::new(self.backend.clone(), user, self.options.clone());
+        let source = Source::new(self.backend.clone(), user, self.options.sql());
         Arc::new(Shared::new(
             Arc::new(source),
             self.sessions.of_node.clone(),
@@ -87,9 +87,9 @@ impl std::fmt::Debug for SqlEngine {
 
 impl SqlEngine {
     /// Creates it, once per node.
-    pub fn new(backend: Arc<dyn Backend>, options: PostgresOptions) -> Self {
+    pub fn new(backend: Arc<dyn Backend>, sessions: Arc<Sessions>, options: PostgresOptions) -> Self {
         Self(Arc::new(Postgres {
-            sessions: backend.sql_sessions(),
+            sessions,
             backend: backend.for_sql().unwrap_or(backend),
             options,
             open: OnceLock::new(),

@@ -2,12 +2,12 @@
 //! outcomes.
 
 use super::lock;
-use crate::rules;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
+use trandb_backend::rules;
 use trandb_cluster::command::Condition;
 use trandb_cluster::limits::TXN_BATCH_RESULT_BYTES_MAX;
 use trandb_cluster::txn::{

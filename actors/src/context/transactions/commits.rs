@@ -4,8 +4,8 @@ use super::Transactions;
 use crate::context::NodeContext;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use trandb_backend::CatalogLease;
 use trandb_cluster::{Timestamp, TxnId};
-use trandb_gateway::CatalogLease;
 
 /// How long a node uses its copy of the catalog without checking the version. Earlier releases rely on this value.
 pub(crate) const COPY_AGE_MS_MAX: u64 = 500;

@@ -16,13 +16,13 @@ use crate::database::{Database, RequestContext, ended};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_backend::rules;
 use trandb_cluster::limits::{TXN_BATCH_RESULT_BYTES_MAX, TXN_NAME_MS_MAX, TXN_NAMES_MAX};
 use trandb_cluster::reshape::ANCHOR_MS;
 use trandb_cluster::txn::{
     Coordinator, NAMES_PER_GRANT, Names, TxnBatch, TxnOutcome, TxnRequest, TxnResponse,
 };
 use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
-use trandb_gateway::rules;
 
 /// How long names ahead of need are waited for; meanwhile who needs one asks for it.
 const NAMES_WAIT: Duration = Duration::from_secs(1);

@@ -18,11 +18,11 @@ use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
+use trandb_backend::CATALOG_LEASE_MS;
 use trandb_cluster::txn::commit::PURSUE_MAX;
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
-use trandb_gateway::CATALOG_LEASE_MS;
 
 /// After this time every copy of the catalog has expired, also on a node whose clock runs slower.
 const COPY_WAIT: Duration = Duration::from_millis(COPY_AGE_MS_MAX + COPY_AGE_MS_MAX / 5);

@@ -17,8 +17,6 @@ mod outcome;
 mod queued_lock;
 mod scan;
 mod session;
-#[cfg(test)]
-mod snapshots_tests;
 mod sql_ops;
 mod storage;
 mod trace;

@@ -4,11 +4,11 @@ use super::scan::{Reading, page};
 use super::storage::Storage;
 use bytes::Bytes;
 use std::time::Duration;
+use trandb_backend::rules;
 use trandb_cluster::command::Condition;
 use trandb_cluster::txn::{Coordinator, LockMode, OWN_VERSION, TxnKey, TxnOp, TxnResponse, TxnWrite};
 use trandb_cluster::wire::Versioned;
 use trandb_cluster::{EncodedKey, Error, Key, Timestamp};
-use trandb_gateway::rules;
 
 fn written(value: Bytes) -> Versioned {
     Versioned { value, version: OWN_VERSION, ends: None }

@@ -14,11 +14,11 @@ use crate::mailboxes::SessionMessage;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_backend::Resources as _;
 use trandb_cluster::access::UserId;
 use trandb_cluster::limits::TXN_LIFE_MS_MAX;
 use trandb_cluster::txn::{Coordinator, DEADLOCK, Isolation, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Timestamp, TxnId};
-use trandb_gateway::Backend as _;
 
 /// The reason that is recorded for an abort by the client.
 const ABORTED_BY_CLIENT: &str = "its client aborted it";

@@ -20,7 +20,6 @@ use super::body::{self, Purpose};
 use super::problem::Failure;
 use super::query::{Query, point_in_time};
 use super::{Http, RequestInfo, json};
-use crate::rules;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -29,6 +28,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_backend::rules;
 use trandb_cluster::txn::{Isolation, TxnId, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
 use trandb_cluster::{Error, Timestamp};
 

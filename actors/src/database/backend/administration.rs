@@ -1,0 +1,127 @@
+//! Operations on the cluster and its keyspaces.
+
+use crate::database::Database;
+use crate::database::access::Asked;
+use crate::database::audit::{describe_invitations, describe_keyspaces};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use trandb_backend::{Administration, RequestContext};
+use trandb_cluster::access::Need;
+use trandb_cluster::extension::Extension;
+use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
+use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
+use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::wire::{CheckpointReport, VerifyReport, encode};
+use trandb_cluster::{Error, NodeId};
+
+impl Administration for Database {
+    fn verify(&self, context: RequestContext) -> BoxFuture<'static, Result<VerifyReport, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow(&context, &Need::Cluster);
+            let asked = Asked { action: "verify", on: String::new(), is_write: false };
+            let run = Database::verify(&database, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    fn checkpoint(&self, context: RequestContext) -> BoxFuture<'static, Result<CheckpointReport, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow(&context, &Need::Cluster);
+            let asked = Asked { action: "checkpoint", on: String::new(), is_write: true };
+            let run = Database::checkpoint(&database, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    fn invitations(
+        &self,
+        request: InvitationRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<InvitationResponse, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow(&context, &Need::Cluster);
+            let asked = Asked {
+                action: "invitations",
+                on: describe_invitations(&request),
+                is_write: request.is_write(),
+            };
+            let run = Database::invitations(&database, request, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    fn keyspaces(
+        &self,
+        request: KeyspaceRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<KeyspaceResponse, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow_keyspaces(&context, &request);
+            let asked =
+                Asked { action: "keyspaces", on: describe_keyspaces(&request), is_write: request.is_write() };
+            let run = Database::keyspaces(&database, request, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    fn remove_node(&self, node: NodeId, context: RequestContext) -> BoxFuture<'static, Result<(), Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow(&context, &Need::Cluster);
+            let asked = Asked { action: "remove node", on: node.to_string(), is_write: true };
+            let run = Database::remove_node(&database, node, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    fn upgrade(
+        &self,
+        request: UpgradeRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<UpgradeStatus, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let is_write = request == UpgradeRequest::Finalize;
+            let allowed = match is_write {
+                true => database.allow(&context, &Need::Cluster),
+                false => database.allow(&context, &Need::SignedIn),
+            };
+            let asked = Asked { action: "upgrade", on: format!("{request:?}"), is_write };
+            let run = Database::upgrade(&database, request, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    /// Each kind of request checks its own rights.
+    fn extension(
+        &self,
+        request: Extension,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            database.context.check_caught_up()?;
+            if database.context.cluster_version() < ClusterVersion::V4 {
+                return Err(Error::invalid(
+                    "backups, change feeds and standbys need cluster version 4: finalize the upgrade first",
+                ));
+            }
+            Ok(Bytes::from(match request {
+                Extension::Watch(request) => encode(&Box::pin(database.watch(request, &context)).await?),
+                Extension::Job(request) => encode(&Box::pin(database.job_allowed(request, &context)).await?),
+                Extension::Layout(request) => {
+                    encode(&Box::pin(database.layout_allowed(request, &context)).await?)
+                }
+                Extension::Read(read) => encode(&Box::pin(database.follower_read(read, &context)).await?),
+                Extension::Replication(request) => {
+                    encode(&Box::pin(database.replication_allowed(request, &context)).await?)
+                }
+            }))
+        })
+    }
+}

@@ -1,0 +1,18 @@
+//! Audit events that arise outside the database.
+
+use crate::database::Database;
+use std::net::IpAddr;
+use trandb_backend::{Audit, RequestContext};
+use trandb_cluster::Error;
+
+impl Audit for Database {
+    /// Needs no right: the client has not signed in.
+    fn report_refused_sign_in(&self, user: &str, from: IpAddr, error: &Error) {
+        Database::report_refused_sign_in(self, user, from, error);
+    }
+
+    /// Needs no right: it only logs.
+    fn audit_statement(&self, statement: &str, refusal: Option<&Error>, context: RequestContext) {
+        self.note(&context, "sql", statement, refusal);
+    }
+}

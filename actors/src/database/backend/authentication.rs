@@ -1,0 +1,47 @@
+//! Establishes the user of a connection.
+
+use crate::database::Database;
+use futures_util::future::BoxFuture;
+use std::net::IpAddr;
+use trandb_backend::{Authentication, Place, SignInMethod};
+use trandb_cluster::Error;
+use trandb_cluster::access::{Credentials, SignedIn};
+use trandb_runtime::password::scram;
+
+impl Authentication for Database {
+    fn sign_in(
+        &self,
+        credentials: Option<Credentials>,
+        from: Option<IpAddr>,
+    ) -> BoxFuture<'static, Result<Option<SignedIn>, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let user = match &credentials {
+                Some(Credentials::Password { user, .. }) => Some(user.clone()),
+                Some(Credentials::Token(_)) | None => None,
+            };
+            let result = Database::sign_in(&database, credentials).await;
+            if let Err(error) = &result {
+                database.note_refused_sign_in(user.as_deref(), from, error);
+            }
+            result
+        })
+    }
+
+    /// Needs no right, like `check_proof`: the client has not signed in yet.
+    fn sign_in_method(&self, user: &str) -> SignInMethod {
+        Database::sign_in_method(self, user)
+    }
+
+    fn check_proof(&self, user: &str, proof: &scram::Proof) -> Result<(SignedIn, String), Error> {
+        Database::check_proof(self, user, proof)
+    }
+
+    fn by_certificate(&self, user: &str) -> Option<SignedIn> {
+        self.rules().by_word(user, None)
+    }
+
+    fn enter(&self, user: SignedIn) -> Result<Place, Error> {
+        Database::enter(self, user)
+    }
+}

@@ -1,0 +1,56 @@
+//! Checks and changes privileges.
+
+use crate::database::Database;
+use crate::database::access::Asked;
+use crate::database::audit::{describe_access, describe_acls};
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use tokio::time::Instant;
+use trandb_backend::{Authorization, RequestContext};
+use trandb_cluster::Error;
+use trandb_cluster::access::{AccessRequest, AccessResponse, AclChange, Need, Rules, SignedIn, UserId};
+
+impl Authorization for Database {
+    fn may_look(&self, user: Option<SignedIn>) -> Result<(), Error> {
+        let (rules, context) =
+            (self.rules(), RequestContext { user, ..RequestContext::until(Instant::now()) });
+        rules.check(self.user(&rules, &context), &Need::SignedIn)
+    }
+
+    fn access(
+        &self,
+        request: AccessRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<AccessResponse, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow_access(&context, &request);
+            let asked =
+                Asked { action: "users", on: describe_access(&request), is_write: request.is_write() };
+            let run = Database::access(&database, request, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    /// Needs no right: SQL decides what it shows of them.
+    fn rules_for(&self, user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>) {
+        let rules = self.rules();
+        let user = user.and_then(|signed| rules.user(signed, self.context.clock.now_ms()));
+        (rules, user)
+    }
+
+    fn change_acls(
+        &self,
+        changes: Vec<AclChange>,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed =
+                database.allow(&context, if database.is_sql { &Need::SignedIn } else { &Need::Users });
+            let asked = Asked { action: "users", on: describe_acls(&changes), is_write: true };
+            let run = Database::change_acls(&database, changes, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+}

@@ -1,0 +1,39 @@
+//! Orders SQL commits and schema changes across nodes.
+
+use crate::context::RunningCommit;
+use crate::database::Database;
+use futures_util::future::BoxFuture;
+use trandb_backend::{CatalogLease, CatalogLeases};
+use trandb_cluster::TxnId;
+
+impl CatalogLeases for Database {
+    /// Needs no right: it only counts, and the commit itself is checked.
+    fn begin_commit(&self) -> Box<dyn Send> {
+        Box::new(RunningCommit::new(self.context.clone()))
+    }
+
+    fn catalog_epoch(&self) -> u64 {
+        self.context.transactions.sql_commits.catalog_epoch(self.context.uptime_ms())
+    }
+
+    /// Needs no right: it only makes nodes read the catalog again.
+    fn expire_catalogs(&self, is_pending: bool) -> BoxFuture<'static, ()> {
+        let database = self.clone();
+        Box::pin(async move { Database::expire_catalogs(&database, is_pending).await })
+    }
+
+    fn needs_catalog_leases(&self) -> bool {
+        self.has_other_nodes()
+    }
+
+    /// Needs no right: it only restricts the commit, which is checked.
+    fn set_catalog_lease(&self, txn: TxnId, lease: CatalogLease) {
+        self.context.transactions.set_catalog_lease(txn, lease);
+    }
+
+    /// Needs no right: it only waits.
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        let database = self.clone();
+        Box::pin(async move { database.drain_commits().await })
+    }
+}

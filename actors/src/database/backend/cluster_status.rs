@@ -1,0 +1,40 @@
+//! The identity, topology and health of the cluster.
+
+use crate::database::Database;
+use trandb_backend::{ClusterStatus, Endpoint};
+use trandb_cluster::health::Health;
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::wire::{ClusterView, Topology};
+use trandb_cluster::{ClusterId, NodeId};
+
+impl ClusterStatus for Database {
+    /// Needs no right: it is not shown to clients.
+    fn cluster_version(&self) -> ClusterVersion {
+        self.context.cluster_version()
+    }
+
+    fn topology(&self) -> Topology {
+        Database::topology(self)
+    }
+
+    /// Needs `may_look`, which the caller checks.
+    fn endpoints(&self) -> Vec<Endpoint> {
+        Database::endpoints(self)
+    }
+
+    fn cluster_view(&self) -> ClusterView {
+        Database::cluster_view(self)
+    }
+
+    fn health(&self) -> Health {
+        Database::health(self)
+    }
+
+    fn node(&self) -> NodeId {
+        Database::node(self)
+    }
+
+    fn cluster_id(&self) -> Option<ClusterId> {
+        Database::cluster_id(self)
+    }
+}

@@ -1,0 +1,43 @@
+//! Reads, writes and transactions.
+
+use crate::database::Database;
+use futures_util::future::BoxFuture;
+use trandb_backend::{KeyValue, OpReply, RequestContext};
+use trandb_cluster::access::SignedIn;
+use trandb_cluster::txn::{TxnRequest, TxnResponse};
+use trandb_cluster::wire::{KeyOp, PackedPage, Page, ScanRequest};
+use trandb_cluster::{Error, KeyspaceId, TxnId};
+
+impl KeyValue for Database {
+    fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
+        self.context.check_caught_up()?;
+        Database::keyspace(self, name)
+    }
+
+    fn execute(&self, ops: Vec<KeyOp>, context: RequestContext) -> BoxFuture<'static, Vec<OpReply>> {
+        let database = self.clone();
+        Box::pin(async move { database.execute_allowed(ops, &context).await })
+    }
+
+    fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>> {
+        let database = self.clone();
+        Box::pin(async move { database.scan_allowed(scan, &context).await })
+    }
+
+    fn scan_packed(&self, scan: &ScanRequest, context: RequestContext) -> Option<PackedPage> {
+        self.scan_packed_allowed(scan, &context)
+    }
+
+    fn txn(
+        &self,
+        request: TxnRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<TxnResponse, Error>> {
+        let database = self.clone();
+        Box::pin(async move { database.txn_allowed(request, &context).await })
+    }
+
+    fn leave(&self, txns: Vec<TxnId>, user: Option<SignedIn>) {
+        Database::leave(self, txns, user);
+    }
+}

@@ -1,0 +1,35 @@
+//! Messages to the clients of all nodes.
+
+use crate::database::Database;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use tokio::sync::broadcast;
+use trandb_backend::{Notifications, RequestContext};
+use trandb_cluster::Error;
+use trandb_cluster::access::Need;
+use trandb_cluster::wire::Announcement;
+
+impl Notifications for Database {
+    fn announce(
+        &self,
+        announcements: Vec<Announcement>,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            database.allow(&context, &Need::SignedIn)?;
+            Database::announce(&database, &announcements, &context).await;
+            Ok(())
+        })
+    }
+
+    /// Needs no right: the request has an effect only with the connection's secret key.
+    fn relay_cancel(&self, request: Announcement, context: RequestContext) -> BoxFuture<'static, ()> {
+        let database = self.clone();
+        Box::pin(async move { Database::announce(&database, &[request], &context).await })
+    }
+
+    fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {
+        Some(self.context.announcements.subscribe())
+    }
+}

@@ -1,0 +1,43 @@
+//! Requests to the SQL service of any node.
+
+use crate::database::Database;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use trandb_backend::{Activity, RemoteSql, RequestContext, SessionRequest};
+use trandb_cluster::access::Need;
+use trandb_cluster::wire::ScanRequest;
+use trandb_cluster::{Error, NodeId, PartitionId};
+
+impl RemoteSql for Database {
+    fn placed(&self, scan: &ScanRequest) -> Result<Vec<(PartitionId, Option<NodeId>)>, Error> {
+        Database::placed(self, scan)
+    }
+
+    fn fragment(
+        &self,
+        node: NodeId,
+        fragment: Bytes,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        let database = self.clone();
+        Box::pin(async move { database.send_fragment(node, fragment, &context).await })
+    }
+
+    fn ask_sessions(
+        &self,
+        node: NodeId,
+        request: SessionRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<Vec<Activity>, Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            database.allow(&context, if database.is_sql { &Need::SignedIn } else { &Need::Cluster })?;
+            Database::ask_sessions(&database, node, request, &context).await
+        })
+    }
+
+    /// Needs no right: SQL decides what it shows of it.
+    fn ask_workload(&self, node: NodeId, within: std::time::Duration) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(Database::ask_workload(self, node, within))
+    }
+}

@@ -1,0 +1,23 @@
+//! The memory and size limits of the node.
+
+use crate::database::Database;
+use trandb_backend::Resources;
+use trandb_cluster::Error;
+use trandb_cluster::txn::Bounds;
+
+impl Resources for Database {
+    /// Needs no right: it only measures.
+    fn check_memory(&self, bytes: u64) -> Result<(), Error> {
+        self.context.headroom.check(bytes, self.context.now())
+    }
+
+    /// Needs no right: it only reads the configuration.
+    fn transaction_bounds(&self) -> Bounds {
+        let config = &self.context.config.txn;
+        Bounds { ops: config.ops_max as usize, bytes: config.bytes_max as usize }
+    }
+
+    fn is_under_pressure(&self) -> bool {
+        self.context.is_under_pressure()
+    }
+}

@@ -1,0 +1,27 @@
+//! The interfaces between the key-value node and the layers above it, so that neither imports the other.
+//!
+//! The node implements [`Backend`], which protocols and SQL call. SQL implements [`SqlService`], which the node calls.
+
+mod activity;
+mod catalog_lease;
+mod probed;
+mod request;
+pub mod rules;
+mod sql_catalog;
+mod sql_service;
+mod startup;
+mod traits;
+
+pub use activity::{Activity, SessionRequest, Signal};
+pub use catalog_lease::{CATALOG_LEASE_MS, CatalogLease};
+pub use probed::Probed;
+pub use request::{LARGE_BYTES, RequestContext};
+pub use sql_catalog::{
+    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, TableRows,
+};
+pub use sql_service::{SqlJobs, SqlService};
+pub use startup::Startup;
+pub use traits::{
+    Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ClusterStatus, Endpoint,
+    FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql, Resources, SignInMethod, SqlIdentity,
+};

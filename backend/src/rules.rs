@@ -1,0 +1,211 @@
+//! The checks and responses that all protocols share.
+
+use crate::traits::Backend;
+use bytes::Bytes;
+use trandb_cluster::change::Change;
+use trandb_cluster::command::{Condition, Write, WriteOutcome};
+use trandb_cluster::limits::{TXN_OPS_MAX, VALUE_BYTES_MAX};
+use trandb_cluster::times::Lifetime;
+use trandb_cluster::txn::{Blocker, SqlOp, TxnKey, TxnOp, TxnRequest, TxnWrite};
+use trandb_cluster::wire::{KeyResult, Response};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, KeyspaceId, Timestamp};
+
+/// Checks and encodes a key.
+#[inline]
+pub fn key(keyspace: KeyspaceId, key: Bytes) -> Result<EncodedKey, Error> {
+    Ok(EncodedKey::new(keyspace, &Key::of(keyspace, key)?))
+}
+
+/// Checks a value's size.
+#[inline]
+pub fn value_bytes(bytes: usize) -> Result<(), Error> {
+    if bytes > VALUE_BYTES_MAX {
+        return Err(Error::too_large(format!("the value has {bytes} bytes, the limit is {VALUE_BYTES_MAX}")));
+    }
+    Ok(())
+}
+
+/// The same write of a value that stays for so long; none: as its keyspace says.
+#[inline]
+pub fn ending(write: Write, lifetime: Option<Lifetime>) -> Result<Write, Error> {
+    check_lifetime(lifetime)?;
+    Ok(Write { lifetime, ..write })
+}
+
+fn check_lifetime(lifetime: Option<Lifetime>) -> Result<(), Error> {
+    lifetime.map_or(Ok(()), Lifetime::check)
+}
+
+/// A checked write. Zero is the version of nothing: waiting for it would look like "absent" and never hold.
+#[inline]
+pub fn write(key: EncodedKey, value: Option<Bytes>, condition: Condition) -> Result<Write, Error> {
+    check_write(value.as_ref(), condition)?;
+    Ok(Write::new(key, value, condition))
+}
+
+/// A checked change.
+pub fn change(key: EncodedKey, change: Change, condition: Condition) -> Result<Write, Error> {
+    value_bytes(change.bytes())?;
+    check_write(None, condition)?;
+    Ok(Write { change: Some(change), ..Write::new(key, None, condition) })
+}
+
+fn check_write(value: Option<&Bytes>, condition: Condition) -> Result<(), Error> {
+    value_bytes(value.map_or(0, Bytes::len))?;
+    if condition == Condition::Version(Timestamp::ZERO) {
+        return Err(Error::invalid("no value has version 0"));
+    }
+    Ok(())
+}
+
+/// Checks what is asked of transactions: every key, value, and keyspace in it, before a coordinator is troubled.
+pub fn txn(request: &TxnRequest, backend: &dyn Backend) -> Result<(), Error> {
+    match request {
+        TxnRequest::Begin { read_only: false, at: Some(_), .. } => {
+            Err(Error::invalid("only a read-only transaction can read at a past timestamp"))
+        }
+        TxnRequest::Op { op, .. } => txn_op(op, backend),
+        TxnRequest::Batch(batch) if batch.ops.is_empty() => {
+            Err(Error::invalid("the batch has no operations"))
+        }
+        TxnRequest::Batch(batch) if batch.ops.len() > TXN_OPS_MAX => {
+            Err(Error::too_large(format!("the batch has more than {TXN_OPS_MAX} operations")))
+        }
+        TxnRequest::Batch(batch) => batch
+            .ops
+            .iter()
+            .enumerate()
+            .try_for_each(|(index, op)| txn_op(op, backend).map_err(|error| in_batch(index, None, error))),
+        TxnRequest::Begin { .. }
+        | TxnRequest::Commit { .. }
+        | TxnRequest::Abort { .. }
+        | TxnRequest::Outcome { .. }
+        | TxnRequest::Names { .. } => Ok(()),
+    }
+}
+
+fn txn_op(op: &TxnOp, backend: &dyn Backend) -> Result<(), Error> {
+    let check = |TxnKey { key, keyspace }: &TxnKey| backend.keyspace(keyspace.as_deref())?.keys().check(key);
+    let check_write = |write: &TxnWrite| {
+        check(&write.key)?;
+        check_lifetime(write.lifetime)?;
+        check_write(write.value.as_ref(), write.condition)
+    };
+    match op {
+        TxnOp::Get(key) | TxnOp::GetForUpdate(key) | TxnOp::Lock(key) => check(key),
+        TxnOp::Write(write) => check_write(write),
+        TxnOp::Writes(writes) => writes.iter().try_for_each(check_write),
+        TxnOp::GetAll(keys) => keys.iter().try_for_each(check),
+        TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan))
+            if scan.at.is_some() =>
+        {
+            Err(Error::invalid(
+                "a scan within a transaction reads at the transaction's timestamp and cannot specify another",
+            ))
+        }
+        TxnOp::Scan(scan) | TxnOp::Sql(SqlOp::ScanCurrent(scan) | SqlOp::Written(scan)) => {
+            backend.keyspace(scan.keyspace.as_deref()).map(drop)
+        }
+        TxnOp::Sql(op) => op.keys().iter().try_for_each(check),
+        TxnOp::Checked(op) if matches!(**op, TxnOp::Get(_) | TxnOp::GetAll(_) | TxnOp::Scan(_)) => {
+            txn_op(op, backend)
+        }
+        TxnOp::Checked(_) => Err(Error::invalid("only a get or a scan can be checked")),
+        TxnOp::Close(keyspace) => backend.keyspace(Some(keyspace)).map(drop),
+        TxnOp::Statement => Ok(()),
+    }
+}
+
+/// Whether what was asked may have been done when no answer came, so that asking again is not the same. Beginning
+/// again only leaves a transaction behind that ends by itself; reads, locks, aborts and outcomes are the same twice.
+pub fn txn_is_write(request: &TxnRequest) -> bool {
+    matches!(
+        request,
+        TxnRequest::Commit { .. }
+            | TxnRequest::Batch(_)
+            | TxnRequest::Op { op: TxnOp::Write(_) | TxnOp::Writes(_), .. }
+    )
+}
+
+/// A failed condition as the error that doors answer. Within a transaction version 0 is what it has written itself.
+pub fn condition_failed(current: Option<Timestamp>) -> Error {
+    Error::condition_failed(match current {
+        Some(Timestamp::ZERO) => "the transaction itself has written the key".to_owned(),
+        Some(version) => format!("the key's version is {version}"),
+        None => "the key has no value".to_owned(),
+    })
+}
+
+/// The key that an operation's condition is about, if it has one.
+pub fn condition_key(op: &TxnOp) -> Option<Bytes> {
+    match op {
+        TxnOp::Write(write) if write.condition != Condition::Any => Some(write.key.key.clone()),
+        _ => None,
+    }
+}
+
+/// What is wrong with one operation of a batch, by its number from zero on, and with its key if its condition did not hold.
+pub fn in_batch(index: usize, key: Option<&Bytes>, error: Error) -> Error {
+    let message = match key {
+        Some(key) if error.code == ErrorCode::ConditionFailed => {
+            format!("operation {index}, key {:?}: {}", String::from_utf8_lossy(key), error.message)
+        }
+        _ => format!("operation {index}: {}", error.message),
+    };
+    Error { message, ..error }
+}
+
+/// A write that a transaction stood in the way of. The key's partition waits for its end, so doors hardly see one.
+pub fn blocked(blocker: &Blocker) -> Error {
+    Error::unavailable(format!("transaction {} is being committed and holds the key", blocker.txn))
+}
+
+/// A write for a keyspace that was dropped. The key's partition says so itself, so doors hardly see one.
+pub fn keyspace_dropped() -> Error {
+    Error::not_found("the keyspace was dropped")
+}
+
+/// The response to an operation on one key, or its error.
+#[inline]
+pub fn response(result: KeyResult) -> Result<Response, Error> {
+    match result {
+        KeyResult::Value(value) => Ok(Response::Value(value)),
+        KeyResult::Exists(version) => Ok(Response::Exists(version)),
+        KeyResult::Write(WriteOutcome::Done { version, previous }) => {
+            Ok(Response::Written { version, previous })
+        }
+        KeyResult::Write(WriteOutcome::Changed { version, previous, result }) => {
+            Ok(Response::Changed { version, previous, result })
+        }
+        KeyResult::Write(WriteOutcome::Misfit(misfit)) => Err(misfit.into()),
+        KeyResult::Write(WriteOutcome::ConditionFailed { current }) => Err(condition_failed(current)),
+        KeyResult::Write(WriteOutcome::Blocked(blocker)) => Err(blocked(&blocker)),
+        KeyResult::Write(WriteOutcome::Moved) => Err(trandb_cluster::reshape::moved()),
+        KeyResult::Write(WriteOutcome::Dropped) => Err(keyspace_dropped()),
+    }
+}
+
+/// What a request that was not answered in time is told: a write may have been done.
+pub fn overdue(is_write: bool) -> Error {
+    let message = "no response within the deadline";
+    if is_write { Error::unknown(message) } else { Error::unavailable(message) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_of_the_limit_passes_and_one_byte_more_does_not() {
+        assert!(value_bytes(VALUE_BYTES_MAX).is_ok());
+        let error = value_bytes(VALUE_BYTES_MAX + 1).expect_err("over the limit");
+        assert_eq!(error.to_string(), "too_large: the value has 4194305 bytes, the limit is 4194304");
+    }
+
+    #[test]
+    fn version_zero_is_no_condition() {
+        let key = key(KeyspaceId::DEFAULT, Bytes::from_static(b"k")).expect("valid");
+        assert!(write(key.clone(), None, Condition::Version(Timestamp(1))).is_ok());
+        assert!(write(key, None, Condition::Version(Timestamp::ZERO)).is_err());
+    }
+}

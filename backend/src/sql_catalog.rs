@@ -1,0 +1,79 @@
+//! SQL's catalog, as change feeds, restores and standbys use it.
+
+use bytes::Bytes;
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::Arc;
+use trandb_cluster::Error;
+use trandb_cluster::access::{Rules, UserId};
+
+/// The key of the catalog's version.
+pub const CATALOG_VERSION: &[u8] = b"version";
+
+/// The key prefix of the catalog's objects.
+pub const CATALOG_OBJECTS: &[u8] = b"object/";
+
+/// The key of the counter from which OIDs are allocated.
+pub const OID_COUNTER: &[u8] = b"next-id";
+
+/// The catalog of all databases at one moment. Snapshots that meet in a call must come from the same service.
+///
+/// A table is identified by its database and name. None is the built-in database.
+pub trait CatalogSnapshot: Any + Send + Sync {
+    /// Whether the database exists.
+    fn has_database(&self, name: &str) -> bool;
+
+    /// Whether the table exists.
+    fn has_table(&self, table: (Option<&str>, &str)) -> bool;
+
+    /// Finds a table, if the `current` catalog lets the user read all of its rows.
+    ///
+    /// # Errors
+    /// `not_found`, `denied` or `unauthenticated`.
+    fn readable_table(
+        &self,
+        current: &dyn CatalogSnapshot,
+        table: (Option<&str>, &str),
+        rules: &Arc<Rules>,
+        user: Option<UserId>,
+    ) -> Result<Box<dyn TableRows>, Error>;
+
+    /// The keys of the counters that make nodes discard their cached values of each sequence.
+    fn sequence_generations(&self) -> Vec<Bytes>;
+
+    /// Copies a database's entries from the first name to the second, for the catalog `target` whose OID counter is `counter`.
+    ///
+    /// # Errors
+    /// `not_found` if there is no such database, `invalid` for an invalid name.
+    fn copy_database(
+        &self,
+        entries: &BTreeMap<Bytes, Bytes>,
+        names: (&str, &str),
+        target: &dyn CatalogSnapshot,
+        counter: i64,
+    ) -> Result<DatabaseCopy, Error>;
+}
+
+/// Decodes the stored rows of a table.
+pub trait TableRows: Send + Sync {
+    /// The keyspace of its rows.
+    fn keyspace(&self) -> &str;
+
+    /// The primary key as a JSON object.
+    fn key_json(&self, key: &[u8]) -> Result<Bytes, Error>;
+
+    /// The row as a JSON object.
+    fn row_json(&self, key: Bytes, value: Bytes) -> Result<Bytes, Error>;
+}
+
+/// The catalog entries of a copied database.
+#[derive(Debug)]
+pub struct DatabaseCopy {
+    /// The keys and values to write to the catalog's keyspace.
+    pub entries: Vec<(Bytes, Bytes)>,
+    /// The old and the new name of each keyspace.
+    pub keyspaces: Vec<(String, String)>,
+    /// The new OID for each old one.
+    pub ids: BTreeMap<u32, u32>,
+}

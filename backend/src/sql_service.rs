@@ -1,0 +1,45 @@
+//! The calls from the key-value node up into SQL.
+
+use crate::activity::{Activity, SessionRequest};
+use crate::request::RequestContext;
+use crate::sql_catalog::CatalogSnapshot;
+use crate::traits::Backend;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use ractor::{ActorCell, SpawnErr};
+use std::fmt::Debug;
+use std::sync::Arc;
+use trandb_cluster::Error;
+use trandb_cluster::access::Rules;
+
+/// The SQL layer of a node. The node owns it, so it must not keep a [`Backend`]: neither would ever be freed.
+pub trait SqlService: Send + Sync {
+    /// Runs a part of another node's plan fragment.
+    fn run_fragment(
+        &self,
+        backend: Arc<dyn Backend>,
+        fragment: Bytes,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<Bytes, Error>>;
+
+    /// Lists or signals this node's sessions.
+    fn serve_sessions(&self, request: SessionRequest) -> BoxFuture<'_, Vec<Activity>>;
+
+    /// This node's statements, encoded for another node's index advisor.
+    fn workload(&self, is_under_pressure: bool) -> Bytes;
+
+    /// Whether a keyspace holds values of a table with row-level security.
+    fn has_row_security(&self, keyspace: &str, rules: &Rules) -> bool;
+
+    /// Parses the object records among the keys and values of the catalog's keyspace.
+    fn parse_catalog<'a>(
+        &self,
+        entries: &mut dyn Iterator<Item = (&'a Bytes, &'a Bytes)>,
+    ) -> Result<Arc<dyn CatalogSnapshot>, Error>;
+}
+
+/// Starts the scheduler of SQL jobs. It keeps a [`Backend`], so the root supervisor owns it, and drops it when the node stops.
+pub trait SqlJobs: Debug + Send + Sync {
+    /// Starts or restarts the actor as a child of `supervisor`.
+    fn spawn_scheduler(&self, supervisor: ActorCell) -> BoxFuture<'static, Result<ActorCell, SpawnErr>>;
+}

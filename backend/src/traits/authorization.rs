@@ -1,0 +1,30 @@
+//! Checks and changes privileges.
+
+use crate::request::RequestContext;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_cluster::Error;
+use trandb_cluster::access::{AccessRequest, AccessResponse, AclChange, Rules, SignedIn, UserId};
+
+/// Checks and changes privileges.
+pub trait Authorization {
+    /// Checks that the user may read the cluster's status.
+    fn may_look(&self, user: Option<SignedIn>) -> Result<(), Error>;
+
+    /// Users, roles and tokens.
+    fn access(
+        &self,
+        request: AccessRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<AccessResponse, Error>>;
+
+    /// The current rules, and the user if its credentials are still valid.
+    fn rules_for(&self, user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>);
+
+    /// Grants or revokes privileges on SQL objects.
+    fn change_acls(
+        &self,
+        changes: Vec<AclChange>,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>>;
+}

@@ -1,0 +1,26 @@
+//! Orders SQL commits and schema changes across nodes.
+
+use crate::catalog_lease::CatalogLease;
+use futures_util::future::BoxFuture;
+use trandb_cluster::TxnId;
+
+/// Orders SQL commits and schema changes across nodes.
+pub trait CatalogLeases {
+    /// An SQL commit begins. It runs until the answer is dropped.
+    fn begin_commit(&self) -> Box<dyn Send>;
+
+    /// A number that grows whenever this node's copy of SQL's catalog expires.
+    fn catalog_epoch(&self) -> u64;
+
+    /// Expires the catalog copies of all nodes. If a change `is_pending`, they trust no copy until the next call.
+    fn expire_catalogs(&self, is_pending: bool) -> BoxFuture<'static, ()>;
+
+    /// Whether a schema change may run on another node.
+    fn needs_catalog_leases(&self) -> bool;
+
+    /// Limits the time in which a transaction that is open on this node may commit.
+    fn set_catalog_lease(&self, txn: TxnId, lease: CatalogLease);
+
+    /// Expires the catalog copies of all nodes, and waits until no SQL commit that follows an expired copy can succeed.
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()>;
+}

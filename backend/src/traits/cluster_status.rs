@@ -1,0 +1,43 @@
+//! The identity, topology and health of the cluster.
+
+use trandb_cluster::health::Health;
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::wire::{ClusterView, Topology};
+use trandb_cluster::{ClusterId, NodeId};
+
+/// A member, as gRPC clients discover it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Endpoint {
+    /// The node.
+    pub id: NodeId,
+    /// Its gRPC address; empty if it has none.
+    pub grpc: String,
+    /// Empty if it has none.
+    pub zone: String,
+    /// Whether this node can reach it.
+    pub is_up: bool,
+}
+
+/// The identity, topology and health of the cluster.
+pub trait ClusterStatus {
+    /// The active cluster version: formats of later versions must not be written or sent.
+    fn cluster_version(&self) -> ClusterVersion;
+
+    /// The partition map, for clients that go to leaders directly.
+    fn topology(&self) -> Topology;
+
+    /// The members and their gRPC addresses.
+    fn endpoints(&self) -> Vec<Endpoint>;
+
+    /// The cluster as `GET /admin/cluster` shows it.
+    fn cluster_view(&self) -> ClusterView;
+
+    /// Whether this node can serve.
+    fn health(&self) -> Health;
+
+    /// This node.
+    fn node(&self) -> NodeId;
+
+    /// Its cluster; none while it is forming.
+    fn cluster_id(&self) -> Option<ClusterId>;
+}

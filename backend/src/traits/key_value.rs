@@ -1,0 +1,42 @@
+//! Reads, writes and transactions.
+
+use crate::request::RequestContext;
+use futures_util::future::BoxFuture;
+use trandb_cluster::access::SignedIn;
+use trandb_cluster::txn::{TxnRequest, TxnResponse};
+use trandb_cluster::wire::{KeyOp, KeyResult, PackedPage, Page, ScanRequest};
+use trandb_cluster::{Error, KeyspaceId, TxnId};
+
+/// The outcome of an operation.
+#[derive(Debug, Clone, PartialEq)]
+pub struct OpReply {
+    /// The result, or why there is none.
+    pub result: Result<KeyResult, Error>,
+    /// It was done on another node.
+    pub forwarded: bool,
+}
+
+/// Reads, writes and transactions.
+pub trait KeyValue {
+    /// The keyspace of that name; none is `default`.
+    fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error>;
+
+    /// Executes operations in any order, and returns the results in the order of `ops`.
+    fn execute(&self, ops: Vec<KeyOp>, context: RequestContext) -> BoxFuture<'static, Vec<OpReply>>;
+
+    /// Reads a page of a range.
+    fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>>;
+
+    /// Reads a page of one partition at a snapshot, if this node can do that at once.
+    fn scan_packed(&self, scan: &ScanRequest, context: RequestContext) -> Option<PackedPage>;
+
+    /// Begins, continues or ends a transaction.
+    fn txn(
+        &self,
+        request: TxnRequest,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<TxnResponse, Error>>;
+
+    /// The connection from which this user used these has ended.
+    fn leave(&self, txns: Vec<TxnId>, user: Option<SignedIn>);
+}

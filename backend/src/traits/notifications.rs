@@ -1,0 +1,24 @@
+//! Messages to the clients of all nodes.
+
+use crate::request::RequestContext;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use tokio::sync::broadcast;
+use trandb_cluster::Error;
+use trandb_cluster::wire::Announcement;
+
+/// Messages to the clients of all nodes.
+pub trait Notifications {
+    /// Delivers announcements to the clients of all nodes. Nodes that cannot be reached are left out.
+    fn announce(
+        &self,
+        announcements: Vec<Announcement>,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>>;
+
+    /// Announces a cancel request, from a client that does not sign in, on all nodes.
+    fn relay_cancel(&self, request: Announcement, context: RequestContext) -> BoxFuture<'static, ()>;
+
+    /// Subscribes to announcements.
+    fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>>;
+}

@@ -1,0 +1,105 @@
+//! The console at `/`: the cluster, its keys, an SQL editor and a transaction to try, through the same interface that every client has.
+//!
+//! It is one document without anything from elsewhere, put together from the files beside this one. Its policy lets a browser run this very
+//! script and nothing else, whatever a key or value holds, and lets no other site put the page in a frame.
+
+use super::Http;
+use super::problem::Failure;
+use super::query::Query;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, HeaderValue, header};
+use axum::response::{IntoResponse, Response};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use sha2::{Digest, Sha256};
+use std::sync::{Arc, LazyLock};
+
+const STYLE: &str = include_str!("style.css");
+
+const SCRIPT: &str = concat!(
+    include_str!("base.js"),
+    include_str!("cluster.js"),
+    include_str!("keys.js"),
+    include_str!("transaction.js"),
+    include_str!("sql.js"),
+    include_str!("commands.js"),
+);
+
+static PAGE: LazyLock<String> =
+    LazyLock::new(|| include_str!("page.html").replace("/* style */", STYLE).replace("/* script */", SCRIPT));
+
+static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
+    let hash = |part: &str| STANDARD.encode(Sha256::digest(part));
+    let policy = format!(
+        "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; img-src data:; connect-src 'self'; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'",
+        hash(SCRIPT),
+        hash(STYLE)
+    );
+    HeaderValue::from_str(&policy).expect("base64 is text")
+});
+
+/// The page for browsers, and a few lines for people with `curl`.
+pub(super) async fn page(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
+    Query::parse(request.uri().query(), &[])?;
+    let mut response = if takes_html(request.headers()) {
+        let mut response = PAGE.as_str().into_response();
+        response
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
+        response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, POLICY.clone());
+        response
+    } else {
+        let host = request
+            .headers()
+            .get(header::HOST)
+            .and_then(|host| host.to_str().ok())
+            .unwrap_or("localhost:7402");
+        let (scheme, tls) = match super::session::is_encrypted(&request) {
+            true => ("https", "--cacert ca.pem --cert client.pem --key client.key "),
+            false => ("http", ""),
+        };
+        format!(
+            "TranDB {}, node {}\n\n\
+             curl {tls}-X PUT --data-raw world {scheme}://{host}/keys/hello\n\
+             curl {tls}{scheme}://{host}/keys/hello\n\n\
+             Everything else is described at {scheme}://{host}/openapi.json; a browser shows a page here.\n",
+            http.options.version,
+            http.backend.node()
+        )
+        .into_response()
+    };
+    response.headers_mut().insert(header::VARY, HeaderValue::from_static("accept"));
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    Ok(response)
+}
+
+fn takes_html(headers: &HeaderMap) -> bool {
+    headers
+        .get_all(header::ACCEPT)
+        .iter()
+        .any(|accept| accept.to_str().is_ok_and(|accept| accept.contains("text/html")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_is_whole_and_loads_nothing() {
+        let part = |from: &str, to: &str| {
+            let (_, rest) = PAGE.split_once(from).expect("begins");
+            rest.split_once(to).expect("ends").0
+        };
+        // The browser hashes the text between the tags, so the policy must hold the hashes of exactly that text.
+        assert_eq!(part("<style>", "</style>"), STYLE);
+        assert_eq!(part("<script>", "</script>"), SCRIPT);
+        for loaded in ["src=", "@import", "url(", "<link rel=\"stylesheet"] {
+            assert!(!PAGE.contains(loaded), "{loaded}");
+        }
+        // Text only ever becomes text.
+        for markup in ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval("] {
+            assert!(!SCRIPT.contains(markup), "{markup}");
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! Assembles a node from the key-value actors, the SQL service and the protocols.
+//!
+//! ```text
+//! open the directory, bind the ports ─▶ answer probes ─▶ join, start the actors ─▶ start SQL ─▶ serve the protocols
+//! ```
+//!
+//! An `async fn` is compiled in the crate that polls it. The layers return boxed futures, so an edit in one recompiles little here.
+
+mod probes;
+#[cfg(test)]
+mod snapshots_tests;
+mod start;
+#[cfg(test)]
+mod testing;
+mod waiting;
+
+pub use probes::listen_for_probes;
+pub use start::start;
+pub use trandb_actors::node::{
+    Addresses, DiskWork, Doors, Fatal, NodeOptions, NodeStatus, Recovery, RecoveryError, RunningNode,
+    StartError, StorageDoor,
+};
+pub use trandb_sql_service::STACK_BYTES;
+pub use waiting::start_when_there_is_room;

@@ -1,0 +1,89 @@
+//! Starts the layers of a node in order.
+
+use crate::probes::Probes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_actors::node::{self, Doors, NodeOptions, RunningNode, StartError};
+use trandb_gateway::{
+    Admission, GatewayOptions, HttpOptions, PostgresOptions, SqlEngine, serve_grpc, serve_http, serve_native,
+    serve_postgres,
+};
+use trandb_runtime::config::Config;
+use trandb_runtime::scratch::Scratch;
+use trandb_runtime::strangers::Places;
+use trandb_sql_service::{Sessions, sql_service};
+
+/// Bytes of the disk that stay free for the log. Statements that sort on disk end with an error before they take them.
+const SCRATCH_FREE_MIN: u64 = 1 << 30;
+
+/// Starts a node. When this is done, it is a member of its cluster and serves all protocols. That takes as long as its seeds take to start.
+///
+/// # Errors
+/// See [`StartError`]; nothing of the node is left running.
+#[inline(never)]
+pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<RunningNode, StartError>> {
+    Box::pin(start_layers(options))
+}
+
+async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
+    let (config, doors) = (options.config.clone(), options.doors.clone());
+    let (clock, random) = (options.clock.clone(), options.random.clone());
+    let (opened, listeners) = node::open(options).await?;
+    let http_options = http_options(&config, opened.addresses().places(&config), doors);
+    let (probes, http) = Probes::start(listeners.http, opened.startup(), http_options.clone());
+
+    let sessions = Arc::<Sessions>::default();
+    let mut node = match opened.start(sql_service(sessions.clone())).await {
+        Ok(node) => node,
+        Err(error) => {
+            drop((listeners.native, http, listeners.postgres, listeners.grpc));
+            // The next attempt needs the port. A server that panicked has released it.
+            let _ = probes.stop().await;
+            return Err(error);
+        }
+    };
+
+    let (backend, gateway) = (node.backend(), http_options.gateway.clone());
+    let scratch = node.directory().filter(|_| config.postgres.disk_bytes_max > 0).map(|directory| {
+        Scratch::new(directory.to_owned(), config.postgres.disk_bytes_max, SCRATCH_FREE_MIN, random.clone())
+    });
+    let statement_bytes_max = config.postgres.statement_bytes_max as usize;
+    let options = PostgresOptions { gateway: gateway.clone(), statement_bytes_max, scratch, clock, random };
+    let sql = SqlEngine::new(backend.clone(), sessions, options);
+    node.schedule_sql_jobs(Box::new(sql.clone()));
+
+    let postgres = listeners
+        .postgres
+        .map(|listener| tokio::spawn(serve_postgres(listener, sql.clone(), node.closing())));
+    let grpc = listeners.grpc.map(|listener| {
+        tokio::spawn(serve_grpc(listener, backend.clone(), sql.clone(), gateway.clone(), node.closing()))
+    });
+    let probes = probes.stop();
+    let tasks = [
+        tokio::spawn(serve_native(listeners.native, backend.clone(), sql.clone(), gateway, node.closing())),
+        tokio::spawn(serve_http(http, backend, sql, http_options, node.closing())),
+    ];
+    node.set_serving(tasks.into_iter().chain(postgres).chain(grpc).chain([probes]).collect());
+    Ok(node)
+}
+
+pub(crate) fn http_options(config: &Config, places: Places, doors: Doors) -> HttpOptions {
+    HttpOptions {
+        admission: Admission::new(config, &doors.machine),
+        gateway: gateway_options(config, places),
+        metrics: doors.metrics,
+        version: doors.version,
+        commit: doors.commit,
+    }
+}
+
+fn gateway_options(config: &Config, places: Places) -> GatewayOptions {
+    GatewayOptions {
+        connections_max: config.limits.connections as usize,
+        in_flight_max: config.limits.in_flight_per_connection,
+        request_timeout_ms: config.limits.request_timeout_ms as u32,
+        drain_ms: config.shutdown.drain_ms,
+        places,
+        ..GatewayOptions::default()
+    }
+}

@@ -1,0 +1,192 @@
+//! The actor that owns one connection's lifetime. Its pump, one task, does the I/O and runs the requests. Everything else is a message to
+//! the actor: closing the connection, and listing, cancelling or terminating its SQL session. The pump ends with the actor.
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
+use std::io;
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use trandb_cluster::Error;
+use trandb_sql::store::{Activity, Signal};
+
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_gateway::session";
+
+/// Why a connection ended.
+#[derive(Debug)]
+pub enum Closed {
+    /// The client went, with nothing left to answer.
+    ByClient,
+    /// It was told to, with this reason.
+    Ordered(Error),
+    /// The client broke the rules of the protocol.
+    Fault(Error),
+    /// The network failed.
+    Io(io::Error),
+    /// A fault of ours.
+    Panicked,
+}
+
+/// See the module.
+pub struct Session;
+
+/// What a session is told.
+pub enum SessionMessage {
+    /// By the door when the node stops: answer what is in flight, then close for this reason.
+    Close(Error),
+    /// By its pump: the connection is over.
+    Ended(Closed),
+    /// By its pump: the client has opened an SQL session.
+    Opened(Arc<SqlControl>),
+    /// Returns the SQL session's row of `pg_stat_activity`, after delivering the signal if there is one. The sender has checked the privilege.
+    Inspect(Option<Signal>, RpcReplyPort<Activity>),
+    /// A cancel request of the PostgreSQL protocol. Returns whether the secret is this session's.
+    Cancel(i32, RpcReplyPort<bool>),
+}
+
+/// The state of an SQL session that the actor shares with its pump.
+pub struct SqlControl {
+    /// Written by the pump at the start and the end of each statement.
+    pub(crate) activity: Mutex<Activity>,
+    /// Makes the running statement fail.
+    pub(crate) is_cancelled: Arc<AtomicBool>,
+    /// Makes the pump roll back and close the connection.
+    pub(crate) terminated: CancellationToken,
+    /// Authorizes cancel requests.
+    pub(crate) secret: i32,
+}
+
+impl SqlControl {
+    fn signal(&self, signal: Signal) {
+        if signal == Signal::Terminate {
+            self.terminated.cancel();
+        }
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Creates the pump of a session actor, which serves the connection to its end.
+pub type CreatePump = Box<dyn FnOnce(ActorRef<SessionMessage>) -> BoxFuture<'static, Closed> + Send>;
+
+impl ractor::Message for SessionMessage {}
+
+/// What a session starts with.
+pub struct SessionArguments {
+    /// Creates the task that serves the connection.
+    pub pump: CreatePump,
+    /// Tells the pump to end.
+    pub close: oneshot::Sender<Error>,
+    /// The listener's name, for the log.
+    pub door: &'static str,
+    /// The client's address, for the log.
+    pub peer: String,
+}
+
+/// The state of the actor.
+pub struct SessionState {
+    close: Option<oneshot::Sender<Error>>,
+    door: &'static str,
+    peer: String,
+    sql: Option<Arc<SqlControl>>,
+    /// None once the pump runs.
+    create_pump: Option<CreatePump>,
+    pump: Option<Pump>,
+}
+
+/// The pump's task; ends with the actor, however that ends.
+struct Pump(JoinHandle<()>);
+
+impl Drop for Pump {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Actor for Session {
+    type Msg = SessionMessage;
+    type State = SessionState;
+    type Arguments = SessionArguments;
+
+    async fn pre_start(
+        &self,
+        _myself: ActorRef<SessionMessage>,
+        arguments: SessionArguments,
+    ) -> Result<SessionState, ActorProcessingErr> {
+        let SessionArguments { pump, close, door, peer } = arguments;
+        Ok(SessionState { close: Some(close), door, peer, sql: None, create_pump: Some(pump), pump: None })
+    }
+
+    /// Only now is the actor linked to its listener, which the pump needs for embedded sessions.
+    async fn post_start(
+        &self,
+        myself: ActorRef<SessionMessage>,
+        state: &mut SessionState,
+    ) -> Result<(), ActorProcessingErr> {
+        let pump = state.create_pump.take().expect("an actor starts once")(myself.clone());
+        let task = tokio::spawn(async move {
+            let closed = AssertUnwindSafe(pump).catch_unwind().await.unwrap_or(Closed::Panicked);
+            // The actor is gone only when it was stopped, and then nobody wants to know.
+            let _ = myself.cast(SessionMessage::Ended(closed));
+        });
+        state.pump = Some(Pump(task));
+        Ok(())
+    }
+
+    async fn handle(
+        &self,
+        myself: ActorRef<SessionMessage>,
+        message: SessionMessage,
+        state: &mut SessionState,
+    ) -> Result<(), ActorProcessingErr> {
+        match message {
+            SessionMessage::Close(reason) => {
+                if let Some(close) = state.close.take() {
+                    // A pump that has ended meanwhile has closed the connection already.
+                    let _ = close.send(reason);
+                }
+            }
+            SessionMessage::Ended(closed) => {
+                note(state.door, &state.peer, &closed);
+                myself.stop(None);
+            }
+            SessionMessage::Opened(sql) => state.sql = Some(sql),
+            // A reply fails only if its caller has stopped waiting.
+            SessionMessage::Inspect(signal, reply) => {
+                if let Some(sql) = &state.sql {
+                    signal.into_iter().for_each(|signal| sql.signal(signal));
+                    let _ = reply.send(sql.activity.lock().unwrap_or_else(PoisonError::into_inner).clone());
+                }
+            }
+            SessionMessage::Cancel(secret, reply) => {
+                let sql = state.sql.as_ref().filter(|sql| sql.secret == secret);
+                let _ = reply.send(sql.inspect(|sql| sql.signal(Signal::Cancel)).is_some());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Logs how a connection ended: loudly only when somebody should look.
+fn note(door: &'static str, peer: &str, closed: &Closed) {
+    match closed {
+        Closed::ByClient => {
+            tracing::debug!(target: LOG_TARGET, door, peer, "connection closed by its client")
+        }
+        Closed::Ordered(reason) => {
+            tracing::debug!(target: LOG_TARGET, door, peer, %reason, "connection closed")
+        }
+        Closed::Fault(reason) => {
+            let code = reason.code.row().name;
+            metrics::counter!("trandb_connection_faults_total", "door" => door, "reason" => code)
+                .increment(1);
+            tracing::warn!(target: LOG_TARGET, door, peer, %reason, "connection refused");
+        }
+        Closed::Io(error) => tracing::debug!(target: LOG_TARGET, door, peer, %error, "connection lost"),
+        Closed::Panicked => tracing::error!(target: LOG_TARGET, door, peer, "connection ended by a panic"),
+    }
+}

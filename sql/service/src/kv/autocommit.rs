@@ -1,0 +1,205 @@
+//! A query that is all of its transaction: it reads at one moment, and needs no coordinator for that.
+
+use super::store::{REQUEST_MAX, Source, translated};
+use super::transaction::{page_of, reverse_page_of, scan_of};
+use super::{batch_scan, pushdown};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
+use trandb_cluster::{EncodedKey, Error, Timestamp};
+use trandb_sql::kv::Store;
+use trandb_sql::pushdown::{Answers, Fragment};
+use trandb_sql::store::{Amendment, Lock, Once, Page, Put, Range, Reading, Values};
+use trandb_sql::{Result, SqlError};
+
+/// See the [module](self).
+pub(crate) struct Autocommit {
+    source: Source,
+    once: Once,
+    /// The moment, once something was read.
+    at: Option<Timestamp>,
+    ahead: Option<Ahead>,
+}
+
+/// Entries of a page from which on the next one is read while somebody looks at it.
+const AHEAD_FROM: u32 = 4096;
+
+/// The next page of a range, on its way.
+struct Ahead {
+    scan: ScanRequest,
+    page: JoinHandle<Result<wire::Page, Error>>,
+}
+
+impl Drop for Ahead {
+    fn drop(&mut self) {
+        self.page.abort();
+    }
+}
+
+impl Autocommit {
+    pub(crate) fn new(source: Source, once: Once, at: Option<Timestamp>) -> Self {
+        Self { source, once, at, ahead: None }
+    }
+
+    async fn read(source: Source, scan: ScanRequest) -> Result<wire::Page, Error> {
+        source.ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await
+    }
+
+    async fn moment(&mut self) -> Result<Option<Timestamp>> {
+        if self.at.is_none() && self.once == Once::More {
+            self.at = Some(self.source.fresh_timestamp().await?);
+        }
+        Ok(self.at)
+    }
+}
+
+fn only_reads<T>() -> Result<T> {
+    Err(SqlError::internal("a read-only query attempted an operation other than a read"))
+}
+
+impl Store for Autocommit {
+    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    fn read_at(&self) -> u64 {
+        self.at.map_or(0, |at| at.0)
+    }
+
+    fn sees_one_moment(&self) -> bool {
+        true
+    }
+
+    fn get<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        how: Reading,
+    ) -> BoxFuture<'a, Result<Option<Bytes>>> {
+        Box::pin(async move { Ok(self.get_all(keyspace, vec![key], how).await?.pop().flatten()) })
+    }
+
+    fn get_all<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: Vec<Bytes>,
+        how: Reading,
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            if how != Reading::Snapshot {
+                return only_reads();
+            }
+            let at = self.moment().await?;
+            let backend = &self.source.backend;
+            let keyspace = backend.keyspace(Some(keyspace)).map_err(translated)?;
+            let get = |key: Bytes| KeyOp::Get { key: EncodedKey::from_parts(keyspace, &key), at };
+            let ops: Vec<KeyOp> = keys.into_iter().map(get).collect();
+            let read = async |context| {
+                let replies = backend.execute(ops.clone(), context).await.into_iter();
+                replies.map(|reply| reply.result).collect::<Result<Vec<_>, _>>()
+            };
+            let found = self.source.ask(REQUEST_MAX, read).await.map_err(translated)?.into_iter();
+            found
+                .map(|result| match result {
+                    KeyResult::Value(found) => Ok(found.map(|found| found.value)),
+                    other => Err(SqlError::internal(format!("unexpected response to a get: {other:?}"))),
+                })
+                .collect()
+        })
+    }
+
+    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            let (keyspace, end) = (range.keyspace.clone(), range.end.clone());
+            let (mut scan, _) = scan_of(range);
+            scan.at = self.at;
+            let page = match self.ahead.take().filter(|ahead| ahead.scan == scan) {
+                Some(mut ahead) => {
+                    (&mut ahead.page).await.unwrap_or_else(|error| Err(Error::internal(error.to_string())))
+                }
+                None => Self::read(self.source.clone(), scan.clone()).await,
+            };
+            let page = page.map_err(translated)?;
+            self.at = Some(page.at);
+            let page = page_of(page);
+            if scan.limit >= AHEAD_FROM
+                && let Some(start) = &page.next
+            {
+                let next = Range {
+                    keyspace: keyspace.clone(),
+                    start: start.clone(),
+                    end,
+                    limit: scan.limit as usize,
+                    how: Reading::Snapshot,
+                };
+                let next = ScanRequest { at: self.at, ..scan_of(next).0 };
+                let page = tokio::spawn(Self::read(self.source.clone(), next.clone()));
+                self.ahead = Some(Ahead { scan: next, page });
+            }
+            Ok(page)
+        })
+    }
+
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            let scan = ScanRequest { at: self.at, ..scan_of(range).0 }.reversed();
+            let page = Self::read(self.source.clone(), scan).await.map_err(translated)?;
+            self.at = Some(page.at);
+            Ok(reverse_page_of(page))
+        })
+    }
+
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        Box::pin(async move {
+            let at = match self.at {
+                Some(at) => at,
+                None => *self.at.insert(self.source.fresh_timestamp().await?),
+            };
+            batch_scan::scan_all(&self.source, ranges, at).await
+        })
+    }
+
+    fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+        Box::pin(async move {
+            let Some(at) = self.moment().await? else { return Ok(None) };
+            pushdown::send(&self.source, range, fragment, at)
+        })
+    }
+
+    fn try_lock<'a>(
+        &'a mut self,
+        _: &'a Arc<str>,
+        _: &'a [Bytes],
+        _: Lock,
+        _: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        Box::pin(std::future::ready(only_reads()))
+    }
+
+    fn amend(&mut self, _: Amendment) -> BoxFuture<'_, Result<()>> {
+        Box::pin(std::future::ready(only_reads()))
+    }
+
+    fn written(&mut self, _: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(std::future::ready(only_reads()))
+    }
+
+    fn write_all(&mut self, _: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+        Box::pin(std::future::ready(only_reads()))
+    }
+
+    fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    fn abort(self: Box<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+}

@@ -1,0 +1,189 @@
+//! Reads the first pages of many ranges with one request to each node that leads some of them.
+//!
+//! The request travels as a plan fragment with a [`MARKER`]. If a node does not answer, its ranges are read by ordinary scans.
+
+use super::store::{REQUEST_MAX, Source, translated};
+use super::transaction::{page_of, scan_of};
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use trandb_backend::{Backend, RequestContext};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::wire::{self, ScanRequest};
+use trandb_cluster::{Error, NodeId, Timestamp};
+use trandb_sql::Result;
+use trandb_sql::store::{Page, Range, Reading};
+
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_gateway::sql_kv::batch_scan";
+
+/// No encoded fragment begins with these bytes. The last one is the version of the format.
+pub(super) const MARKER: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffscan\x01";
+
+/// The keys in a request, and the entries in its answer. The remaining ranges take another request.
+const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+/// After so many bytes from one node, each further page has a single entry.
+pub(super) const NODE_BYTES_MAX: usize = 16 << 20;
+
+/// The ordinary scans that run concurrently.
+const CONCURRENT_MAX: usize = 64;
+
+/// The ranges that a leader reads before it yields.
+const RANGES_PER_TURN: usize = 256;
+
+#[derive(Serialize, Deserialize)]
+struct Request {
+    at: Timestamp,
+    /// The keyspace, start, end and limit of each range.
+    ranges: Vec<(String, Bytes, Option<Bytes>, usize)>,
+}
+
+/// The entries and the continuation of the first ranges.
+type Answer = Vec<(Vec<(Bytes, Bytes)>, Option<Bytes>)>;
+
+pub(super) fn bytes_of(page: &Page) -> usize {
+    page.entries.iter().map(|(key, value)| key.len() + value.len()).sum()
+}
+
+fn request_of(range: &Range, at: Timestamp) -> ScanRequest {
+    ScanRequest { at: Some(at), ..scan_of(range.clone()).0 }
+}
+
+/// Returns the first page of each range.
+pub(super) async fn scan_all(source: &Source, ranges: Vec<Range>, at: Timestamp) -> Result<Vec<Page>> {
+    let mut pages: Vec<Page> = ranges.iter().map(|_| Page::default()).collect();
+    let (own, may_send) = (source.backend.node(), source.backend.cluster_version() >= ClusterVersion::V7);
+    let mut by_leader: BTreeMap<Option<NodeId>, (Vec<usize>, Vec<Range>)> = BTreeMap::new();
+    for (position, range) in ranges.into_iter().enumerate() {
+        let leader = match source.backend.placed(&request_of(&range, at)).as_deref() {
+            Ok([(_, leader)]) => leader.filter(|leader| may_send || *leader == own),
+            _ => None,
+        };
+        by_leader.entry(leader).or_default().extend([(position, range)]);
+    }
+
+    // The other nodes work while this one reads its own ranges.
+    let mut groups = Vec::from_iter(by_leader);
+    groups.sort_by_key(|(leader, _)| *leader == Some(own));
+    let (positions, reads): (Vec<_>, Vec<_>) = groups
+        .into_iter()
+        .map(|(leader, (positions, ranges))| (positions, read_from(source, leader, ranges, at)))
+        .unzip();
+    let found = try_join_all(reads).await.map_err(translated)?;
+    positions
+        .into_iter()
+        .flatten()
+        .zip(found.into_iter().flatten())
+        .for_each(|(position, page)| pages[position] = page);
+    Ok(pages)
+}
+
+async fn read_from(
+    source: &Source,
+    mut leader: Option<NodeId>,
+    mut ranges: Vec<Range>,
+    at: Timestamp,
+) -> Result<Vec<Page>, Error> {
+    let (mut pages, mut bytes) = (Vec::with_capacity(ranges.len()), 0);
+    while pages.len() < ranges.len() {
+        let rest = &mut ranges[pages.len()..];
+        if bytes > NODE_BYTES_MAX {
+            rest.iter_mut().for_each(|range| range.limit = 1);
+        }
+        let found = match leader {
+            Some(node) => ask(source, node, rest, at).await.unwrap_or_else(|error| {
+                tracing::debug!(target: LOG_TARGET, %node, %error, "a node did not read a batch of ranges");
+                Vec::new()
+            }),
+            None => {
+                let scans = Vec::from_iter(
+                    rest.iter().take(CONCURRENT_MAX).map(|range| scan(source, request_of(range, at))),
+                );
+                try_join_all(scans).await?
+            }
+        };
+        leader = leader.filter(|_| !found.is_empty());
+        bytes += found.iter().map(bytes_of).sum::<usize>();
+        pages.extend(found);
+    }
+    Ok(pages)
+}
+
+async fn scan(source: &Source, scan: ScanRequest) -> Result<Page, Error> {
+    source.ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await.map(page_of)
+}
+
+/// Has a node read the first of these ranges.
+async fn ask(source: &Source, node: NodeId, ranges: &[Range], at: Timestamp) -> Result<Vec<Page>, Error> {
+    let context = source.user.context(REQUEST_MAX);
+    if node == source.backend.node() {
+        return read_here(&*source.backend, ranges, at, context).await;
+    }
+    let (mut request, mut bytes) = (Request { at, ranges: Vec::new() }, 0);
+    for Range { keyspace, start, end, limit, .. } in ranges {
+        request.ranges.push((keyspace.to_string(), start.clone(), end.clone(), *limit));
+        bytes += keyspace.len() + start.len() + end.as_ref().map_or(0, Bytes::len);
+        if bytes > MESSAGE_BYTES_MAX {
+            break;
+        }
+    }
+    let answer =
+        source.backend.fragment(node, [MARKER, &wire::encode(&request)].concat().into(), context).await?;
+    let answer: Answer = wire::decode(&answer)?;
+    Ok(answer.into_iter().map(|(entries, next)| Page { entries, next }).collect())
+}
+
+/// Answers another node's request, without its marker.
+pub(super) async fn serve(
+    backend: &dyn Backend,
+    request: &[u8],
+    context: RequestContext,
+) -> Result<Bytes, Error> {
+    let Request { at, ranges } = wire::decode(request)?;
+    let range = |(keyspace, start, end, limit): (String, _, _, _)| Range {
+        keyspace: keyspace.into(),
+        start,
+        end,
+        limit,
+        how: Reading::Snapshot,
+    };
+    let pages = read_here(backend, &Vec::from_iter(ranges.into_iter().map(range)), at, context).await?;
+    let answer: Answer = pages.into_iter().map(|page| (page.entries, page.next)).collect();
+    metrics::counter!("trandb_sql_errands_total").increment(1);
+    Ok(wire::encode(&answer).into())
+}
+
+async fn read_here(
+    backend: &dyn Backend,
+    ranges: &[Range],
+    at: Timestamp,
+    context: RequestContext,
+) -> Result<Vec<Page>, Error> {
+    let (mut pages, mut bytes) = (Vec::new(), 0);
+    while let Some(range) = ranges.get(pages.len()).filter(|_| bytes <= MESSAGE_BYTES_MAX) {
+        let scan = request_of(range, at);
+        let page = match backend.scan_packed(&scan, context) {
+            Some(page) => unpacked(page),
+            None => page_of(backend.scan(scan, context).await?),
+        };
+        bytes += bytes_of(&page);
+        pages.push(page);
+        if pages.len() % RANGES_PER_TURN == 0 {
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(pages)
+}
+
+fn unpacked(wire::PackedPage { mut bytes, ends, more }: wire::PackedPage) -> Page {
+    bytes.shrink_to_fit();
+    let (bytes, mut start) = (Bytes::from(bytes), 0);
+    let entry = |[key_end, end]: [usize; 2]| {
+        (bytes.slice(std::mem::replace(&mut start, end)..key_end), bytes.slice(key_end..end))
+    };
+    let entries: Vec<(Bytes, Bytes)> = ends.into_iter().map(entry).collect();
+    let next = entries.last().filter(|_| more).map(|(key, _)| [&key[..], &[0]].concat().into());
+    Page { entries, next }
+}

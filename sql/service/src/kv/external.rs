@@ -1,0 +1,116 @@
+//! SQL's catalog for change feeds and restores, with the cluster's errors and users.
+
+use super::roles::authority_of;
+use bytes::Bytes;
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use trandb_backend::{
+    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, TableRows,
+};
+use trandb_cluster::Error;
+use trandb_cluster::access::{Rules, UserId};
+use trandb_cluster::keyspace::SQL_PREFIX;
+use trandb_sql::kv::catalog;
+use trandb_sql::privileges::Privileges;
+use trandb_sql::{DATABASE, SqlError, external, state};
+
+// The node reads these keys without importing the engine.
+const _: () = assert!(matches!(catalog::VERSION, CATALOG_VERSION));
+const _: () = assert!(matches!(catalog::OBJECTS, CATALOG_OBJECTS));
+const _: () = assert!(matches!(external::OID_COUNTER, OID_COUNTER));
+
+/// An error of SQL as the key-value protocols report it.
+pub fn from_sql(error: SqlError) -> Error {
+    let message = error.fields().message.clone();
+    match error.fields().state {
+        state::UNDEFINED_TABLE | state::INVALID_CATALOG_NAME | state::INVALID_SCHEMA_NAME => {
+            Error::not_found(message)
+        }
+        state::INSUFFICIENT_PRIVILEGE => Error::denied(message),
+        state::INVALID_AUTHORIZATION => Error::unauthenticated(message),
+        _ => Error::invalid(message),
+    }
+}
+
+pub(crate) struct Snapshot(external::CatalogSnapshot);
+
+impl Snapshot {
+    pub(crate) fn parse<'a>(
+        entries: &mut dyn Iterator<Item = (&'a Bytes, &'a Bytes)>,
+    ) -> Result<Self, Error> {
+        external::CatalogSnapshot::parse(entries).map(Self).map_err(from_sql)
+    }
+
+    fn downcast(snapshot: &dyn CatalogSnapshot) -> &Self {
+        (snapshot as &dyn Any).downcast_ref().expect("a node has one SQL service")
+    }
+
+    fn table(&self, (database, name): (Option<&str>, &str)) -> Result<external::TableRows, Error> {
+        self.0.table(database.unwrap_or(DATABASE), name).map_err(from_sql)
+    }
+}
+
+impl CatalogSnapshot for Snapshot {
+    fn has_database(&self, name: &str) -> bool {
+        self.0.has_database(name)
+    }
+
+    fn has_table(&self, table: (Option<&str>, &str)) -> bool {
+        self.table(table).is_ok()
+    }
+
+    fn readable_table(
+        &self,
+        current: &dyn CatalogSnapshot,
+        table: (Option<&str>, &str),
+        rules: &Arc<Rules>,
+        user: Option<UserId>,
+    ) -> Result<Box<dyn TableRows>, Error> {
+        let table = self.table(table)?;
+        Self::downcast(current).0.authorize(&table, &authority_of(rules, user)).map_err(from_sql)?;
+        Ok(Box::new(Rows(table)))
+    }
+
+    fn sequence_generations(&self) -> Vec<Bytes> {
+        self.0.sequence_generations()
+    }
+
+    fn copy_database(
+        &self,
+        entries: &BTreeMap<Bytes, Bytes>,
+        names: (&str, &str),
+        target: &dyn CatalogSnapshot,
+        counter: i64,
+    ) -> Result<DatabaseCopy, Error> {
+        let copy =
+            self.0.copy_database(entries, names, &Self::downcast(target).0, counter).map_err(from_sql)?;
+        Ok(DatabaseCopy { entries: copy.entries, keyspaces: copy.keyspaces, ids: copy.ids })
+    }
+}
+
+struct Rows(external::TableRows);
+
+impl TableRows for Rows {
+    fn keyspace(&self) -> &str {
+        self.0.keyspace()
+    }
+
+    fn key_json(&self, key: &[u8]) -> Result<Bytes, Error> {
+        self.0.key_json(key).map_err(from_sql)
+    }
+
+    fn row_json(&self, key: Bytes, value: Bytes) -> Result<Bytes, Error> {
+        self.0.row_json(key, value).map_err(from_sql)
+    }
+}
+
+/// Whether a keyspace of SQL holds values of a table with row-level security. The catalog has some in its statistics.
+pub(crate) fn has_row_security(keyspace: &str, rules: &Rules) -> bool {
+    let markers = &rules.access().acls.public;
+    let is_marked = |bits: &u16| bits & Privileges::ROW_SECURITY_MARKER.0 != 0;
+    match keyspace.strip_prefix(SQL_PREFIX).and_then(|rest| rest.split_once('.')?.0.parse().ok()) {
+        Some(table) => markers.get(&table).is_some_and(is_marked),
+        None => markers.values().any(is_marked),
+    }
+}

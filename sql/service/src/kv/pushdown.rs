@@ -1,0 +1,298 @@
+//! Runs plan fragments at the leader of each partition, on several processors at once.
+//!
+//! Another node is asked for some of a partition's rows at a time, so it need not remember how far it came. If it cannot run a fragment, the
+//! rows come here.
+
+use super::batch_scan;
+use super::store::{REQUEST_MAX, Source, translated};
+use super::transaction::{page_of, scan_of};
+use super::watch::Limits;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use trandb_backend::{Backend, RequestContext};
+use trandb_cluster::keyspace::Placement;
+use trandb_cluster::wire::{self, ScanRequest};
+use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
+use trandb_sql::pushdown::{
+    Answers, Count, Found, Fragment, PackedPage, Run, rows_from_bytes, rows_to_bytes,
+};
+use trandb_sql::store::{Range, Reading};
+use trandb_sql::value::Row;
+use trandb_sql::{Result, SqlError};
+
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_gateway::sql_kv::pushdown";
+
+/// Rows that are looked at in one go: nobody waits longer for a processor than that takes.
+const PAGE: usize = 2048;
+
+/// Rows that another node looks at for one request.
+const ROWS_PER_REQUEST: u64 = 32 * PAGE as u64;
+
+/// Bytes that it answers with, and what one more page brings.
+const BYTES_PER_REQUEST: usize = 1 << 20;
+
+/// Requests that one other node has at a time.
+const REQUESTS_PER_NODE: usize = 2;
+
+/// Batches of rows that wait for the query.
+const WAITING_MAX: usize = 4;
+
+/// The rows of one partition that a fragment still has to read.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Rest {
+    partition: PartitionId,
+    keyspace: String,
+    start: Bytes,
+    end: Option<Bytes>,
+    at: Timestamp,
+}
+
+/// A request to another node.
+#[derive(Debug, Serialize, Deserialize)]
+struct Request {
+    #[serde(rename = "errand")]
+    fragment: Bytes,
+    rest: Rest,
+}
+
+/// The other node's answer.
+#[derive(Debug, Serialize, Deserialize)]
+struct Done {
+    rows: Bytes,
+    count: Count,
+    /// Where it ended; none: at the end.
+    next: Option<Bytes>,
+}
+
+impl Rest {
+    /// A request for a range of this partition.
+    fn request(&self, range: Range) -> ScanRequest {
+        ScanRequest { at: Some(self.at), partition: Some(self.partition), ..scan_of(range).0 }
+    }
+
+    /// Reads the next page and runs a fragment on it. Returns the rows that are ready, and whether there are more pages.
+    async fn step<E, F: Future<Output = Result<PackedPage, E>>>(
+        &mut self,
+        run: &mut Run,
+        scan: impl Fn(ScanRequest) -> F,
+        failed: impl Fn(SqlError) -> E,
+    ) -> Result<(Vec<Row>, bool), E> {
+        let range = Range {
+            keyspace: self.keyspace.as_str().into(),
+            start: self.start.clone(),
+            end: self.end.clone(),
+            limit: PAGE,
+            how: Reading::Snapshot,
+        };
+        let page = scan(self.request(range)).await?;
+        let parents = match run.parents_of(&page, PAGE) {
+            Some(range) => scan(self.request(range)).await?,
+            None => PackedPage::default(),
+        };
+        let (rows, next) = run.take(&page, &parents).map_err(failed)?;
+        let has_more = next.is_some();
+        self.start = next.unwrap_or_default();
+        Ok((rows, has_more))
+    }
+}
+
+/// Reads a page of one partition.
+async fn read(
+    backend: &dyn Backend,
+    scan: ScanRequest,
+    context: RequestContext,
+) -> Result<PackedPage, Error> {
+    match backend.scan_packed(&scan, context) {
+        Some(wire::PackedPage { bytes, ends, more }) => Ok(PackedPage::new(bytes, ends, more)),
+        None => Ok(page_of(backend.scan(scan, context).await?).into()),
+    }
+}
+
+/// Runs a part of another node's fragment.
+///
+/// # Errors
+/// `invalid` for one that this node does not understand or that fails; those of the database.
+pub(crate) async fn run_fragment(
+    backend: Arc<dyn Backend>,
+    request: &[u8],
+    context: RequestContext,
+) -> Result<Bytes, Error> {
+    let limits = Limits { until: Some(context.deadline), ..Limits::of(&backend) };
+    limits.run(Box::pin(run_pages(&*backend, request, context))).await
+}
+
+async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContext) -> Result<Bytes, Error> {
+    if let Some(request) = request.strip_prefix(batch_scan::MARKER) {
+        return batch_scan::serve(backend, request, context).await;
+    }
+    let failed = |error: SqlError| Error::invalid(error.to_string());
+    let Request { fragment, mut rest } = wire::decode(request)?;
+    let mut run = Run::new(Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?));
+    let (mut rows, mut count, mut has_more) = (Vec::new(), Count::default(), true);
+    while has_more && count.read < ROWS_PER_REQUEST && rows.len() < BYTES_PER_REQUEST {
+        let (found, more) = rest.step(&mut run, |scan| read(backend, scan, context), failed).await?;
+        has_more = more;
+        rows.extend(rows_to_bytes(&found));
+        count += run.count();
+        tokio::task::yield_now().await;
+    }
+    rows.extend(rows_to_bytes(&run.groups()));
+    metrics::counter!("trandb_sql_errands_total").increment(1);
+    Ok(wire::encode(&Done { rows: rows.into(), count, next: has_more.then_some(rest.start) }).into())
+}
+
+/// What those have in common who work on one node's partitions.
+struct Work {
+    source: Source,
+    fragment: Arc<Fragment>,
+    partitions: Mutex<VecDeque<Rest>>,
+    answers: mpsc::Sender<Result<Found>>,
+}
+
+impl Work {
+    fn next(&self) -> Option<Rest> {
+        self.partitions.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+    }
+
+    /// Whether somebody still wants answers.
+    async fn answer(&self, rows: Vec<Row>, count: Count) -> bool {
+        let found = Found { rows, count };
+        found == Found::default() || self.answers.send(Ok(found)).await.is_ok()
+    }
+
+    /// Works through partitions until none is left; with a node, by asking it.
+    async fn work(self: Arc<Self>, node: Option<NodeId>) {
+        if let Err(error) = self.try_work(node).await {
+            // Who has gone does not want to know.
+            let _ = self.answers.send(Err(error)).await;
+        }
+    }
+
+    async fn try_work(&self, node: Option<NodeId>) -> Result<()> {
+        let mut run = Run::new(self.fragment.clone());
+        while let Some(mut rest) = self.next() {
+            let mut has_more = true;
+            if let Some(node) = node {
+                has_more = self.ask(node, &mut rest).await?;
+            }
+            while has_more {
+                let (rows, more) = rest.step(&mut run, |scan| self.read(scan), |error| error).await?;
+                has_more = more;
+                if !self.answer(rows, run.count()).await {
+                    return Ok(());
+                }
+                tokio::task::yield_now().await;
+            }
+        }
+        self.answer(run.groups(), run.count()).await;
+        Ok(())
+    }
+
+    async fn read(&self, scan: ScanRequest) -> Result<PackedPage> {
+        let read = |context| read(&*self.source.backend, scan.clone(), context);
+        self.source.ask(REQUEST_MAX, read).await.map_err(translated)
+    }
+
+    /// Has another node do it. Whether something is left, because it could not.
+    async fn ask(&self, node: NodeId, rest: &mut Rest) -> Result<bool> {
+        let fragment = self.fragment.to_bytes()?;
+        loop {
+            let request = Request { fragment: fragment.clone(), rest: rest.clone() };
+            let context = self.source.user.context(REQUEST_MAX);
+            let done = self.source.backend.fragment(node, wire::encode(&request).into(), context).await;
+            let Done { rows, count, next } = match done.and_then(|done| wire::decode(&done)) {
+                Ok(done) => done,
+                Err(error) => {
+                    tracing::debug!(target: LOG_TARGET, %node, %error, "another node did not execute a plan fragment");
+                    return Ok(true);
+                }
+            };
+            if !self.answer(rows_from_bytes(&rows)?, count).await {
+                return Ok(false);
+            }
+            match next {
+                Some(next) => rest.start = next,
+                None => return Ok(false),
+            }
+        }
+    }
+}
+
+/// Answers that are on their way. Nobody works on them any more when this is dropped.
+struct Coming {
+    workers: JoinSet<()>,
+    answers: mpsc::Receiver<Result<Found>>,
+    /// Stops a worker within a long computation, where its task cannot be aborted.
+    is_cancelled: Arc<AtomicBool>,
+}
+
+impl Drop for Coming {
+    fn drop(&mut self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Answers for Coming {
+    fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>> {
+        Box::pin(async move {
+            if let Some(answer) = self.answers.recv().await {
+                return answer.map(Some);
+            }
+            // One who has not come to his end has left rows out.
+            while let Some(ended) = self.workers.join_next().await {
+                ended.map_err(|error| SqlError::internal(format!("a plan fragment failed: {error}")))?;
+            }
+            Ok(None)
+        })
+    }
+}
+
+/// Sends a fragment to all partitions that have keys of a range. None if it joins keyspaces that are not co-located.
+///
+/// # Errors
+/// Those of the database.
+pub(crate) fn send(
+    source: &Source,
+    range: Range,
+    fragment: Arc<Fragment>,
+    at: Timestamp,
+) -> Result<Option<Box<dyn Answers>>> {
+    let Range { keyspace, start, end, .. } = range.clone();
+    if let Some(joined) = fragment.joined_keyspace() {
+        for name in [&*keyspace, joined] {
+            if !source.backend.keyspace(Some(name)).is_ok_and(|id| id.placement() == Placement::Column) {
+                return Ok(None);
+            }
+        }
+    }
+    let placed = source.backend.placed(&scan_of(range).0).map_err(translated)?;
+    let own = source.backend.node();
+    let mut by_node: BTreeMap<Option<NodeId>, VecDeque<Rest>> = BTreeMap::new();
+    for (partition, leader) in placed {
+        let (start, end, keyspace) = (start.clone(), end.clone(), keyspace.to_string());
+        let rest = Rest { partition, keyspace, start, end, at };
+        by_node.entry(leader.filter(|leader| *leader != own)).or_default().push_back(rest);
+    }
+    let (sender, answers) = mpsc::channel(WAITING_MAX);
+    let (mut workers, is_cancelled) = (JoinSet::new(), Arc::new(AtomicBool::new(false)));
+    for (node, partitions) in by_node {
+        // Of more than two worker threads, some are left to other statements.
+        let processors = tokio::runtime::Handle::current().metrics().num_workers() / 2 + 1;
+        let count = if node.is_some() { REQUESTS_PER_NODE } else { processors }.min(partitions.len());
+        let (source, fragment, answers) = (source.clone(), fragment.clone(), sender.clone());
+        let work = Arc::new(Work { source, fragment, partitions: Mutex::new(partitions), answers });
+        for _ in 0..count {
+            let limits =
+                Limits { is_cancelled: Some(is_cancelled.clone()), ..Limits::of(&work.source.backend) };
+            workers.spawn(limits.run(Box::pin(work.clone().work(node))));
+        }
+    }
+    Ok(Some(Box::new(Coming { workers, answers, is_cancelled })))
+}

@@ -1,0 +1,177 @@
+//! The SQL sessions of a node, for `pg_stat_activity`, `pg_cancel_backend` and `pg_terminate_backend`.
+//!
+//! A session's process ID holds its node's number above a counter, so it is unique in the cluster and tells which node to ask.
+
+use super::store::{Source, translated};
+use crate::activity;
+use crate::connection::{SessionMessage, SqlControl};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use ractor::ActorRef;
+use ractor::rpc::CallResult;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+use trandb_backend::SessionRequest;
+use trandb_cluster::NodeId;
+use trandb_sql::session::{OfNode, Prepared, Session};
+use trandb_sql::store::{Activity, Signal};
+use trandb_sql::{Result, SqlError, state};
+
+/// The low bits of a process ID, which count the connections of one node.
+const COUNTER_BITS: u32 = 20;
+
+/// Node numbers that fit above them. Nodes whose numbers differ by a multiple of this share their process IDs.
+const NODE_SLOTS: u32 = 1 << (31 - COUNTER_BITS);
+
+/// How long another node may take to answer. Then its sessions are left out of a list, and a signal fails.
+const NODE_WAIT: Duration = Duration::from_secs(3);
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The actors of a node's SQL sessions, by process ID.
+#[derive(Default)]
+pub struct Sessions {
+    entries: Mutex<BTreeMap<i32, ActorRef<SessionMessage>>>,
+    counter: AtomicU32,
+    /// The state that they share.
+    pub of_node: Arc<OfNode>,
+}
+
+impl Sessions {
+    /// Passes a request from this node or another one to the sessions concerned. A session that ends meanwhile is left out.
+    pub(crate) async fn serve(&self, request: SessionRequest) -> Vec<Activity> {
+        let (actors, signal): (Vec<_>, _) = match request {
+            SessionRequest::List => (lock(&self.entries).values().cloned().collect(), None),
+            SessionRequest::Find(pid) => (self.actor(pid).into_iter().collect(), None),
+            SessionRequest::Signal(pid, signal) => {
+                (self.actor(pid).into_iter().collect(), Some(activity::signal_from_message(signal)))
+            }
+        };
+        let inspect = |reply| SessionMessage::Inspect(signal, reply);
+        let replies = join_all(actors.iter().map(|actor| actor.call(inspect, Some(NODE_WAIT)))).await;
+        replies.into_iter().filter_map(|reply| reply.ok()?.success_or(()).ok()).collect()
+    }
+
+    /// Their statements, encoded for another node's index advisor.
+    pub(crate) fn workload(&self, is_under_pressure: bool) -> Bytes {
+        self.of_node.statements.workload.encoded(is_under_pressure)
+    }
+
+    /// Cancels the statement of the session with this key. False if this node has no such session.
+    pub async fn cancel(&self, pid: i32, secret: i32) -> bool {
+        let Some(actor) = self.actor(pid) else { return false };
+        let reply = actor.call(|reply| SessionMessage::Cancel(secret, reply), Some(NODE_WAIT)).await;
+        matches!(reply, Ok(CallResult::Success(true)))
+    }
+
+    fn actor(&self, pid: i32) -> Option<ActorRef<SessionMessage>> {
+        lock(&self.entries).get(&pid).cloned()
+    }
+
+    /// An unused process ID. A node has fewer connections than the counter has values.
+    pub fn next_pid(&self, node: NodeId) -> i32 {
+        let entries = lock(&self.entries);
+        loop {
+            let count = self.counter.fetch_add(1, Ordering::Relaxed) % (1 << COUNTER_BITS);
+            let pid = (slot_of(node) << COUNTER_BITS | count) as i32;
+            if count != 0 && !entries.contains_key(&pid) {
+                return pid;
+            }
+        }
+    }
+
+    /// Gives an actor control of its SQL session, and lists it.
+    pub fn register(
+        self: &Arc<Self>,
+        actor: ActorRef<SessionMessage>,
+        session: &Session,
+        client: String,
+        secret: i32,
+    ) -> Registered {
+        let activity = session.activity(client);
+        let pid = activity.pid;
+        let entry = Arc::new(SqlControl {
+            activity: Mutex::new(activity),
+            is_cancelled: session.is_cancelled.clone(),
+            terminated: CancellationToken::new(),
+            secret,
+        });
+
+        // If the actor has stopped, the calling pump is being aborted.
+        let _ = actor.cast(SessionMessage::Opened(entry.clone()));
+        lock(&self.entries).insert(pid, actor);
+        Registered { sessions: self.clone(), pid, entry }
+    }
+}
+
+fn slot_of(node: NodeId) -> u32 {
+    (node.0 % u64::from(NODE_SLOTS)) as u32
+}
+
+/// A session's entry in the list, which is removed when this is dropped.
+pub struct Registered {
+    sessions: Arc<Sessions>,
+    pid: i32,
+    entry: Arc<SqlControl>,
+}
+
+impl Registered {
+    /// Records that the session runs a statement, or with none that it waits for its client.
+    pub fn update(&self, session: &Session, running: Option<&Prepared>) {
+        session.update_activity(&mut lock(&self.entry.activity), running);
+    }
+
+    /// Cancelled by `pg_terminate_backend`.
+    pub fn terminated(&self) -> &CancellationToken {
+        &self.entry.terminated
+    }
+}
+
+impl Drop for Registered {
+    fn drop(&mut self) {
+        lock(&self.sessions.entries).remove(&self.pid);
+    }
+}
+
+/// The last message to a terminated session's client.
+pub fn terminated() -> SqlError {
+    SqlError::new(state::ADMIN_SHUTDOWN, "terminating connection due to administrator command")
+}
+
+impl Source {
+    /// The sessions of all nodes that answer.
+    pub(crate) async fn list_sessions(&self) -> Vec<Activity> {
+        let ask = |node| self.backend.ask_sessions(node, SessionRequest::List, self.user.context(NODE_WAIT));
+        let answers = join_all(self.nodes().into_iter().map(ask)).await;
+        answers.iter().flatten().flatten().map(activity::from_message).collect()
+    }
+
+    /// The [`Sessions::workload`] of each other node, if it answers.
+    pub(crate) async fn list_workloads(&self) -> Vec<Option<Bytes>> {
+        let others = self.nodes().into_iter().filter(|node| *node != self.backend.node());
+        join_all(others.map(|node| self.backend.ask_workload(node, NODE_WAIT))).await
+    }
+
+    /// Sends a request about one session to its node.
+    pub(crate) async fn ask_session(&self, pid: i32, signal: Option<Signal>) -> Result<Option<Activity>> {
+        let Some(node) = self.nodes().into_iter().find(|node| slot_of(*node) == pid as u32 >> COUNTER_BITS)
+        else {
+            return Ok(None);
+        };
+        let request = match signal {
+            Some(signal) => SessionRequest::Signal(pid, activity::signal_to_message(signal)),
+            None => SessionRequest::Find(pid),
+        };
+        let answer = self.backend.ask_sessions(node, request, self.user.context(NODE_WAIT)).await;
+        Ok(answer.map_err(translated)?.last().map(activity::from_message))
+    }
+
+    fn nodes(&self) -> Vec<NodeId> {
+        self.backend.topology().nodes.iter().map(|(node, _)| *node).collect()
+    }
+}

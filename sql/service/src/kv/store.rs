@@ -1,0 +1,417 @@
+//! The database as SQL asks for it: transactions over keyspaces.
+
+use super::autocommit::Autocommit;
+use super::roles::AuthorityCache;
+use super::scratch::OnDisk;
+use super::transaction::Transaction;
+use crate::options::SqlOptions;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::fmt::Debug;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+use trandb_backend::{Backend, RequestContext};
+use trandb_cluster::access::{READ_ONLY, SignedIn};
+use trandb_cluster::change::{Change, Increment};
+use trandb_cluster::command::{Condition, Write, WriteOutcome};
+use trandb_cluster::fault::{Planted, is_planted};
+use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
+use trandb_cluster::txn::{DEADLOCK, TxnRequest, TxnResponse};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::wire::{self, KeyOp, KeyResult};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
+use trandb_runtime::telemetry::current_trace_context;
+use trandb_sql::kv::{Database, Fault, Scratch, Store, TableKeyspaces, repeat_if_unknown};
+use trandb_sql::privileges::{Authority, RoleChange};
+use trandb_sql::store::{
+    Activity, Begin, CATALOG, Notification, Once, Placement, Put, ReadAt, Reading, Signal, Snapshot,
+    TransactionSize,
+};
+use trandb_sql::{Result, SqlError, state};
+
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_gateway::sql_kv::store";
+
+/// How long one request to the database may take, a wait for a lock included.
+pub(crate) const REQUEST_MAX: Duration = Duration::from_secs(30);
+
+/// Between two questions to a partition that has no leader.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// If SQL time is further ahead of the clock than this, the clock was set back. SQL time then follows it, as in PostgreSQL.
+const AHEAD_MICROS_MAX: i64 = 100_000;
+
+/// Microseconds from 1970 to 2000.
+const TO_2000: i64 = 946_684_800_000_000;
+
+/// The timestamp of a past state. For a time, the first one of its millisecond.
+pub(crate) fn timestamp_of(at: ReadAt) -> Timestamp {
+    match at {
+        ReadAt::Time(micros) => Timestamp::from_millis(u64::try_from((micros + TO_2000) / 1000).unwrap_or(0)),
+        ReadAt::Snapshot(Snapshot(timestamp)) => Timestamp(timestamp),
+    }
+}
+
+/// Who asks, and from where.
+#[derive(Debug, Clone, Copy)]
+pub struct User {
+    pub signed: Option<SignedIn>,
+    pub from: IpAddr,
+}
+
+impl User {
+    pub fn context(self, within: Duration) -> RequestContext {
+        let (deadline, trace) = (Instant::now() + within, current_trace_context());
+        RequestContext { deadline, trace, user: self.signed, from: Some(self.from) }
+    }
+}
+
+/// An error of the database in PostgreSQL's words.
+pub fn translated(error: Error) -> SqlError {
+    let state = match error.code {
+        ErrorCode::Conflict if error.message.starts_with(DEADLOCK) => state::DEADLOCK_DETECTED,
+        // A keyspace that is gone belonged to a table that was dropped or emptied: the statement finds out when it runs again.
+        ErrorCode::Conflict | ErrorCode::NotFound => state::SERIALIZATION_FAILURE,
+        // See `Write::unless_locked`.
+        ErrorCode::ConditionFailed => state::SERIALIZATION_FAILURE,
+        ErrorCode::Unknown => state::STATEMENT_COMPLETION_UNKNOWN,
+        ErrorCode::Unavailable => state::CANNOT_CONNECT_NOW,
+        ErrorCode::Overloaded => state::OUT_OF_MEMORY,
+        ErrorCode::TooLarge | ErrorCode::Invalid => state::PROGRAM_LIMIT_EXCEEDED,
+        ErrorCode::Denied if error.message.starts_with(READ_ONLY) => state::READ_ONLY_SQL_TRANSACTION,
+        ErrorCode::Denied => state::INSUFFICIENT_PRIVILEGE,
+        ErrorCode::Unauthenticated => state::INVALID_AUTHORIZATION,
+        _ => state::INTERNAL_ERROR,
+    };
+    SqlError::new(state, error.message)
+}
+
+/// The database for the sessions of one user.
+#[derive(Clone)]
+pub struct Source {
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) user: User,
+    pub(crate) authority: AuthorityCache,
+    options: SqlOptions,
+    /// The last moment that somebody was told.
+    last: Arc<AtomicI64>,
+}
+
+impl Source {
+    /// A timestamp after every commit so far. It is that of a new transaction id.
+    pub(crate) async fn fresh_timestamp(&self) -> Result<Timestamp> {
+        match self.txn(TxnRequest::Names { count: 1 }, REQUEST_MAX).await.map_err(translated)? {
+            TxnResponse::Names { first, .. } => Ok(first.begin),
+            other => Err(SqlError::internal(format!(
+                "unexpected response to a request for transaction ids: {other:?}"
+            ))),
+        }
+    }
+
+    pub fn new(backend: Arc<dyn Backend>, user: User, options: SqlOptions) -> Self {
+        Self { backend, user, authority: AuthorityCache::default(), options, last: Arc::default() }
+    }
+
+    /// Asks until there is an answer. While a partition has no leader, nothing that is asked of it is done.
+    pub(crate) async fn ask<T, A: Future<Output = Result<T, Error>>>(
+        &self,
+        within: Duration,
+        ask: impl Fn(RequestContext) -> A,
+    ) -> Result<T, Error> {
+        let context = self.user.context(within);
+        loop {
+            match ask(context).await {
+                Err(error)
+                    if error.code == ErrorCode::Unavailable && Instant::now() + PAUSE < context.deadline =>
+                {
+                    tokio::time::sleep(PAUSE).await;
+                }
+                answer => return answer,
+            }
+        }
+    }
+
+    pub(crate) async fn txn(&self, request: TxnRequest, within: Duration) -> Result<TxnResponse, Error> {
+        self.ask(within, |context| self.backend.txn(request.clone(), context)).await
+    }
+
+    async fn make(&self, name: &str, placement: KeyPlacement) -> Result<()> {
+        let new = NewKeyspace {
+            name: name.to_owned(),
+            placement,
+            keys: KeyKind::Bytes,
+            compression: trandb_cluster::compression::Compression::default(),
+            bounds: Vec::new(),
+            settings: trandb_cluster::keyspace::KeyspaceSettings::default(),
+        };
+        let make = |context| self.backend.keyspaces(KeyspaceRequest::Make(new.clone()), context);
+        // Creating the same keyspace twice succeeds.
+        repeat_if_unknown(|| async { self.ask(REQUEST_MAX, make).await.map(drop).map_err(translated) }).await
+    }
+
+    /// Makes the keyspace of the catalog, unless it is there.
+    async fn catalog(&self) -> Result<()> {
+        let look = || self.backend.keyspace(Some(CATALOG)).map(drop);
+        if look().is_ok() {
+            return Ok(());
+        }
+        match self.ask(REQUEST_MAX, |_| std::future::ready(look())).await {
+            Err(error) if error.code == ErrorCode::NotFound => self.make(CATALOG, KeyPlacement::Hash).await,
+            found => found.map_err(translated),
+        }
+    }
+
+    /// Does one operation on a key of the catalog's keyspace.
+    async fn write(&self, key: Bytes, value: Option<Bytes>, change: Option<Change>) -> Result<i64> {
+        self.catalog().await?;
+        let write = Write { change, ..self.one(CATALOG, key, value, Condition::Any)? };
+        match self.write_alone(write).await? {
+            WriteOutcome::Changed { result, .. } => Ok(result),
+            WriteOutcome::Done { .. } => Ok(0),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// A write of one key.
+    pub(crate) fn one(
+        &self,
+        keyspace: &str,
+        key: Bytes,
+        value: Option<Bytes>,
+        condition: Condition,
+    ) -> Result<Write> {
+        let keyspace = self.backend.keyspace(Some(keyspace)).map_err(translated)?;
+        let key = EncodedKey::new(keyspace, &Key::of(keyspace, key).map_err(translated)?);
+        Ok(Write::new(key, value, condition))
+    }
+
+    /// Writes one key, outside of any transaction.
+    pub(crate) async fn write_alone(&self, write: Write) -> Result<WriteOutcome> {
+        let write = async |context| {
+            let replies = self.backend.execute(vec![KeyOp::Write(write.clone())], context).await;
+            replies.into_iter().next().map(|reply| reply.result).transpose()
+        };
+        match self.ask(REQUEST_MAX, write).await.map_err(translated)? {
+            Some(KeyResult::Write(outcome)) => Ok(outcome),
+            other => Err(unexpected(other)),
+        }
+    }
+}
+
+impl Database for Source {
+    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>> {
+        let source = self.clone();
+        Box::pin(async move {
+            source.catalog().await?;
+            Ok(match begin.once {
+                Some(once) => {
+                    Box::new(Autocommit::new(source, once, begin.at.map(timestamp_of))) as Box<dyn Store>
+                }
+                None => Box::new(Transaction::new(source, begin)),
+            })
+        })
+    }
+
+    fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>> {
+        let (source, name) = (self.clone(), name.to_owned());
+        let placement = match placement {
+            Placement::Column => KeyPlacement::Column,
+            Placement::Range => KeyPlacement::Range,
+        };
+        Box::pin(async move { source.make(&name, placement).await })
+    }
+
+    fn placement(&self, keyspace: &str) -> Result<Placement> {
+        let is_ordered = self.backend.keyspace(Some(keyspace)).map_err(translated)?.placement().is_ordered();
+        Ok(if is_ordered { Placement::Range } else { Placement::Column })
+    }
+
+    fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
+        self.backend.expire_catalogs(false)
+    }
+
+    fn announce_change(&self) -> BoxFuture<'static, ()> {
+        self.backend.expire_catalogs(true)
+    }
+
+    fn catalog_epoch(&self) -> u64 {
+        self.backend.catalog_epoch()
+    }
+
+    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
+        let mut store = Autocommit::new(self.clone(), Once::Key, None);
+        Box::pin(async move {
+            let Some(value) = store.get(&CATALOG.into(), key, Reading::Snapshot).await? else { return Ok(0) };
+            let number = std::str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
+            number.ok_or_else(|| {
+                SqlError::new(state::DATA_CORRUPTED, "a counter of the catalog is not a number")
+            })
+        })
+    }
+
+    fn is_distributed(&self) -> bool {
+        self.backend.needs_catalog_leases()
+    }
+
+    fn is_upgraded(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V2
+    }
+
+    fn has_extended_catalog(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V6
+    }
+
+    fn has_data_models(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V7
+    }
+
+    fn can_ingest(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V3
+    }
+
+    fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+        Box::pin(self.write_batch(puts))
+    }
+
+    fn transaction_limits(&self) -> TransactionSize {
+        let bounds = self.backend.transaction_bounds();
+        TransactionSize { operations: bounds.ops as u64, bytes: bounds.bytes as u64 }
+    }
+
+    fn has_memory_for(&self, bytes: u64) -> bool {
+        self.backend.check_memory(bytes).is_ok()
+    }
+
+    fn table_keyspaces(&self) -> BoxFuture<'_, Result<TableKeyspaces>> {
+        Box::pin(self.list_table_keyspaces())
+    }
+
+    fn is_planted(&self, fault: Fault) -> bool {
+        is_planted(match fault {
+            Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
+            Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
+            Fault::TableLocksIgnored => Planted::TableLocksIgnored,
+            Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,
+            Fault::DeletesSkipInvalidation => Planted::DeletesSkipInvalidation,
+            Fault::WritesIgnoreCompressedRows => Planted::WritesIgnoreCompressedRows,
+            Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
+            Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
+            Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
+        })
+    }
+
+    fn compares_footprints(&self) -> bool {
+        !is_planted(Planted::SchemaConflictsIgnored)
+    }
+
+    fn begin_commit(&self) -> Box<dyn Send> {
+        self.backend.begin_commit()
+    }
+
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        self.backend.wait_for_commits()
+    }
+
+    fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>> {
+        let (source, name) = (self.clone(), name.to_owned());
+        Box::pin(async move {
+            let drop = KeyspaceRequest::Drop { name };
+            match source.ask(REQUEST_MAX, |context| source.backend.keyspaces(drop.clone(), context)).await {
+                Err(error) if error.code != ErrorCode::NotFound => Err(translated(error)),
+                _ => Ok(()),
+            }
+        })
+    }
+
+    fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>> {
+        let source = self.clone();
+        Box::pin(async move { source.write(key, None, Some(Change::Increment(Increment { by }))).await })
+    }
+
+    fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>> {
+        let source = self.clone();
+        Box::pin(async move { source.write(key, Some(to.to_string().into()), None).await.map(drop) })
+    }
+
+    fn authority(&self) -> Arc<Authority> {
+        self.current_authority()
+    }
+
+    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>> {
+        let source = self.clone();
+        Box::pin(async move { source.apply_role_change(change).await })
+    }
+
+    fn audit(&self, statement: &str, refusal: Option<&SqlError>) {
+        let refusal = refusal.map(|error| Error::denied(error.fields().message.clone()));
+        self.backend.audit_statement(statement, refusal.as_ref(), self.user.context(REQUEST_MAX));
+    }
+
+    fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
+        Box::pin(self.list_sessions())
+    }
+
+    fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
+        Box::pin(self.list_workloads())
+    }
+
+    fn is_under_pressure(&self) -> bool {
+        self.backend.is_under_pressure()
+    }
+
+    fn session(&self, pid: i32, signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
+        Box::pin(self.ask_session(pid, signal))
+    }
+
+    fn notify(&self, notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
+        let announcement = |Notification { database, channel, payload, connection }| wire::Announcement {
+            database,
+            channel,
+            payload,
+            connection,
+        };
+        let announcements = notifications.into_iter().map(announcement).collect();
+        let told = self.backend.announce(announcements, self.user.context(REQUEST_MAX));
+        Box::pin(async move { told.await.map_err(translated) })
+    }
+
+    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
+        Box::pin(tokio::time::sleep(Duration::from_micros(micros)))
+    }
+
+    fn scratch(&self) -> Option<Box<dyn Scratch>> {
+        let file = self.options.scratch.as_ref()?.file();
+        match file {
+            Ok(file) => Some(Box::new(OnDisk::new(file))),
+            Err(error) => {
+                tracing::warn!(target: LOG_TARGET, %error, "cannot create a temporary file for a statement");
+                None
+            }
+        }
+    }
+
+    fn now(&self) -> i64 {
+        // The clock counts milliseconds. Each moment is told once, so that what is made later has a later time.
+        let clock = self.options.clock.now_ms() as i64 * 1000 - TO_2000;
+        let next =
+            |last: i64| if (clock..clock + AHEAD_MICROS_MAX).contains(&last) { last + 1 } else { clock };
+        match self.last.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(next(last))) {
+            Ok(last) | Err(last) => next(last),
+        }
+    }
+
+    fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(async { Ok(self.fresh_timestamp().await?.millis() as i64 * 1000 - TO_2000) })
+    }
+
+    fn random(&self) -> u64 {
+        self.options.random.next_u64()
+    }
+}
+
+pub(crate) fn unexpected(answer: impl Debug) -> SqlError {
+    SqlError::internal(format!("unexpected response to a write: {answer:?}"))
+}

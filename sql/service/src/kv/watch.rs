@@ -1,0 +1,59 @@
+//! Decides whether heavy work for a statement may go on. See [`trandb_sql::effort`].
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::time::Instant;
+use trandb_backend::Backend;
+use trandb_sql::effort::{Watch, watched};
+use trandb_sql::session::Session;
+use trandb_sql::{Result, SqlError, state};
+
+/// The reasons for which work can be stopped.
+pub struct Limits {
+    pub backend: Arc<dyn Backend>,
+    pub is_cancelled: Option<Arc<AtomicBool>>,
+    pub until: Option<Instant>,
+}
+
+impl Limits {
+    /// Only the node's memory.
+    pub fn of(backend: &Arc<dyn Backend>) -> Self {
+        Self { backend: backend.clone(), is_cancelled: None, until: None }
+    }
+
+    /// For planning or running a statement that begins now.
+    pub fn of_statement(backend: &Arc<dyn Backend>, session: &Session) -> Self {
+        // A cancellation that came earlier was for the statement before.
+        session.is_cancelled.store(false, Ordering::Relaxed);
+        let until = session.settings().known().statement_timeout.map(|limit| Instant::now() + limit);
+        Self { backend: backend.clone(), is_cancelled: Some(session.is_cancelled.clone()), until }
+    }
+
+    pub fn run<F: Future + Unpin>(self, work: F) -> impl Future<Output = F::Output> + Unpin {
+        watched(Arc::new(self), work)
+    }
+}
+
+pub fn timed_out() -> SqlError {
+    SqlError::new(state::QUERY_CANCELED, "canceling statement due to statement timeout")
+}
+
+impl Watch for Limits {
+    fn check(&self, bytes: usize) -> Result<()> {
+        if self.until.is_some_and(|until| Instant::now() >= until) {
+            return Err(timed_out());
+        }
+        if self.is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
+            return Err(SqlError::canceled());
+        }
+        self.backend.check_memory(bytes as u64).map_err(|why| {
+            SqlError::new(state::OUT_OF_MEMORY, "out of memory")
+                .detail(why.message)
+                .hint("Run fewer large statements at once, or raise memory.limit.")
+        })
+    }
+
+    fn step_aside(&self) {
+        trandb_runtime::workers::step_aside();
+    }
+}

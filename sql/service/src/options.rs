@@ -1,0 +1,19 @@
+//! The settings and resources of SQL on a node.
+
+use std::sync::Arc;
+use trandb_runtime::clock::Clock;
+use trandb_runtime::random::Random;
+use trandb_runtime::scratch::Scratch;
+
+/// The settings and resources that all sessions share.
+#[derive(Clone)]
+pub struct SqlOptions {
+    /// Bytes of rows that one statement may hold in memory.
+    pub statement_bytes_max: usize,
+    /// Temporary files for the rows beyond that, if there is a disk.
+    pub scratch: Option<Arc<Scratch>>,
+    /// The node's clock.
+    pub clock: Arc<dyn Clock>,
+    /// The node's source of random numbers.
+    pub random: Random,
+}

@@ -1,0 +1,51 @@
+//! Serves the calls of the key-value node.
+
+use crate::activity;
+use crate::kv::sessions::Sessions;
+use crate::kv::{external, pushdown};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_backend::{Activity, Backend, CatalogSnapshot, RequestContext, SessionRequest, SqlService};
+use trandb_cluster::Error;
+use trandb_cluster::access::Rules;
+
+/// The SQL service of the node that has these sessions.
+#[inline(never)]
+pub fn sql_service(sessions: Arc<Sessions>) -> Arc<dyn SqlService> {
+    Arc::new(Service { sessions })
+}
+
+struct Service {
+    sessions: Arc<Sessions>,
+}
+
+impl SqlService for Service {
+    fn run_fragment(
+        &self,
+        backend: Arc<dyn Backend>,
+        fragment: Bytes,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<Bytes, Error>> {
+        Box::pin(async move { pushdown::run_fragment(backend, &fragment, context).await })
+    }
+
+    fn serve_sessions(&self, request: SessionRequest) -> BoxFuture<'_, Vec<Activity>> {
+        Box::pin(async move { self.sessions.serve(request).await.iter().map(activity::to_message).collect() })
+    }
+
+    fn workload(&self, is_under_pressure: bool) -> Bytes {
+        self.sessions.workload(is_under_pressure)
+    }
+
+    fn has_row_security(&self, keyspace: &str, rules: &Rules) -> bool {
+        external::has_row_security(keyspace, rules)
+    }
+
+    fn parse_catalog<'a>(
+        &self,
+        entries: &mut dyn Iterator<Item = (&'a Bytes, &'a Bytes)>,
+    ) -> Result<Arc<dyn CatalogSnapshot>, Error> {
+        Ok(Arc::new(external::Snapshot::parse(entries)?))
+    }
+}
