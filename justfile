@@ -29,7 +29,7 @@ differential SEED="1" COUNT="10000" NODES="1":
 # Real PostgreSQL applications on three nodes: all of them, or the named ones (docs/testing.md)
 applications *NAMES:
     cargo build --release --bin trandb-node
-    bin/tests/applications/run.py {{NAMES}}
+    tests/applications/run.py {{NAMES}}
 
 # A data model, compared with another system. MODE is quick, full or race (docs/testing.md)
 models TOPIC MODE="full" *ARGS:
@@ -86,7 +86,7 @@ cloud:
     cargo build --release --bin trandb-node --bin trandb
     .ci/cloud full
 
-# Reliability runs on real processes, with figures, all optimised (bin/tests/chaos/main.rs lists the variables)
+# Reliability runs on real processes, with figures, all optimised (tests/chaos/mod.rs lists the variables)
 chaos *ARGS:
     cargo test --release -p trandb --test chaos -- --ignored --nocapture --test-threads=1 {{ARGS}}
 
@@ -94,7 +94,7 @@ chaos *ARGS:
 histories *ARGS:
     cargo test -p trandb --test histories -- --ignored --nocapture --test-threads=1 {{ARGS}}
 
-# A thousand power cuts of each recording of a node under load (bin/tests/power_cuts/main.rs)
+# A thousand power cuts of each recording of a node under load (tests/power_cuts/mod.rs)
 power-cuts *ARGS:
     TRANDB_POWER_CUTS=1000 TRANDB_POWER_CUT_MS=12000 cargo test -p trandb --test power_cuts -- --nocapture --include-ignored --test-threads=1 no_cut {{ARGS}}
 

@@ -1,5 +1,13 @@
-//! Shared by the two programs, and by what tests them.
+//! The `trandb-node` process: its allocator, signals and exit codes.
 
-pub mod build;
-pub mod network;
+mod allocator;
+mod build;
 pub mod node;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+/// Runs the server.
+pub fn main() -> ExitCode {
+    node::run(|launch| node::serve(launch, Arc::new(allocator::JemallocMeter)))
+}

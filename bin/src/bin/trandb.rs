@@ -1,8 +1,5 @@
-//! `trandb`: everything a person types. See `trandb --help`.
-
-#[path = "../cli/mod.rs"]
-mod cli;
+//! The command-line client. See `trandb --help`.
 
 fn main() -> std::process::ExitCode {
-    cli::main()
+    trandb_cli::main(concat!(env!("CARGO_PKG_VERSION"), " (", env!("TRANDB_COMMIT"), ")"))
 }

@@ -10,7 +10,6 @@
 //!
 //! The node is given as a [`Service`], so that the frame's promises can be tested without one.
 
-mod args;
 mod conversion;
 mod drive;
 mod process;
@@ -19,7 +18,6 @@ mod repair;
 mod run;
 mod serve;
 
-pub use args::Args;
 pub use drive::{Addresses, Failure, Service};
 pub use run::{Launch, run};
 pub use serve::{Node, serve};

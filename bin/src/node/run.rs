@@ -1,16 +1,16 @@
 //! The order in which a process becomes a node and ends again.
 
-use super::args::Args;
 use super::drive::{Addresses, Failure, Service, drive};
 use super::process;
 use super::recover;
 use super::repair::Repair;
 use crate::build::{COMMIT, LONG_VERSION, VERSION};
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use std::future::Future;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
+use trandb_cli::NodeArgs;
 use trandb_runtime::config::{Config, EX_CONFIG};
 use trandb_runtime::telemetry::{Metrics, NodeLabel, Telemetry, TelemetryOptions, TraceOptions};
 
@@ -41,7 +41,8 @@ where
     S: Service,
     F: Future<Output = Result<S, Failure>>,
 {
-    let args = Args::parse();
+    let matches = NodeArgs::command().version(LONG_VERSION).get_matches();
+    let args = NodeArgs::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let (repair, recovery) = (args.repair(), args.recovery());
     if args.end_with_parent() {
         process::end_with_parent();

@@ -1,0 +1,217 @@
+//! `trandb import` and `trandb export` on a real node: what is killed in the middle, and the way there and back.
+
+use crate::harness::{Cluster, Node, eventually, program, trandb};
+use bytes::Bytes;
+use std::io::Write;
+use std::path::Path;
+use std::process::{Child, Stdio};
+use std::time::Duration;
+use trandb_client::blocking::Client;
+use trandb_client::{Batch, ScanRequest, Timestamp};
+
+/// Enough for several batches of each partition.
+const ROWS: usize = 20_000;
+
+fn rows(from: usize, to: usize) -> String {
+    (from..to).map(|at| format!("user/{at:06},value {at}\n")).collect()
+}
+
+/// An import of what it is given on standard input.
+fn import(node: &Node, resume: &Path) -> Child {
+    let mut command = program(env!("CARGO_BIN_EXE_trandb"));
+    command.args(["import", "-", "--format", "csv", "--addr", &node.ports.native, "--resume"]).arg(resume);
+    command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program runs")
+}
+
+/// Gives it half of the rows, and waits until it has stored some of them and said so in its progress file.
+fn feed_half(import: &mut Child, resume: &Path) {
+    let input = import.stdin.as_mut().expect("a pipe");
+    input
+        .write_all(b"key,value\n")
+        .and_then(|()| input.write_all(rows(0, ROWS / 2).as_bytes()))
+        .expect("it reads");
+    eventually("progress", || if resume.exists() { Ok(()) } else { Err("no progress file") });
+}
+
+fn end(import: Child) -> String {
+    let output = import.wait_with_output().expect("it ends");
+    let said = String::from_utf8(output.stderr).expect("messages are text");
+    assert!(output.status.success(), "{said}");
+    said
+}
+
+/// All entries below a prefix.
+fn all(client: &Client, prefix: &'static str) -> Vec<(Bytes, Bytes)> {
+    let mut scan = ScanRequest { prefix: prefix.into(), limit: 10_000, ..ScanRequest::default() };
+    let mut entries = Vec::new();
+    loop {
+        let page = client.scan(scan.clone()).expect("is read");
+        entries.extend(page.entries.into_iter().map(|entry| (entry.key, entry.value)));
+        match page.cursor {
+            None => return entries,
+            cursor => scan.cursor = cursor,
+        }
+    }
+}
+
+/// What is there of the rows, as a file has them.
+fn stored(node: &Node) -> String {
+    let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
+    let rows = all(&node.client(), "user/").into_iter();
+    rows.map(|(key, value)| format!("{},{}\n", text(&key), text(&value))).collect()
+}
+
+#[test]
+fn an_import_that_is_killed_goes_on_where_it_was() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let resume = folder.path().join("progress");
+    let cluster = Cluster::single(&["--partitions", "4"]);
+    let node = &cluster.nodes[0];
+    let mut first = import(node, &resume);
+    feed_half(&mut first, &resume);
+    first.kill().and_then(|()| first.wait()).expect("is a child");
+
+    // Absent if the rows that were stored are passed over.
+    node.client().delete("user/000000").expect("is deleted");
+    let mut second = import(node, &resume);
+    let mut input = second.stdin.take().expect("a pipe");
+    input.write_all(format!("key,value\n{}", rows(0, ROWS)).as_bytes()).expect("it reads");
+    drop(input);
+    let said = end(second);
+    assert!(said.contains("resuming an interrupted import after row "), "{said}");
+    assert!(stored(node) == rows(1, ROWS), "other rows");
+    assert!(!resume.exists(), "its progress is not needed any more");
+}
+
+#[test]
+fn an_import_outlasts_the_death_of_its_node() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let resume = folder.path().join("progress");
+    let mut cluster = Cluster::single(&["--partitions", "4"]);
+    let node = &mut cluster.nodes[0];
+    let mut import = import(node, &resume);
+    feed_half(&mut import, &resume);
+    node.kill9();
+    let mut input = import.stdin.take().expect("a pipe");
+    let feeding = std::thread::spawn(move || input.write_all(rows(ROWS / 2, ROWS).as_bytes()));
+    node.restart();
+    feeding.join().expect("no panic").expect("it reads");
+    end(import);
+    assert!(stored(node) == rows(0, ROWS), "other rows");
+}
+
+#[test]
+fn what_was_exported_is_imported_bit_for_bit() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::single(&["--partitions", "4"]);
+    let node = &cluster.nodes[0];
+    let (addr, client) = (&node.ports.native, node.client());
+    let mut batch = Batch::new().put("other", "is not exported");
+    for at in 0..=255_u8 {
+        batch = batch.put(format!("k/\"{}\", ", char::from(at)), vec![at, b'"', b',', b'\n', at]);
+    }
+    client.batch(batch).expect("is written");
+    client.put("k/large", vec![0xff; 4 << 20]).expect("is written");
+    let before = all(&client, "");
+    for name in ["all.csv", "all.jsonl"] {
+        let file = folder.path().join(name);
+        let file = file.to_str().expect("is text");
+        let (code, out, said) = trandb(addr, &["export", file, "--prefix", "k/"]);
+        assert_eq!((code, out.len()), (0, 0), "{said}");
+        assert!(said.contains("exported 257 rows"), "{said}");
+        let (code, _, said) = trandb(addr, &["export", file]);
+        assert!(code == 2 && said.contains("exists. Replace it? Cannot ask for confirmation"), "{said}");
+
+        for (key, _) in before.iter().filter(|(key, _)| key.starts_with(b"k/")) {
+            client.delete(key).expect("is deleted");
+        }
+        assert_eq!(all(&client, "").len(), 1);
+        client.put("k/large", "stays").expect("is written");
+        let (code, out, said) = trandb(addr, &["import", file, "--on-conflict", "skip", "-o", "json"]);
+        let done: serde_json::Value = serde_json::from_slice(&out).expect("is JSON");
+        assert_eq!((code, &done["stored"], &done["existed"]), (0, &256.into(), &1.into()), "{said}");
+        assert_eq!(client.get("k/large").expect("is read").expect("is there").value, "stays");
+        assert_eq!(trandb(addr, &["import", file]).0, 0);
+        assert!(all(&client, "") == before, "{name}");
+    }
+    let left: Vec<_> = std::fs::read_dir(folder.path()).expect("a folder").collect();
+    assert_eq!(left.len(), 2, "{left:?}");
+}
+
+#[test]
+fn a_bad_row_is_named_and_nothing_is_dropped_silently() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("users.csv");
+    std::fs::write(&file, "id,name,age\n1,Ann,30\n,Bob,40\n3,Eve,50\n").expect("is written");
+    let file = file.to_str().expect("is text");
+    let cluster = Cluster::single(&["--partitions", "4"]);
+    let (addr, client) = (&cluster.nodes[0].ports.native, cluster.nodes[0].client());
+    let (code, _, said) = trandb(addr, &["import", file]);
+    assert_eq!(code, 65, "{said}");
+    assert!(
+        said.contains("users.csv:3: the key is empty\n") && said.contains("stored up to row 1;"),
+        "{said}"
+    );
+    assert!(client.get("3").expect("is read").is_none());
+    let (code, _, said) = trandb(addr, &["import", file, "--skip-bad"]);
+    assert_eq!(code, 0, "{said}");
+    assert!(said.contains("users.csv:3: the key is empty\n") && said.contains("1 bad row"), "{said}");
+    let eve = client.get("3").expect("is read").expect("is there");
+    assert_eq!(eve.value, r#"{"name":"Eve","age":"50"}"#);
+}
+
+#[test]
+fn an_export_keeps_expiry_times_and_binary_keys_and_says_what_it_omits() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let cluster = Cluster::single(&["--partitions", "2"]);
+    let node = &cluster.nodes[0];
+    let run = |arguments: &[&str]| {
+        let (code, out, said) = trandb(&node.ports.native, arguments);
+        assert_eq!(code, 0, "{arguments:?}: {said}");
+        (out, said)
+    };
+    let keyspace = |name: &str, options: &[&str]| {
+        run(&[&["keyspace", "create", name, "--keys", "bytes"], options].concat());
+        let mut client = node.client();
+        client.set_keyspace(name);
+        client
+    };
+    let source = keyspace("source", &[]);
+    // The only key with an expiry time is not on the first page.
+    let keys: [&[u8]; 3] = [b"a", b"b", b"\xff\x01"];
+    for key in &keys[..2] {
+        source.put(key, vec![b'v'; 1 << 20]).expect("is written");
+    }
+    source.put_for(keys[2], "expires", Duration::from_secs(3600)).expect("is written");
+    let contents = |client: &Client| {
+        let found = keys.map(|key| client.get(key).expect("is read").expect("is there"));
+        found.map(|found| (found.value, found.ends.map(Timestamp::millis)))
+    };
+
+    for format in ["csv", "jsonl"] {
+        let file = folder.path().join(format!("source.{format}"));
+        let file = file.to_str().expect("is text");
+        let (_, said) = run(&["export", file, "--keyspace", "source"]);
+        assert!(said.contains("Not included: the keyspaces ") && said.contains("SQL tables"), "{said}");
+        let target = keyspace(format, &[]);
+        run(&["import", file, "--keyspace", format]);
+        assert!(contents(&target) == contents(&source), "{format}");
+    }
+    let scanned = node.http("GET", "/keys?keyspace=source&start=c", &[], b"").json();
+    assert_eq!(
+        (&scanned["entries"][0]["key_base64"], scanned["entries"][0].get("key")),
+        (&"/wE=".into(), None)
+    );
+
+    // A key that never expires does not get the keyspace's default, and an expired row replaces nothing.
+    let cache = keyspace("cache", &["--ttl", "1h"]);
+    run(&["put", "kept", "1", "--ttl", "0", "--keyspace", "cache"]);
+    let (mut lines, _) = run(&["export", "--keyspace", "cache"]);
+    lines.extend(b"{\"key\":\"kept\",\"value\":\"2\",\"expires_ms\":1}\n{\"key\":\"gone\",\"value\":\"\",\"expires_ms\":1}\n");
+    let file = folder.path().join("cache.jsonl");
+    std::fs::write(&file, lines).expect("is written");
+    let (_, said) = run(&["import", file.to_str().expect("is text"), "--keyspace", "cache"]);
+    assert!(said.contains("2 rows had expired"), "{said}");
+    let kept = cache.get("kept").expect("is read").expect("is there");
+    assert_eq!((&kept.value[..], kept.ends, cache.get("gone").expect("is read")), (&b"1"[..], None, None));
+}

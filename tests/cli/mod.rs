@@ -1,0 +1,11 @@
+//! The `trandb` command, in scripts and at a terminal, and the commands in the documentation.
+
+mod demo;
+mod docs;
+mod import;
+mod local;
+mod offline;
+mod piped;
+mod prompt;
+mod sql_files;
+mod terminal;

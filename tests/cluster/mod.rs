@@ -1,0 +1,20 @@
+//! Membership, replication, failover, repair and monitoring.
+
+mod actor_kills;
+mod divergence;
+mod elastic;
+mod failures;
+mod health;
+mod idle;
+mod invitations;
+mod joining;
+mod orchestrated;
+mod placement;
+mod recovery;
+mod removal;
+mod repair;
+mod snapshot_resume;
+mod standby;
+mod storage;
+mod traces;
+mod uninvited_nodes;

@@ -1,0 +1,5 @@
+//! The web console.
+
+mod browser;
+mod kv;
+mod sql;

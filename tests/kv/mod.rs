@@ -1,0 +1,11 @@
+//! Key-value operations through every node and protocol.
+
+mod atomic_updates;
+mod expiry;
+mod feeds;
+mod historical_reads;
+mod keyspaces;
+mod limits;
+mod operations;
+mod rust_client;
+mod scans;

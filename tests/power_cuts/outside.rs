@@ -1,0 +1,182 @@
+//! Recorded outside: a real process with its data directory, its system calls watched by `strace`, once with each storage
+//! engine that there is on disk.
+
+use super::cuts::{self, Cut, Run, Until};
+use super::{load, settings, trace_file};
+use crate::harness::{HOOKS, Node, PATIENCE, Ports};
+use rand::rngs::StdRng;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tokio::runtime::Runtime;
+use trandb_actors::node::{NodeOptions, StorageDoor};
+use trandb_disk_trace::image::Image;
+use trandb_disk_trace::strace;
+use trandb_runtime::config::{EngineKind, Secret};
+use trandb_runtime::disk::RealDisk;
+
+/// Where a node keeps its data within its folder, which is what is recorded.
+const DATA: &str = "data";
+
+/// Checkpoints of a recording, over all partitions, at the least.
+const CHECKPOINTS: f64 = 24.0;
+
+/// Recordings that are tried: a trace may be useless.
+const ATTEMPTS: usize = 3;
+
+/// `storage.cipher`; empty for a directory that is not encrypted.
+const PLAIN: &str = "";
+const AES: &str = "aes-256-gcm";
+const CHACHA: &str = "chacha20-poly1305";
+
+/// `storage.key` of an encrypted directory.
+const KEY: &str = "0123456789abcdef0123456789abcdef";
+
+fn record(engine: EngineKind, cipher: &str, seed: u64, fault: Option<&str>) -> Run {
+    let attempt =
+        |_| record_once(engine, cipher, seed, fault).inspect_err(|why| println!("recorded anew: {why}")).ok();
+    (0..ATTEMPTS).find_map(attempt).expect("a trace of what was done")
+}
+
+fn record_once(engine: EngineKind, cipher: &str, seed: u64, fault: Option<&str>) -> Result<Run, String> {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (home, trace) = (folder.path().join("node"), folder.path().join("trace"));
+    let mut environment = settings::environment(engine);
+    if cipher != PLAIN {
+        environment
+            .extend([("TRANDB_STORAGE__KEY", KEY.to_owned()), ("TRANDB_STORAGE__CIPHER", cipher.to_owned())]);
+    }
+    if let Some(fault) = fault {
+        environment.extend([("TRANDB_PLANT", fault.to_owned()), (HOOKS, "1".to_owned())]);
+    }
+    let ports = Ports::free(1).remove(0);
+    let mut node = Node::start_by(strace::wrapper(&trace), &home, ports, &[], environment);
+    node.wait_ready();
+    let micros = || SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_micros() as u64;
+    let runtime = Runtime::new().expect("a runtime");
+    let mut history =
+        runtime.block_on(load::run(&node.ports.native, is_checkpointed(&node), seed, Arc::new(micros)));
+    node.kill9();
+    let trace = trace_file::read_when_done(&trace, &home)?;
+    for attempt in history.values_mut().flatten() {
+        // What a client sent was sent before the node wrote it, what it was told after.
+        attempt.sent = trace.clock_at(attempt.sent);
+        attempt.told = attempt.told.map(|told| trace.clock_at(told));
+    }
+    Ok(Run { recording: trace.recording, history })
+}
+
+/// Ends once the load has run for its time and the node has written so many checkpoints that its log has been purged
+/// again and again: before that no engine is needed for what was acknowledged, whatever it lost. Slow machines take
+/// longer.
+async fn is_checkpointed(node: &Node) {
+    tokio::time::sleep(settings::load_time()).await;
+    // It blocks nobody: the writers run on the runtime's own threads.
+    let written = || node.metric("trandb_checkpoint_seconds_count", &[]);
+    while written() < CHECKPOINTS {
+        // Each checkpoint has its own deadline: a stalled node fails the test, a slow one does not.
+        let (count, until) = (written(), Instant::now() + PATIENCE);
+        while written() <= count {
+            assert!(Instant::now() < until, "no checkpoint within {PATIENCE:?} after {count} checkpoints");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+}
+
+fn restore(engine: EngineKind, cipher: &str, image: &Image, folder: &Path) -> NodeOptions {
+    image.write_to(&RealDisk, folder).expect("there is room");
+    let mut config = settings::judged(settings::config(&folder.join(DATA)));
+    config.storage.engine = engine.into();
+    if cipher != PLAIN {
+        config.storage.key = Secret::new(KEY);
+        config.storage.cipher = serde_json::from_value(cipher.into()).expect("is a cipher");
+    }
+    cuts::options(config, StorageDoor::Configured)
+}
+
+fn with_sled(cut: &Cut<'_>, image: &Image, _: &mut StdRng) -> Result<(), String> {
+    cut.judge(restore(EngineKind::Sled, PLAIN, image, cut.folder)).map(drop)
+}
+
+fn with_fjall(cut: &Cut<'_>, image: &Image, _: &mut StdRng) -> Result<(), String> {
+    cut.judge(restore(EngineKind::Fjall, PLAIN, image, cut.folder)).map(drop)
+}
+
+fn encrypted(cut: &Cut<'_>, image: &Image, _: &mut StdRng) -> Result<(), String> {
+    cut.judge(restore(EngineKind::Fjall, AES, image, cut.folder)).map(drop)
+}
+
+fn encrypted_with_chacha(cut: &Cut<'_>, image: &Image, _: &mut StdRng) -> Result<(), String> {
+    cut.judge(restore(EngineKind::Fjall, CHACHA, image, cut.folder)).map(drop)
+}
+
+fn encrypted_with_sled(cut: &Cut<'_>, image: &Image, _: &mut StdRng) -> Result<(), String> {
+    cut.judge(restore(EngineKind::Sled, AES, image, cut.folder)).map(drop)
+}
+
+/// A fault shows in one of some seven cuts: more than enough for luck to play no part.
+const CUTS_UNTIL_FOUND: usize = 400;
+
+/// How many cuts went wrong.
+fn failed_cuts(engine: EngineKind, cipher: &str, fault: Option<&str>) -> usize {
+    strace::require();
+    let seed = settings::seed();
+    let (cuts, until) = match fault {
+        Some(_) => (settings::cuts().max(CUTS_UNTIL_FOUND), Until::Failure),
+        None => (settings::cuts(), Until::Done),
+    };
+    let judged = match engine {
+        _ if cipher == CHACHA => encrypted_with_chacha,
+        EngineKind::Sled if cipher == AES => encrypted_with_sled,
+        _ if cipher == AES => encrypted,
+        EngineKind::Fjall => with_fjall,
+        _ => with_sled,
+    };
+    record(engine, cipher, seed, fault).cut(cuts, until, seed, judged)
+}
+
+#[test]
+#[ignore = "needs strace: just system-tests"]
+fn no_cut_loses_what_a_process_synced_with_sled() {
+    assert_eq!(failed_cuts(EngineKind::Sled, PLAIN, None), 0);
+}
+
+#[test]
+#[ignore = "needs strace: just system-tests"]
+fn no_cut_loses_what_a_process_encrypted() {
+    for (engine, cipher) in [(EngineKind::Fjall, AES), (EngineKind::Sled, AES), (EngineKind::Fjall, CHACHA)] {
+        assert_eq!(failed_cuts(engine, cipher, None), 0, "{engine} with {cipher}");
+    }
+}
+
+#[test]
+#[ignore = "needs strace: just system-tests"]
+fn no_cut_loses_what_a_process_synced_with_fjall() {
+    assert_eq!(failed_cuts(EngineKind::Fjall, PLAIN, None), 0);
+}
+
+#[cfg(debug_assertions)]
+fn is_found(engine: EngineKind, fault: &str) {
+    assert!(failed_cuts(engine, PLAIN, Some(fault)) > 0, "{fault} was not found with {engine}");
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[ignore = "needs strace: just system-tests"]
+fn a_sync_that_is_left_out_outside_is_found() {
+    is_found(EngineKind::Sled, "ack-before-sync");
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[ignore = "needs strace: just system-tests"]
+fn a_sync_of_the_engine_that_is_left_out_outside_is_found_with_sled() {
+    is_found(EngineKind::Sled, "engine-without-sync");
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[ignore = "needs strace: just system-tests"]
+fn a_sync_of_the_engine_that_is_left_out_outside_is_found_with_fjall() {
+    is_found(EngineKind::Fjall, "engine-without-sync");
+}

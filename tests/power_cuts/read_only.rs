@@ -1,0 +1,144 @@
+//! Disks that become read-only. Mounting them takes root, and making them fail `strace`: `just system-tests` runs these tests.
+
+use super::broken::{ANEW, all_there, put};
+use super::full::Mount;
+use super::settings;
+use crate::harness::{Node, Ports, eventually, request};
+use std::fs::File;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use trandb_client::Error;
+use trandb_client::blocking::Client;
+use trandb_disk_trace::strace;
+use trandb_runtime::config::EngineKind;
+
+/// What a node says of such a disk.
+const READ_ONLY: &str = "the disk is read-only";
+
+/// Longer than a node would take that starts anew as often as it may.
+const READS: Duration = Duration::from_secs(8);
+
+fn client(node: &Node) -> Client {
+    let builder = trandb_client::Client::builder().timeout(Duration::from_secs(3));
+    Client::connect_with(builder, &node.ports.native).expect("is let in")
+}
+
+/// Writes until that is refused for the disk's sake.
+fn refusal(client: &Client, acknowledged: &mut Vec<String>) -> Error {
+    eventually("a refusal that names the disk", || match put(client, acknowledged, 100) {
+        Err(error) if error.message.contains(READ_ONLY) => Ok(error),
+        other => Err(format!("{other:?}")),
+    })
+}
+
+/// An ext4 file system in a file.
+fn mount_ext4(image: &Path, at: &Path) -> Mount {
+    let status = Command::new("mount").args(["-o", "loop,errors=remount-ro"]).args([image, at]).status();
+    assert!(status.expect("runs").success(), "{} is not mounted", image.display());
+    Mount::at(at)
+}
+
+#[test]
+#[ignore = "mounts a file system, which takes root: just system-tests"]
+fn a_disk_that_becomes_read_only_after_an_error_is_read_on() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (home, image) = (folder.path().join("node"), folder.path().join("image"));
+    std::fs::create_dir_all(home.join("data")).expect("the folder is ours");
+    File::create(&image).and_then(|file| file.set_len(400 << 20)).expect("is made");
+    assert!(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(&image).status().expect("runs").success());
+    let mount = mount_ext4(&image, &home.join("data"));
+    let environment = settings::environment(EngineKind::default());
+    let mut node = Node::start_by(Vec::new(), &home, Ports::free(1).remove(0), &[], environment);
+    node.wait_ready();
+    let (reader, mut acknowledged) = (client(&node), Vec::new());
+    for _ in 0..100 {
+        put(&reader, &mut acknowledged, 1000).expect("is written");
+    }
+
+    // What ext4 does by itself after an error, while the node goes on writing.
+    mount.run("mount", &["-o", "remount,abort"]);
+    println!("after {} writes: {}", acknowledged.len(), refusal(&reader, &mut acknowledged));
+    let since = Instant::now();
+    while since.elapsed() < READS {
+        all_there(&reader, &acknowledged);
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    assert!(node.is_running(), "{}", node.log());
+    assert!(!node.log().contains(ANEW), "{}", node.log());
+    let readiness = node.http_once("GET", "/readyz", &[], b"");
+    assert!(readiness.status == 503 && readiness.text().contains(READ_ONLY), "{}", readiness.text());
+
+    // Such a file system is writable again when it was mounted anew, for which nobody may use it.
+    node.kill9();
+    drop(mount);
+    let mount = mount_ext4(&image, &home.join("data"));
+    node.restart();
+    all_there(&node.client(), &acknowledged);
+    put(&node.client(), &mut acknowledged, 100).expect("is written");
+    drop(node);
+    drop(mount);
+}
+
+#[test]
+#[ignore = "mounts a file system, which takes root: just system-tests"]
+fn a_start_on_a_read_only_disk_waits_until_it_is_writable() {
+    for engine in [EngineKind::Fjall, EngineKind::Sled] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let home = folder.path().join("node");
+        let mount = Mount::new(&home.join("data"), 400);
+        let environment = settings::environment(engine);
+        let mut node = Node::start_by(Vec::new(), &home, Ports::free(1).remove(0), &[], environment);
+        node.wait_ready();
+        let mut acknowledged = Vec::new();
+        for _ in 0..100 {
+            put(&node.client(), &mut acknowledged, 1000).expect("is written");
+        }
+        node.kill9();
+        mount.run("mount", &["-o", "remount,ro"]);
+        node.restart_with(&[]);
+        let answer = eventually("an answer about health", || {
+            request(&node.ports.http, "GET", "/readyz", &[], b"").map_err(|error| error.to_string())
+        });
+        assert!(answer.status == 503 && answer.text().contains(READ_ONLY), "{}", answer.text());
+        assert!(node.log().contains(READ_ONLY));
+        std::thread::sleep(Duration::from_secs(4));
+        assert!(node.is_running(), "{}", node.log());
+        mount.run("mount", &["-o", "remount,rw"]);
+        node.wait_ready();
+        all_there(&node.client(), &acknowledged);
+        put(&node.client(), &mut acknowledged, 100).expect("is written");
+        drop(node);
+        drop(mount);
+    }
+}
+
+/// Writes to files of one thread before the disk takes no more, and then those that it refuses: the log's thread gets there first,
+/// and tries four times a second.
+const REFUSED: &str = "pwrite64:error=EROFS:when=300..360";
+
+#[test]
+#[ignore = "needs strace: just system-tests"]
+fn a_disk_that_is_writable_again_is_written_to_again() {
+    strace::require();
+    let folder = tempfile::tempdir().expect("a folder");
+    let home = folder.path().join("node");
+    let wrapper = strace::faulty(&folder.path().join("trace"), REFUSED);
+    let environment = settings::environment(EngineKind::default());
+    let mut node = Node::start_by(wrapper, &home, Ports::free(1).remove(0), &[], environment);
+    node.wait_ready();
+    let (writer, mut acknowledged) = (client(&node), Vec::new());
+    let until = Instant::now() + Duration::from_secs(120);
+    while !node.log().contains("the log waits until its disk is writable") {
+        assert!(Instant::now() < until, "the disk takes all writes");
+        // One that is not acknowledged is nobody's.
+        let _ = put(&writer, &mut acknowledged, 100);
+    }
+    let refusal = refusal(&writer, &mut acknowledged);
+    println!("after {} writes: {refusal}", acknowledged.len());
+    all_there(&writer, &acknowledged);
+    eventually("a write when the disk takes it", || put(&writer, &mut acknowledged, 100));
+    node.wait_ready();
+    all_there(&writer, &acknowledged);
+    assert!(!node.log().contains(ANEW), "{}", node.log());
+}

@@ -1,0 +1,12 @@
+//! A database of one node: the README's tour, durability, resource limits and startup errors.
+
+mod compressed_log;
+mod descriptors;
+mod encrypted_disk;
+mod engines;
+mod lost_log;
+mod malformed_input;
+mod memory;
+mod panics;
+mod startup_errors;
+mod tour;

@@ -1,0 +1,17 @@
+//! SQL on real nodes.
+
+mod activity;
+mod contention;
+mod disconnects;
+mod functions;
+mod migrations;
+mod pushdown;
+mod recency;
+mod resource_limits;
+pub(crate) mod row_locks;
+mod schema_changes;
+mod snapshots;
+pub(crate) mod statements;
+mod table_rewrites;
+mod triggers;
+pub(crate) mod wire;

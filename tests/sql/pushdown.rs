@@ -1,0 +1,176 @@
+//! Queries whose rows are read, left out and counted by the nodes that lead them.
+
+use crate::harness::Cluster;
+use postgres::{Client, NoTls};
+
+const ROWS: i32 = 60_000;
+
+fn connect(addr: &str) -> Client {
+    let (host, port) = addr.rsplit_once(':').expect("an address has a port");
+    Client::connect(&format!("host={host} port={port} user=ada dbname=trandb"), NoTls)
+        .expect("the node answers")
+}
+
+/// Counts and sums of all rows by groups, and the numbers of some rows.
+fn ask(client: &mut Client) -> (Vec<(i32, i64, i64)>, Vec<i32>) {
+    let groups = "SELECT a, count(*), sum(id) FROM items WHERE name LIKE 'item %' GROUP BY a ORDER BY a";
+    let groups = client.query(groups, &[]).expect("answers");
+    let rows = client.query("SELECT id FROM items WHERE name LIKE '%99' AND a = $1", &[&3]).expect("answers");
+    let mut rows: Vec<i32> = rows.iter().map(|row| row.get(0)).collect();
+    rows.sort_unstable();
+    (groups.iter().map(|row| (row.get(0), row.get(1), row.get(2))).collect(), rows)
+}
+
+#[test]
+fn nodes_do_their_part_of_a_query_and_others_step_in_for_the_dead() {
+    let mut cluster = Cluster::start(3, &["--partitions", "3"]);
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    client
+        .batch_execute(&format!(
+            "CREATE TABLE items (id int PRIMARY KEY, a int, name text, body text);
+             INSERT INTO items SELECT n, n % 4, 'item ' || n, repeat('x', 100) FROM generate_series(1, {ROWS}) n"
+        ))
+        .expect("is made");
+    let group = |a: i32| {
+        let ids = (1..=ROWS).filter(|id| id % 4 == a);
+        (a, ids.clone().count() as i64, ids.map(i64::from).sum())
+    };
+    let rows = (1..=ROWS).filter(|id| id % 100 == 99 && id % 4 == 3).collect();
+    let expected = ((0..4).map(group).collect(), rows);
+    for node in &cluster.nodes {
+        assert_eq!(ask(&mut connect(&node.ports.postgres)), expected);
+    }
+    // A partition has more rows than fit into one answer, and more groups than are gathered at once.
+    let rows = client.query("SELECT id, body FROM items", &[]).expect("answers");
+    let mut ids: Vec<i32> = rows.iter().map(|row| row.get(0)).collect();
+    ids.sort_unstable();
+    assert!(ids.into_iter().eq(1..=ROWS));
+    let groups =
+        "SELECT count(*), sum(n)::bigint FROM (SELECT id, count(*) AS n FROM items GROUP BY id) AS s";
+    let row = client.query_one(groups, &[]).expect("answers");
+    assert_eq!((row.get(0), row.get(1)), (i64::from(ROWS), i64::from(ROWS)));
+    // A join's keys go along as a runtime filter, unless rows without a partner stay.
+    for (join, count) in [("JOIN", 30), ("RIGHT JOIN", 31), ("LEFT JOIN", ROWS)] {
+        let joined = format!(
+            "SELECT count(*)::int FROM (SELECT id FROM items) i {join} generate_series(0, {ROWS}, 2000) n ON id = n"
+        );
+        assert_eq!(client.query_one(&joined, &[]).expect("answers").get::<_, i32>(0), count, "{join}");
+    }
+    let done: f64 = cluster.nodes.iter().map(|node| node.metric("trandb_sql_errands_total", &[])).sum();
+    assert!(done >= 12.0, "other nodes did {done} parts");
+    cluster.nodes[2].kill9();
+    assert_eq!(ask(&mut client), expected);
+}
+
+#[test]
+fn transactions_push_down_what_their_snapshot_allows() {
+    use crate::sql::row_locks::{ask, run};
+
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    cluster.wait_spread();
+    let [mut reader, mut writer] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
+    run(&mut writer, "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE TABLE other (n int)");
+    let sent = || cluster.nodes.iter().map(|node| node.metric("trandb_sql_errands_total", &[])).sum::<f64>();
+    let total = "SELECT sum(n) FROM t";
+    run(&mut writer, "INSERT INTO t SELECT generate_series(1, 3000), 1");
+
+    for (level, sees_commits, is_pushed) in [
+        ("READ COMMITTED", true, true),
+        ("REPEATABLE READ", false, true),
+        ("SERIALIZABLE READ ONLY", false, true),
+        ("SERIALIZABLE", false, false),
+    ] {
+        run(&mut writer, "UPDATE t SET n = 1 WHERE id = 1");
+        run(&mut reader, &format!("BEGIN ISOLATION LEVEL {level}"));
+        assert_eq!(ask(&mut reader, total), "3000", "{level}");
+        run(&mut writer, "UPDATE t SET n = 2 WHERE id = 1");
+        let (before, seen) = (sent(), 3000 + i32::from(sees_commits));
+        assert_eq!(ask(&mut reader, total), seen.to_string(), "{level}");
+        assert_eq!(sent() > before, is_pushed, "{level}");
+
+        if !level.ends_with("READ ONLY") {
+            run(&mut reader, "INSERT INTO other VALUES (1)");
+            assert_eq!(ask(&mut reader, total), seen.to_string(), "{level}");
+            run(&mut reader, "INSERT INTO t VALUES (0, 100); DELETE FROM t WHERE id = 3000");
+            assert_eq!(ask(&mut reader, total), (seen + 99).to_string(), "{level}");
+        }
+        run(&mut reader, "ROLLBACK");
+    }
+}
+
+#[test]
+fn leaders_join_colocated_tables() {
+    use crate::sql::row_locks::{ask, run};
+
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    cluster.wait_spread();
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    // Every third child has no parent, and each partition has several pages of both tables.
+    run(
+        &mut client,
+        "CREATE TABLE parent (id int PRIMARY KEY, n int);
+         CREATE TABLE ranged (id int PRIMARY KEY, n int) WITH (placement = 'range');
+         CREATE TABLE child (id bigint, line int, PRIMARY KEY (id, line));
+         INSERT INTO parent SELECT id, 1 FROM generate_series(1, 15000) id WHERE id % 3 > 0;
+         INSERT INTO ranged SELECT * FROM parent;
+         INSERT INTO child SELECT id, line FROM generate_series(2, 15000, 2) id, generate_series(1, 2) line",
+    );
+    run(&mut client, "ANALYZE");
+    let check = |client: &mut Client, table: &str, expected: &str, is_colocated: bool| {
+        let query =
+            format!("SELECT count(*) || ' ' || sum(n * line) FROM child LEFT JOIN {table} USING (id)");
+        assert_eq!(ask(client, &query), expected, "{query}");
+        let plan = client.query(&format!("EXPLAIN ANALYZE {query}"), &[]).expect("is explained");
+        let plan: String = plan.iter().map(|row| row.get::<_, &str>(0)).collect();
+        assert_eq!(plan.contains("Co-located Join"), is_colocated, "{plan}");
+    };
+    check(&mut client, "parent", "15000 15000", true);
+    check(&mut client, "ranged", "15000 15000", false);
+
+    run(&mut client, "BEGIN");
+    check(&mut client, "parent", "15000 15000", true);
+    run(&mut client, "INSERT INTO parent VALUES (6, 100)");
+    check(&mut client, "parent", "15000 15300", false);
+    run(&mut client, "COMMIT");
+    check(&mut client, "parent", "15000 15300", true);
+}
+
+#[test]
+fn leaders_probe_broadcast_hash_tables_and_scan_indexes() {
+    use crate::sql::row_locks::{ask, run};
+
+    let cluster = Cluster::start(3, &["--partitions", "3"]);
+    cluster.wait_spread();
+    let mut client = connect(&cluster.nodes[0].ports.postgres);
+    run(
+        &mut client,
+        "CREATE TABLE kinds (id int PRIMARY KEY, name text); CREATE TABLE facts (id int PRIMARY KEY, kind int, day int);
+         CREATE INDEX ON facts (day);
+         INSERT INTO kinds VALUES (0, 'a'), (1, 'b'), (2, 'a');
+         INSERT INTO facts SELECT n, n % 4, n % 1000 FROM generate_series(1, 80000) n",
+    );
+    run(&mut client, "ANALYZE");
+    let join =
+        "SELECT count(*) FROM facts f LEFT JOIN kinds k ON k.id = f.kind GROUP BY k.name ORDER BY k.name";
+    let range = "SELECT count(*) FROM facts WHERE day >= 100 AND day < 150";
+    assert!(ask(&mut client, &format!("EXPLAIN ANALYZE {join}")).contains("Hash Joins Pushed Down: 1"));
+    assert!(ask(&mut client, &format!("EXPLAIN {range}")).contains("Index Only Scan"));
+
+    let sent = || cluster.nodes.iter().map(|node| node.metric("trandb_sql_errands_total", &[])).sum::<f64>();
+    for (query, committed, with_own_row) in
+        [(join, "40000 20000 20000", "40000 20001 20000"), (range, "4000", "4001")]
+    {
+        let before = sent();
+        // A node sends a fragment once it has the statistics and knows that another node leads the partition.
+        crate::harness::eventually(query, || {
+            for node in &cluster.nodes {
+                assert_eq!(ask(&mut connect(&node.ports.postgres), query), committed);
+            }
+            (sent() > before).then_some(()).ok_or("no fragment was sent")
+        });
+        assert_eq!(
+            ask(&mut client, &format!("BEGIN; INSERT INTO facts VALUES (0, 1, 120); {query}; ROLLBACK")),
+            with_own_row
+        );
+    }
+}

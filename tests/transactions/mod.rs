@@ -1,0 +1,15 @@
+//! Transactions as clients of real nodes see them: through any node, by every door, with answers lost on the way.
+
+mod atomicity;
+mod bounds;
+mod dropped_keyspaces;
+mod levels;
+mod locks;
+mod lossy;
+mod lost;
+mod metrics;
+mod named;
+mod prompt;
+mod protocols;
+mod snapshots;
+mod sql;

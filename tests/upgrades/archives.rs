@@ -1,0 +1,285 @@
+//! Data directories that released commits wrote (`archives/`) open with all their data, and their clusters can be finalized.
+//!
+//! Each archive holds the directories `n0`… of nodes that were killed with SIGKILL, and `expected.json`: what that release answered.
+
+use crate::harness::{Node, Ports, eventually, trandb};
+use base64::Engine;
+use postgres::{NoTls, SimpleQueryMessage};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::BufReader;
+use std::path::Path;
+use tempfile::TempDir;
+use trandb_cluster::system::LEVEL;
+
+/// The password of the users `ada`, an administrator, and `bob`, in archives that have users.
+const PASSWORD: &str = "example";
+
+/// The settings that an archive may need.
+const SETTINGS: [&str; 2] = ["TRANDB_STORAGE__ENGINE", "TRANDB_STORAGE__KEY"];
+
+#[derive(Deserialize)]
+struct Expected {
+    nodes: usize,
+    env: BTreeMap<String, String>,
+    /// By path: the status, and with 200 the body and the ETag.
+    http: BTreeMap<String, Value>,
+    /// A user, a statement, and what `psql` printed.
+    sql: Vec<(String, String, String)>,
+}
+
+struct Release {
+    nodes: Vec<Node>,
+    expected: Expected,
+    folder: TempDir,
+}
+
+impl Release {
+    /// Unpacks an archive and starts its nodes, on other ports than they had.
+    fn start(name: &str) -> Self {
+        Self::start_after(name, |_| {})
+    }
+
+    /// The same, after `prepare` has seen the unpacked archive.
+    fn start_after(name: &str, prepare: impl FnOnce(&Path)) -> Self {
+        let folder = tempfile::tempdir().expect("a folder");
+        let archive =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/upgrades/archives/{name}.tar.xz"));
+        let mut unpacked = Vec::new();
+        lzma_rs::xz_decompress(&mut BufReader::new(File::open(archive).expect("an archive")), &mut unpacked)
+            .expect("is XZ");
+        tar::Archive::new(unpacked.as_slice()).unpack(folder.path()).expect("is tar");
+        let expected = fs::read(folder.path().join("expected.json")).expect("is in the archive");
+        let expected: Expected = serde_json::from_slice(&expected).expect("is JSON");
+
+        prepare(folder.path());
+
+        let ports = Ports::free(expected.nodes);
+        let seeds: Vec<&str> = ports.iter().map(|ports| ports.peer.as_str()).collect();
+        let arguments =
+            if ports.len() > 1 { vec!["--seeds".to_owned(), seeds.join(",")] } else { Vec::new() };
+        let setting = |name: &String| {
+            SETTINGS.into_iter().find(|known| *known == name.as_str()).expect("a known setting")
+        };
+        let environment: Vec<_> =
+            expected.env.iter().map(|(name, value)| (setting(name), value.clone())).collect();
+        let start = |(at, ports): (usize, Ports)| {
+            let own = folder.path().join(at.to_string());
+            fs::create_dir(&own).expect("the folder is ours");
+            fs::rename(folder.path().join(format!("n{at}")), own.join("data")).expect("is in the archive");
+            Node::start_by(Vec::new(), &own, ports, &arguments, environment.clone())
+        };
+        let nodes = ports.into_iter().enumerate().map(start).collect();
+        Self { nodes, expected, folder }
+    }
+
+    fn wait_ready(&mut self) {
+        self.nodes.iter_mut().for_each(Node::wait_ready);
+    }
+
+    /// An HTTP request, as this user if there are users: its status, body and ETag.
+    fn http(&self, node: usize, user: &str, method: &str, path: &str) -> (u16, String, String) {
+        let credentials = base64::engine::general_purpose::STANDARD.encode(format!("{user}:{PASSWORD}"));
+        let authorization = format!("Basic {credentials}");
+        let headers = [("Authorization", authorization.as_str())];
+        let headers = if self.expected.sql.is_empty() { &[][..] } else { &headers[..] };
+        let body: &[u8] = if method == "PUT" { b"written" } else { b"" };
+        let answer = self.nodes[node].http(method, path, headers, body);
+        (answer.status, answer.text(), answer.header("etag").to_owned())
+    }
+
+    fn json(&self, node: usize, path: &str) -> Value {
+        serde_json::from_str(&self.http(node, "ada", "GET", path).1).expect("is JSON")
+    }
+
+    /// Checks every expected answer, through all nodes in turn.
+    fn check(&self) {
+        assert!(self.expected.http.len() > 100);
+        for (at, (path, expected)) in self.expected.http.iter().enumerate() {
+            let (status, body, version) = self.http(at % self.nodes.len(), "ada", "GET", path);
+            let found = if status == 200 { json!([status, body, version]) } else { json!([status]) };
+            assert_eq!(&found, expected, "{path}");
+        }
+        for (at, (user, statement, expected)) in self.expected.sql.iter().enumerate() {
+            assert_eq!(
+                &psql(&self.nodes[at % self.nodes.len()], user, statement),
+                expected,
+                "{user}: {statement}"
+            );
+        }
+        eventually("identical replicas", || {
+            let report = self.json(0, "/admin/verify");
+            if report["identical"] == true { Ok(()) } else { Err(report) }
+        });
+    }
+
+    /// Checks the data, and again after a write, a checkpoint and a crash.
+    fn check_across_a_restart(&mut self) {
+        self.wait_ready();
+        self.check();
+        let (status, body, version) = self.http(0, "ada", "PUT", "/keys/after-the-upgrade");
+        assert!(status < 300, "{body}");
+        let number = |etag: &str| etag.trim_matches('"').parse::<u64>().expect("a version");
+        let newest = self.expected.http.values().filter_map(|answer| answer[2].as_str()).map(number).max();
+        assert!(Some(number(&version)) > newest, "versions keep growing");
+        assert_eq!(self.http(0, "ada", "POST", "/admin/checkpoint").0, 200);
+
+        self.nodes.iter_mut().for_each(Node::kill9);
+        self.nodes.iter_mut().for_each(|node| node.restart_with(&[]));
+        self.wait_ready();
+        self.check();
+        assert_eq!(
+            self.http(0, "ada", "GET", "/keys/after-the-upgrade"),
+            (200, "written".to_owned(), version)
+        );
+    }
+
+    /// The format that each data directory records.
+    fn formats(&self) -> Vec<String> {
+        let format = |node: &Node| fs::read_to_string(node.data_dir().join("VERSION")).expect("is there");
+        self.nodes.iter().map(format).collect()
+    }
+}
+
+/// A statement's result as `psql --no-align --tuples-only` prints it.
+fn psql(node: &Node, user: &str, statement: &str) -> String {
+    let (host, port) = node.ports.postgres.rsplit_once(':').expect("an address has a port");
+    let settings = format!("host={host} port={port} user={user} password={PASSWORD} dbname=trandb");
+    let mut client = postgres::Client::connect(&settings, NoTls).expect("the user can sign in");
+    let messages = match client.simple_query(statement) {
+        Ok(messages) => messages,
+        Err(error) => {
+            return format!("psql:<stdin>:1: ERROR:  {}", error.code().expect("an SQL error").code());
+        }
+    };
+    let line = |message: &SimpleQueryMessage| match message {
+        SimpleQueryMessage::Row(row) => Some(
+            (0..row.len()).map(|column| row.get(column).unwrap_or_default()).collect::<Vec<_>>().join("|"),
+        ),
+        _ => None,
+    };
+    messages.iter().filter_map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// A single node also finalizes its upgrade before it is ready.
+fn opens_alone(name: &str) {
+    let mut release = Release::start(name);
+    release.wait_ready();
+    assert_eq!(release.json(0, "/admin/upgrade")["version"], LEVEL);
+    assert_eq!(release.formats(), [format!("trandb {LEVEL}\n")]);
+    release.check_across_a_restart();
+    eventually("checkpoints that consist of runs", || {
+        let metrics = release.http(0, "ada", "GET", "/metrics").1;
+        let runs = metrics.lines().find_map(|line| line.strip_prefix("trandb_runs "));
+        if runs.is_some_and(|runs| runs != "0") { Ok(()) } else { Err(format!("{runs:?}")) }
+    });
+}
+
+#[test]
+fn nodes_open_although_they_are_killed_while_their_checkpoints_are_converted() {
+    for name in ["7ea5f26-sled", "7e9e899-one", "7e9e899-encrypted"] {
+        let mut release = Release::start(name);
+        release.nodes[0].wait_logged("converting the checkpoint to runs");
+        release.nodes[0].kill9();
+        release.nodes[0].restart_with(&[]);
+        release.check_across_a_restart();
+    }
+}
+
+#[test]
+fn one_node_of_7ea5f26_opens() {
+    opens_alone("7ea5f26-one");
+}
+
+#[test]
+fn a_sled_node_of_7ea5f26_opens() {
+    opens_alone("7ea5f26-sled");
+}
+
+#[test]
+fn three_nodes_of_7ea5f26_open_although_they_are_killed_while_they_migrate() {
+    let mut release = Release::start("7ea5f26-three");
+    for node in &mut release.nodes {
+        node.wait_logged("migrating the data directory");
+        node.kill9();
+        node.restart_with(&[]);
+    }
+    release.check_across_a_restart();
+}
+
+#[test]
+fn one_node_of_7e9e899_opens() {
+    opens_alone("7e9e899-one");
+}
+
+#[test]
+fn a_sled_node_of_7e9e899_opens() {
+    opens_alone("7e9e899-sled");
+}
+
+#[test]
+fn an_encrypted_node_of_7e9e899_opens() {
+    opens_alone("7e9e899-encrypted");
+}
+
+#[test]
+fn three_nodes_of_7e9e899_open_and_are_finalized_only_by_an_administrator() {
+    let mut release = Release::start("7e9e899-three");
+    release.wait_ready();
+    release.check();
+    let password = release.folder.path().join("password");
+    fs::write(&password, PASSWORD).expect("the folder is ours");
+    let addr = release.nodes[0].ports.native.clone();
+    let upgrade = |arguments: &[&str]| {
+        let command =
+            ["--user", "ada", "--password-file", password.to_str().expect("is text"), "cluster", "upgrade"];
+        let (code, out, error) = trandb(&addr, &[&command[..], arguments].concat());
+        (code, String::from_utf8(out).expect("is text") + &error)
+    };
+    let status_says = |text: &str| {
+        eventually(text, || {
+            let (_, said) = upgrade(&["status"]);
+            if said.contains(text) { Ok(()) } else { Err(said) }
+        });
+    };
+
+    status_says(&format!("ready to finalize version {LEVEL}"));
+    assert_eq!(release.http(0, "bob", "POST", "/admin/upgrade/finalize").0, 403);
+    assert!(upgrade(&["finalize"]).1.contains("--yes"), "it asks first");
+    release.nodes[2].kill9();
+    status_says("is down");
+    assert_eq!(release.http(0, "ada", "POST", "/admin/upgrade/finalize").0, 412);
+    assert_eq!(release.formats(), ["trandb 1\n"; 3], "the previous release still opens them");
+
+    release.nodes[2].restart();
+    eventually("finalizing", || match upgrade(&["finalize", "--yes"]) {
+        (0, _) => Ok(()),
+        (_, said) => Err(said),
+    });
+    assert_eq!(release.formats(), vec![format!("trandb {LEVEL}\n"); 3]);
+    release.check_across_a_restart();
+    for node in 0..3 {
+        assert_eq!(release.json(node, "/admin/upgrade")["version"], LEVEL);
+    }
+    assert_eq!(release.http(1, "ada", "POST", "/admin/upgrade/finalize").0, 200, "it can be repeated");
+}
+
+#[test]
+fn a_shortened_log_of_7e9e899_is_reported_as_damage() {
+    let mut release = Release::start_after("7e9e899-one", |folder| {
+        let segment = File::options().write(true).open(folder.join("n0/wal/0000000000000001.wal"));
+        segment.and_then(|segment| segment.set_len(64)).expect("is ours");
+    });
+    let node = &mut release.nodes[0];
+    assert_eq!(node.wait_exit(), Some(65), "{}", node.log());
+    assert!(node.log().contains("the segment was truncated"), "{}", node.log());
+}
+
+#[test]
+fn a_new_cluster_is_finalized_when_it_is_ready() {
+    for node in &crate::harness::Cluster::start(3, &["--partitions", "1"]).nodes {
+        assert_eq!(node.http("GET", "/admin/upgrade", &[], b"").json()["finalized"], true);
+    }
+}

@@ -1,0 +1,6 @@
+//! Data directories, client programs and running nodes of earlier releases.
+
+mod archives;
+mod earlier;
+mod releases;
+mod rolling_upgrade;
