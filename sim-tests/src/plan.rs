@@ -70,6 +70,8 @@ pub struct Plan {
     pub quiet: Option<Quiet>,
     /// A single failure after the faults, during which the cluster must serve.
     pub outage: Option<Outage>,
+    /// Whether an operator splits, merges and moves partitions during a storm.
+    pub reshapes: bool,
     /// The steps of a scenario file.
     pub steps: Vec<Step>,
     /// Whether nodes are started with the seeds of the first day for ever, wherever those are meanwhile.
@@ -141,6 +143,8 @@ pub enum Part {
     CrashesAfterChanges,
     /// The final failure during which service is checked.
     Outage,
+    /// Splits, merges, moves and drains.
+    Reshapes,
 }
 
 impl Part {
@@ -192,6 +196,7 @@ impl Plan {
             crashes_after_changes: false,
             quiet: None,
             outage: None,
+            reshapes: false,
             steps: Vec::new(),
             keeps_seeds: false,
             climate: Climate::default(),
@@ -217,6 +222,7 @@ impl Plan {
             Part::Removal => self.removal = None,
             Part::CrashesAfterChanges => self.crashes_after_changes = false,
             Part::Outage => self.outage = None,
+            Part::Reshapes => self.reshapes = false,
         }
     }
 
@@ -228,6 +234,7 @@ impl Plan {
             Part::Removal => self.removal.is_some(),
             Part::CrashesAfterChanges => self.crashes_after_changes,
             Part::Outage => self.outage.is_some(),
+            Part::Reshapes => self.reshapes,
         }
     }
 
@@ -325,6 +332,9 @@ impl fmt::Display for Plan {
         }
         if let Some(outage) = self.outage {
             write!(f, "\noutage     {outage:?}, at the end")?;
+        }
+        if self.reshapes {
+            write!(f, "\nreshapes   splits, merges, moves and drains")?;
         }
         if self.climate != Climate::default() {
             write!(f, "\nweather    {}", self.climate)?;

@@ -66,11 +66,12 @@ struct Ended {
 }
 
 impl Sweep {
-    /// Runs all these seeds, shows what failed and what was covered. Success when none failed.
+    /// Runs all these seeds, shows what failed and what was covered. Succeeds if none failed and, with `require_coverage`, no counter
+    /// stayed at zero.
     ///
     /// # Errors
     /// When a run does not start.
-    pub fn run(&self, seeds: Range<u64>) -> Result<ExitCode, String> {
+    pub fn run(&self, seeds: Range<u64>, require_coverage: bool) -> Result<ExitCode, String> {
         let began = uptime();
         let total = seeds.end - seeds.start;
         let (mut done, mut failed) = (0u64, Vec::new());
@@ -113,7 +114,13 @@ impl Sweep {
         for &seed in &failed {
             println!("again with: {}", self.command(seed));
         }
-        Ok(ExitCode::from(u8::from(!failed.is_empty())))
+
+        let uncovered: Vec<_> =
+            covered.iter().filter(|(_, (times, _))| require_coverage && *times == 0).collect();
+        for (path, _) in &uncovered {
+            println!("uncovered  {path}");
+        }
+        Ok(ExitCode::from(u8::from(!failed.is_empty() || !uncovered.is_empty())))
     }
 
     /// The command line that runs one seed.

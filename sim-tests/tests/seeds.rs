@@ -48,6 +48,7 @@ fn a_partition_and_a_crash_lose_nothing_and_the_same_seed_does_the_same() {
 
 /// No fault here makes an actor panic: the message would name the thread, which differs between runs.
 #[test]
+#[ignore = "ci/scenarios"]
 fn a_storm_with_sql_holds_and_replays() {
     let report = replay(&["--seed", SQL_SEED, "--only-fault", "crash", "--workload", "sql"]);
     for path in ["SQL transfers", "SQL schema changes", "SQL audits", "SQL document audits"] {
@@ -63,6 +64,7 @@ fn the_example_scenario_file_holds() {
 }
 
 #[test]
+#[ignore = "ci/scenarios"]
 fn a_false_expectation_in_a_scenario_file_is_a_violation() {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("scenario-{}.toml", std::process::id()));
     let run = |steps: &str| {
@@ -92,12 +94,13 @@ fn flags_that_would_be_ignored_are_refused() {
         ("--seeds 1..3 --seed 5", "--seed"),
         ("--seeds 1..3 --without-fault 0", "--without-fault"),
         ("--seeds 1..3 --jobs 0", "--jobs"),
-        ("--seeds 1..3 --hunt --scenario heir", "--scenario"),
+        ("--seeds 1..3 --hunt --scenario partition", "--scenario"),
         ("--seeds 1..3 --hunt --without-weather", "cannot be used with --hunt"),
         ("--seeds 1..3 --hunt --plant nothing", "plant"),
         ("--seed 3 --hunt", "--hunt needs --seeds"),
         ("--seed 3 --jobs 4", "--jobs needs --seeds"),
         ("--seed 3 --fail-fast", "--fail-fast needs --seeds"),
+        ("--seed 3 --require-coverage", "--require-coverage needs --seeds"),
         ("--minimise --trace file", "--trace"),
         ("--list --seed 3", "--list"),
         ("--plant engine-without-sync", "plant"),
@@ -123,31 +126,49 @@ fn a_sweep_passes_its_flags_to_each_run() {
 
 #[test]
 fn a_few_storms_hold() {
-    let (ok, report) = simulate(&["--seeds", "1..8"]);
+    let (ok, report) = simulate(&["--seeds", "1..4"]);
     assert!(ok, "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+fn storms_include_splits_and_data_models() {
+    let (ok, report) = simulate(&["--seeds", "4..11"]);
+    assert!(ok, "{report}");
+    for path in ["splits and merges", "data model audits"] {
+        assert!(report.contains(path) && !report.contains(&format!("{path}: 0 times")), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+fn a_sweep_fails_if_a_required_counter_stays_at_zero() {
+    let (code, report) = exit_of(&["--scenario", "partition", "--seeds", "7..8", "--require-coverage"]);
+    assert!(code == Some(1) && report.contains("\nuncovered  SQL transfers\n"), "{report}");
 }
 
 /// The scenarios of bugs that the simulation found, one seed of each: `just simulate --scenario NAME --seeds 1..31` runs more.
 #[test]
+#[ignore = "ci/scenarios"]
 fn named_scenarios_hold() {
     for scenario in [
-        "demoted",
-        "ahead",
-        "forsaken",
-        "orphans",
-        "reborn",
-        "heir",
-        "transfer",
-        "lenders",
-        "unseated",
-        "newcomers",
-        "blank",
-        "movers",
-        "chase",
-        "uneven",
-        "relapse",
-        "flicker",
-        "strangers",
+        "voter_demotion",
+        "timestamps_ahead",
+        "followers_crash",
+        "panic_with_entries_in_flight",
+        "panic_during_startup",
+        "leader_disk_full",
+        "leadership_transfer",
+        "followers_restart_in_lease",
+        "crash_during_demotion",
+        "crash_after_join",
+        "blackout_with_disk_loss",
+        "address_changes",
+        "overlapping_address_changes",
+        "mixed_election_timeouts",
+        "old_disk_image",
+        "flapping_link",
+        "uninvited_nodes",
         "old_map",
         "wrong_clock",
         "broken_link",
@@ -163,6 +184,7 @@ fn named_scenarios_hold() {
 
 /// Each of these scenarios finds its planted fault with about one seed in eight, or more.
 #[test]
+#[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn named_scenarios_find_their_bugs() {
     for planted in [
@@ -196,6 +218,7 @@ fn named_scenarios_find_their_bugs() {
 
 /// A storm that holds means nothing unless storms find planted faults.
 #[test]
+#[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn planted_faults_are_found() {
     find("ack-before-sync", 2);
@@ -207,6 +230,7 @@ fn planted_faults_are_found() {
 }
 
 #[test]
+#[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn storms_find_a_keyspace_drop_that_ignores_intents() {
     let flags = "--seeds 49..149 --jobs 1 --fail-fast --workload keyspaces --only-fault coordinator --plant drop-ignores-intents";
@@ -215,6 +239,7 @@ fn storms_find_a_keyspace_drop_that_ignores_intents() {
 }
 
 #[test]
+#[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn storms_find_conflicting_schema_changes() {
     let flags = "--seeds 111..150 --jobs 1 --fail-fast --workload sql --only-fault crash --plant schema-conflicts-ignored";
@@ -223,6 +248,7 @@ fn storms_find_conflicting_schema_changes() {
 }
 
 #[test]
+#[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
     for (fault, first, finding) in [
@@ -240,6 +266,7 @@ fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
 
 /// Only some storms last long enough for an automatic index.
 #[test]
+#[ignore = "long/searches"]
 fn storms_on_the_data_models_hold() {
     let covers_all = |seed: u32| {
         let (ok, report) = simulate(&["--scenario", "models", "--seed", &seed.to_string()]);
@@ -252,6 +279,7 @@ fn storms_on_the_data_models_hold() {
 }
 
 #[test]
+#[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn storms_find_faults_of_the_data_models() {
     for (fault, finding) in [
@@ -269,6 +297,7 @@ fn storms_find_faults_of_the_data_models() {
 
 /// Only storms in which one node grows to several voters can find this fault. The first seed is such a storm.
 #[test]
+#[ignore = "long/searches"]
 #[cfg(debug_assertions)]
 fn storms_find_an_unsaved_commit_index() {
     let flags = "--seeds 20..200 --jobs 1 --fail-fast --workload counter --plant commit-index-unsaved";
@@ -289,6 +318,7 @@ fn find(planted: &str, first: u32) {
 
 /// Of the faults that storms seldom have many of, one each, and nothing else.
 #[test]
+#[ignore = "ci/scenarios"]
 fn single_faults_hold() {
     for fault in ["amnesia", "pause", "full-disk", "io-error", "clock-drift"] {
         let (ok, report) = simulate(&["--seed", "17", "--without-weather", "--only-fault", fault]);

@@ -41,6 +41,9 @@ struct Arguments {
     /// Stop after the first seed that fails; with `--hunt`, after the first that finds each fault.
     #[arg(long)]
     fail_fast: bool,
+    /// Fail if a coverage counter stays at zero over all seeds.
+    #[arg(long, conflicts_with = "hunt")]
+    require_coverage: bool,
     /// Find the smallest part of the seed's plan that still fails.
     #[arg(long)]
     minimise: bool,
@@ -127,8 +130,12 @@ impl Arguments {
 
     /// Refuses flags that would have no effect.
     fn check(&self) -> Result<(), String> {
-        let need_seeds =
-            [("--jobs", self.jobs.is_some()), ("--fail-fast", self.fail_fast), ("--hunt", self.hunt)];
+        let need_seeds = [
+            ("--jobs", self.jobs.is_some()),
+            ("--fail-fast", self.fail_fast),
+            ("--hunt", self.hunt),
+            ("--require-coverage", self.require_coverage),
+        ];
         if let Some((flag, _)) = need_seeds.iter().find(|(_, is_set)| *is_set && self.seeds.is_none()) {
             return Err(format!("{flag} needs --seeds"));
         }
@@ -207,7 +214,7 @@ fn simulate(arguments: &Arguments) -> Result<ExitCode, String> {
 
     let (scenario, plan) = arguments.plan()?;
     match &arguments.seeds {
-        Some(seeds) => sweep.run(seeds.clone()),
+        Some(seeds) => sweep.run(seeds.clone(), arguments.require_coverage),
         None if arguments.minimise => sweep.minimise(&plan, scenario.name == STORM),
         None => one(arguments, &sweep, scenario, &plan),
     }
@@ -261,7 +268,7 @@ fn one(arguments: &Arguments, sweep: &Sweep, scenario: Scenario, plan: &Plan) ->
 
 fn list() {
     for scenario in SCENARIOS {
-        println!("scenario {:14} {}", scenario.name, scenario.about);
+        println!("scenario {:28} {}", scenario.name, scenario.about);
     }
     for kind in WORKLOADS {
         println!("workload {:14} {}", kind.name, kind.about);

@@ -41,8 +41,8 @@ const WORK_MAX: Duration = Duration::from_secs(15);
 /// How long splits and merges may take to end once all is well.
 const SETTLE_MAX: Duration = Duration::from_secs(30);
 
-fn plan(seed: u64) -> Plan {
-    let mut plan = draw::storm(seed);
+pub(super) fn plan(seed: u64) -> Plan {
+    let mut plan = Plan { reshapes: true, ..draw::storm(seed) };
     // A drain changes which nodes vote, and can make a removal impossible.
     (plan.outage, plan.awaits_votes, plan.removal) = (None, false, None);
     if !plan.workloads.contains(&0) {
@@ -68,7 +68,7 @@ fn calm_plan(seed: u64) -> Plan {
     }
 }
 
-async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
+pub(super) async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     let clients =
         (0..plan.founders()).map(|node| cluster.client(node, plan.seed.wrapping_add(200 + node as u64)));
     let clients: Vec<Client> = clients.collect::<Result<_, _>>()?;

@@ -1,33 +1,34 @@
 //! Scenarios: what happens to a cluster, and what must hold meanwhile and after.
 
-mod ahead;
-mod blank;
+mod address_changes;
+mod blackout_with_disk_loss;
 mod broken_link;
-mod chase;
-mod demoted;
+mod crash_after_join;
+mod crash_during_demotion;
+mod default;
 mod elastic;
 pub mod file;
-mod flicker;
-mod forsaken;
-mod heir;
-mod lenders;
+mod flapping_link;
+mod followers_crash;
+mod followers_restart_in_lease;
+mod leader_disk_full;
+mod leadership_transfer;
 mod load;
+mod mixed_election_timeouts;
 mod models;
-mod movers;
-mod newcomers;
+mod old_disk_image;
 mod old_map;
-mod orphans;
+mod overlapping_address_changes;
+mod panic_during_startup;
+mod panic_with_entries_in_flight;
 mod partition;
-mod reborn;
-mod relapse;
 pub mod scale;
 mod slow_links;
 mod standby;
 mod storm;
-mod strangers;
-mod transfer;
-mod uneven;
-mod unseated;
+mod timestamps_ahead;
+mod uninvited_nodes;
+mod voter_demotion;
 mod wrong_clock;
 
 use crate::cluster::{Cluster, Group};
@@ -52,30 +53,30 @@ pub struct Scenario {
 }
 
 /// The name of the default scenario.
-pub const STORM: &str = storm::SCENARIO.name;
+pub const STORM: &str = default::SCENARIO.name;
 
 /// All built-in scenarios.
 pub const SCENARIOS: &[Scenario] = &[
-    storm::SCENARIO,
+    default::SCENARIO,
     partition::SCENARIO,
     load::SCENARIO,
-    demoted::SCENARIO,
-    ahead::SCENARIO,
-    forsaken::SCENARIO,
-    orphans::SCENARIO,
-    reborn::SCENARIO,
-    heir::SCENARIO,
-    transfer::SCENARIO,
-    lenders::SCENARIO,
-    unseated::SCENARIO,
-    newcomers::SCENARIO,
-    blank::SCENARIO,
-    movers::SCENARIO,
-    chase::SCENARIO,
-    uneven::SCENARIO,
-    relapse::SCENARIO,
-    flicker::SCENARIO,
-    strangers::SCENARIO,
+    voter_demotion::SCENARIO,
+    timestamps_ahead::SCENARIO,
+    followers_crash::SCENARIO,
+    panic_with_entries_in_flight::SCENARIO,
+    panic_during_startup::SCENARIO,
+    leader_disk_full::SCENARIO,
+    leadership_transfer::SCENARIO,
+    followers_restart_in_lease::SCENARIO,
+    crash_during_demotion::SCENARIO,
+    crash_after_join::SCENARIO,
+    blackout_with_disk_loss::SCENARIO,
+    address_changes::SCENARIO,
+    overlapping_address_changes::SCENARIO,
+    mixed_election_timeouts::SCENARIO,
+    old_disk_image::SCENARIO,
+    flapping_link::SCENARIO,
+    uninvited_nodes::SCENARIO,
     old_map::SCENARIO,
     wrong_clock::SCENARIO,
     broken_link::SCENARIO,
@@ -87,9 +88,31 @@ pub const SCENARIOS: &[Scenario] = &[
     models::SCENARIO,
 ];
 
-/// The scenario of that name.
+/// Former names of scenarios, which the command line still accepts.
+const ALIASES: &[(&str, Scenario)] = &[
+    ("ahead", timestamps_ahead::SCENARIO),
+    ("blank", blackout_with_disk_loss::SCENARIO),
+    ("chase", overlapping_address_changes::SCENARIO),
+    ("demoted", voter_demotion::SCENARIO),
+    ("flicker", flapping_link::SCENARIO),
+    ("forsaken", followers_crash::SCENARIO),
+    ("heir", leader_disk_full::SCENARIO),
+    ("lenders", followers_restart_in_lease::SCENARIO),
+    ("movers", address_changes::SCENARIO),
+    ("newcomers", crash_after_join::SCENARIO),
+    ("orphans", panic_with_entries_in_flight::SCENARIO),
+    ("reborn", panic_during_startup::SCENARIO),
+    ("relapse", old_disk_image::SCENARIO),
+    ("strangers", uninvited_nodes::SCENARIO),
+    ("transfer", leadership_transfer::SCENARIO),
+    ("uneven", mixed_election_timeouts::SCENARIO),
+    ("unseated", crash_during_demotion::SCENARIO),
+];
+
+/// The scenario with this name or alias.
 pub fn find(name: &str) -> Option<Scenario> {
-    SCENARIOS.iter().copied().find(|scenario| scenario.name == name)
+    let by_alias = || ALIASES.iter().find(|(alias, _)| *alias == name).map(|(_, scenario)| *scenario);
+    SCENARIOS.iter().copied().find(|scenario| scenario.name == name).or_else(by_alias)
 }
 
 /// Who leads the system group, and who leads another one: without timestamps nobody could write what that one should know of.

@@ -1,24 +1,15 @@
 //! Whatever the seed wants: its workloads run while its faults strike, those of machines beside those of the network.
 //! Then everything is healed, and all must be well again.
 
-use super::{Scenario, Script};
 use crate::cluster::Cluster;
 use crate::fault::Lane;
 use crate::liveness::Liveness;
 use crate::plan::{Plan, Quiet};
 use crate::workload::Board;
-use crate::{draw, membership, outage};
+use crate::{membership, outage};
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::sleep;
-
-/// The scenario.
-pub(super) const SCENARIO: Scenario = Scenario {
-    name: "storm",
-    about: "cluster, settings, workloads and faults as the seed wants",
-    plan: draw::storm,
-    script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
-};
 
 /// How long the workloads go on after the last fault.
 const CALM: Duration = Duration::from_secs(1);

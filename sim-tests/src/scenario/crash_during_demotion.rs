@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "unseated",
+    name: "crash_during_demotion",
     about: "seven nodes of which five vote lose their power during that change",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

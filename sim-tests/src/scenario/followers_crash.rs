@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "forsaken",
+    name: "followers_crash",
     about: "both followers of a leader lose their power for longer than it waits, again and again",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

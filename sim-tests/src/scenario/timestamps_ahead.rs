@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "ahead",
+    name: "timestamps_ahead",
     about: "timestamps run ahead of all clocks when the node that gives them out dies",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "strangers",
+    name: "uninvited_nodes",
     about: "nodes that nobody has invited come and go, some at the address of a member that is off",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

@@ -15,7 +15,7 @@ use trandb_runtime::fault::{Happens, choose};
 
 /// The scenario. In release builds nobody panics.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "reborn",
+    name: "panic_during_startup",
     about: "actors of partitions panic while their node starts",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

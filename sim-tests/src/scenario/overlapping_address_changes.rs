@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "chase",
+    name: "overlapping_address_changes",
     about: "two nodes come back at other addresses as soon as it is known where the third one is",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

@@ -15,7 +15,7 @@ use trandb_runtime::fault::{Happens, choose};
 
 /// The scenario. In release builds nobody panics.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "orphans",
+    name: "panic_with_entries_in_flight",
     about: "actors of partitions panic with entries in flight",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

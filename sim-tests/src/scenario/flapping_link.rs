@@ -20,7 +20,7 @@ use trandb_runtime::disk::Call;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "flicker",
+    name: "flapping_link",
     about: "one of two nodes fails, and their link breaks again and again when it is back",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

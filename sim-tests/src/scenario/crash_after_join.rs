@@ -22,7 +22,7 @@ use trandb_cluster::placement::STAY_MS;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "newcomers",
+    name: "crash_after_join",
     about: "nodes join a cluster of one, and each time one of them loses its power right after",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

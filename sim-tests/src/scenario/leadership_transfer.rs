@@ -17,7 +17,7 @@ use trandb_client::Condition;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "transfer",
+    name: "leadership_transfer",
     about: "a leader transfers its leadership, and does not hear of its successor",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "relapse",
+    name: "old_disk_image",
     about: "a node comes back with an older copy of its disk",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "blank",
+    name: "blackout_with_disk_loss",
     about: "all nodes lose their power, one of them its disk, too",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

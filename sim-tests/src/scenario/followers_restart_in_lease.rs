@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "lenders",
+    name: "followers_restart_in_lease",
     about: "the followers of a leader restart at once, just as it is cut off, again and again",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

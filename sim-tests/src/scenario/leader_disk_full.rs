@@ -15,7 +15,7 @@ use trandb_runtime::disk::Full;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "heir",
+    name: "leader_disk_full",
     about: "the disks of nodes that lead fill up, and they hand over",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "demoted",
+    name: "voter_demotion",
     about: "seven nodes whose clocks are seconds apart, of which five vote, without faults",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(storm::script(cluster, plan, board)) },

@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 /// The scenario.
 pub(super) const SCENARIO: Scenario = Scenario {
-    name: "uneven",
+    name: "mixed_election_timeouts",
     about: "nodes with different election timeouts: a leader is cut off when another node has just restarted",
     plan,
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
