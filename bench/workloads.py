@@ -1,0 +1,136 @@
+"""Temporary clusters on loopback, and the workloads that profile_nodes.py and compare.py run on them."""
+
+import argparse
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+MIXES = {"puts": "put:100", "gets": "get:100", "scans": "scan:100", "transactions": "rmw:100"}
+PGBENCH_SCRIPTS = {"pgbench": "tpcb-like", "pgbench-select": "select-only"}
+WORKLOADS = [*MIXES, *PGBENCH_SCRIPTS]
+
+READY_SECONDS_MAX = 60
+WARM_UP_SECONDS = 2
+# Offsets from --port-base.
+PEER, HTTP, POSTGRES, NEXT_NODE = 1, 2, 5, 10
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError("must be at least 1")
+    return int(text)
+
+
+def argument_parser(description: str | None) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    parser.add_argument("--nodes", type=int, choices=(1, 3), default=1, help="the size of the cluster")
+    parser.add_argument("--seconds", type=positive, default=10, help="the duration of a measurement")
+    parser.add_argument("--clients", type=positive, default=8, help="connections")
+    parser.add_argument("--scale", type=positive, default=4, help="pgbench's scale factor")
+    parser.add_argument("--protocol", choices=("simple", "extended", "prepared"), default="prepared", help="pgbench's query mode")
+    parser.add_argument("--port", type=positive, default=9600, help="the first of 30 ports")
+    return parser
+
+
+def require(program: str | Path, advice: str) -> None:
+    if not shutil.which(program):
+        sys.exit(f"cannot find {program}: {advice}")
+
+
+def require_tools(workload: str) -> None:
+    if workload in PGBENCH_SCRIPTS:
+        require("pgbench", "install PostgreSQL (Debian: apt-get install postgresql)")
+
+
+def output(*command: str | Path) -> str:
+    result = subprocess.run(command, capture_output=True, text=True)
+    if result.returncode != 0:
+        sys.exit(f"{command[0]} exited with {result.returncode}:\n{result.stderr}")
+    return result.stdout
+
+
+@dataclass
+class Node:
+    process: subprocess.Popen[bytes]
+    port: int
+    log: Path
+
+    def wait_ready(self) -> None:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        deadline = time.monotonic() + READY_SECONDS_MAX
+        while self.process.poll() is None and time.monotonic() < deadline:
+            # The node prints a line once it listens. Until then, the port may belong to another database.
+            if self.log.with_suffix(".out").stat().st_size:
+                with contextlib.suppress(OSError), opener.open(f"http://127.0.0.1:{self.port + HTTP}/readyz", timeout=5):
+                    return
+            time.sleep(0.1)
+        sys.exit(f"the node did not start:\n{self.log.read_text()[-4000:]}")
+
+    def cpu_seconds(self) -> float:
+        user, system = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+@contextlib.contextmanager
+def cluster(program: Path, options: argparse.Namespace) -> Iterator[list[Node]]:
+    ports = [options.port + NEXT_NODE * nth for nth in range(options.nodes)]
+    seeds = ["--seeds", ",".join(f"127.0.0.1:{port + PEER}" for port in ports)] if len(ports) > 1 else []
+
+    with tempfile.TemporaryDirectory() as home, contextlib.ExitStack() as stack:
+        nodes = []
+        for port in ports:
+            log = Path(home, f"{port}.log")
+            command = [str(program), "--data-dir", f"{home}/{port}", "--port-base", str(port), "--end-with-parent", *seeds]
+            with log.with_suffix(".out").open("wb") as out, log.open("wb") as errors:
+                process = stack.enter_context(subprocess.Popen(command, stdout=out, stderr=errors))
+            stack.callback(process.kill)
+            nodes.append(Node(process, port, log))
+
+        for node in nodes:
+            node.wait_ready()
+        yield nodes
+
+
+@dataclass
+class Workload:
+    name: str
+    nodes: list[Node]
+    cli: Path
+    options: argparse.Namespace
+
+    def prepare(self) -> None:
+        """Loads the data and warms up."""
+        if self.name in MIXES:
+            self._bench(WARM_UP_SECONDS)
+        else:
+            self._pgbench("--initialize", "--quiet", f"--scale={self.options.scale}")
+            self.run(WARM_UP_SECONDS)
+
+    def run(self, seconds: int) -> float:
+        """Returns the operations per second."""
+        if self.name in MIXES:
+            return self._bench(seconds, "--no-fill")
+
+        load = [f"--builtin={PGBENCH_SCRIPTS[self.name]}", f"--client={self.options.clients}", f"--protocol={self.options.protocol}"]
+        return float(re.findall(r"tps = ([\d.]+)", self._pgbench("--no-vacuum", f"--time={seconds}", *load))[0])
+
+    def _bench(self, seconds: int, *flags: str) -> float:
+        addresses = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
+        load = [f"--mix={MIXES[self.name]}", f"--connections={self.options.clients}", f"--seconds={seconds}", "--warm-up-seconds=0"]
+        report = json.loads(output(self.cli, "--addr", addresses, "-o", "json", "bench", *load, *flags))
+        if report["errors"]:
+            print(f"warning: requests failed: {report['errors']}", file=sys.stderr)
+        return float(report["results"][-1]["ops_per_second"])
+
+    def _pgbench(self, *flags: str) -> str:
+        return output("pgbench", *flags, f"postgresql://trandb@127.0.0.1:{self.nodes[0].port + POSTGRES}/trandb")
