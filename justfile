@@ -6,17 +6,25 @@ default:
 build:
     cargo build --release --bin trandb-node --bin trandb
 
-# Everything that `cargo test` runs
+# The first tier of tests
 test *ARGS:
     cargo test --workspace {{ARGS}}
+
+# The second tier, which CI runs, or one step of any tier (`just ci help` lists them)
+ci *STEP:
+    .ci/run {{STEP}}
+
+# The third tier: sweeps, planted faults, upgrades, scale-out and chaos; takes hours
+long:
+    .ci/run long
 
 # Tests that need root or strace, which `cargo test` ignores
 system-tests *ARGS:
     .ci/run system {{ARGS}}
 
-# Only the tests that start real processes
+# The process tests of the first tier; `NAME -- --include-ignored` runs any other
 integration-test *ARGS:
-    cargo test -p trandb --test '*' {{ARGS}}
+    cargo test --workspace --test processes {{ARGS}}
 
 # A sweep of the deterministic simulation over so many seeds (docs/testing.md)
 sim SEEDS="100":
@@ -53,6 +61,14 @@ coverage *ARGS:
 proof *PATTERN:
     bench/proof {{PATTERN}}
 
+# Profiles nodes under a workload with perf: puts, gets, pgbench, pgbench-select and others (--help lists the options)
+profile WORKLOAD *ARGS:
+    bench/profile_nodes.py {{WORKLOAD}} {{ARGS}}
+
+# The throughput of two trandb-node programs, in alternating runs (--help lists the options)
+compare BASELINE CANDIDATE *ARGS:
+    bench/compare.py {{BASELINE}} {{CANDIDATE}} {{ARGS}}
+
 # TranDB beside etcd and Redis, with one table at the end; a quarter of an hour (bench/race has the options)
 race *ARGS:
     bench/race {{ARGS}}
@@ -87,23 +103,20 @@ cloud:
     .ci/cloud full
 
 # Reliability runs on real processes, with figures, all optimised (tests/chaos/mod.rs lists the variables)
-chaos *ARGS:
-    cargo test --release -p trandb --test chaos -- --ignored --nocapture --test-threads=1 {{ARGS}}
+chaos NAME="" *ARGS:
+    cargo test --release -p trandb --test processes -- --ignored --nocapture --test-threads=1 chaos::{{NAME}} {{ARGS}}
 
 # Real processes under faults, their histories judged; then faults planted in debug nodes, which must be found
 histories *ARGS:
-    cargo test -p trandb --test histories -- --ignored --nocapture --test-threads=1 {{ARGS}}
+    .ci/run histories {{ARGS}}
 
 # A thousand power cuts of each recording of a node under load (tests/power_cuts/mod.rs)
 power-cuts *ARGS:
-    TRANDB_POWER_CUTS=1000 TRANDB_POWER_CUT_MS=12000 cargo test -p trandb --test power_cuts -- --nocapture --include-ignored --test-threads=1 no_cut {{ARGS}}
+    TRANDB_POWER_CUTS=1000 TRANDB_POWER_CUT_MS=12000 cargo test --workspace --test processes -- --nocapture --include-ignored --test-threads=1 no_cut {{ARGS}}
 
 # A rolling upgrade under load from an earlier commit, which is built in target/previous, then back and forward again
 upgrade-test FROM="7e9e899":
-    rm -rf target/previous/source && mkdir -p target/previous/source
-    git archive {{FROM}} | tar -xm -C target/previous/source
-    cd target/previous/source && cargo build --locked --bin trandb-node --target-dir ..
-    TRANDB_PREVIOUS_NODE="$PWD/target/previous/debug/trandb-node" cargo test -p trandb --test alone rolling_upgrade -- --ignored
+    .ci/run upgrade {{FROM}}
 
 # Whether the dependencies' licences, sources and versions are as deny.toml says
 deny:
@@ -117,6 +130,6 @@ advisories:
 bench *ARGS:
     cargo run --release --bin trandb -- bench {{ARGS}}
 
-# What decides, beside `sim`: what CI runs, without installing anything
+# Formatting, lints, documentation and the first tier of tests
 check:
     .ci/run check

@@ -112,18 +112,20 @@ fn found_after(fault: &str, seconds: u64, tries: usize) -> usize {
 }
 
 #[test]
+#[ignore = "ci"]
 fn real_nodes_keep_their_promises() {
     sound(SHORT_SECONDS);
 }
 
 #[test]
+#[ignore = "long/histories: searches for a planted fault"]
 #[cfg(debug_assertions)]
 fn a_planted_fault_is_found_by_both_judges() {
     found_after("pass-intent", 6, 5);
 }
 
 #[test]
-#[ignore = "takes five minutes: just histories"]
+#[ignore = "long/histories: takes five minutes"]
 fn histories() {
     let seconds =
         std::env::var("TRANDB_SOAK_SECONDS").map_or(300, |text| text.parse().expect("a number of seconds"));
@@ -131,7 +133,7 @@ fn histories() {
 }
 
 #[test]
-#[ignore = "takes minutes: just histories"]
+#[ignore = "long/histories: takes minutes"]
 #[cfg(debug_assertions)]
 fn planted() {
     for (fault, seconds) in PLANTED {

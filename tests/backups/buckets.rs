@@ -63,7 +63,7 @@ fn start_server(folder: &Path, user: &str) -> (Server, String) {
 }
 
 #[test]
-#[ignore = "needs SeaweedFS: .ci/run s3"]
+#[ignore = "ci/s3: needs SeaweedFS"]
 fn backups_work_on_an_s3_server() {
     let folder = tempfile::tempdir().expect("a folder");
     let ((_server, endpoint), source, target) =
@@ -102,7 +102,7 @@ fn without_token(endpoint: &str) -> String {
 
 /// Google's XML API is modeled on S3's. This server checks neither its tokens nor its preconditions.
 #[test]
-#[ignore = "needs SeaweedFS: .ci/run s3"]
+#[ignore = "ci/s3: needs SeaweedFS"]
 fn backups_work_over_googles_xml_api() {
     let folder = tempfile::tempdir().expect("a folder");
     let (_server, endpoint) = start_server(folder.path(), "anonymous");
@@ -114,7 +114,7 @@ fn backups_work_over_googles_xml_api() {
 }
 
 #[test]
-#[ignore = "needs Azurite: .ci/run s3"]
+#[ignore = "ci/s3: needs Azurite"]
 fn backups_work_on_azurite() {
     let (prefix, addr) =
         (std::env::var("AZURITE").expect("AZURITE names an npm prefix"), Ports::free(1).remove(0).http);

@@ -5,6 +5,7 @@ use crate::harness::Cluster;
 use std::path::PathBuf;
 
 #[test]
+#[ignore = "ci"]
 fn every_missing_truncated_or_altered_file_and_a_wrong_key_is_named() {
     let (source, target, folder) = (single_node(), single_node(), tempfile::tempdir().expect("a folder"));
     let (directory, key) = (folder.path().join("backups"), file(folder.path(), "key", KEY));
@@ -57,6 +58,7 @@ fn every_missing_truncated_or_altered_file_and_a_wrong_key_is_named() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_encrypted_cluster_writes_a_plain_backup_only_when_told_to() {
     let cluster =
         Cluster::start_with(1, &["--partitions", "1"], vec![("TRANDB_STORAGE__KEY", KEY.to_owned())]);

@@ -71,6 +71,7 @@ fn a_backup_carries_all_data_models() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_backup_carries_automatic_indexes() {
     const SEARCH: &str = "SELECT id FROM tickets WHERE code = -7";
     let cluster = single_node();
@@ -96,7 +97,7 @@ fn a_backup_carries_automatic_indexes() {
 }
 
 #[test]
-#[ignore = "needs pg_dump: .ci/run drivers"]
+#[ignore = "ci/drivers: needs pg_dump"]
 fn a_dump_carries_spatial_objects_and_all_rows() {
     let cluster = single_node();
     run(&mut create(&cluster), "CREATE DATABASE copy");

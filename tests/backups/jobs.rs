@@ -30,6 +30,7 @@ fn kill_during(cluster: &mut Cluster, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_backup_and_a_restore_survive_the_loss_of_their_node() {
     let folder = tempfile::tempdir().expect("a folder");
     let (destination, mut source) = (folder.path().display(), Cluster::start(3, &["--partitions", "2"]));
@@ -50,6 +51,7 @@ fn a_backup_and_a_restore_survive_the_loss_of_their_node() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_schedule_prunes_and_an_expired_hold_leads_to_a_full_backup() {
     let cluster = Cluster::start_with(
         1,

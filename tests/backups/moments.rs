@@ -71,6 +71,7 @@ fn dump(addr: &str, begin: &str) -> Result<Vec<String>, String> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn restores_to_random_moments_equal_the_source_under_transfers_schema_changes_and_kills() {
     let mut source = Cluster::start(3, &["--partitions", "3"]);
     let folder = tempfile::tempdir().expect("a folder");

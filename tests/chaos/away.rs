@@ -27,7 +27,7 @@ const LOOK: Duration = Duration::from_millis(250);
 const BACK_MAX: Duration = Duration::from_secs(300);
 
 #[test]
-#[ignore = "takes four minutes: just chaos away"]
+#[ignore = "long/chaos: takes four minutes"]
 fn away() {
     let keys = settings::number("TRANDB_CHAOS_KEYS", 1_000_000);
     let runtime = Runtime::new().expect("a runtime");

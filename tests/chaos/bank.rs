@@ -151,7 +151,7 @@ fn client(runtime: &Runtime, addrs: &[String], first: usize) -> Client {
 }
 
 #[test]
-#[ignore = "takes minutes: just chaos bank"]
+#[ignore = "long/chaos: takes minutes"]
 fn bank() {
     let seed = settings::seed();
     let mut random = StdRng::seed_from_u64(seed);

@@ -35,7 +35,7 @@ fn ports(Addresses { native, peer, http }: Addresses) -> Ports {
 }
 
 #[test]
-#[ignore = "takes a minute and root: just chaos"]
+#[ignore = "long/chaos: takes a minute and root"]
 fn cut_off() {
     let network = Network::new(3).unwrap_or_else(|why| {
         panic!("this test needs network namespaces (root, and `ip` of iproute2): {why}")

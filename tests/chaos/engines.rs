@@ -22,7 +22,7 @@ const HISTORY_MS: u64 = 5000;
 const ENGINES: [&str; 2] = ["sled", "fjall"];
 
 #[test]
-#[ignore = "takes a minute: just chaos engines"]
+#[ignore = "long/chaos: takes a minute"]
 fn engines() {
     let mut figures = Figures::new("storage engines side by side");
     for engine in ENGINES {

@@ -24,7 +24,7 @@ const BURST: u64 = 100;
 const REPLICAS: usize = 3;
 
 #[test]
-#[ignore = "takes ten minutes: just chaos growth"]
+#[ignore = "long/chaos: takes ten minutes"]
 fn growth() {
     let (first, rounds) = (settings::seed(), settings::number("TRANDB_CHAOS_GROWTH_ROUNDS", 50_u64));
     let run = |cluster: u64| -> Vec<(u64, usize)> {

@@ -26,7 +26,7 @@ const REQUESTS: u64 = 500;
 const HELD: Duration = Duration::from_secs(15);
 
 #[test]
-#[ignore = "takes a minute: just chaos"]
+#[ignore = "long/chaos: takes a minute"]
 fn idle_cluster() {
     let cluster = Cluster::start(3, &[]);
     std::thread::sleep(SETTLED);
@@ -50,7 +50,7 @@ fn idle_cluster() {
 }
 
 #[test]
-#[ignore = "takes a minute and 10000 descriptors: just chaos"]
+#[ignore = "long/chaos: takes a minute and 10000 descriptors"]
 fn idle_connections() {
     let limit: u64 = settings::number("TRANDB_CHAOS_CONNECTIONS", 10_000);
     let open = rlimit::increase_nofile_limit(u64::MAX).expect("the limit can be read");

@@ -19,7 +19,7 @@ const CALM_JITTER_MS: u64 = 500;
 const OUTAGE_P99: Duration = Duration::from_secs(1);
 
 #[test]
-#[ignore = "takes minutes: just chaos"]
+#[ignore = "long/chaos: takes minutes"]
 fn kill_loop() {
     let mut random = StdRng::seed_from_u64(settings::seed());
     let kills: u32 = settings::number("TRANDB_CHAOS_KILLS", 20);

@@ -209,13 +209,13 @@ fn rounds(nodes: usize) {
 }
 
 #[test]
-#[ignore = "takes minutes: just chaos"]
+#[ignore = "long/chaos: takes minutes"]
 fn kill_rounds_of_one() {
     rounds(1);
 }
 
 #[test]
-#[ignore = "takes minutes: just chaos"]
+#[ignore = "long/chaos: takes minutes"]
 fn kill_rounds_of_three() {
     rounds(3);
 }

@@ -32,7 +32,7 @@ const LARGE_KEYS: usize = 4;
 const SMALL_P99: Duration = Duration::from_millis(10);
 
 #[test]
-#[ignore = "takes a minute: just chaos"]
+#[ignore = "long/chaos: takes a minute"]
 fn large_values() {
     // What the clients of large values do to a runtime is not what is measured: the small ones have their own.
     let runtime = Runtime::new().expect("a runtime");

@@ -34,7 +34,7 @@ const SLICE_SECONDS: u64 = 10;
 const REST: Duration = Duration::from_secs(90);
 
 #[test]
-#[ignore = "takes minutes: just chaos overwrites"]
+#[ignore = "long/chaos: takes minutes"]
 fn overwrites() {
     let wanted = settings::number("TRANDB_CHAOS_OVERWRITES", OVERWRITES);
     let value_bytes = settings::number("TRANDB_CHAOS_VALUE_BYTES", VALUE_BYTES);

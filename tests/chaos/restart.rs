@@ -29,7 +29,7 @@ const BACK_MAX: Duration = Duration::from_secs(300);
 pub(crate) const SETTLED: Duration = Duration::from_secs(40);
 
 #[test]
-#[ignore = "takes two minutes per million keys: just chaos restart"]
+#[ignore = "long/chaos: takes two minutes per million keys"]
 fn restart() {
     let keys = settings::number("TRANDB_CHAOS_KEYS", 1_000_000);
     let mut figures = Figures::new("restart with many keys, of 16 + 100 bytes");

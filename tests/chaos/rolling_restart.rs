@@ -24,7 +24,7 @@ const VALUE_BYTES: usize = 100_000;
 const FILLERS: usize = 4;
 
 #[test]
-#[ignore = "takes five to ten minutes and 5 GB of memory: just chaos rolling_restart"]
+#[ignore = "long/chaos: takes five to ten minutes and 5 GB of memory"]
 fn rolling_restart() {
     let values = settings::number("TRANDB_CHAOS_MISSED_MB", 400_usize) * 1_000_000 / VALUE_BYTES;
     let mut cluster = Cluster::start(3, &[]);

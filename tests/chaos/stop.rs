@@ -28,7 +28,7 @@ const GAP: Duration = Duration::from_secs(1);
 const GROWTH_MIB: f64 = 256.0;
 
 #[test]
-#[ignore = "takes a minute: just chaos"]
+#[ignore = "long/chaos: takes a minute"]
 fn stop_and_continue() {
     let mut random = StdRng::seed_from_u64(settings::seed());
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

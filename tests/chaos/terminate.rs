@@ -13,7 +13,7 @@ const CALM: Duration = Duration::from_secs(3);
 const DRAIN: Duration = Duration::from_secs(30);
 
 #[test]
-#[ignore = "takes a minute: just chaos"]
+#[ignore = "long/chaos: takes a minute"]
 fn terminate() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let mut cluster = Cluster::start(3, &[]);

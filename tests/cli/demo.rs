@@ -4,6 +4,7 @@ use crate::cli::terminal::{Terminal, free_port_base};
 use crate::harness::program;
 
 #[test]
+#[ignore = "ci"]
 fn a_node_is_killed_and_nothing_is_lost() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut command = program(env!("CARGO_BIN_EXE_trandb"));

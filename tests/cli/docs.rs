@@ -30,7 +30,7 @@ const OTHERS: [&str; 7] = [
     "docs/sql.md",
 ];
 
-/// Commands that are not typed. They build, or they run until they are stopped; `local.rs`, `demo.rs`, `prompt.rs`, `together/recovery.rs`
+/// Commands that are not typed. They build, or they run until they are stopped; `local.rs`, `demo.rs`, `prompt.rs`, `cluster/recovery.rs`
 /// and the tests of `trandb-sim` run those programs.
 const NOT_RUN: [&str; 9] = [
     ".ci/run ",
@@ -77,6 +77,7 @@ fn every_page_with_commands_is_tested_and_names_existing_recipes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn every_command_of_the_docs_works_in_order() {
     let cluster = Cluster::single(&["--partitions", "4", "--group", "europe"]);
     let mut shell = Shell::start(&cluster.nodes[0].ports);
@@ -87,6 +88,7 @@ fn every_command_of_the_docs_works_in_order() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_operations_page_works() {
     let mut cluster = Cluster::start(3, &["--partitions", "2"]);
     let third = cluster.nodes.iter().position(|node| node.view().answered_by.0 == 3).expect("n3");
@@ -107,6 +109,7 @@ fn the_operations_page_works() {
 
 /// The page has three clusters: the source, a new one to restore into, and a standby.
 #[test]
+#[ignore = "ci"]
 fn the_backup_runbook_works() {
     let [source, restored, standby] = [(); 3].map(|()| Cluster::single(&["--partitions", "2"]));
     let mut shell = Shell::start(&source.nodes[0].ports);
@@ -124,7 +127,7 @@ fn the_backup_runbook_works() {
 }
 
 #[test]
-#[ignore = "needs psql and openssl: .ci/run drivers"]
+#[ignore = "ci/drivers: needs psql and openssl"]
 fn the_security_and_monitoring_pages_work() {
     let ports = Ports::free(1).remove(0);
     let mut shell = Shell::start(&ports);
@@ -172,7 +175,7 @@ fn the_security_and_monitoring_pages_work() {
 }
 
 #[test]
-#[ignore = "needs psql and pg_dump: .ci/run drivers"]
+#[ignore = "ci/drivers: needs psql and pg_dump"]
 fn the_sql_page_works() {
     let page = read("docs/sql.md");
     let on_fresh_node = |commands: Vec<String>| {
@@ -204,7 +207,7 @@ fn sql_blocks(page: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs the examples that `cargo test --workspace` builds: .ci/run drivers"]
+#[ignore = "ci/drivers: needs the examples that `cargo test --workspace` builds"]
 fn the_client_examples_work() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let ports = &cluster.nodes[0].ports;

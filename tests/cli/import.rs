@@ -62,6 +62,7 @@ fn stored(node: &Node) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_import_that_is_killed_goes_on_where_it_was() {
     let folder = tempfile::tempdir().expect("a folder");
     let resume = folder.path().join("progress");
@@ -84,6 +85,7 @@ fn an_import_that_is_killed_goes_on_where_it_was() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_import_outlasts_the_death_of_its_node() {
     let folder = tempfile::tempdir().expect("a folder");
     let resume = folder.path().join("progress");
@@ -139,6 +141,7 @@ fn what_was_exported_is_imported_bit_for_bit() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_bad_row_is_named_and_nothing_is_dropped_silently() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("users.csv");
@@ -161,6 +164,7 @@ fn a_bad_row_is_named_and_nothing_is_dropped_silently() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_export_keeps_expiry_times_and_binary_keys_and_says_what_it_omits() {
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::single(&["--partitions", "2"]);

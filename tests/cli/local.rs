@@ -16,6 +16,7 @@ fn local(home: &Path, base: u16) -> Command {
 }
 
 #[test]
+#[ignore = "ci"]
 fn its_data_stays_and_its_nodes_come_back_when_asked() {
     let home = tempfile::tempdir().expect("a folder");
     let base = free_port_base();
@@ -60,6 +61,7 @@ fn its_data_stays_and_its_nodes_come_back_when_asked() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn it_begins_anew_only_when_that_is_confirmed() {
     let home = tempfile::tempdir().expect("a folder");
     let base = free_port_base();
@@ -96,6 +98,7 @@ fn its_nodes_end_with_it() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn it_warns_when_secured_data_is_started_without_tls() {
     let home = tempfile::tempdir().expect("a folder");
     let base = free_port_base();

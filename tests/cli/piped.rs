@@ -52,6 +52,7 @@ fn lines_are_done_side_by_side_and_answered_in_order() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn failures_name_their_line_and_the_first_decides_the_exit_code() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let addr = &cluster.nodes[0].ports.native;
@@ -69,6 +70,7 @@ fn failures_name_their_line_and_the_first_decides_the_exit_code() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_program_can_wait_for_each_answer() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let mut child = spawn(&cluster.nodes[0].ports.native);

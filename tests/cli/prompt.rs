@@ -35,6 +35,7 @@ fn what_is_typed_is_kept_and_completed() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_sql_prompt_reports_rollbacks_and_keeps_its_history_private() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let history = tempfile::NamedTempFile::new().expect("a file");

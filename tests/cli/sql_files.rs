@@ -45,6 +45,7 @@ fn failed((code, _, messages): (i32, String, String), expected: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn sql_does_not_guess_between_two_clusters() {
     let (one, other) = (Cluster::single(&[]), Cluster::single(&[]));
     let addrs = format!("{},{}", one.addrs(), other.addrs());
@@ -53,6 +54,7 @@ fn sql_does_not_guess_between_two_clusters() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_file_may_have_a_byte_order_mark_and_the_rows_of_a_copy() {
     let database = Database::start();
     assert_eq!(succeeded(database.file("\u{feff}SELECT 1 AS n;\n", &[])), "n\n1\n");
@@ -114,6 +116,7 @@ fn a_file_that_fails_leaves_nothing_or_says_what_it_left() {
 
 /// The expected rows and errors are those of PostgreSQL 15.
 #[test]
+#[ignore = "ci"]
 fn copy_reads_line_ends_quotes_and_escapes_as_postgresql_does() {
     let database = Database::start();
     database.query("CREATE TABLE c (id int, name text)");
@@ -147,6 +150,7 @@ fn copy_reads_line_ends_quotes_and_escapes_as_postgresql_does() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn global_options_without_effect_are_named_in_a_warning() {
     let cluster = Cluster::single(&[]);
     let (addr, pg) = (&cluster.nodes[0].ports.native, &cluster.nodes[0].ports.postgres);

@@ -26,7 +26,8 @@ pub(crate) struct Terminal {
 
 impl Terminal {
     pub(crate) fn run(command: &mut Command) -> Self {
-        let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("there are pseudo-terminals");
+        let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC)
+            .expect("there are pseudo-terminals");
         grantpt(&terminal).and_then(|()| unlockpt(&terminal)).expect("it is ours");
         let size = Winsize { ws_row: 50, ws_col: 160, ws_xpixel: 0, ws_ypixel: 0 };
         tcsetwinsize(&terminal, size).expect("any size will do");

@@ -123,6 +123,7 @@ fn expect_unlocked(node: &Node, kind: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn killing_any_actor_loses_nothing_and_releases_its_locks() {
     let mut cluster = Cluster::start_with_hooks(3, &["--partitions", "3"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.postgres.clone()).collect();
@@ -163,6 +164,7 @@ fn killing_any_actor_loses_nothing_and_releases_its_locks() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn partitions_that_wait_for_a_killed_oracle_take_writes_again() {
     let cluster = Cluster::start_with_hooks(3, &["--partitions", "3"]);
     cluster.wait_spread();

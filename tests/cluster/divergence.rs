@@ -114,6 +114,7 @@ fn damage(
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_byte_that_changes_in_memory_is_found_and_repaired_while_clients_go_on() {
     let mut cluster = Cluster::start_with_hooks(3, &["--partitions", "8"]);
     cluster.wait_spread();
@@ -165,6 +166,7 @@ fn a_byte_that_changes_in_memory_is_found_and_repaired_while_clients_go_on() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_single_replica_is_alarmed_serves_on_and_is_right_after_a_restart() {
     let mut cluster = Cluster::start_with_hooks(1, &["--partitions", "2"]);
     let node = &mut cluster.nodes[0];

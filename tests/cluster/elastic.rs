@@ -68,6 +68,7 @@ const ACCOUNTS: &str = "CREATE TABLE accounts (id int PRIMARY KEY, n int); INSER
                         INSERT INTO accounts VALUES (0, 0)";
 
 #[test]
+#[ignore = "ci"]
 fn transactions_locks_history_feeds_and_backups_continue_across_splits_and_merges() {
     let patient = vec![("TRANDB_TXN__IDLE_TIMEOUT_MS", "300000".to_owned())];
     let cluster = Cluster::start_with(3, &["--partitions", "2"], patient);
@@ -144,6 +145,7 @@ fn transactions_locks_history_feeds_and_backups_continue_across_splits_and_merge
 }
 
 #[test]
+#[ignore = "ci"]
 fn batch_ids_from_before_a_restart_and_a_split_are_replaced_at_once() {
     let mut cluster = Cluster::start(1, &["--partitions", "1"]);
     let client = cluster.client();
@@ -158,6 +160,7 @@ fn batch_ids_from_before_a_restart_and_a_split_are_replaced_at_once() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_deleted_replica_is_not_created_again_after_a_crash() {
     let verbose = vec![("RUST_LOG", "info,trandb_actors::partition=debug".to_owned())];
     let mut cluster = Cluster::start_with(1, &["--partitions", "1"], verbose);
@@ -175,6 +178,7 @@ fn a_deleted_replica_is_not_created_again_after_a_crash() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_ordered_keyspace_splits_as_it_grows_and_merges_after_deletion() {
     let mut cluster = Cluster::start(1, &["--partitions", "1"]);
     refused(&cluster, "setting set split.size 1", "expected 64KiB to 1024GiB");
@@ -233,6 +237,7 @@ fn a_follower_serves_linearizable_and_stale_gets() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_dead_node_is_replaced_and_others_are_drained_and_decommissioned() {
     let mut cluster = Cluster::start(5, &["--partitions", "3"]);
     let client = cluster.client();
@@ -272,6 +277,7 @@ fn a_dead_node_is_replaced_and_others_are_drained_and_decommissioned() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_hot_range_splits_by_load_and_merges_when_it_is_idle() {
     let cluster = Cluster::start(2, &["--partitions", "1"]);
     for command in [
@@ -298,6 +304,7 @@ fn a_hot_range_splits_by_load_and_merges_when_it_is_idle() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn reads_stay_in_their_zone_and_the_loss_of_a_zone_stops_nothing() {
     let zones = ["a", "a", "b", "c"].map(|zone| vec!["env".to_owned(), format!("TRANDB_NODE__ZONE={zone}")]);
     let mut cluster =
@@ -341,6 +348,7 @@ fn reads_stay_in_their_zone_and_the_loss_of_a_zone_stops_nothing() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn of_two_concurrent_decommissions_that_leave_too_few_nodes_one_is_refused() {
     let mut cluster = Cluster::start(4, &["--partitions", "1"]);
     fill(&cluster.client(), "k", 5);
@@ -364,6 +372,7 @@ fn of_two_concurrent_decommissions_that_leave_too_few_nodes_one_is_refused() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_founder_may_fail_as_soon_as_three_voters_are_shown() {
     let mut cluster = Cluster::start(1, &["--partitions", "3"]);
     fill(&cluster.client(), "k", 20);
@@ -442,19 +451,19 @@ fn grow_and_shrink(kills: bool, is_busy: bool) {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long/scale-out: takes minutes"]
 fn a_cluster_grows_and_shrinks_without_an_error() {
     grow_and_shrink(false, true);
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long/scale-out: takes minutes"]
 fn a_cluster_grows_and_shrinks_through_kills() {
     grow_and_shrink(true, true);
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long/scale-out: takes minutes"]
 fn a_cluster_grows_and_shrinks_through_kills_while_idle() {
     grow_and_shrink(true, false);
 }

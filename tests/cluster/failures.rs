@@ -120,6 +120,7 @@ fn killing_one_of_three_loses_nothing() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn by_default_calls_use_ractor_and_forwarded_requests_do_not() {
     const REQUESTS: u32 = 300;
     let default = vec![("TRANDB_PEER__TRANSPORT", "auto".to_owned())];
@@ -142,12 +143,13 @@ fn by_default_calls_use_ractor_and_forwarded_requests_do_not() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn ractor_and_sled_lose_nothing_in_three_kills() {
     kill_with_ractor_and_sled(3);
 }
 
 #[test]
-#[ignore = "takes a minute: .ci/run ractor-sled"]
+#[ignore = "ci/ractor-sled: takes a minute"]
 fn ractor_and_sled_lose_nothing_in_twenty_kills() {
     kill_with_ractor_and_sled(20);
 }
@@ -171,6 +173,7 @@ fn kill_with_ractor_and_sled(kills: usize) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_frozen_node_never_answers_with_the_past() {
     /// Registers; some are led by the frozen node.
     const REGISTERS: usize = 8;
@@ -252,6 +255,7 @@ fn a_frozen_node_never_answers_with_the_past() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_that_is_asked_to_go_disturbs_no_caller() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let writers = Writers::new();

@@ -23,6 +23,7 @@ fn leads(node: &Node) -> Vec<(u64, Option<trandb_client::NodeId>)> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_groups_of_a_node_share_their_heartbeats() {
     let cluster = Cluster::start(3, &["--partitions", "16"]);
     // Leaders first find their places.

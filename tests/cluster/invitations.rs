@@ -51,6 +51,7 @@ fn whoever_is_invited_comes_in_and_others_are_told_what_to_do() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn invitations_are_listed_and_taken_back() {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     let list = || -> Vec<Value> {

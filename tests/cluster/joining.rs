@@ -19,6 +19,7 @@ fn check(client: &Client) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_cluster_of_one_grows_to_three_and_outlives_the_first() {
     let mut cluster = Cluster::start(1, &["--partitions", "4"]);
     fill(&cluster.nodes[0].client());
@@ -45,6 +46,7 @@ fn a_cluster_of_one_grows_to_three_and_outlives_the_first() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn partitions_of_one_replica_move_to_a_node_that_joins() {
     let mut cluster = Cluster::start(1, &["--partitions", "4", "--replication", "1"]);
     fill(&cluster.nodes[0].client());
@@ -63,6 +65,7 @@ fn partitions_of_one_replica_move_to_a_node_that_joins() {
 
 /// Five vote in the system group; the others only hear what it decides, and must hear all of it.
 #[test]
+#[ignore = "ci"]
 fn a_sixth_node_and_a_seventh_are_told_what_five_decide() {
     let mut cluster = Cluster::start(5, &["--partitions", "4"]);
     fill(&cluster.client());
@@ -86,6 +89,7 @@ fn a_sixth_node_and_a_seventh_are_told_what_five_decide() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_that_lost_its_disk_comes_back_as_another_and_gets_its_replicas() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client());
@@ -117,6 +121,7 @@ fn a_node_that_lost_its_disk_comes_back_as_another_and_gets_its_replicas() {
 /// The smaller id dials, so that nobody could reach the last one, nor it anybody; and two of three are no majority without each
 /// other. All were started with the addresses that everybody had in the beginning.
 #[test]
+#[ignore = "ci"]
 fn members_that_move_are_found_where_they_are() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client());

@@ -20,6 +20,7 @@ fn expect_probe(addr: &str, path: &str, status: u16, text: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_secured_cluster_is_probed_and_two_lost_volumes_found_no_second_one() {
     let folder = tempfile::tempdir().expect("a folder");
     let (certs, password) =
@@ -83,6 +84,7 @@ fn a_secured_cluster_is_probed_and_two_lost_volumes_found_no_second_one() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_stopping_node_serves_during_its_delay() {
     let probe = Ports::free(1).remove(0).http;
     let mut cluster = Cluster::start_with(
@@ -100,6 +102,7 @@ fn a_stopping_node_serves_during_its_delay() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_cipher_changes_on_existing_data_and_the_key_command_needs_no_shell() {
     let folder = tempfile::tempdir().expect("a folder");
     let (ports, key) = (Ports::free(1).remove(0), file(folder.path(), "key", KEY));
@@ -121,7 +124,7 @@ fn the_cipher_changes_on_existing_data_and_the_key_command_needs_no_shell() {
 }
 
 #[test]
-#[ignore = "needs openssl: .ci/run drivers"]
+#[ignore = "ci/drivers: needs openssl"]
 fn openssl_negotiates_only_the_configured_versions_and_suites() {
     let folder = tempfile::tempdir().expect("a folder");
     let certs = folder.path().join("certs").display().to_string();
@@ -162,6 +165,7 @@ fn openssl_negotiates_only_the_configured_versions_and_suites() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn settings_that_would_have_no_effect_are_refused() {
     let folder = tempfile::tempdir().expect("a folder");
     let password = |name, text| format!("auth.admin_password_file = '{}'", file(folder.path(), name, text));
@@ -187,6 +191,7 @@ fn settings_that_would_have_no_effect_are_refused() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn only_a_valid_schedule_replaces_the_others() {
     let (cluster, folder) = (single_node(), tempfile::tempdir().expect("a folder"));
     let schedule =

@@ -41,6 +41,7 @@ fn user(cluster: &Cluster, node: usize, keyspace: &str) -> Client {
 }
 
 #[test]
+#[ignore = "ci"]
 fn prefixes_lie_on_their_group_of_nodes_and_move_when_it_is_another() {
     let cluster = cluster();
     // Nodes say where they belong a moment after they serve.
@@ -79,6 +80,7 @@ fn prefixes_lie_on_their_group_of_nodes_and_move_when_it_is_another() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn compressed_values_take_less_and_can_be_changed_in_place() {
     let cluster = Cluster::single(&[]);
     create(&cluster, "create small --compression lz4");
@@ -108,6 +110,7 @@ fn compressed_values_take_less_and_can_be_changed_in_place() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_keyspace_forgets_its_past_in_its_own_time() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     create(&cluster, "create short --history 1s");

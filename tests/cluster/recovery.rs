@@ -27,6 +27,7 @@ fn check(node: &Node, value: &[u8]) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_survivor_goes_on_with_all_that_it_had_and_others_come_in_again() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     for key in 0..KEYS {
@@ -80,6 +81,7 @@ fn a_survivor_goes_on_with_all_that_it_had_and_others_come_in_again() {
 
 /// The recovery is cut off after its one batch of the log, before the directory's identity says so, too.
 #[test]
+#[ignore = "ci"]
 fn partitions_without_a_replica_on_the_survivor_begin_anew() {
     let mut cluster = Cluster::start(3, &["--partitions", "4", "--replication", "1"]);
     let path = |key: usize| format!("/keys/k{key}");

@@ -53,6 +53,7 @@ fn is_refused(node: &mut Node, arguments: &[&str], why: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_damaged_log_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client(), 0);
@@ -87,6 +88,7 @@ fn a_damaged_log_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for(
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_damaged_checkpoint_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");
@@ -119,6 +121,7 @@ fn a_damaged_checkpoint_is_refused_and_rebuilt_from_the_others_where_that_is_ask
 
 /// As when a snapshot of a machine is put back: it has forgotten what its node acknowledged since.
 #[test]
+#[ignore = "ci"]
 fn an_older_copy_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client(), 0);
@@ -152,6 +155,7 @@ fn an_older_copy_is_refused_and_rebuilt_from_the_others_where_that_is_asked_for(
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_whose_data_was_put_aside_founds_no_cluster() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     fill(&cluster.client(), 0);
@@ -176,6 +180,7 @@ fn a_node_whose_data_was_put_aside_founds_no_cluster() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_that_is_alone_is_not_rebuilt() {
     let mut cluster = Cluster::single(&["--partitions", "4"]);
     fill(&cluster.client(), 0);

@@ -41,6 +41,7 @@ fn has_first_segment(node: &Node) -> bool {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_snapshot_whose_link_breaks_goes_on_where_it_was() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");

@@ -21,6 +21,7 @@ fn catch_up(primary: &Cluster, standby: &Cluster) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_standby_follows_data_and_schema_changes_through_a_kill_and_is_promoted_without_its_primary() {
     let (primary, mut standby) = (single_node(), Cluster::start(3, &["--partitions", "3"]));
     let mut sql = connect(&primary.nodes[0].ports.postgres);
@@ -93,6 +94,7 @@ fn a_standby_follows_data_and_schema_changes_through_a_kill_and_is_promoted_with
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_standby_connects_over_tls_as_an_administrator_and_a_planned_promotion_loses_nothing() {
     let folder = tempfile::tempdir().expect("a folder");
     let (certificates, password) =

@@ -76,6 +76,7 @@ fn runs_in(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn data_beyond_the_memory_limit_survives_a_kill_and_reaches_a_new_replica() {
     const BYTES: usize = 128 << 10;
     let keys = LIMIT as usize * 5 / 4 / BYTES;
@@ -102,6 +103,7 @@ fn data_beyond_the_memory_limit_survives_a_kill_and_reaches_a_new_replica() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn history_leaves_memory_and_moves_to_the_cold_tier() {
     const KEYS: usize = 50;
     const BYTES: usize = 16 << 10;
@@ -199,6 +201,7 @@ fn a_damaged_block_is_an_error_and_never_an_absent_key() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_damaged_block_is_repaired_from_a_replica() {
     let mut cluster = start_filled(3);
     damage_runs(&mut cluster.nodes[2]);
@@ -211,6 +214,7 @@ fn a_damaged_block_is_repaired_from_a_replica() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_bulk_load_exceeds_the_transaction_limit_and_appears_at_once() {
     let cluster =
         Cluster::start_with(3, &["--partitions", "3"], vec![("TRANDB_TXN__BYTES_MAX", "1048576".to_owned())]);
@@ -241,6 +245,7 @@ fn a_bulk_load_exceeds_the_transaction_limit_and_appears_at_once() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_copy_into_a_new_or_empty_table_is_not_limited_by_memory() {
     const ROWS: usize = 10_000;
     /// A debug build that runs SQL has 80 MiB resident without any data.
@@ -270,6 +275,7 @@ fn a_copy_into_a_new_or_empty_table_is_not_limited_by_memory() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_delimiter_of_copy_can_have_several_bytes() {
     let cluster = Cluster::start(1, &["--partitions", "1"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);

@@ -186,6 +186,7 @@ const PHASES: &[(&str, &str)] = &[
 ];
 
 #[test]
+#[ignore = "ci"]
 fn each_phase_of_a_batch_is_a_span_of_its_request() {
     let collector = Collector::start();
     let cluster = collector.cluster();
@@ -222,6 +223,7 @@ fn each_phase_of_a_batch_is_a_span_of_its_request() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn each_step_of_a_transaction_is_a_span_of_its_own_request() {
     let collector = Collector::start();
     let cluster = collector.cluster();
@@ -254,6 +256,7 @@ fn each_step_of_a_transaction_is_a_span_of_its_own_request() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_starts_without_traces_if_their_protocol_is_not_built() {
     let environment = [("OTEL_TRACES_EXPORTER", "otlp"), ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")];
     let cluster = Cluster::start_with(
@@ -265,6 +268,7 @@ fn a_node_starts_without_traces_if_their_protocol_is_not_built() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn sql_statements_are_traced_to_a_collector_behind_tls() {
     let collector = Collector::start();
     let folder = tempfile::tempdir().expect("a folder");

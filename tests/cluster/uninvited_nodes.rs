@@ -78,6 +78,7 @@ fn has_only(cluster: &Cluster, members: &[NodeId]) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn strangers_beside_a_single_node() {
     let mut cluster = Cluster::start(1, &["--partitions", "4"]);
     come_and_go(&cluster, &[]);
@@ -89,6 +90,7 @@ fn strangers_beside_a_single_node() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn strangers_beside_a_cluster_of_three() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let members = [1, 2, 3].map(NodeId);

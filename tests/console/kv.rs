@@ -10,7 +10,7 @@ use std::net::TcpListener;
 const KEY: &str = "<img src=x onerror=alert(1)>\n'\"&../..";
 
 #[test]
-#[ignore = "needs Chromium; .ci/run installs it and runs this"]
+#[ignore = "ci/console: needs Chromium"]
 fn the_page_shows_the_cluster_and_writes_keys() {
     let mut cluster = Cluster::start(3, &["--partitions", "4", "--zone", "west"]);
     let client = cluster.client();
@@ -70,7 +70,7 @@ fn the_page_shows_the_cluster_and_writes_keys() {
 }
 
 #[test]
-#[ignore = "needs Chromium; .ci/run installs it and runs this"]
+#[ignore = "ci/console: needs Chromium"]
 fn the_page_has_keyspaces_and_keeps_expiry_times() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];
@@ -108,7 +108,7 @@ fn the_page_has_keyspaces_and_keeps_expiry_times() {
 }
 
 #[test]
-#[ignore = "needs Chromium; .ci/run installs it and runs this"]
+#[ignore = "ci/console: needs Chromium"]
 fn the_page_asks_who_is_there() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
@@ -135,7 +135,7 @@ fn the_page_asks_who_is_there() {
 }
 
 #[test]
-#[ignore = "needs Chromium; .ci/run installs it and runs this"]
+#[ignore = "ci/console: needs Chromium"]
 fn a_page_of_another_site_can_do_nothing() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];

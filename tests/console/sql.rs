@@ -60,7 +60,7 @@ fn wait_for_text(browser: &mut Browser, selector: &str, text: &str) {
 }
 
 #[test]
-#[ignore = "needs Chromium; .ci/run installs it and runs this"]
+#[ignore = "ci/console: needs Chromium"]
 fn the_console_runs_queries_draws_plans_and_suggests_indexes() {
     let cluster = Cluster::single(&[]);
     let mut sql = connect(&cluster.nodes[0].ports.postgres);

@@ -29,7 +29,7 @@ fn dump_after(script: &str, postgres: &Postgres) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL 15: .ci/run differential"]
+#[ignore = "ci/differential: needs PostgreSQL 15"]
 fn postgresql_restores_the_original_database_from_a_dump() {
     let postgres = Postgres::start();
     postgres.connect("ada").batch_execute("CREATE ROLE clerk; CREATE ROLE auditor").expect("ada may do that");

@@ -162,25 +162,25 @@ impl<'a> Round<'a> {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL 15: .ci/run differential"]
+#[ignore = "ci/differential: needs PostgreSQL 15"]
 fn transactions_agree_with_postgresql() {
     compare(&FOREIGN_KEYS, 200);
 }
 
 #[test]
-#[ignore = "needs PostgreSQL 15: .ci/run differential"]
+#[ignore = "ci/differential: needs PostgreSQL 15"]
 fn triggers_policies_and_inverted_indexes_agree_with_postgresql() {
     compare(&documents::DOCUMENTS, 60);
 }
 
 #[test]
-#[ignore = "needs PostgreSQL 15 and PostGIS: .ci/run models"]
+#[ignore = "ci/models: needs PostgreSQL 15 and PostGIS"]
 fn data_models_agree_with_postgresql() {
     compare(&models::MODELS, 60);
 }
 
 #[test]
-#[ignore = "needs PostgreSQL 15: .ci/run differential"]
+#[ignore = "ci/differential: needs PostgreSQL 15"]
 fn automatic_indexes_agree_with_postgresql() {
     compare(&automatic::AUTOMATIC, 60);
 }

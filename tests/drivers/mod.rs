@@ -25,43 +25,43 @@ fn runs_on(nodes: usize, file: Option<&str>, variable: &str) {
 }
 
 #[test]
-#[ignore = "needs a program that is built apart: .ci/run drivers"]
+#[ignore = "ci/drivers: needs a program that is built apart"]
 fn rust() {
     runs(None, "DRIVERS_RUST");
 }
 
 #[test]
-#[ignore = "needs Python and its drivers: .ci/run drivers"]
+#[ignore = "ci/drivers: needs Python and its drivers"]
 fn python() {
     runs(Some("program.py"), "DRIVERS_PYTHON");
 }
 
 #[test]
-#[ignore = "needs Python and Django: .ci/run drivers"]
+#[ignore = "ci/drivers: needs Python and Django"]
 fn django() {
     runs(Some("website.py"), "DRIVERS_PYTHON");
 }
 
 #[test]
-#[ignore = "needs Node.js and its driver: .ci/run drivers"]
+#[ignore = "ci/drivers: needs Node.js and its driver"]
 fn node_js() {
     runs(Some("program.js"), "DRIVERS_NODE");
 }
 
 #[test]
-#[ignore = "needs Node.js and Drizzle: .ci/run drivers"]
+#[ignore = "ci/drivers: needs Node.js and Drizzle"]
 fn drizzle() {
     runs(Some("drizzle.js"), "DRIVERS_NODE");
 }
 
 #[test]
-#[ignore = "needs Java and its driver: .ci/run drivers"]
+#[ignore = "ci/drivers: needs Java and its driver"]
 fn java() {
     runs(Some("Program.java"), "DRIVERS_JAVA");
 }
 
 #[test]
-#[ignore = "needs Java, its driver, and a Python with pyspark and psycopg in DRIVERS_SPARK"]
+#[ignore = "long/spark: needs Java, its driver, and a Python with pyspark and psycopg in DRIVERS_SPARK"]
 fn spark() {
     runs_on(3, Some("spark.py"), "DRIVERS_SPARK");
 }
@@ -85,7 +85,7 @@ fn compare(dump: &str, expected: &str) {
 
 /// `differential/dumps.rs` restores the expected dumps into PostgreSQL.
 #[test]
-#[ignore = "needs pg_dump of PostgreSQL 15: .ci/run drivers"]
+#[ignore = "ci/drivers: needs pg_dump of PostgreSQL 15"]
 fn pg_dump() {
     dumps_and_restores(include_str!("dumped.sql"), include_str!("dump.sql"));
     let objects =

@@ -27,6 +27,7 @@ async fn transaction(
 }
 
 #[test]
+#[ignore = "ci"]
 fn batches_scans_feeds_and_range_deletes_span_pages_and_nodes() {
     let cluster = Cluster::start(3, &["--partitions", "3"]);
     cluster.wait_spread();
@@ -143,6 +144,7 @@ fn calls_need_the_right_cluster_user_and_privilege_and_streams_end_with_the_node
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_starts_if_the_default_port_is_in_use() {
     let (ports, _taken) = eventually("a free port", || {
         let ports = Ports { grpc: String::new(), ..Ports::free(1).remove(0) };

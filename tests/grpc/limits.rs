@@ -28,6 +28,7 @@ fn framed(message: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn oversized_and_malformed_requests_are_refused() {
     let cluster = single_node();
     let node = &cluster.nodes[0];
@@ -65,6 +66,7 @@ fn oversized_and_malformed_requests_are_refused() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn unread_responses_are_bounded_and_other_clients_continue() {
     let cluster = single_node();
     let node = &cluster.nodes[0];

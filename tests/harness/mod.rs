@@ -156,7 +156,8 @@ pub(crate) fn program(built: &str) -> Command {
     clean(Command::new(chosen(built)))
 }
 
-fn chosen(built: &str) -> PathBuf {
+/// The path of the program that [`program`] runs.
+pub(crate) fn chosen(built: &str) -> PathBuf {
     let built = Path::new(built);
     match (std::env::var_os("TRANDB_BIN_DIR"), built.file_name()) {
         (Some(directory), Some(name)) => Path::new(&directory).join(name),

@@ -9,6 +9,7 @@ const CLIENTS: usize = 6;
 const COUNTERS: usize = 3;
 
 #[test]
+#[ignore = "ci"]
 fn numbers_are_exact_though_a_node_is_killed_meanwhile() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let clients: Vec<_> = (0..CLIENTS).map(|at| cluster.nodes[at % 3].client()).collect();
@@ -50,6 +51,7 @@ fn numbers_are_exact_though_a_node_is_killed_meanwhile() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn they_are_changed_at_the_command_line_and_in_transactions() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let addr = &cluster.nodes[0].ports.native;

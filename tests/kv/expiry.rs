@@ -39,6 +39,7 @@ fn a_value_ends_for_all_at_once_and_stays_in_the_past() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_keyspace_says_how_long_its_values_stay() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let addr = &cluster.nodes[0].ports.native;

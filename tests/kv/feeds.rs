@@ -40,6 +40,7 @@ fn events(addr: &str, query: &str, headers: &str) -> impl Iterator<Item = (Strin
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_backlog_larger_than_every_window_replays_to_the_stored_state_through_any_node() {
     let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let client = cluster.client();
@@ -87,6 +88,7 @@ fn a_backlog_larger_than_every_window_replays_to_the_stored_state_through_any_no
 }
 
 #[test]
+#[ignore = "ci"]
 fn http_resumes_checks_rights_throughout_and_refuses_an_expired_cursor() {
     let cluster = Cluster::start_with(
         1,

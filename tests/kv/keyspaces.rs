@@ -44,6 +44,7 @@ fn commits(cluster: &Cluster, kind: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "ci"]
 fn keys_lie_where_their_keyspace_says_and_are_found_through_every_node() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let addr = &cluster.nodes[0].ports.native;
@@ -140,6 +141,7 @@ fn a_dropped_keyspace_leaves_nothing_behind() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_request_that_waits_in_a_dropped_partition_fails_long_before_its_deadline() {
     let cluster = Cluster::single(&[]);
     let (node, addr) = (&cluster.nodes[0], &cluster.nodes[0].ports.native);
@@ -158,6 +160,7 @@ fn a_request_that_waits_in_a_dropped_partition_fails_long_before_its_deadline() 
 }
 
 #[test]
+#[ignore = "ci"]
 fn keys_can_be_any_bytes_where_a_keyspace_asks_for_it() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];
@@ -180,6 +183,7 @@ fn keys_can_be_any_bytes_where_a_keyspace_asks_for_it() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_full_keyspace_is_refused_with_a_reason_and_its_neighbour_is_not() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let addr = &cluster.nodes[0].ports.native;

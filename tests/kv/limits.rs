@@ -7,6 +7,7 @@ use trandb_client::ErrorCode;
 use trandb_cluster::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 #[test]
+#[ignore = "ci"]
 fn the_largest_key_and_value_go_through_every_door() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     for (at, node) in cluster.nodes.iter().enumerate() {

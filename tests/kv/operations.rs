@@ -63,6 +63,7 @@ fn any_node_does_any_operation_and_sees_what_others_did() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_command_does_the_same_through_every_node() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     for (at, node) in cluster.nodes.iter().enumerate() {
@@ -92,6 +93,7 @@ fn the_command_does_the_same_through_every_node() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_checkpoint_is_written_by_every_replica_when_it_is_asked_for() {
     // None comes by itself in the time of this test.
     let cluster = Cluster::start(3, &["--partitions", "4"]);

@@ -13,6 +13,7 @@ async fn connect(cluster: &Cluster) -> Client {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn sql_survives_conflicts_schema_changes_cancellations_and_a_killed_node() {
     let mut cluster = Cluster::start(3, &["--partitions", "2"]);
     cluster.wait_spread();
@@ -69,6 +70,7 @@ async fn sql_survives_conflicts_schema_changes_cancellations_and_a_killed_node()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "ci"]
 async fn locks_exclude_renew_expire_and_fence() {
     const TTL: Duration = Duration::from_secs(6);
     let cluster = single_node();
@@ -105,6 +107,7 @@ async fn locks_exclude_renew_expire_and_fence() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_closure_with_its_own_error_type_is_rerun_or_rolled_back() {
     let cluster = single_node();
     let client = cluster.client();

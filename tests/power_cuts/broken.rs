@@ -36,7 +36,7 @@ pub(crate) fn all_there(client: &Client, acknowledged: &[String]) {
 }
 
 #[test]
-#[ignore = "needs strace: just system-tests"]
+#[ignore = "ci/system: needs strace"]
 fn a_failed_sync_is_not_tried_again_and_the_node_comes_back_by_itself() {
     strace::require();
     let folder = tempfile::tempdir().expect("a folder");

@@ -119,7 +119,7 @@ fn full_node(engine: EngineKind) -> (TempDir, Mount, Node, Vec<String>, trandb_c
 }
 
 #[test]
-#[ignore = "mounts a file system, which takes root: just system-tests"]
+#[ignore = "ci/system: mounts a file system, which takes root"]
 fn a_full_disk_is_survived_with_nothing_lost() {
     let (folder, mount, mut node, mut acknowledged, refusal) = full_node(EngineKind::default());
     let client = impatient_client(&node);
@@ -147,7 +147,7 @@ fn a_full_disk_is_survived_with_nothing_lost() {
 }
 
 #[test]
-#[ignore = "mounts a file system, which takes root: just system-tests"]
+#[ignore = "ci/system: mounts a file system, which takes root"]
 fn a_full_disk_at_the_start_is_waited_for() {
     // What is left on the disk in KiB. sled is not to be opened without any, and with a little it depends whether it is opened,
     // and partitions load. fjall needs none before it is written to.
@@ -193,7 +193,7 @@ fn leads(node: &Node) -> BTreeMap<u64, usize> {
 }
 
 #[test]
-#[ignore = "mounts a file system, which takes root: just system-tests"]
+#[ignore = "long/chaos: mounts a file system, which takes root"]
 fn of_three_nodes_one_with_a_full_disk_leads_nothing_and_writes_go_on() {
     const WRITERS: usize = 4;
     let folder = tempfile::tempdir().expect("a folder");

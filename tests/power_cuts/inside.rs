@@ -105,11 +105,13 @@ fn failed_cuts(until: Until, judged: Try) -> usize {
 }
 
 #[test]
+#[ignore = "ci/system: starts a node for each cut"]
 fn no_cut_loses_what_the_disk_door_synced() {
     assert_eq!(failed_cuts(Until::Done, once), 0);
 }
 
 #[test]
+#[ignore = "ci/system: starts a node for each cut"]
 fn no_second_cut_during_recovery_loses_anything() {
     assert_eq!(failed_cuts(Until::Done, twice), 0);
 }
@@ -117,7 +119,7 @@ fn no_second_cut_during_recovery_loses_anything() {
 /// Is run by [`a_sync_that_is_left_out_inside_is_found`] in a process of its own, since faults are planted in whole
 /// processes.
 #[test]
-#[ignore = "is the process with the fault"]
+#[ignore = "helper: is the process with the fault"]
 fn cuts_with_a_fault() {
     let Ok(fault) = std::env::var(FAULT) else { return };
     assert!(plant_named(&fault));
@@ -125,7 +127,7 @@ fn cuts_with_a_fault() {
 }
 
 #[test]
-#[cfg_attr(not(debug_assertions), ignore = "nothing is planted in release builds")]
+#[ignore = "ci/system: starts a node for each cut"]
 fn a_sync_that_is_left_out_inside_is_found() {
     for fault in ["ack-before-sync", "segment-without-name"] {
         let output = Command::new(std::env::current_exe().expect("this binary"))

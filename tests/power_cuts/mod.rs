@@ -16,8 +16,7 @@
 //!
 //! Whether the judge finds anything is tried with faults planted: a sync is left out, and must be missed.
 //!
-//! `cargo test` makes some fifty cuts of each kind inside. What needs `strace` or root is ignored there and run by
-//! `just system-tests`, as CI does; `just power-cuts` makes a thousand cuts of each recording.
+//! `.ci/run system` makes twenty cuts of each recording, and `just power-cuts` a thousand.
 //!
 //! | variable | means | default |
 //! |---|---|---|

@@ -136,13 +136,13 @@ fn failed_cuts(engine: EngineKind, cipher: &str, fault: Option<&str>) -> usize {
 }
 
 #[test]
-#[ignore = "needs strace: just system-tests"]
+#[ignore = "ci/system: needs strace"]
 fn no_cut_loses_what_a_process_synced_with_sled() {
     assert_eq!(failed_cuts(EngineKind::Sled, PLAIN, None), 0);
 }
 
 #[test]
-#[ignore = "needs strace: just system-tests"]
+#[ignore = "ci/system: needs strace"]
 fn no_cut_loses_what_a_process_encrypted() {
     for (engine, cipher) in [(EngineKind::Fjall, AES), (EngineKind::Sled, AES), (EngineKind::Fjall, CHACHA)] {
         assert_eq!(failed_cuts(engine, cipher, None), 0, "{engine} with {cipher}");
@@ -150,7 +150,7 @@ fn no_cut_loses_what_a_process_encrypted() {
 }
 
 #[test]
-#[ignore = "needs strace: just system-tests"]
+#[ignore = "ci/system: needs strace"]
 fn no_cut_loses_what_a_process_synced_with_fjall() {
     assert_eq!(failed_cuts(EngineKind::Fjall, PLAIN, None), 0);
 }
@@ -162,21 +162,21 @@ fn is_found(engine: EngineKind, fault: &str) {
 
 #[test]
 #[cfg(debug_assertions)]
-#[ignore = "needs strace: just system-tests"]
+#[ignore = "ci/system: needs strace"]
 fn a_sync_that_is_left_out_outside_is_found() {
     is_found(EngineKind::Sled, "ack-before-sync");
 }
 
 #[test]
 #[cfg(debug_assertions)]
-#[ignore = "needs strace: just system-tests"]
+#[ignore = "ci/system: needs strace"]
 fn a_sync_of_the_engine_that_is_left_out_outside_is_found_with_sled() {
     is_found(EngineKind::Sled, "engine-without-sync");
 }
 
 #[test]
 #[cfg(debug_assertions)]
-#[ignore = "needs strace: just system-tests"]
+#[ignore = "ci/system: needs strace"]
 fn a_sync_of_the_engine_that_is_left_out_outside_is_found_with_fjall() {
     is_found(EngineKind::Fjall, "engine-without-sync");
 }

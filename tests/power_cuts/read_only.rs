@@ -40,7 +40,7 @@ fn mount_ext4(image: &Path, at: &Path) -> Mount {
 }
 
 #[test]
-#[ignore = "mounts a file system, which takes root: just system-tests"]
+#[ignore = "ci/system: mounts a file system, which takes root"]
 fn a_disk_that_becomes_read_only_after_an_error_is_read_on() {
     let folder = tempfile::tempdir().expect("a folder");
     let (home, image) = (folder.path().join("node"), folder.path().join("image"));
@@ -81,7 +81,7 @@ fn a_disk_that_becomes_read_only_after_an_error_is_read_on() {
 }
 
 #[test]
-#[ignore = "mounts a file system, which takes root: just system-tests"]
+#[ignore = "ci/system: mounts a file system, which takes root"]
 fn a_start_on_a_read_only_disk_waits_until_it_is_writable() {
     for engine in [EngineKind::Fjall, EngineKind::Sled] {
         let folder = tempfile::tempdir().expect("a folder");
@@ -118,7 +118,7 @@ fn a_start_on_a_read_only_disk_waits_until_it_is_writable() {
 const REFUSED: &str = "pwrite64:error=EROFS:when=300..360";
 
 #[test]
-#[ignore = "needs strace: just system-tests"]
+#[ignore = "ci/system: needs strace"]
 fn a_disk_that_is_writable_again_is_written_to_again() {
     strace::require();
     let folder = tempfile::tempdir().expect("a folder");

@@ -75,13 +75,13 @@ fn fill_and_free(size: usize, environment: &[(&'static str, String)]) {
 }
 
 #[test]
-#[ignore = "mounts a file system, which takes root: just system-tests"]
+#[ignore = "ci/system: mounts a file system, which takes root"]
 fn deletes_free_a_disk_that_has_only_its_reserve_left() {
     fill_and_free(1, &settings::environment(EngineKind::default()));
 }
 
 #[test]
-#[ignore = "mounts a file system, which takes root: just system-tests"]
+#[ignore = "ci/system: mounts a file system, which takes root"]
 fn deletes_free_the_disks_of_a_cluster_with_default_settings() {
     fill_and_free(3, &[]);
 }

@@ -48,6 +48,7 @@ impl Encrypted {
 }
 
 #[test]
+#[ignore = "ci"]
 fn metrics_tell_when_the_certificate_expires() {
     let folder = tempfile::tempdir().expect("a folder");
     let certificates = folder.path().join("certificates");
@@ -76,6 +77,7 @@ fn metrics_tell_when_the_certificate_expires() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn only_who_has_a_certificate_comes_in() {
     let cluster = start();
     let [one, _, last] = &cluster.nodes[..] else { panic!("three") };
@@ -120,6 +122,7 @@ fn only_who_has_a_certificate_comes_in() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn certificates_are_renewed_under_load_without_a_failed_request() {
     let cluster = start();
     let addrs: Vec<&str> = cluster.nodes.iter().map(|node| node.ports.native.as_str()).collect();
@@ -171,6 +174,7 @@ fn a_certificate_may_be_enough_to_sign_in() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_secret_of_the_disk_and_rights_change_under_load_without_a_failed_request() {
     let folder = tempfile::tempdir().expect("a folder");
     let [new, old] = ["new", "old"].map(|name| folder.path().join(name));

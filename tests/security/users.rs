@@ -219,6 +219,7 @@ fn the_audit_log_says_who_did_what_and_no_secrets() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_open_connection_ends_with_what_it_was_opened_with() {
     let (cluster, ada) = start();
     let node = &cluster.nodes[0];
@@ -254,6 +255,7 @@ fn an_open_connection_ends_with_what_it_was_opened_with() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_transaction_is_its_own_users() {
     let (cluster, ada) = start();
     let rita = basic("rita", PASSWORD);
@@ -271,6 +273,7 @@ fn a_transaction_is_its_own_users() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn who_asks_for_too_much_is_told_when_to_come_back() {
     let (cluster, ada) = start();
     let node = &cluster.nodes[0];
@@ -327,6 +330,7 @@ fn who_asks_for_too_much_is_told_when_to_come_back() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_open_transactions_of_a_user_hold_so_much_together() {
     let (cluster, ada) = start();
     let node = &cluster.nodes[0];
@@ -352,6 +356,7 @@ fn the_open_transactions_of_a_user_hold_so_much_together() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_keyspace_may_have_every_operation_told() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("audit.log");
@@ -373,6 +378,7 @@ fn a_keyspace_may_have_every_operation_told() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn somebody_else_may_say_who_it_is() {
     /// An RSA key, and a token that `openssl` has signed with it, for the next seventy years.
     const MODULUS: &str = "\
@@ -422,6 +428,7 @@ fn somebody_else_may_say_who_it_is() {
 
 /// Without a majority the node cannot catch up, so it stays in the state that otherwise lasts for a moment.
 #[test]
+#[ignore = "ci"]
 fn a_restarted_node_does_not_use_old_rights() {
     let mut cluster = Cluster::start(3, &["--partitions", "4", "--replication", "1"]);
     let paths: Vec<String> = (0..24).map(|key| format!("/keys/k{key}")).collect();

@@ -31,6 +31,7 @@ fn check(node: &Node) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_compressed_log_is_smaller_and_read_whatever_is_set_later() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");

@@ -6,6 +6,7 @@ use std::net::TcpStream;
 const OPEN_FILES_MAX: usize = 256;
 
 #[test]
+#[ignore = "ci"]
 fn idle_connections_leave_descriptors_for_the_log() {
     rlimit::increase_nofile_limit(u64::MAX).expect("the limit can be read");
     let folder = tempfile::tempdir().expect("a folder");

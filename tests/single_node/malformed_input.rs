@@ -52,6 +52,7 @@ fn still_serves(node: &Node) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn strangers_are_refused_with_a_logged_reason_and_others_go_on() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
@@ -101,6 +102,7 @@ fn strangers_are_refused_with_a_logged_reason_and_others_go_on() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn slow_senders_are_cut_off() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
@@ -117,6 +119,7 @@ fn slow_senders_are_cut_off() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn connections_over_the_limit_are_told_so() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = folder.path().join("node.toml");

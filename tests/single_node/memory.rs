@@ -43,6 +43,7 @@ fn refusal(node: &Node, keys: &mut usize, value: &[u8]) -> HttpAnswer {
 }
 
 #[test]
+#[ignore = "ci"]
 fn values_are_refused_near_the_limit_until_others_are_deleted() {
     let (node, _folder) = start(LIMIT);
     let value = vec![b'v'; VALUE_BYTES];
@@ -122,6 +123,7 @@ fn values_are_refused_near_the_limit_until_others_are_deleted() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn overwriting_the_same_keys_never_fills_memory() {
     const KEYS: usize = 64;
     // Seconds of history, and what was given back and is still resident, stay away from the bound.

@@ -24,6 +24,7 @@ fn a_port_in_use() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_directory_in_use_or_of_a_newer_format() {
     let mut cluster = Cluster::start(1, &["--partitions", "4"]);
     let node = &mut cluster.nodes[0];
@@ -72,6 +73,7 @@ fn a_directory_whose_log_is_gone_or_damaged() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_directory_that_is_none_or_holds_something_else() {
     let folder = tempfile::tempdir().expect("a folder");
     std::fs::write(folder.path().join("letter.txt"), "dear").expect("is written");
@@ -87,6 +89,7 @@ fn a_directory_that_is_none_or_holds_something_else() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_directory_of_another_cluster() {
     let mut old = Cluster::start(1, &["--partitions", "4"]);
     old.nodes[0].kill9();
@@ -117,6 +120,7 @@ fn settings_that_cannot_be() {
 
 /// The opposite, so that the refusals above are about what they say.
 #[test]
+#[ignore = "ci"]
 fn a_node_beyond_loopback_starts_with_insecure() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut ports = Ports::free(1).remove(0);

@@ -4,6 +4,7 @@ use crate::harness::{Cluster, eventually};
 use crate::security::privileges::{ask, run, sign_in, superuser};
 
 #[test]
+#[ignore = "ci"]
 fn an_operator_finds_and_ends_a_lock_holder_on_another_node() {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let [first, second, third] = [0, 1, 2].map(|node| &cluster.nodes[node]);

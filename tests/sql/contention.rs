@@ -62,6 +62,7 @@ fn write(addr: &str, stop: &AtomicBool, commits: &AtomicUsize) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn constraints_hold_and_no_commit_fails_while_nodes_die() {
     let mut cluster = Cluster::start(3, &["--partitions", "6"]);
     let addr = cluster.nodes[0].ports.postgres.clone();

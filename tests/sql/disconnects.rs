@@ -11,6 +11,7 @@ fn message(kind: &[u8], body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_statement_ends_when_its_client_has_gone() {
     let cluster = Cluster::single(&["--partitions", "1"]);
     let node = &cluster.nodes[0];

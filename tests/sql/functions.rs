@@ -5,6 +5,7 @@ use crate::sql::statements::connect;
 use postgres::error::SqlState;
 
 #[test]
+#[ignore = "ci"]
 fn a_caller_keeps_its_snapshot_while_its_function_takes_new_ones() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let [mut reader, mut writer] = [(); 2].map(|()| connect(&cluster.nodes[0].ports.postgres));

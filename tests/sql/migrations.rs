@@ -6,6 +6,7 @@ use crate::sql::statements::connect;
 const RELATIONS: &str = "SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'v') ORDER BY 1";
 
 #[test]
+#[ignore = "ci"]
 fn unrelated_changes_neither_wait_nor_get_lost() {
     let (cluster, mut a, mut b) = start();
     for level in ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
@@ -37,6 +38,7 @@ fn unrelated_changes_neither_wait_nor_get_lost() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn conflicting_changes_wait_and_then_see_each_other() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "CREATE SCHEMA s; CREATE SCHEMA r; CREATE TYPE mood AS ENUM ('sad'); CREATE SEQUENCE q");
@@ -72,6 +74,7 @@ fn conflicting_changes_wait_and_then_see_each_other() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn functions_work_through_every_node_and_see_what_their_locks_waited_for() {
     let (cluster, mut a, mut b) = start();
     let body = "SELECT pg_advisory_xact_lock(1); SELECT sum(n) FROM t";
@@ -92,6 +95,7 @@ fn functions_work_through_every_node_and_see_what_their_locks_waited_for() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_repeated_text_follows_the_catalog_and_the_settings() {
     let (_cluster, mut a, mut b) = start();
     let mut repeat = |change: &str, query: &str, answer: &str| {

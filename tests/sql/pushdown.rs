@@ -22,6 +22,7 @@ fn ask(client: &mut Client) -> (Vec<(i32, i64, i64)>, Vec<i32>) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn nodes_do_their_part_of_a_query_and_others_step_in_for_the_dead() {
     let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
@@ -99,6 +100,7 @@ fn transactions_push_down_what_their_snapshot_allows() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn leaders_join_colocated_tables() {
     use crate::sql::row_locks::{ask, run};
 
@@ -136,6 +138,7 @@ fn leaders_join_colocated_tables() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn leaders_probe_broadcast_hash_tables_and_scan_indexes() {
     use crate::sql::row_locks::{ask, run};
 

@@ -26,6 +26,7 @@ const QUERIES: [&str; 8] = [
 ];
 
 #[test]
+#[ignore = "ci"]
 fn queries_see_the_last_update_through_every_node_and_access_path() {
     for size in [1, 3] {
         let cluster = Cluster::start(size, &["--partitions", "4"]);

@@ -43,6 +43,7 @@ fn expect(client: &mut Client, statement: &str, answer: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_deepest_statements_run_and_deeper_ones_are_refused() {
     let (_cluster, mut client) = start();
     let mut bound = |max: usize, answer: &str, refusal: &str, make: fn(usize) -> String| {
@@ -67,6 +68,7 @@ fn the_deepest_statements_run_and_deeper_ones_are_refused() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_short_statement_cannot_double_its_plan_again_and_again() {
     let (_cluster, mut client) = start();
     expect(&mut client, &format!("SELECT {}", nested("replace(", "'a'", ", 'a', 'b')", 60)), "b");
@@ -78,6 +80,7 @@ fn a_short_statement_cannot_double_its_plan_again_and_again() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_value_cannot_grow_without_bound() {
     let (_cluster, mut client) = start();
     expect(&mut client, "SELECT octet_length(repeat('x', 67108000))", "67108000");
@@ -98,6 +101,7 @@ fn a_value_cannot_grow_without_bound() {
 
 /// Each statement makes over a gigabyte on a node that may use half of one.
 #[test]
+#[ignore = "ci"]
 fn large_rows_pass_in_small_batches_or_end_at_the_memory_of_the_node() {
     let (_cluster, mut client) = start();
     let large = "repeat('x', 1000000 + n % 1)";
@@ -124,6 +128,7 @@ fn large_rows_pass_in_small_batches_or_end_at_the_memory_of_the_node() {
 
 /// Each statement would keep the node's only thread for many minutes within one call of a function.
 #[test]
+#[ignore = "ci"]
 fn a_long_call_lets_others_work_and_can_be_stopped() {
     let (cluster, mut other) = start();
     for (number, endless) in [
@@ -156,6 +161,7 @@ fn a_long_call_lets_others_work_and_can_be_stopped() {
 
 /// Its fragments keep responding, but only with the number of rows that they filtered out.
 #[test]
+#[ignore = "ci"]
 fn a_slow_aggregate_ends_with_its_timeout() {
     let (_cluster, mut client) = start();
     run(&mut client, "INSERT INTO t SELECT generate_series(3001, 30000)");

@@ -51,6 +51,7 @@ pub(crate) fn ask_waiting(
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_limit_locks_only_the_rows_that_it_answers() {
     let (cluster, mut a, mut b) = start();
     assert_eq!(ask(&mut a, "BEGIN; SELECT id FROM t ORDER BY n DESC LIMIT 1 FOR UPDATE"), "3");
@@ -65,6 +66,7 @@ fn a_limit_locks_only_the_rows_that_it_answers() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_wait_ends_with_a_timeout_a_cancellation_or_a_deadlock() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; UPDATE t SET n = 0 WHERE id = 1; SELECT pg_advisory_xact_lock(7)");
@@ -111,6 +113,7 @@ fn upserts_of_one_key_wait_for_each_other() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rows_that_a_transaction_left_alone_do_not_fail_its_commit() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; UPDATE t SET n = 0 WHERE id = 8; DELETE FROM t WHERE id = 9");
@@ -121,6 +124,7 @@ fn rows_that_a_transaction_left_alone_do_not_fail_its_commit() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rollback_to_a_savepoint_keeps_the_update_that_was_waited_for() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; UPDATE t SET n = 11 WHERE id = 1");
@@ -130,6 +134,7 @@ fn rollback_to_a_savepoint_keeps_the_update_that_was_waited_for() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_long_statement_reads_one_snapshot() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; SELECT pg_advisory_xact_lock(7); UPDATE t SET n = 0");
@@ -140,6 +145,7 @@ fn a_long_statement_reads_one_snapshot() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn constraints_see_the_commit_that_was_waited_for() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "CREATE TABLE child (parent int REFERENCES t); UPDATE t SET code = id");
@@ -152,6 +158,7 @@ fn constraints_see_the_commit_that_was_waited_for() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn lock_modes_conflict_as_in_postgresql() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "CREATE TABLE child (parent int REFERENCES t); INSERT INTO t SELECT generate_series(4, 9)");
@@ -180,6 +187,7 @@ fn lock_modes_conflict_as_in_postgresql() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_second_of_two_conflicting_writes_waits_and_sees_the_first() {
     let (cluster, mut a, mut b) = start();
     run(
@@ -206,6 +214,7 @@ fn the_second_of_two_conflicting_writes_waits_and_sees_the_first() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_delete_conflicts_only_with_its_own_children() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "CREATE TABLE child (parent int REFERENCES t)");
@@ -218,6 +227,7 @@ fn a_delete_conflicts_only_with_its_own_children() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_savepoint_releases_locks_and_survives_a_deadlock() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; SELECT FROM t WHERE id = 1 FOR SHARE");
@@ -229,6 +239,7 @@ fn a_savepoint_releases_locks_and_survives_a_deadlock() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn locks_outlive_their_leader() {
     let (mut cluster, mut a, mut b) = start();
     cluster.wait_spread();
@@ -241,6 +252,7 @@ fn locks_outlive_their_leader() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn only_the_first_new_keys_of_a_large_transaction_are_locked() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, "BEGIN; INSERT INTO t SELECT generate_series(4, 11000)");
@@ -249,6 +261,7 @@ fn only_the_first_new_keys_of_a_large_transaction_are_locked() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_single_insert_waits_for_a_locked_key() {
     let (cluster, mut a, mut b) = start();
     for (id, end, expected) in [(4, "COMMIT", "23505"), (5, "ROLLBACK", "")] {

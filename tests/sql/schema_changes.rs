@@ -19,6 +19,7 @@ fn wait_for_row(client: &mut Client, query: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn open_transactions_fail_only_if_they_break_a_new_constraint() {
     let (_cluster, [mut changer, mut good, mut bad]) = start();
     run(&mut changer, "CREATE TABLE u (n int PRIMARY KEY); INSERT INTO u VALUES (10), (20), (30), (40)");
@@ -39,6 +40,7 @@ fn open_transactions_fail_only_if_they_break_a_new_constraint() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_migration_fails_rather_than_lose_a_concurrent_write() {
     let (_cluster, [mut changer, mut writer, _]) = start();
     run(&mut changer, "INSERT INTO t SELECT n, n FROM generate_series(100, 10200) n");
@@ -69,6 +71,7 @@ fn a_migration_fails_rather_than_lose_a_concurrent_write() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_snapshot_fails_rather_than_find_a_replaced_table_empty() {
     let (_cluster, [mut changer, mut reader, _]) = start();
     run(&mut changer, "CREATE TABLE other AS SELECT 1");
@@ -91,6 +94,7 @@ fn a_snapshot_fails_rather_than_find_a_replaced_table_empty() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_replaced_table_keeps_its_placement_and_reports_its_lost_history() {
     let (cluster, [mut client, ..]) = start();
     run(&mut client, "CREATE TABLE ordered (id int PRIMARY KEY, n int UNIQUE) WITH (placement = range)");
@@ -108,6 +112,7 @@ fn a_replaced_table_keeps_its_placement_and_reports_its_lost_history() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn other_sessions_do_not_see_uncommitted_changes_of_a_type() {
     let (_cluster, [mut changer, mut other, _]) = start();
     run(&mut changer, "CREATE TYPE e AS ENUM ('a'); CREATE TABLE c AS SELECT 'a'::e AS v");
@@ -134,6 +139,7 @@ fn a_new_index_gets_the_rows_of_an_open_transaction() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_older_snapshot_does_not_read_a_new_index() {
     let (_cluster, [mut changer, mut reader, _]) = start();
     run(&mut reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t");
@@ -142,6 +148,7 @@ fn an_older_snapshot_does_not_read_a_new_index() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_build_waits_for_a_running_commit() {
     let (cluster, [mut changer, mut writer, mut other]) = start();
     run(&mut other, "CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES t INITIALLY DEFERRED)");
@@ -162,6 +169,7 @@ fn a_build_waits_for_a_running_commit() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_waiting_build_ends_with_a_timeout_or_with_its_index() {
     let (_cluster, [mut changer, mut writer, mut other]) = start();
     run(&mut writer, "BEGIN; UPDATE t SET n = 0");
@@ -176,6 +184,7 @@ fn a_waiting_build_ends_with_a_timeout_or_with_its_index() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_renamed_database_keeps_its_tables_and_types() {
     let (cluster, [mut changer, ..]) = start();
     let enter = |name: &str| {
@@ -198,6 +207,7 @@ fn a_renamed_database_keeps_its_tables_and_types() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_new_column_of_an_empty_table_is_not_left_null_by_an_open_transaction() {
     let (_cluster, [mut changer, mut writer, _]) = start();
     for (column, expected) in
@@ -211,6 +221,7 @@ fn a_new_column_of_an_empty_table_is_not_left_null_by_an_open_transaction() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_node_that_does_not_know_an_index_yet_leaves_no_entry_behind() {
     let (cluster, mut early, mut late) = crate::sql::row_locks::start();
     let mut changer = connect(&cluster.nodes[0].ports.postgres);
@@ -225,6 +236,7 @@ fn a_node_that_does_not_know_an_index_yet_leaves_no_entry_behind() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn dropping_truncating_and_deleting_free_the_memory_of_a_full_node() {
     let pinned = vec![("TRANDB_MEMORY__PINNED_KEYSPACES", "*".to_owned())];
     let cluster = Cluster::start_with(1, &["--memory-limit", "200MiB"], pinned);
@@ -260,6 +272,7 @@ fn dropping_truncating_and_deleting_free_the_memory_of_a_full_node() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_build_that_waits_for_the_catalog_can_be_cancelled_and_is_finished_later() {
     let (_cluster, [mut changer, mut writer, mut other]) = start();
     run(&mut writer, "BEGIN; UPDATE t SET n = 0");
@@ -276,6 +289,7 @@ fn a_build_that_waits_for_the_catalog_can_be_cancelled_and_is_finished_later() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn every_node_follows_a_schema_change_as_soon_as_it_returns() {
     let (_cluster, mut a, mut b) = crate::sql::row_locks::start();
     for round in 0..4 {
@@ -302,6 +316,7 @@ fn every_node_follows_a_schema_change_as_soon_as_it_returns() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_delete_that_waits_for_a_new_child_table_sees_its_foreign_key() {
     let (cluster, mut a, mut b) = crate::sql::row_locks::start();
     run(&mut a, "BEGIN; CREATE TABLE child (parent int REFERENCES t); INSERT INTO child VALUES (1)");
@@ -313,6 +328,7 @@ fn a_delete_that_waits_for_a_new_child_table_sees_its_foreign_key() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_late_commit_of_a_frozen_node_does_not_miss_a_new_index() {
     let (cluster, mut changer, _) = crate::sql::row_locks::start();
     let stop = AtomicBool::new(false);
@@ -341,6 +357,7 @@ fn the_late_commit_of_a_frozen_node_does_not_miss_a_new_index() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn oids_and_sequence_values_are_allocated_while_their_leader_is_frozen() {
     let (cluster, mut first, _) = crate::sql::row_locks::start();
     run(&mut first, "CREATE SEQUENCE numbers");
@@ -366,6 +383,7 @@ fn oids_and_sequence_values_are_allocated_while_their_leader_is_frozen() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn no_node_keeps_values_from_before_a_sequence_was_set() {
     let (_cluster, mut a, mut b) = crate::sql::row_locks::start();
     run(&mut a, "CREATE TABLE numbered (k serial)");
@@ -383,6 +401,7 @@ fn no_node_keeps_values_from_before_a_sequence_was_set() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_session_that_lost_its_advisory_lock_cannot_write() {
     let (cluster, mut other, mut holder) = crate::sql::row_locks::start();
     let mut in_transaction = connect(&cluster.nodes[1].ports.postgres);
@@ -404,6 +423,7 @@ fn a_session_that_lost_its_advisory_lock_cannot_write() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_new_leader_does_not_restore_an_expired_advisory_lock() {
     let mut cluster = Cluster::start(3, &["--partitions", "1"]);
     cluster.wait_spread();
@@ -429,6 +449,7 @@ fn a_new_leader_does_not_restore_an_expired_advisory_lock() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn no_node_reads_an_index_after_its_drop() {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let [mut changer, mut reader] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
@@ -445,6 +466,7 @@ fn no_node_reads_an_index_after_its_drop() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_new_index_does_not_fail_an_older_snapshot_that_updates_its_column() {
     let (_cluster, [mut changer, mut writer, _]) = start();
     for level in ["REPEATABLE READ", "SERIALIZABLE"] {

@@ -8,6 +8,7 @@ fn import(snapshot: &str) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn every_node_reads_what_the_exporter_reads() {
     let (cluster, mut exporter, mut writer) = start();
     let mut sum = 60;
@@ -36,6 +37,7 @@ fn every_node_reads_what_the_exporter_reads() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_import_that_cannot_be_honored_is_refused() {
     let (_cluster, mut exporter, mut importer) = start();
     let snapshot = ask(&mut exporter, "SELECT pg_export_snapshot()");

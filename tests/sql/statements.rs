@@ -102,6 +102,7 @@ fn a_driver_gets_what_it_asks_for() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn users_may_do_what_was_granted_to_them() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let addr = &cluster.nodes[0].ports.postgres;
@@ -165,6 +166,7 @@ fn users_may_do_what_was_granted_to_them() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn one_new_row_takes_no_transaction() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
@@ -211,6 +213,7 @@ fn the_command_line_runs_statements_and_files() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_change_of_many_rows_waits_for_one_that_somebody_else_has() {
     let cluster = Cluster::single(&["--partitions", "1"]);
     let [mut first, mut second] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
@@ -229,6 +232,7 @@ fn a_change_of_many_rows_waits_for_one_that_somebody_else_has() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn two_changes_of_one_table_at_once_both_last() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let [mut first, mut second] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
@@ -243,6 +247,7 @@ fn two_changes_of_one_table_at_once_both_last() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn what_is_known_of_a_table_follows_its_rows() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
@@ -258,6 +263,7 @@ fn what_is_known_of_a_table_follows_its_rows() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_connection_sees_the_tables_of_its_database() {
     let cluster = Cluster::start(2, &["--partitions", "4"]);
     let [first, second] = [0, 1].map(|at| cluster.nodes[at].ports.postgres.clone());
@@ -300,6 +306,7 @@ fn who_listens_hears_what_is_committed_on_any_node() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_past_can_be_read() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
@@ -326,6 +333,7 @@ fn the_past_can_be_read() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_answer_may_be_larger_than_a_statements_memory() {
     let limit = vec![("TRANDB_POSTGRES__STATEMENT_BYTES_MAX", (2 << 20).to_string())];
     let cluster = Cluster::start_with(1, &["--partitions", "4"], limit);
@@ -369,6 +377,7 @@ fn an_answer_may_be_larger_than_a_statements_memory() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_transaction_does_not_meet_the_one_before_it() {
     let cluster = Cluster::single(&["--partitions", "8"]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);
@@ -384,6 +393,7 @@ fn a_transaction_does_not_meet_the_one_before_it() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn advisory_locks_let_one_in_after_the_other() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let [mut first, mut second] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
@@ -406,6 +416,7 @@ fn advisory_locks_let_one_in_after_the_other() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_open_portals_of_a_connection_hold_so_many_bytes_together() {
     let setting = vec![("TRANDB_POSTGRES__STATEMENT_BYTES_MAX", (1 << 20).to_string())];
     let cluster = Cluster::start_with(1, &["--partitions", "1"], setting);
@@ -451,6 +462,7 @@ fn add(addrs: &[String], at: usize, stop: &AtomicBool, sure: &AtomicI64, unknown
 }
 
 #[test]
+#[ignore = "ci"]
 fn clients_that_add_to_the_same_rows_lose_nothing_while_nodes_die() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let addrs: Vec<String> = cluster.nodes.iter().map(|node| node.ports.postgres.clone()).collect();
@@ -572,17 +584,19 @@ fn build_index(rows: i32) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_index_is_built_while_clients_write_and_nodes_die() {
     build_index(20_000);
 }
 
 #[test]
-#[ignore = "takes minutes: a million rows"]
+#[ignore = "long/crashes: takes minutes for a million rows"]
 fn an_index_of_a_million_rows_is_built_while_clients_write_and_nodes_die() {
     build_index(1_000_000);
 }
 
 #[test]
+#[ignore = "ci"]
 fn another_node_finishes_an_index_whose_builder_died() {
     let mut cluster = Cluster::start(3, &["--partitions", "3"]);
     let [mut builder, mut beside, mut other] =
@@ -609,6 +623,7 @@ fn another_node_finishes_an_index_whose_builder_died() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_prepared_statement_does_not_answer_with_other_columns_than_it_described() {
     let cluster = Cluster::single(&[]);
     let mut client = connect(&cluster.nodes[0].ports.postgres);

@@ -21,6 +21,7 @@ fn with_tables(statements: &str) -> (Cluster, Client) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_table_gets_another_key_under_writers_that_never_pause() {
     let (cluster, mut client) = with_tables(
         "CREATE TABLE t (a int, b int); INSERT INTO t SELECT n, 0 FROM generate_series(1, 20000) n",
@@ -49,6 +50,7 @@ fn a_table_gets_another_key_under_writers_that_never_pause() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_table_gets_another_key_though_rows_change_with_those_that_they_refer_to() {
     let (cluster, mut client) = with_tables(
         "CREATE TABLE p (id int PRIMARY KEY);
@@ -82,6 +84,7 @@ fn a_table_gets_another_key_though_rows_change_with_those_that_they_refer_to() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rows_that_come_while_a_column_gets_another_type_are_kept() {
     let (cluster, mut client) = with_tables("CREATE TABLE t (a int PRIMARY KEY, b int)");
     let addr = &cluster.nodes[0].ports.postgres;
@@ -111,6 +114,7 @@ fn rows_that_come_while_a_column_gets_another_type_are_kept() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn either_a_new_constraint_or_a_concurrent_row_that_violates_it_is_refused() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let [mut altering, mut writing] = [0, 1].map(|node| connect(&cluster.nodes[node].ports.postgres));
@@ -133,6 +137,7 @@ fn either_a_new_constraint_or_a_concurrent_row_that_violates_it_is_refused() {
 
 /// The scans of tables with consecutive keyspaces merge into one range.
 #[test]
+#[ignore = "ci"]
 fn a_rewrite_closes_only_the_keyspace_of_its_own_table() {
     use crate::sql::row_locks::{ask, run};
     let cluster = Cluster::single(&["--partitions", "2"]);

@@ -10,6 +10,7 @@ const TRIGGER: &str =
     "CREATE TRIGGER counts AFTER INSERT ON t REFERENCING NEW TABLE added EXECUTE FUNCTION count_rows()";
 
 #[test]
+#[ignore = "ci"]
 fn a_transaction_cannot_commit_past_a_new_trigger() {
     let (_cluster, mut a, mut b) = start();
     run(&mut a, LOG);
@@ -21,6 +22,7 @@ fn a_transaction_cannot_commit_past_a_new_trigger() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_batches_of_a_copy_are_one_statement() {
     let (_cluster, mut a, _) = start();
     run(&mut a, &format!("{LOG}; {TRIGGER}; ALTER TABLE t ADD parent int REFERENCES t, ADD filler text"));
@@ -31,6 +33,7 @@ fn the_batches_of_a_copy_are_one_statement() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn writers_of_one_deferrable_key_wait_for_each_other() {
     let (cluster, mut a, mut b) = start();
     run(&mut a, "ALTER TABLE t ADD UNIQUE (n) INITIALLY DEFERRED");
@@ -40,6 +43,7 @@ fn writers_of_one_deferrable_key_wait_for_each_other() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn rows_of_partitions_are_locked_and_rechecked() {
     let (cluster, mut a, mut b) = start();
     run(

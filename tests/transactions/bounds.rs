@@ -9,6 +9,7 @@ use trandb_cluster::limits::VALUE_BYTES_MAX;
 const OPERATIONS_MAX: usize = 10_000;
 
 #[test]
+#[ignore = "ci"]
 fn ten_thousand_writes_commit_and_one_more_is_refused() {
     let setting = vec![("TRANDB_TXN__OPS_MAX", OPERATIONS_MAX.to_string())];
     let cluster = Cluster::start_with(3, &["--partitions", "4"], setting);
@@ -43,6 +44,7 @@ fn ten_thousand_writes_commit_and_one_more_is_refused() {
 
 /// Each partition resolves them in many steps, and a new leader goes on with what is left.
 #[test]
+#[ignore = "ci"]
 fn more_writes_are_a_setting_and_are_there_together_though_a_node_is_killed() {
     const WRITES: usize = 40_000;
     let setting = vec![("TRANDB_TXN__OPS_MAX", WRITES.to_string())];
@@ -89,6 +91,7 @@ fn more_writes_are_a_setting_and_are_there_together_though_a_node_is_killed() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_largest_value_fits_and_is_read_back_through_every_node() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let large: Vec<u8> = (0..VALUE_BYTES_MAX).map(|at| ((at * 31) >> 3) as u8).collect();
@@ -113,6 +116,7 @@ fn the_largest_value_fits_and_is_read_back_through_every_node() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_idle_transaction_is_aborted_and_says_so() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let client = cluster.client();

@@ -42,6 +42,7 @@ fn write_skew_is_refused_on_serializable_and_allowed_on_snapshot() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_phantom_is_refused_on_serializable_and_allowed_on_snapshot() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
@@ -62,6 +63,7 @@ fn a_phantom_is_refused_on_serializable_and_allowed_on_snapshot() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_read_only_transaction_shows_one_point_in_time_and_never_aborts() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
@@ -89,6 +91,7 @@ fn a_read_only_transaction_shows_one_point_in_time_and_never_aborts() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn what_was_read_for_an_update_is_checked_at_every_level() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();

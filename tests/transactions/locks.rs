@@ -40,6 +40,7 @@ fn who_waits_for_a_lock_goes_on_with_what_was_committed() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_wait_ends_with_its_deadline_and_over_http_after_a_second() {
     let cluster = settled();
     let holder = cluster.nodes[0].client().begin().expect("begins");
@@ -62,6 +63,7 @@ fn a_wait_ends_with_its_deadline_and_over_http_after_a_second() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_locks_of_a_dead_coordinator_are_free_after_its_lease() {
     let mut cluster = Cluster::start(3, &["--partitions", "4"]);
     let begun = cluster.nodes[2].http("POST", "/txn", &[], b"");
@@ -76,6 +78,7 @@ fn the_locks_of_a_dead_coordinator_are_free_after_its_lease() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn of_a_cycle_of_two_to_five_one_gives_way_and_the_others_finish() {
     let cluster = settled();
     for length in 2..=5_usize {
@@ -121,6 +124,7 @@ fn lock(node: &Node, txn: &str, key: &str) -> u16 {
 }
 
 #[test]
+#[ignore = "ci"]
 fn increments_under_a_lock_are_all_counted() {
     let cluster = settled();
     cluster.client().put("counter", "0").expect("is written");
@@ -143,6 +147,7 @@ fn increments_under_a_lock_are_all_counted() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn http_waiters_keep_their_place_between_requests() {
     let cluster = settled();
     let [a, b, c] = &cluster.nodes[..] else { panic!("there are three") };
@@ -160,6 +165,7 @@ fn http_waiters_keep_their_place_between_requests() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_deadlock_is_found_while_one_client_pauses() {
     let cluster = settled();
     let [a, b, _] = &cluster.nodes[..] else { panic!("there are three") };

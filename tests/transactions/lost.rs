@@ -55,12 +55,14 @@ fn count(picks: fn(&TxnRequest) -> bool) -> u64 {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_counter_is_exact_though_every_tenth_answer_to_a_commit_is_lost() {
     let lost = count(|request| matches!(request, TxnRequest::Commit { .. }));
     assert!(lost >= (COUNTERS * INCREMENTS / 10 - 1) as u64, "{lost} answers were lost");
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_counter_is_exact_though_every_tenth_answer_about_a_transaction_is_lost() {
     let lost = count(|_| true);
     // Each increment is five requests at the least.
@@ -82,6 +84,7 @@ fn link(chain: usize, number: usize) -> Batch {
 }
 
 #[test]
+#[ignore = "ci"]
 fn batches_are_done_once_though_every_tenth_answer_is_lost() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

@@ -10,6 +10,7 @@ fn sum(cluster: &Cluster, name: &str, labels: &[&str]) -> f64 {
 }
 
 #[test]
+#[ignore = "ci"]
 fn what_transactions_do_is_counted() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     // A leader that moves takes no locks along.

@@ -20,6 +20,7 @@ fn lines(node: &Node, lines: &str) -> (i32, String, String) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn lines_between_begin_and_commit_are_one_transaction() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
@@ -47,6 +48,7 @@ fn lines_between_begin_and_commit_are_one_transaction() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn what_has_failed_takes_nothing_more() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     let node = &cluster.nodes[0];
@@ -64,6 +66,7 @@ fn what_has_failed_takes_nothing_more() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_load_of_transactions_is_measured() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let mix = "put:1,single:1,cross:1,rmw:1";
@@ -82,6 +85,7 @@ fn a_load_of_transactions_is_measured() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn the_workloads_of_ycsb_run() {
     let cluster = Cluster::single(&["--partitions", "4"]);
     for (workload, kinds) in [

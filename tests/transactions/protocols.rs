@@ -13,6 +13,7 @@ fn begin(node: &Node, body: &str) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn any_node_serves_any_transaction() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     for (at, one) in cluster.nodes.iter().enumerate() {
@@ -58,6 +59,7 @@ fn any_node_serves_any_transaction() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_abort_through_another_node_leaves_nothing() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let [one, two, three] = &cluster.nodes[..] else { panic!("three nodes") };
@@ -78,6 +80,7 @@ fn an_abort_through_another_node_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_transaction_that_nobody_knows_is_aborted_by_asking() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     // One that began, of a node that has forgotten it: its writes were buffered there alone.
@@ -91,6 +94,7 @@ fn a_transaction_that_nobody_knows_is_aborted_by_asking() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn batches_are_done_together_through_every_node() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     for (at, node) in cluster.nodes.iter().enumerate() {
@@ -134,6 +138,7 @@ fn batches_are_done_together_through_every_node() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn of_two_that_write_the_same_key_one_is_refused_by_every_door() {
     let cluster = Cluster::start(3, &["--partitions", "4"]);
     let clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();

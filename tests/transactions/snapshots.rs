@@ -15,6 +15,7 @@ fn values(txn: &Txn) -> Vec<bytes::Bytes> {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_snapshot_outlives_the_history_in_partitions_of_all_nodes() {
     let history = ("TRANDB_STORAGE__HISTORY_MS", HISTORY.as_millis().to_string());
     let cluster = Cluster::start_with(3, &["--partitions", "6"], vec![history]);

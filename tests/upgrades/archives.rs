@@ -178,6 +178,7 @@ fn opens_alone(name: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn nodes_open_although_they_are_killed_while_their_checkpoints_are_converted() {
     for name in ["7ea5f26-sled", "7e9e899-one", "7e9e899-encrypted"] {
         let mut release = Release::start(name);
@@ -194,11 +195,13 @@ fn one_node_of_7ea5f26_opens() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_sled_node_of_7ea5f26_opens() {
     opens_alone("7ea5f26-sled");
 }
 
 #[test]
+#[ignore = "ci"]
 fn three_nodes_of_7ea5f26_open_although_they_are_killed_while_they_migrate() {
     let mut release = Release::start("7ea5f26-three");
     for node in &mut release.nodes {
@@ -267,6 +270,7 @@ fn three_nodes_of_7e9e899_open_and_are_finalized_only_by_an_administrator() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_shortened_log_of_7e9e899_is_reported_as_damage() {
     let mut release = Release::start_after("7e9e899-one", |folder| {
         let segment = File::options().write(true).open(folder.join("n0/wal/0000000000000001.wal"));

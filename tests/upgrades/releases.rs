@@ -29,6 +29,7 @@ fn check(commit: &str, client_program: fn(&str) -> Result<(), trandb_client::Err
 }
 
 #[test]
+#[ignore = "ci"]
 fn yes_before_the_command_confirms_it() {
     let cluster = Cluster::single(&["--partitions", "1"]);
     let addr = &cluster.nodes[0].ports.native;
@@ -37,11 +38,13 @@ fn yes_before_the_command_confirms_it() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn what_was_written_for_7ea5f26_works() {
     check("7ea5f26", client_7ea5f26::run);
 }
 
 #[test]
+#[ignore = "ci"]
 fn what_was_written_for_7e9e899_works() {
     check("7e9e899", client_7e9e899::run);
 }

@@ -2,7 +2,7 @@
 //!
 //! `just upgrade-test` builds the previous release and runs this.
 
-use crate::harness::{Cluster, Node, Ports, StopOnDrop, eventually, trandb};
+use crate::harness::{Cluster, Node, Ports, StopOnDrop, chosen, eventually, trandb};
 use postgres::NoTls;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -82,12 +82,13 @@ fn check_sql(addr: &str, acknowledged: &BTreeSet<i64>, tables: i64) {
 }
 
 #[test]
-#[ignore = "needs the previous release's program: just upgrade-test"]
+#[ignore = "long/upgrade: needs the previous release's program"]
 fn a_rolling_upgrade_under_load_loses_nothing() {
     let previous =
         PathBuf::from(std::env::var_os(PREVIOUS).unwrap_or_else(|| panic!("{PREVIOUS} is not set")));
     let previous = previous.canonicalize().expect("the previous release is built");
-    let current = Path::new(env!("CARGO_BIN_EXE_trandb-node"));
+    let current = chosen(env!("CARGO_BIN_EXE_trandb-node")).canonicalize().expect("this release is built");
+    let current = current.as_path();
     let folder = tempfile::tempdir().expect("a folder");
     let links = ["0", "1", "2"].map(|name| folder.path().join(name));
     links.iter().for_each(|link| point(link, &previous));
@@ -111,7 +112,7 @@ fn a_rolling_upgrade_under_load_loses_nothing() {
     }
 
     let (stop, puts, transfers) = (AtomicBool::new(false), Acknowledged::default(), Acknowledged::default());
-    let mut tables = 0;
+    let (mut tables, mut has_new_version) = (0, false);
     let writer = Client::connect(addrs.as_str()).expect("a node answers");
     std::thread::scope(|scope| {
         let _stop = StopOnDrop(&stop);
@@ -152,7 +153,9 @@ fn a_rolling_upgrade_under_load_loses_nothing() {
                 point(link, program);
                 node.restart();
                 go_on(at);
-                if (round, at) == (0, 1) {
+                // Two releases with the same cluster version have nothing to finalize.
+                if (round, at) == (0, 1) && !is_finalized(node) {
+                    has_new_version = true;
                     let (code, _, said) = finalize();
                     assert!(code != 0 && said.contains("the upgrade cannot be finalized"), "{said}");
                 }
@@ -166,26 +169,11 @@ fn a_rolling_upgrade_under_load_loses_nothing() {
         go_on(0);
     });
 
-    // The previous release refuses the data directory, and is refused as a peer.
-    let node = &mut cluster.nodes[2];
-    node.kill9();
-    point(&links[2], &previous);
-    node.restart_with(&[]);
-    assert_eq!(node.wait_exit(), Some(78));
-    assert!(node.log().contains(&format!("has format {FORMAT}, this release reads up to")), "{}", node.log());
-    let mut arguments = cluster.invite().to_vec();
-    arguments.extend(["--seeds".to_owned(), cluster.nodes[0].ports.peer.clone()]);
-    let late = Node::start_by(
-        through(&links[2]),
-        &folder.path().join("late"),
-        Ports { grpc: String::new(), ..Ports::free(1).remove(0) },
-        &arguments,
-        Vec::new(),
-    );
-    cluster.nodes[0].wait_logged("the cluster's upgrade is finalized: upgrade the peer");
-    drop(late);
-    point(&links[2], current);
-    cluster.nodes[2].restart();
+    if has_new_version {
+        check_refused(&mut cluster, &links[2], &previous);
+        point(&links[2], current);
+        cluster.nodes[2].restart();
+    }
 
     let client = cluster.client();
     for number in puts.into_inner().expect("nobody panics with it") {
@@ -203,6 +191,35 @@ fn a_rolling_upgrade_under_load_loses_nothing() {
         };
         assert_eq!(log.lines().find(is_bad), None);
     }
+}
+
+fn is_finalized(node: &Node) -> bool {
+    eventually("the upgrade's status", || {
+        let (_, out, error) = trandb(&node.ports.native, &["-o", "json", "cluster", "upgrade", "status"]);
+        let status: serde_json::Value = serde_json::from_slice(&out).unwrap_or_default();
+        status["finalized"].as_bool().ok_or(error)
+    })
+}
+
+/// The previous release refuses the third node's data directory, and is refused as a peer.
+fn check_refused(cluster: &mut Cluster, link: &Path, previous: &Path) {
+    let node = &mut cluster.nodes[2];
+    node.kill9();
+    point(link, previous);
+    node.restart_with(&[]);
+    assert_eq!(node.wait_exit(), Some(78));
+    assert!(node.log().contains(&format!("has format {FORMAT}, this release reads up to")), "{}", node.log());
+    let mut arguments = cluster.invite().to_vec();
+    arguments.extend(["--seeds".to_owned(), cluster.nodes[0].ports.peer.clone()]);
+    let late = Node::start_by(
+        through(link),
+        &link.with_file_name("late"),
+        Ports { grpc: String::new(), ..Ports::free(1).remove(0) },
+        &arguments,
+        Vec::new(),
+    );
+    cluster.nodes[0].wait_logged("the cluster's upgrade is finalized: upgrade the peer");
+    drop(late);
 }
 
 fn stop_in_order(node: &mut Node) {

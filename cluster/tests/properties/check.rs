@@ -124,7 +124,7 @@ fn a_step_is_bounded_and_an_empty_state_is_sound() {
 
 /// How long one tick's step takes. `cargo test -p trandb-cluster --release --test properties a_step_takes -- --ignored --nocapture`
 #[test]
-#[ignore = "measures"]
+#[ignore = "long/components: measures"]
 #[allow(clippy::disallowed_methods, reason = "it measures real time")]
 fn a_step_takes() {
     for (keys, value_bytes) in [(1_000_000, 100), (2_000, 64 << 10)] {

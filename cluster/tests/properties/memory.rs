@@ -35,7 +35,7 @@ fn write_all(state: &mut PartitionState) {
 
 /// `cargo test -p trandb-cluster --release --test properties keys_take -- --ignored --nocapture`
 #[test]
-#[ignore = "measures"]
+#[ignore = "long/components: measures"]
 fn keys_take() {
     let mut state = PartitionState::new();
     let before = resident();

@@ -53,7 +53,7 @@ fn a_step_of_a_checkpoint_is_bounded() {
 
 /// How long each step takes. `cargo test -p trandb-cluster --release --test properties steps_take -- --ignored --nocapture`
 #[test]
-#[ignore = "measures"]
+#[ignore = "long/components: measures"]
 #[allow(clippy::disallowed_methods, reason = "it measures real time")]
 fn steps_take() {
     const KEYS: usize = 1_000_000;

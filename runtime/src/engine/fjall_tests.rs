@@ -78,7 +78,7 @@ fn flipped_bytes_are_without_effect_or_refused_or_lose_only_the_last_commit() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long/components: takes minutes"]
 fn every_flipped_byte_is_without_effect_or_refused_or_loses_only_the_last_commit() {
     flip_each(1);
 }

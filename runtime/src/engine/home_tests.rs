@@ -170,7 +170,7 @@ fn a_source_that_is_damaged_stays_what_counts() {
 }
 
 #[test]
-#[ignore = "is the process that the test below ends"]
+#[ignore = "helper: is the process that the test below ends"]
 fn converter() {
     let variable = |name| std::env::var(name).ok();
     let (Some(dir), Some(to), Some(ends_at)) = (variable(DIR), variable(TO), variable(ENDS_AT)) else {

@@ -52,7 +52,7 @@ fn committed(engine: &dyn Engine) -> u64 {
 }
 
 #[test]
-#[ignore = "is the process that the test below kills"]
+#[ignore = "helper: is the process that the test below kills"]
 fn writer() {
     let Some(dir) = std::env::var_os(DIR) else { return };
     let name = std::env::var(NAME).expect("goes with the directory");

@@ -95,13 +95,13 @@ fn flipped_bytes_of_fjall_never_give_another_state() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long/components: takes minutes"]
 fn every_flipped_byte_of_sled_never_gives_another_state() {
     flip_each(sled, 1);
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long/components: takes minutes"]
 fn every_flipped_byte_of_fjall_never_gives_another_state() {
     flip_each(fjall, 1);
 }

@@ -386,7 +386,7 @@ proptest! {
 
 /// Not a test of speed: shows how long a start takes.
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "long/components: takes a minute"]
 fn load_a_million_keys() {
     for open in ON_DISK {
         load_a_million_keys_of(DiskBench::new(open));

@@ -158,6 +158,7 @@ fn outcome(client: &mut Client, statement: &str) -> String {
 }
 
 #[test]
+#[ignore = "ci/differential: needs PostgreSQL 15"]
 fn generated_grants_allow_what_postgresql_allows() {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
     let (seed, count) = (number("GRANTS_SEED", 1_u64), number("GRANTS_COUNT", 100));

@@ -11,6 +11,7 @@ fn refusal(node: &Node, user: &str, database: &str) -> String {
 }
 
 #[test]
+#[ignore = "ci"]
 fn an_owner_migrates_its_database_and_controls_access() {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let nodes = &cluster.nodes;
@@ -71,6 +72,7 @@ fn an_owner_migrates_its_database_and_controls_access() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn createrole_gives_no_rights_outside_sql() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];

@@ -54,6 +54,7 @@ fn key_value_clients_cannot_damage_tables() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn key_value_clients_cannot_commit_a_transaction_of_sql() {
     /// Bits of a timestamp below its milliseconds.
     const COUNTER_BITS: u32 = 18;
@@ -80,6 +81,7 @@ fn key_value_clients_cannot_commit_a_transaction_of_sql() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn key_value_clients_read_no_more_than_sql_allows_and_refusals_are_audited() {
     let folder = tempfile::tempdir().expect("a folder");
     let (log, password) = (folder.path().join("audit.log"), folder.path().join("password"));
@@ -137,6 +139,7 @@ fn key_value_clients_read_no_more_than_sql_allows_and_refusals_are_audited() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn grants_of_cluster_version_1_keep_working_and_are_converted() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];

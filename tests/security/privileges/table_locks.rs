@@ -24,6 +24,7 @@ fn wait_for_locks(client: &mut Client, expected: &str) {
 }
 
 #[test]
+#[ignore = "ci"]
 fn table_locks_exclude_statements_on_other_nodes() {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let [mut holder, mut other] = [0, 1].map(|node| sign_in(&cluster.nodes[node], "ada"));
@@ -75,6 +76,7 @@ fn table_locks_exclude_statements_on_other_nodes() {
 }
 
 #[test]
+#[ignore = "ci"]
 fn a_wait_for_a_row_is_listed_on_other_nodes() {
     let cluster = Cluster::start(3, &["--partitions", "2"]);
     let [mut holder, mut other] = [0, 1].map(|node| sign_in(&cluster.nodes[node], "ada"));

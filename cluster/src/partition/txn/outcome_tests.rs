@@ -129,7 +129,7 @@ fn an_outcome_is_kept_for_a_day_and_not_much_longer() {
 }
 
 #[test]
-#[ignore = "commits a million transactions, which takes a minute in a debug build"]
+#[ignore = "long/components: commits a million transactions, which takes a minute in a debug build"]
 fn a_million_newer_outcomes_take_16_mib() {
     let mut bench = Bench::new(super::Outcomes::default().bounds);
     let (first, at) = bench.commit();

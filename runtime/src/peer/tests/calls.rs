@@ -203,7 +203,7 @@ async fn what_the_other_side_cannot_read_is_answered_as_such() {
 
 /// Not a test of anything but speed; run by name for the figures in the module's documentation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "measures"]
+#[ignore = "long/components: measures"]
 async fn small_calls_beside_large_ones() {
     let (a, b) = pair().await;
     let (a, b) = (Arc::new(a), Arc::new(b));
