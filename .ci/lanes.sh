@@ -14,7 +14,7 @@ finish() {
         printf '\n== the end of %s\n' "$(basename "$file" .log)"
         tail -n 60 "$file" | cut -c 1-600
     done
-    printf '\n== seconds per step\n%s\n%5d  total\n' "$(cat "$scratch/timings")" "$SECONDS"
+    [ ! -s "$scratch/timings" ] || printf '\n== seconds per step\n%s\n%5d  total\n' "$(cat "$scratch/timings")" "$SECONDS"
     if [ -s "$scratch/failures" ]; then
         printf '\n== failures\n'
         grep -hs -A 2 "^thread '.* panicked at" "$scratch"/*.log | cut -c 1-600 | tail -n 24 || true

@@ -1,13 +1,13 @@
-//! The `trandb-node` process: its allocator, signals and exit codes.
+//! The `trandb-node` process: its configuration, signals and exit codes.
 
-mod allocator;
 mod build;
 pub mod node;
 
 use std::process::ExitCode;
 use std::sync::Arc;
+use trandb_runtime::memory::Meter;
 
 /// Runs the server.
-pub fn main() -> ExitCode {
-    node::run(|launch| node::serve(launch, Arc::new(allocator::JemallocMeter)))
+pub fn main(meter: Arc<dyn Meter>) -> ExitCode {
+    node::run(|launch| node::serve(launch, meter.clone()))
 }

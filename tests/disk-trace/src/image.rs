@@ -4,7 +4,7 @@ use crate::recording::{Clock, Event, FileId, Recording, Step, What, rename};
 use bytes::Bytes;
 use rand::RngExt;
 use rand::rngs::StdRng;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -298,6 +298,7 @@ pub fn copy_engine(from: &MemoryEngine, to: Arc<dyn Engine>) {
 mod tests {
     use super::*;
     use rand::SeedableRng;
+    use std::collections::BTreeSet;
 
     fn record(steps: Vec<What>) -> Recording {
         let mut recording = Recording::default();
