@@ -53,7 +53,7 @@ const PATHS: &[Path] = &[
     ("bytes evicted", Source::Metric("trandb_evicted_bytes_total")),
     ("blocks and keys read from disk", Source::Metric("trandb_tier_misses_total")),
     ("snapshots installed", Source::Metric("trandb_raft_snapshots_installed_total")),
-    ("stale timestamps", Source::Line("batches with stale timestamps are proposed again")),
+    ("transaction retries", Source::Metric("trandb_txn_retries_total")),
     ("read-index rounds", Source::Metric("trandb_read_index_rounds_total")),
     ("chunked messages", Source::Metric("trandb_peer_bulk_messages_total")),
     ("links redialed", Source::Metric("trandb_peer_redials_total")),
