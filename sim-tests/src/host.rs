@@ -14,7 +14,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::runtime::{self, Handle};
 use tokio::sync::watch;
-use trandb_actors::node::{self, DiskWork, Doors, NodeOptions, StorageDoor};
 use trandb_cluster::memory::Usage;
 use trandb_cluster::{InstanceId, NodeId};
 use trandb_runtime::config::{Config, Secret};
@@ -23,6 +22,7 @@ use trandb_runtime::disk::SimDisk;
 use trandb_runtime::engine::MemoryEngine;
 use trandb_runtime::memory::Meter;
 use trandb_runtime::random::Random;
+use trandb_server::{DiskWork, Doors, NodeOptions, StorageDoor};
 
 /// Where a node's native door is.
 pub const NATIVE_PORT: u16 = 7400;
@@ -357,7 +357,7 @@ impl Host {
         tokio::task::spawn_local(self.clone().keep_time());
         // The sender is this host's.
         let _ = self.there.subscribe().wait_for(|there| *there).await;
-        let why = match node::start(self.options(boot)).await {
+        let why = match trandb_server::start(self.options(boot)).await {
             Ok(_) if self.media().is_corrupt => {
                 return Err(format!("{} started with a corrupt log", self.name).into());
             }

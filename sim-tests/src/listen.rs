@@ -16,8 +16,15 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use trandb_runtime::raft::witness::ENTRIES;
 
 /// Targets of what is part of the trace from the level of information on.
-const TRACED: [&str; 5] =
-    ["trandb_actors", "trandb_gateway", "trandb_runtime", "trandb_client", "trandb_sim"];
+const TRACED: [&str; 7] = [
+    "trandb_actors",
+    "trandb_gateway",
+    "trandb_server",
+    "trandb_sql_service",
+    "trandb_runtime",
+    "trandb_client",
+    "trandb_sim",
+];
 
 /// Who listens.
 pub struct Listeners {

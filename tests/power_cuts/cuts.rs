@@ -9,10 +9,10 @@ use std::path::Path;
 use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::runtime::{Handle, Runtime};
-use trandb_actors::node::{Doors, NodeOptions, StorageDoor};
 use trandb_disk_trace::image::{Image, Left};
 use trandb_disk_trace::recording::{Clock, Recording};
 use trandb_runtime::config::Config;
+use trandb_server::{Doors, NodeOptions, StorageDoor};
 
 /// Nodes that are started at the same time: each waits most of its time.
 const AT_ONCE: usize = 4;

@@ -9,7 +9,6 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use tokio::runtime::Runtime;
-use trandb_actors::node::{DiskWork, NodeOptions, StorageDoor, start};
 use trandb_cluster::InstanceId;
 use trandb_disk_trace::image::{Image, Left, copy_engine};
 use trandb_runtime::config::Config;
@@ -17,6 +16,7 @@ use trandb_runtime::datadir::Identity;
 use trandb_runtime::disk::{Disk, SimDisk};
 use trandb_runtime::engine::{Engine, MemoryEngine};
 use trandb_runtime::fault::plant_named;
+use trandb_server::{DiskWork, NodeOptions, StorageDoor, start};
 
 /// The fault that the process which runs [`cuts_with_a_fault`] plants.
 const FAULT: &str = "TRANDB_POWER_CUT_FAULT";

@@ -4,8 +4,8 @@ use super::load::{Attempt, History, twin, value};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use trandb_actors::node::{NodeOptions, start};
 use trandb_client::{Client, ScanRequest};
+use trandb_server::{NodeOptions, start};
 
 /// How long a node may take to start and be read: more is as bad as refusing to start.
 const PATIENCE: Duration = Duration::from_secs(60);

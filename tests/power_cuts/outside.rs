@@ -9,11 +9,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::runtime::Runtime;
-use trandb_actors::node::{NodeOptions, StorageDoor};
 use trandb_disk_trace::image::Image;
 use trandb_disk_trace::strace;
 use trandb_runtime::config::{EngineKind, Secret};
 use trandb_runtime::disk::RealDisk;
+use trandb_server::{NodeOptions, StorageDoor};
 
 /// Where a node keeps its data within its folder, which is what is recorded.
 const DATA: &str = "data";

@@ -3,9 +3,9 @@
 use crate::build::{COMMIT, VERSION};
 use std::io::Write;
 use std::sync::Arc;
-use trandb_actors::node::{Doors, NodeOptions, Recovery, RecoveryError};
 use trandb_cluster::ClusterId;
 use trandb_runtime::config::{Config, EX_CONFIG};
+use trandb_server::{Doors, NodeOptions, Recovery, RecoveryError};
 
 /// The command line was wrong.
 const EX_USAGE: u8 = 2;

@@ -74,7 +74,7 @@ where
     }
     process::raise_file_limit(&config);
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.thread_stack_size(trandb_actors::node::STACK_BYTES);
+    builder.thread_stack_size(trandb_server::STACK_BYTES);
     if config.node.threads > 0 {
         builder.worker_threads(config.node.threads as usize);
     }

@@ -5,11 +5,11 @@ use super::drive::{Addresses, Failure, Service};
 use super::run::Launch;
 use std::sync::Arc;
 use tokio_util::sync::DropGuard;
-use trandb_actors::node::{
-    Doors, NodeOptions, NodeStatus, RunningNode, StartError, start_when_there_is_room,
-};
 use trandb_runtime::memory::Meter;
 use trandb_runtime::net::{RealNet, machine_name};
+use trandb_server::{
+    Doors, NodeOptions, NodeStatus, RunningNode, StartError, listen_for_probes, start_when_there_is_room,
+};
 
 /// A running node.
 pub struct Node {
@@ -34,7 +34,7 @@ pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failur
     let status = Arc::<NodeStatus>::default();
     let probes = match config.probe.addr.as_str() {
         "" | "off" => None,
-        addr => Some(status.clone().listen(&RealNet, addr).await.map_err(failure)?),
+        addr => Some(listen_for_probes(status.clone(), &RealNet, addr).await.map_err(failure)?),
     };
 
     let options = || NodeOptions {
@@ -43,7 +43,7 @@ pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failur
         conversion: conversion::told(),
         ..NodeOptions::real(config.clone(), doors.clone())
     };
-    let node = start_when_there_is_room(options).await.map_err(failure)?;
+    let node = start_when_there_is_room(&options).await.map_err(failure)?;
     label.set(node.node());
     Ok(Node { node, is_encrypted: config.tls.is_on(), _probes: probes })
 }
