@@ -10,6 +10,7 @@ pub mod rules;
 mod sql_catalog;
 mod sql_service;
 mod startup;
+mod trace;
 mod traits;
 
 pub use activity::{Activity, SessionRequest, Signal};
@@ -21,6 +22,7 @@ pub use sql_catalog::{
 };
 pub use sql_service::{SqlJobs, SqlService};
 pub use startup::Startup;
+pub use trace::request_span;
 pub use traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ClusterStatus, Endpoint,
     FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql, Resources, SignInMethod, SqlIdentity,

@@ -11,7 +11,6 @@
 
 use super::connection::{Closed, Connection, Slot, Slots};
 use super::listen::{Accepted, BoxedStream, Listener};
-use super::session::{Session, SessionArguments, SessionMessage};
 use futures_util::future::BoxFuture;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::io;
@@ -23,6 +22,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trandb_cluster::Error;
 use trandb_runtime::descriptors::{self, Descriptor};
+use trandb_sql_service::connection::{Session, SessionArguments, SessionMessage};
 
 /// Pause after a failed accept: at the end of the file descriptors it fails at once and for as long as no
 /// connection goes.

@@ -17,19 +17,14 @@ mod native;
 mod options;
 mod postgres;
 mod probes;
-mod sql_jobs;
-mod sql_pipe;
 #[cfg(test)]
 mod testing;
 mod trace;
 mod used;
 
-use trandb_backend as backend; // TEMPORARY
-use trandb_sql_service::{connection as session, kv as sql_kv}; // TEMPORARY
-
 pub use grpc::serve_grpc;
 pub use http::{Admission, HttpOptions, serve_http, serve_waiting};
 pub use native::serve_native;
-pub use options::{GatewayOptions, PostgresOptions, REQUEST_TIMEOUT_MAX_MS};
-pub use postgres::{SqlEngine, serve_postgres};
+pub use options::{GatewayOptions, REQUEST_TIMEOUT_MAX_MS};
+pub use postgres::serve_postgres;
 pub use probes::serve_probes;

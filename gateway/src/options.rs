@@ -1,13 +1,8 @@
 //! What a gateway is allowed to take.
 
-use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
-use trandb_runtime::clock::Clock;
-use trandb_runtime::random::Random;
-use trandb_runtime::scratch::Scratch;
 use trandb_runtime::strangers::Places;
-use trandb_sql_service::SqlOptions;
 
 /// Limits of one door. Each field says what happens at it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,29 +58,6 @@ impl GatewayOptions {
     /// The budget of small requests: at least a few full reads fit.
     pub(crate) fn small_permits(&self) -> usize {
         self.small_bytes_max.max(4 << 20)
-    }
-}
-
-/// The settings and resources of the PostgreSQL listener.
-#[derive(Clone)]
-pub struct PostgresOptions {
-    /// Its limits.
-    pub gateway: GatewayOptions,
-    /// Bytes of rows that one statement may gather.
-    pub statement_bytes_max: usize,
-    /// Where they keep what is more, if there is a disk.
-    pub scratch: Option<Arc<Scratch>>,
-    /// The node's clock.
-    pub clock: Arc<dyn Clock>,
-    /// Where random numbers come from.
-    pub random: Random,
-}
-
-// TEMPORARY
-impl PostgresOptions {
-    pub(crate) fn sql(&self) -> SqlOptions {
-        let Self { statement_bytes_max, scratch, clock, random, .. } = self.clone();
-        SqlOptions { statement_bytes_max, scratch, clock, random }
     }
 }
 

@@ -1,26 +1,6 @@
-//! Requests as parts of traces: the context that came with them, and the span that they are here.
+//! The trace context that comes with a request.
 
-use tracing::Span;
-use tracing::field::display;
-use trandb_cluster::NodeId;
 use trandb_cluster::wire::TraceContext;
-use trandb_runtime::telemetry::{current_trace_context, span_with_parent};
-
-/// A request's span on this node, and the context that its further steps are part of: the span where traces
-/// are exported, else whatever the client sent, so that a node without export does not cut a trace.
-pub(crate) fn request_span(
-    name: &'static str,
-    parent: Option<TraceContext>,
-    node: NodeId,
-) -> (Span, Option<TraceContext>) {
-    let span = span_with_parent(name, parent.as_ref());
-    if span.is_disabled() {
-        return (span, parent);
-    }
-    span.record("node", display(node));
-    let context = span.in_scope(current_trace_context).or(parent);
-    (span, context)
-}
 
 /// Length of a version 00 header: `00-` 32 digits `-` 16 digits `-` 2 digits.
 const TRACEPARENT_BYTES: usize = 55;

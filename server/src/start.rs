@@ -5,13 +5,12 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_actors::node::{self, Doors, NodeOptions, RunningNode, StartError};
 use trandb_gateway::{
-    Admission, GatewayOptions, HttpOptions, PostgresOptions, SqlEngine, serve_grpc, serve_http, serve_native,
-    serve_postgres,
+    Admission, GatewayOptions, HttpOptions, serve_grpc, serve_http, serve_native, serve_postgres,
 };
 use trandb_runtime::config::Config;
 use trandb_runtime::scratch::Scratch;
 use trandb_runtime::strangers::Places;
-use trandb_sql_service::{Sessions, sql_service};
+use trandb_sql_service::{Sessions, SqlEngine, SqlOptions, sql_service};
 
 /// Bytes of the disk that stay free for the log. Statements that sort on disk end with an error before they take them.
 const SCRATCH_FREE_MIN: u64 = 1 << 30;
@@ -48,13 +47,13 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
         Scratch::new(directory.to_owned(), config.postgres.disk_bytes_max, SCRATCH_FREE_MIN, random.clone())
     });
     let statement_bytes_max = config.postgres.statement_bytes_max as usize;
-    let options = PostgresOptions { gateway: gateway.clone(), statement_bytes_max, scratch, clock, random };
+    let options = SqlOptions { statement_bytes_max, scratch, clock, random };
     let sql = SqlEngine::new(backend.clone(), sessions, options);
     node.schedule_sql_jobs(Box::new(sql.clone()));
 
     let postgres = listeners
         .postgres
-        .map(|listener| tokio::spawn(serve_postgres(listener, sql.clone(), node.closing())));
+        .map(|listener| tokio::spawn(serve_postgres(listener, sql.clone(), gateway.clone(), node.closing())));
     let grpc = listeners.grpc.map(|listener| {
         tokio::spawn(serve_grpc(listener, backend.clone(), sql.clone(), gateway.clone(), node.closing()))
     });

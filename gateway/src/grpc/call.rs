@@ -5,8 +5,7 @@ use crate::credentials::parse_authorization;
 use crate::listen::CertifiedUser;
 use crate::metrics::{Kind, Outcome, RequestMetrics};
 use crate::options::GatewayOptions;
-use crate::postgres::SqlEngine;
-use crate::trace::{parse_traceparent, request_span};
+use crate::trace::parse_traceparent;
 use hyper::header::{AUTHORIZATION, HeaderMap};
 use ractor::ActorCell;
 use std::collections::BTreeMap;
@@ -19,11 +18,13 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 use trandb_backend::LARGE_BYTES;
+use trandb_backend::request_span;
 use trandb_backend::rules;
 use trandb_backend::{Backend, Place, RequestContext};
 use trandb_cluster::access::{SignedIn, UserId};
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode};
+use trandb_sql_service::SqlEngine;
 
 /// How long after a deadline the database's own, more precise error is waited for.
 const GRACE: Duration = Duration::from_secs(1);

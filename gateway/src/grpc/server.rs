@@ -12,8 +12,6 @@ use crate::door::{self, DoorArguments, Protocol};
 use crate::listen::{BoxedStream, Listener};
 use crate::metrics::{Kind, Outcome, RequestMetrics};
 use crate::options::GatewayOptions;
-use crate::postgres::SqlEngine;
-use crate::session::SessionMessage;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
@@ -41,6 +39,8 @@ use trandb_proto::kv_service_server::KvServiceServer;
 use trandb_proto::sql_service_server::SqlServiceServer;
 use trandb_runtime::strangers::{Door, Places, turn_away};
 use trandb_runtime::tls::replayed;
+use trandb_sql_service::SqlEngine;
+use trandb_sql_service::connection::SessionMessage;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 

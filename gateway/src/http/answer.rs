@@ -6,7 +6,7 @@ use super::server::Client;
 use super::{Http, RequestInfo, admin, keys, txn};
 use super::{access, admission, invitations, keyspaces, prometheus, session, sign_in};
 use crate::metrics::{Kind, Outcome};
-use crate::trace::{parse_traceparent, request_span};
+use crate::trace::parse_traceparent;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, header};
@@ -14,6 +14,7 @@ use axum::response::{IntoResponse, Response};
 use tokio::time::Instant;
 use tower::Service;
 use tracing::Instrument;
+use trandb_backend::request_span;
 use trandb_cluster::ErrorCode;
 
 /// Carries a request's id, both ways.

@@ -40,8 +40,6 @@ use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
-use super::postgres::SqlEngine;
-use super::session::SessionMessage;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -64,6 +62,8 @@ use trandb_backend::{Backend, RequestContext};
 use trandb_cluster::Error;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
+use trandb_sql_service::SqlEngine;
+use trandb_sql_service::connection::SessionMessage;
 
 /// How much longer than a request's deadline its answer is waited for; the database answers by the deadline
 /// itself, and knows better what became of the request.

@@ -1,4 +1,4 @@
-//! `POST /sql`: runs a script in an embedded session, with the privileges, limits and audit of the PostgreSQL protocol.
+//! `POST /sql`: runs a script in a session of its own.
 
 use super::body::{self, Purpose};
 use super::problem::Failure;
@@ -6,23 +6,25 @@ use super::query::Query;
 use super::server::Client;
 use super::txn::parse;
 use super::{Http, RequestInfo, json};
-use crate::postgres::Embedding;
-use crate::sql_pipe::Pipe;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use bytes::BytesMut;
-use fallible_iterator::FallibleIterator;
-use postgres_protocol::IsNull;
-use postgres_protocol::message::backend::{DataRowBody, ErrorFields, Message};
-use postgres_protocol::message::frontend;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use ractor::ActorCell;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::oneshot;
 use trandb_cluster::Error;
+use trandb_sql::SqlError;
+use trandb_sql::bind::Field;
+use trandb_sql::session::Status;
+use trandb_sql::value::Value;
+use trandb_sql_service::session::{
+    self as session, Abort, ClientSession, CopyInput, End, Profile, RowFormat, SessionOptions, SessionTask,
+    SessionWork, check_no_zero_byte, report_text,
+};
 
 /// Further concurrent requests are refused as `overloaded`.
 pub(super) const REQUESTS_MAX: usize = 64;
@@ -32,6 +34,9 @@ const ROWS_MAX: usize = 1000;
 
 /// Rows, columns and notices beyond this size of a response are omitted.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
+
+/// A session yields to other tasks after this many rows of a result.
+pub(super) const YIELD_ROWS: usize = 1024;
 
 /// A script can set another one.
 const STATEMENT_TIMEOUT: &str = "60s";
@@ -54,20 +59,30 @@ enum Explain {
 }
 
 impl Script {
-    fn encode(&self, out: &mut BytesMut) -> io::Result<()> {
+    async fn run(self, session: &mut ClientSession) -> Result<Reply, Error> {
+        check_no_zero_byte(&self.sql)?;
+        let mut reply = Reply::default();
+        if let Err(End::Fatal(error)) = self.execute(session, &mut reply).await {
+            reply.fail(&error);
+        }
+        if session.status() != Status::Idle {
+            reply.fail(&SqlError::new("25000", "the script left a transaction open, which was rolled back"));
+        }
+        Ok(reply)
+    }
+
+    async fn execute(&self, session: &mut ClientSession, reply: &mut Reply) -> Result<(), End> {
         let option = match self.explain {
-            None => return frontend::query(&self.sql, out),
+            None => return session.run_script(reply, &self.sql).await,
             Some(Explain::Plan) => "GENERIC_PLAN",
             Some(Explain::Analyze) => "ANALYZE",
         };
-        // The extended protocol refuses a text with a second statement, which would be executed.
-        for statement in ["BEGIN", &format!("EXPLAIN ({option}, FORMAT JSON) {}", self.sql), "ROLLBACK"] {
-            frontend::parse("", statement, [], out)?;
-            frontend::bind("", "", [], None::<()>, |(), _| Ok(IsNull::Yes), [], out)
-                .map_err(|_| io::Error::other("cannot encode the statement"))?;
-            frontend::execute("", 0, out)?;
+        // Preparing refuses a text with a second statement, which a script would execute.
+        let explain = format!("EXPLAIN ({option}, FORMAT JSON) {}", self.sql);
+        for (statement, is_last) in [("BEGIN", false), (&*explain, false), ("ROLLBACK", true)] {
+            session.prepare(reply, "", statement, &[]).await?;
+            session.run_unnamed(reply, Vec::new(), is_last).await?;
         }
-        frontend::sync(out);
         Ok(())
     }
 }
@@ -86,7 +101,7 @@ struct StatementResult {
     truncated: bool,
 }
 
-/// The fields of an error or a notice.
+/// The fields of an error.
 type Report = BTreeMap<&'static str, String>;
 
 #[derive(Default, Serialize)]
@@ -99,6 +114,8 @@ struct Reply {
     current: StatementResult,
     #[serde(skip)]
     bytes: usize,
+    #[serde(skip)]
+    rows_since_yield: usize,
 }
 
 /// The client of a request that runs SQL.
@@ -116,29 +133,44 @@ impl Caller {
         Self { info: RequestInfo::of(request), listener }
     }
 
-    /// Starts a session, and queues its startup message. The permit counts it as running.
-    pub(super) async fn connect<'a>(
+    /// Runs `work` in a new session, which is terminated if the request is dropped. The inner error is the reason
+    /// why the session did not open.
+    pub(super) async fn with_session<T: Send + 'static>(
         self,
-        http: &'a Http,
+        http: &Http,
         database: Option<&str>,
-    ) -> Result<(Pipe, SemaphorePermit<'a>), Error> {
+        work: impl for<'a> FnOnce(&'a mut ClientSession) -> BoxFuture<'a, T> + Send + 'static,
+    ) -> Result<Result<T, SqlError>, Error> {
         let Self { info, listener } = self;
         let (Some(engine), Some(from)) = (http.sql.clone(), info.from) else {
             return Err(Error::unavailable("the node is starting"));
         };
-        let permit = http
+        let _permit = http
             .sql_requests
             .try_acquire()
             .map_err(|_| Error::overloaded(format!("{REQUESTS_MAX} SQL requests are running")))?;
-        let embedding = Embedding { user: info.user, trace: info.trace, prepares_copy: false };
-        let mut pipe = Pipe::open(engine, embedding, "http", from, listener).await?;
 
         let settings = [
             ("database", database.unwrap_or(trandb_sql::DATABASE)),
             ("statement_timeout", STATEMENT_TIMEOUT),
         ];
-        pipe.queue(|out| frontend::startup_message(settings, out))?;
-        Ok((pipe, permit))
+        let options = SessionOptions {
+            user: info.user,
+            from,
+            trace: info.trace,
+            profile: Profile::Pooled { prepares_copy: false },
+            parameters: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        };
+
+        let (sender, result) = oneshot::channel();
+        let work: SessionWork = Box::new(|session, _| {
+            Box::pin(async move { sender.send(work(session).await).map_err(|_| End::DISCONNECTED) })
+        });
+        let mut task = SessionTask::spawn(engine, options, "http", listener, work).await?;
+        match result.await {
+            Ok(result) => Ok(Ok(result)),
+            Err(_) => task.fatal_error().await.map(Err),
+        }
     }
 }
 
@@ -146,80 +178,83 @@ pub(super) async fn run(State(http): State<Arc<Http>>, request: Request) -> Resu
     Query::parse(request.uri().query(), &[])?;
     let caller = Caller::of(&request);
     let body = body::read(request.into_body(), Purpose::Batch, &http).await?;
-    let script: Script = parse(&body.bytes)?;
+    let mut script: Script = parse(&body.bytes)?;
 
-    let (mut pipe, _permit) = caller.connect(&http, script.database.as_deref()).await?;
-    let mut reply = Reply::default();
-    reply.receive(&mut pipe).await?;
-    if reply.error.is_none() {
-        pipe.queue(|out| script.encode(out))?;
-        reply.receive(&mut pipe).await?;
-    }
+    let database = script.database.take();
+    let result =
+        caller.with_session(&http, database.as_deref(), |session| Box::pin(script.run(session))).await?;
+    let reply =
+        result.unwrap_or_else(|error| Ok(Reply { error: Some(report(&error)), ..Reply::default() }))?;
     Ok(json(if reply.error.is_none() { StatusCode::OK } else { StatusCode::UNPROCESSABLE_ENTITY }, &reply))
 }
 
+impl session::Client for Reply {
+    fn columns(&mut self, fields: &[Field]) {
+        self.current.truncated =
+            !self.reserve(fields.iter().map(|field| size_of::<Column>() + field.name.len()).sum());
+        if !self.current.truncated {
+            let column = |field: &Field| Column { name: field.name.clone(), type_oid: field.ty.oid() };
+            self.current.columns = fields.iter().map(column).collect();
+        }
+    }
+
+    fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<(), Abort> {
+        let cell = |(value, field): (&Value, &Field)| {
+            (!value.is_null()).then(|| format.text(value, field.ty).into_owned())
+        };
+        self.add_row(row.iter().zip(format.fields).map(cell));
+        Ok(())
+    }
+
+    fn complete(&mut self, tag: &str) {
+        self.results.push(StatementResult { tag: tag.to_owned(), ..std::mem::take(&mut self.current) });
+    }
+
+    fn error(&mut self, error: &SqlError) {
+        self.fail(error);
+    }
+
+    fn notice(&mut self, _severity: &str, notice: &SqlError) {
+        let text = report_text(&notice.fields().message);
+        if self.error.is_none() && self.reserve(size_of::<String>() + text.len()) {
+            self.notices.push(text);
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.rows_since_yield >= YIELD_ROWS
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), End>> {
+        self.rows_since_yield = 0;
+        Box::pin(tokio::task::yield_now().map(Ok))
+    }
+
+    fn copy_row(&mut self, row: &[u8]) -> Result<(), SqlError> {
+        self.add_row(std::iter::once_with(|| Some(String::from_utf8_lossy(row).into_owned())));
+        Ok(())
+    }
+
+    fn copy_input(&mut self) -> BoxFuture<'_, Result<CopyInput, End>> {
+        Box::pin(std::future::ready(Ok(CopyInput::Fail("not supported over HTTP".to_owned()))))
+    }
+}
+
 impl Reply {
-    /// Receives messages until the session is ready or has reported an error.
-    async fn receive(&mut self, pipe: &mut Pipe) -> Result<(), Error> {
-        while self.error.is_none()
-            && let Some(message) = pipe.next(false).await?
-        {
-            match message {
-                Message::ReadyForQuery(ready) if ready.status() == b'I' => break,
-                Message::ReadyForQuery(_) => {
-                    self.fail("25000", "the script left a transaction open, which was rolled back")
-                }
-                Message::CopyInResponse(_) => {
-                    pipe.queue(|out| frontend::copy_fail("not supported over HTTP", out))?
-                }
-                other => self.add(other).map_err(|error| Error::internal(error.to_string()))?,
-            }
+    fn add_row(&mut self, cells: impl Iterator<Item = Option<String>>) {
+        self.rows_since_yield += 1;
+        self.current.truncated |= self.current.rows.len() == ROWS_MAX;
+        if self.current.truncated {
+            return;
         }
-        Ok(())
-    }
 
-    fn add(&mut self, message: Message) -> io::Result<()> {
-        match message {
-            Message::RowDescription(description) => {
-                let columns: Vec<_> = description
-                    .fields()
-                    .map(|field| Ok(Column { name: field.name().to_owned(), type_oid: field.type_oid() }))
-                    .collect()?;
-                self.current.truncated =
-                    !self.reserve(columns.iter().map(|column| size_of::<Column>() + column.name.len()).sum());
-                if !self.current.truncated {
-                    self.current.columns = columns;
-                }
-            }
-            Message::DataRow(row) => self.add_row(cells(&row)?),
-            Message::CopyData(line) => {
-                self.add_row(vec![Some(String::from_utf8_lossy(line.data()).into_owned())])
-            }
-            Message::CommandComplete(done) => {
-                self.results.push(StatementResult {
-                    tag: done.tag()?.to_owned(),
-                    ..std::mem::take(&mut self.current)
-                });
-            }
-            Message::NoticeResponse(notice) => {
-                let text = report(notice.fields())?.remove("message").unwrap_or_default();
-                if self.reserve(size_of::<String>() + text.len()) {
-                    self.notices.push(text);
-                }
-            }
-            Message::ErrorResponse(error) => self.error = Some(report(error.fields())?),
-            _ => {}
-        }
-        Ok(())
-    }
-
-    fn add_row(&mut self, row: Vec<Option<String>>) {
+        let row: Vec<_> = cells.collect();
         let bytes =
             size_of_val(&row) + size_of_val(&*row) + row.iter().flatten().map(String::len).sum::<usize>();
-        if self.current.truncated || self.current.rows.len() == ROWS_MAX || !self.reserve(bytes) {
-            self.current.truncated = true;
-        } else {
+        if self.reserve(bytes) {
             self.current.rows.push(row);
+        } else {
+            self.current.truncated = true;
         }
     }
 
@@ -230,30 +265,19 @@ impl Reply {
         fits
     }
 
-    fn fail(&mut self, state: &str, message: &str) {
-        self.error = Some(Report::from([("state", state.to_owned()), ("message", message.to_owned())]));
+    /// Only the first error is reported.
+    fn fail(&mut self, error: &SqlError) {
+        self.error.get_or_insert_with(|| report(error));
     }
 }
 
-fn cells(row: &DataRowBody) -> io::Result<Vec<Option<String>>> {
-    row.ranges()
-        .map(|range| Ok(range.map(|range| String::from_utf8_lossy(&row.buffer()[range]).into_owned())))
-        .collect()
-}
-
-pub(super) fn report(mut fields: ErrorFields<'_>) -> io::Result<Report> {
-    let mut report = Report::new();
-    while let Some(field) = fields.next()? {
-        let name = match field.type_() {
-            b'C' => "state",
-            b'M' => "message",
-            b'D' => "detail",
-            b'H' => "hint",
-            b'W' => "context",
-            b'P' => "position",
-            _ => continue,
-        };
-        report.insert(name, String::from_utf8_lossy(field.value_bytes()).into_owned());
+fn report(error: &SqlError) -> Report {
+    let fields = error.fields();
+    let mut report =
+        Report::from([("state", error.code().to_owned()), ("message", report_text(&fields.message))]);
+    for (name, text) in [("detail", &fields.detail), ("hint", &fields.hint), ("context", &fields.context)] {
+        report.extend(text.as_deref().map(|text| (name, report_text(text))));
     }
-    Ok(report)
+    report.extend(fields.position.map(|position| ("position", position.to_string())));
+    report
 }

@@ -27,8 +27,6 @@ use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
-use super::postgres::SqlEngine;
-use super::session::SessionMessage;
 use futures_util::future::BoxFuture;
 use output::Output;
 use ractor::ActorRef;
@@ -38,6 +36,8 @@ use tokio_util::sync::CancellationToken;
 use trandb_backend::Backend;
 use trandb_cluster::Error;
 use trandb_cluster::wire::ServerFrame;
+use trandb_sql_service::SqlEngine;
+use trandb_sql_service::connection::SessionMessage;
 
 /// What all connections of the door share.
 pub(crate) struct Native {

@@ -17,8 +17,7 @@ use super::input::{Front, HEADER_BYTES, Input};
 use super::output::Output;
 use super::reply::{self, Answered, Job, Signed};
 use super::request::{Call, Work};
-use crate::postgres::Embedding;
-use crate::session::SessionMessage;
+use crate::postgres::serve_switched;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -36,6 +35,7 @@ use trandb_cluster::Error;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::ServerFrame;
 use trandb_runtime::strangers::{Door, Opening, Protocol, recognise, turn_away};
+use trandb_sql_service::connection::SessionMessage;
 
 /// How long a frame may take from its first byte to its last: a largest one at 140 kB/s. Time in which we
 /// do not read does not count.
@@ -131,12 +131,20 @@ impl Pump {
     /// Hands the stream to an SQL session.
     fn switch_to_sql(&mut self) -> Option<BoxFuture<'static, Closed>> {
         let (engine, actor) = self.native.sql.clone().zip(self.actor.take())?;
-        let embedding = Embedding { user: self.signed.user(), trace: None, prepares_copy: true };
+        let user = self.signed.user();
         // The session counts against the user's connections by itself.
         self.signed.enter(None, &*self.native.backend).ok()?;
         let stream = std::mem::replace(&mut self.stream, Box::new(tokio::io::empty()));
         let close = std::mem::replace(&mut self.close, oneshot::channel().1);
-        Some(engine.serve_embedded(stream, self.signed.from, embedding, close, actor))
+        Some(serve_switched(
+            engine,
+            self.native.options.places.clone(),
+            stream,
+            self.signed.from,
+            user,
+            close,
+            actor,
+        ))
     }
 
     /// Serves the connection to its end.

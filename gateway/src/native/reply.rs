@@ -1,7 +1,6 @@
 //! From results to frames.
 
 use super::super::metrics::{Outcome, RequestMetrics};
-use super::super::trace::request_span;
 use super::Native;
 use super::output::Output;
 use super::request::{Batch, Call, Terms, Waiting};
@@ -13,6 +12,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument, Span};
 use trandb_backend::Backend;
+use trandb_backend::request_span;
 use trandb_backend::rules::{overdue, response};
 use trandb_backend::{OpReply, Place, RequestContext};
 use trandb_cluster::access::SignedIn;

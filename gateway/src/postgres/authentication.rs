@@ -3,22 +3,22 @@
 //! The server must choose before it knows what the client has. SCRAM needs a verifier, which tokens lack, so a user who
 //! may sign in with a token is asked for clear text (see [`SignInMethod`]).
 
-use super::Postgres;
-use super::connection::{End, Wire, violation};
-use crate::backend::SignInMethod;
-use crate::connection::Closed;
+use super::wire::{Wire, violation};
 use crate::listen::CertifiedUser;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::startup::{Authentication, PasswordMessageFamily};
 use std::net::IpAddr;
+use trandb_backend::SignInMethod;
 use trandb_cluster::access::{Credentials, Hidden, SignedIn};
 use trandb_cluster::{Error, ErrorCode};
 use trandb_runtime::password::scram::{Challenge, Exchange, MECHANISM, Proof};
 use trandb_sql::{SqlError, state};
+use trandb_sql_service::SqlEngine;
+use trandb_sql_service::session::End;
 
 /// One attempt to sign in.
 pub(super) struct SignIn<'a> {
-    postgres: &'a Postgres,
+    engine: &'a SqlEngine,
     user: &'a str,
     from: IpAddr,
     /// A wrong proof, which is reported when the attempt is dropped, however it ends.
@@ -28,14 +28,14 @@ pub(super) struct SignIn<'a> {
 impl Drop for SignIn<'_> {
     fn drop(&mut self) {
         if let Some(error) = &self.refusal {
-            self.postgres.backend.report_refused_sign_in(self.user, self.from, error);
+            self.engine.backend().report_refused_sign_in(self.user, self.from, error);
         }
     }
 }
 
 impl<'a> SignIn<'a> {
-    pub(super) fn new(postgres: &'a Postgres, user: &'a str, from: IpAddr) -> Self {
-        Self { postgres, user, from, refusal: None }
+    pub(super) fn new(engine: &'a SqlEngine, user: &'a str, from: IpAddr) -> Self {
+        Self { engine, user, from, refusal: None }
     }
 
     /// Authenticates the user; none while the cluster has no users.
@@ -44,7 +44,7 @@ impl<'a> SignIn<'a> {
         wire: &mut Wire,
         certified: Option<CertifiedUser>,
     ) -> Result<Option<SignedIn>, End> {
-        let backend = &self.postgres.backend;
+        let backend = self.engine.backend();
         let shown =
             certified.as_ref().and_then(|certified| certified.get()).filter(|shown| *shown == self.user);
         if let Some(signed) = shown.and_then(|shown| backend.by_certificate(shown)) {
@@ -82,7 +82,7 @@ impl<'a> SignIn<'a> {
             None => continue_sasl(wire, "").await?,
         };
         let exchange =
-            Exchange::start(&first, challenge, &self.postgres.options.random).map_err(violation)?;
+            Exchange::start(&first, challenge, &self.engine.options().random).map_err(violation)?;
         let last = continue_sasl(wire, exchange.server_first()).await?;
         exchange.finish(&last).map_err(violation)
     }
@@ -92,7 +92,7 @@ impl<'a> SignIn<'a> {
             ask(wire, &Authentication::CleartextPassword).await?.into_password().map_err(violation)?;
         let credentials =
             Credentials::Password { user: self.user.to_owned(), password: Hidden(answer.password) };
-        let result = self.postgres.backend.sign_in(Some(credentials), Some(self.from)).await;
+        let result = self.engine.backend().sign_in(Some(credentials), Some(self.from)).await;
         // The backend has reported this result, which replaces that of a proof.
         self.refusal = None;
         result.map_err(|error| self.refused(error))
@@ -103,7 +103,7 @@ impl<'a> SignIn<'a> {
             let message = format!("password authentication failed for user \"{}\"", self.user);
             SqlError::new(state::INVALID_PASSWORD, message)
         } else {
-            crate::sql_kv::store::translated(error)
+            trandb_sql_service::translated(error)
         })
     }
 }
@@ -117,7 +117,7 @@ async fn ask(wire: &mut Wire, request: &Authentication) -> Result<PasswordMessag
     wire.output.push(request);
     match wire.next().await? {
         // psql leaves here to prompt for the password, and connects again.
-        None | Some(Message::Terminate(_)) => Err(End::Closed(Closed::ByClient)),
+        None | Some(Message::Terminate(_)) => Err(End::DISCONNECTED),
         Some(Message::PasswordMessageFamily(message)) => Ok(message),
         Some(_) => Err(violation("expected a password response")),
     }

@@ -1,19 +1,16 @@
 //! What a client is sent.
 
-use super::encoding::{Encoding, encode, encode_binary, encode_lossy};
 use bytes::{BufMut, BytesMut};
 use pgwire::messages::Message;
 use pgwire::messages::data::ParameterDescription;
 use pgwire::messages::response::{CommandComplete, ReadyForQuery, TransactionStatus};
 use trandb_sql::bind::Field;
-use trandb_sql::functions::Environment;
-use trandb_sql::session::{OTHER_COLUMNS, Settings, Status, shown};
+use trandb_sql::session::{OTHER_COLUMNS, Settings, Status};
 use trandb_sql::types::Type;
-use trandb_sql::value::{Row, Value};
+use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError};
-
-/// Bytes of an error's message and detail: clients take no longer ones.
-const TEXT_BYTES_MAX: usize = 8000;
+use trandb_sql_service::session::encoding::{Encoding, encode, encode_binary, encode_lossy};
+use trandb_sql_service::session::{RowFormat, report_text};
 
 /// Messages that wait to be sent.
 #[derive(Debug, Default)]
@@ -22,14 +19,6 @@ pub(super) struct Output {
     encoding: Encoding,
     /// The settings as the client was last told them.
     reported: Option<Settings>,
-}
-
-fn cut(text: &str) -> String {
-    let mut end = text.len().min(TEXT_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    text[..end].replace('\0', " ")
 }
 
 impl Output {
@@ -65,7 +54,7 @@ impl Output {
             (b'S', severity.to_owned()),
             (b'V', severity.to_owned()),
             (b'C', code.to_owned()),
-            (b'M', cut(&error.message)),
+            (b'M', report_text(&error.message)),
         ];
         let others = [
             (b'D', &error.detail),
@@ -77,7 +66,7 @@ impl Output {
             (b'n', &error.constraint),
             (b'd', &error.data_type),
         ];
-        fields.extend(others.into_iter().filter_map(|(key, text)| Some((key, cut(text.as_ref()?)))));
+        fields.extend(others.into_iter().filter_map(|(key, text)| Some((key, report_text(text.as_ref()?)))));
         fields.extend(error.position.map(|position| (b'P', position.to_string())));
         // Drivers know this error by the routine of PostgreSQL that raises it, and prepare the statement again.
         if error.message == OTHER_COLUMNS {
@@ -152,7 +141,7 @@ impl Output {
             if reported.as_ref().and_then(|reported| reported.get(name)) != Some(value) {
                 let start = self.start(b'S');
                 self.string(name);
-                self.string(&cut(value));
+                self.string(&report_text(value));
                 self.end(start);
             }
         }
@@ -200,26 +189,18 @@ impl Output {
     }
 
     /// A row, each column in the format that is asked for.
-    pub(super) fn row(
-        &mut self,
-        row: &Row,
-        fields: &[Field],
-        formats: &[i16],
-        names: Option<&Environment>,
-    ) -> Result<()> {
+    pub(super) fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<()> {
         let start = self.start(b'D');
         self.buffer.put_i16(row.len() as i16);
         let mut binary = Vec::new();
-        for (at, (value, field)) in row.iter().zip(fields).enumerate() {
+        for (at, (value, field)) in row.iter().zip(format.fields).enumerate() {
             let written = if value.is_null() {
                 self.buffer.put_i32(-1);
                 Ok(())
-            } else if format_of(formats, at) == 1 {
+            } else if format_of(format.codes, at) == 1 {
                 encode_binary(value, field.ty, self.encoding, &mut binary).map(|()| self.column(&binary))
-            } else if let Value::Text(text) = value {
-                self.text_column(text)
             } else {
-                self.text_column(&shown(value, field.ty, names))
+                self.text_column(&format.text(value, field.ty))
             };
             written.inspect_err(|_| self.buffer.truncate(start))?;
         }

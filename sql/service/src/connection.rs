@@ -121,7 +121,7 @@ impl Actor for Session {
         Ok(SessionState { close: Some(close), door, peer, sql: None, create_pump: Some(pump), pump: None })
     }
 
-    /// Only now is the actor linked to its listener, which the pump needs for embedded sessions.
+    /// Only now is the actor linked to its listener, which the pump needs to start further sessions.
     async fn post_start(
         &self,
         myself: ActorRef<SessionMessage>,

@@ -4,12 +4,17 @@
 
 mod activity;
 pub mod connection;
-#[allow(missing_docs)] // TEMPORARY: public until the sessions are in this crate.
-pub mod kv;
+mod engine;
+mod jobs;
+mod kv;
 mod options;
 mod service;
+pub mod session;
 
+pub use engine::SqlEngine;
+pub use kv::external::from_sql;
 pub use kv::sessions::Sessions;
+pub use kv::store::translated;
 pub use options::SqlOptions;
 pub use service::sql_service;
 pub use trandb_sql::STACK_BYTES;

@@ -2,23 +2,23 @@
 
 use super::values::{literal, type_of};
 use crate::grpc::convert::missing_kind;
-use crate::sql_kv::external::from_sql;
 use trandb_cluster::Error;
 use trandb_proto::session_request::{BulkInsert, Kind, Open};
 use trandb_proto::{SessionRequest, Value};
 use trandb_sql::types::Type;
+use trandb_sql_service::from_sql;
 
-/// The most that a Bind message can count.
+/// A statement with more is refused as `too_large`.
 const PARAMETERS_MAX: usize = i16::MAX as usize;
 
 pub(super) enum Command {
     Open(Open),
     Prepare(String),
-    Execute(String, Vec<Parameter>),
+    Execute(String, Vec<Argument>),
     Load(Load),
 }
 
-pub(super) struct Parameter {
+pub(super) struct Argument {
     pub(super) ty: Option<Type>,
     pub(super) text: Option<String>,
 }
@@ -34,7 +34,7 @@ pub(super) struct Load {
 impl Command {
     pub(super) fn parse(request: SessionRequest) -> Result<Self, Error> {
         let parameter =
-            |value: Value| Ok(Parameter { ty: type_of(&value), text: literal(value).map_err(from_sql)? });
+            |value: Value| Ok(Argument { ty: type_of(&value), text: literal(value).map_err(from_sql)? });
         Ok(match request.kind.ok_or_else(|| missing_kind("request"))? {
             Kind::Open(open) => Self::Open(open),
             Kind::Prepare(prepare) => Self::Prepare(prepare.sql),

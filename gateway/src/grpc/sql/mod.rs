@@ -1,9 +1,10 @@
-//! `SqlService`. Each stream is translated for an embedded session of the PostgreSQL protocol, so both protocols share
-//! their privileges, limits, audit, metrics and `pg_stat_activity`.
+//! `SqlService`. Each stream has a session in a task of its own, so that a cancelled call ends at once while its
+//! session rolls back.
 
 mod command;
 mod session;
 mod values;
+mod worker;
 
 use super::call::Call;
 use super::stream::{self, Responses};

@@ -1,11 +1,12 @@
-//! Conversions between the protocol's values and SQL's. None depends on a session's settings.
+//! Conversions between the protocol's values and SQL's. Only results in text format depend on a session's settings.
 
 use bytes::Bytes;
 use trandb_proto::value::Kind;
 use trandb_proto::{self as proto, Row};
 use trandb_sql::types::Type;
-use trandb_sql::value::{DAY, Value, from_binary, to_text};
+use trandb_sql::value::{DAY, Value, from_binary, to_binary, to_text};
 use trandb_sql::{Result, SqlError, state};
+use trandb_sql_service::session::RowFormat;
 
 /// From 1970, the protocol's epoch, to 2000, PostgreSQL's.
 const EPOCH_DAYS: i32 = 10_957;
@@ -79,14 +80,27 @@ pub(super) fn binary_type(oid: u32) -> Option<Type> {
     })
 }
 
-/// Decodes a cell of a result, given its column's [`binary_type`].
-pub(super) fn decode(cell: Option<Bytes>, ty: Option<Type>) -> Result<proto::Value> {
-    let kind = match (cell, ty) {
-        (None, _) => None,
-        (Some(text), None) => Some(Kind::TextValue(String::from_utf8_lossy(&text).into_owned())),
-        (Some(bytes), Some(ty)) => return Ok(convert(&from_binary(bytes, ty)?, ty)),
+/// Converts a value of a result, given its column's type and [`binary_type`]. Also returns its size in bytes.
+pub(super) fn result_value(
+    value: &Value,
+    ty: Type,
+    binary: Option<Type>,
+    format: RowFormat<'_>,
+) -> Result<(proto::Value, usize)> {
+    if value.is_null() {
+        return Ok((proto::Value::default(), 0));
+    }
+    let Some(binary) = binary else {
+        let text = format.text(value, ty).into_owned();
+        let size = text.len();
+        return Ok((proto::Value { kind: Some(Kind::TextValue(text)) }, size));
     };
-    Ok(proto::Value { kind })
+
+    // The binary format narrows a value to its column's type, such as `real`, and defines its size.
+    let mut bytes = Vec::new();
+    to_binary(value, ty, &mut bytes)?;
+    let size = bytes.len();
+    Ok((convert(&from_binary(bytes.into(), binary)?, binary), size))
 }
 
 fn convert(value: &Value, ty: Type) -> proto::Value {

@@ -1,20 +1,14 @@
-//! A minimal SQL client on an embedded session, with parameters and results in binary format.
+//! Runs the statements of a request in its session.
 
-use crate::http::Http;
 use crate::http::problem::Failure;
-use crate::http::sql::{Caller, report};
-use crate::sql_pipe::Pipe;
-use fallible_iterator::FallibleIterator;
-use postgres_protocol::IsNull;
-use postgres_protocol::message::backend::{ErrorFields, Message};
-use postgres_protocol::message::frontend;
-use std::io;
-use tokio::sync::SemaphorePermit;
+use crate::http::sql::YIELD_ROWS;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
 use trandb_cluster::Error;
-use trandb_sql::state;
-use trandb_sql::types::Type;
-
-const BINARY: [i16; 1] = [1];
+use trandb_sql::value::{Array, Value};
+use trandb_sql::{SqlError, state};
+use trandb_sql_service::session::{Abort, Client, ClientSession, End, Parameter, RowFormat, report_text};
 
 /// The error of a statement.
 pub(super) struct Failed {
@@ -25,9 +19,8 @@ pub(super) struct Failed {
 
 impl Failed {
     /// Any error that the request itself has not caused is `unavailable`, so that Prometheus keeps its samples.
-    fn reported(fields: ErrorFields<'_>) -> io::Result<Self> {
-        let mut report = report(fields)?;
-        let [state, message] = ["state", "message"].map(|name| report.remove(name).unwrap_or_default());
+    pub(super) fn reported(error: &SqlError) -> Self {
+        let (state, message) = (error.code().to_owned(), report_text(&error.fields().message));
         let error = match (&*state, state.get(..2)) {
             (state::INSUFFICIENT_PRIVILEGE, _) => Error::denied(message),
             (state::INVALID_CATALOG_NAME, _) => Error::not_found(message),
@@ -36,7 +29,7 @@ impl Failed {
             (_, Some("22" | "23")) => Error::invalid(message),
             _ => Error::unavailable(message),
         };
-        Ok(Self { state, error })
+        Self { state, error }
     }
 
     pub(super) fn is_missing_table(&self) -> bool {
@@ -50,104 +43,94 @@ impl From<Error> for Failed {
     }
 }
 
-impl From<io::Error> for Failed {
-    fn from(error: io::Error) -> Self {
-        Error::internal(error.to_string()).into()
-    }
-}
-
 impl From<Failed> for Failure {
     fn from(failed: Failed) -> Self {
         failed.error.into()
     }
 }
 
-/// Encodes a one-dimensional array parameter.
-pub(super) fn array(element: Type, values: impl ExactSizeIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
-    let (dimensions, has_nulls, lower_bound) = (1, 0, 1);
-    let mut bytes = [dimensions, has_nulls, element.oid(), values.len() as u32, lower_bound]
-        .map(u32::to_be_bytes)
-        .concat();
-    for value in values {
-        bytes.extend_from_slice(&(value.as_ref().len() as u32).to_be_bytes());
-        bytes.extend_from_slice(value.as_ref());
-    }
-    bytes
+/// A one-dimensional array parameter.
+pub(super) fn array(values: impl Iterator<Item = Value>) -> Value {
+    Value::Array(Arc::new(Array::of(values.collect())))
 }
 
-/// Decodes a column of fixed size.
-pub(super) fn fixed<const N: usize>(value: &[u8]) -> Result<[u8; N], Error> {
-    value
-        .try_into()
-        .map_err(|_| Error::unavailable("a column in the schema prometheus has an unexpected type"))
+pub(super) fn unexpected_type() -> Error {
+    Error::unavailable("a column in the schema prometheus has an unexpected type")
 }
 
-pub(super) struct Connection<'a> {
-    pipe: Pipe,
-    _permit: SemaphorePermit<'a>,
-}
+pub(super) struct Connection<'a>(pub(super) &'a mut ClientSession);
 
-impl<'a> Connection<'a> {
-    pub(super) async fn open(caller: Caller, http: &'a Http, database: Option<&str>) -> Result<Self, Failed> {
-        let (pipe, _permit) = caller.connect(http, database).await?;
-        let mut connection = Self { pipe, _permit };
-        connection.receive(|[]| Ok(())).await?;
-        Ok(connection)
-    }
-
+impl Connection<'_> {
     /// Runs statements as one transaction.
     pub(super) async fn script(&mut self, text: &str) -> Result<(), Failed> {
-        self.pipe.queue(|out| frontend::query(text, out))?;
-        self.receive(|[]| Ok(())).await
+        let mut results = Results { take: &mut |_| Ok(()), failed: None, rows_since_yield: 0 };
+        let ended = self.0.run_script(&mut results, text).await;
+        results.finish(ended)
     }
 
-    /// Runs a statement, and commits it.
-    pub(super) async fn execute(&mut self, text: &str, params: &[Vec<u8>]) -> Result<(), Failed> {
-        self.query(text, params, |[]| Ok(())).await
+    /// Runs a statement, and commits it. The text must cast each parameter to the type of its value.
+    pub(super) async fn execute(&mut self, text: &str, params: &[Value]) -> Result<(), Failed> {
+        self.query(text, params, &mut |_| Ok(())).await
     }
 
     /// The same, passing on each row. After an error of `take`, the connection must be dropped.
-    pub(super) async fn query<const N: usize>(
+    pub(super) async fn query(
         &mut self,
         text: &str,
-        params: &[Vec<u8>],
-        take: impl FnMut([&[u8]; N]) -> Result<(), Error>,
+        params: &[Value],
+        take: TakeRow<'_>,
     ) -> Result<(), Failed> {
-        self.pipe.queue(|out| {
-            let encode = |param: &Vec<u8>, out: &mut bytes::BytesMut| {
-                out.extend_from_slice(param);
-                Ok(IsNull::No)
-            };
-            frontend::parse("", text, [], out)?;
-            frontend::bind("", "", BINARY, params, encode, BINARY, out)
-                .map_err(|_| io::Error::other("cannot encode the parameters"))?;
-            frontend::execute("", 0, out)?;
-            frontend::sync(out);
-            Ok(())
-        })?;
-        self.receive(take).await
+        let mut results = Results { take, failed: None, rows_since_yield: 0 };
+        let parameters = params.iter().cloned().map(Parameter::Value).collect();
+        let ended = match self.0.prepare(&mut results, "", text, &[]).await {
+            Ok(()) => self.0.run_unnamed(&mut results, parameters, true).await,
+            ended => ended,
+        };
+        results.finish(ended)
+    }
+}
+
+type TakeRow<'a> = &'a mut (dyn FnMut(&[Value]) -> Result<(), Error> + Send);
+
+struct Results<'a> {
+    take: TakeRow<'a>,
+    failed: Option<Failed>,
+    rows_since_yield: usize,
+}
+
+impl Results<'_> {
+    fn finish(self, ended: Result<(), End>) -> Result<(), Failed> {
+        match (ended, self.failed) {
+            (Err(End::Fatal(error)), _) => Err(Failed::reported(&error)),
+            (_, Some(failed)) => Err(failed),
+            (ended, None) => ended.map_err(|_| Error::unknown("the session has ended").into()),
+        }
+    }
+}
+
+impl Client for Results<'_> {
+    fn row(&mut self, row: &[Value], _format: RowFormat<'_>) -> Result<(), Abort> {
+        self.rows_since_yield += 1;
+        (self.take)(row).map_err(|error| {
+            self.failed = Some(error.into());
+            End::DISCONNECTED.into()
+        })
     }
 
-    /// Receives messages until the session is ready, which is after the commit.
-    async fn receive<const N: usize>(
-        &mut self,
-        mut take: impl FnMut([&[u8]; N]) -> Result<(), Error>,
-    ) -> Result<(), Failed> {
-        let mut result = Ok(());
-        loop {
-            match self.pipe.next(false).await {
-                Ok(Some(Message::ReadyForQuery(_))) => return result,
-                Ok(Some(Message::ErrorResponse(error))) => result = Err(Failed::reported(error.fields())?),
-                Ok(Some(Message::DataRow(row))) => {
-                    let (mut values, mut ranges) = ([&[][..]; N], row.ranges());
-                    for value in &mut values {
-                        *value = &row.buffer()[ranges.next()?.flatten().unwrap_or_default()];
-                    }
-                    take(values)?;
-                }
-                Ok(_) => {}
-                Err(ended) => return result.and(Err(ended.into())),
-            }
-        }
+    fn complete(&mut self, _tag: &str) {}
+
+    fn error(&mut self, error: &SqlError) {
+        self.failed = Some(Failed::reported(error));
+    }
+
+    fn notice(&mut self, _severity: &str, _notice: &SqlError) {}
+
+    fn is_full(&self) -> bool {
+        self.rows_since_yield >= YIELD_ROWS
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), End>> {
+        self.rows_since_yield = 0;
+        Box::pin(tokio::task::yield_now().map(Ok))
     }
 }

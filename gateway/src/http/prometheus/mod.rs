@@ -17,7 +17,8 @@ use super::sql::Caller;
 use axum::extract::{Request, State};
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use connection::Connection;
+use connection::{Connection, Failed};
+use futures_util::future::BoxFuture;
 use prost::Message;
 use std::sync::Arc;
 use trandb_cluster::Error;
@@ -53,33 +54,46 @@ fn check_format(request: &Request) -> Result<(), Failure> {
     Err(Failure::from(error).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE))
 }
 
-/// Opens the request's session, and decodes its body.
-async fn receive<M: Message + Default>(
-    http: &Http,
+/// Opens the request's session, and decodes and handles its body in that session's task.
+async fn serve<M: Message + Default + 'static, T: Send + 'static>(
+    http: &Arc<Http>,
     request: Request,
-) -> Result<(Connection<'_>, M), Failure> {
+    handle: impl for<'a> FnOnce(Connection<'a>, M) -> BoxFuture<'a, Result<T, Failed>> + Send + 'static,
+) -> Result<T, Failure> {
     let (query, caller) = (Query::parse(request.uri().query(), &["database"])?, Caller::of(&request));
     check_format(&request)?;
     let body = body::read(request.into_body(), Purpose::Batch, http).await?;
-    let connection = Connection::open(caller, http, query.text("database")?).await?;
 
+    let shared = http.clone();
+    let result = caller.with_session(http, query.text("database")?, |session| {
+        Box::pin(async move { handle(Connection(session), decode(&shared, body)?).await })
+    });
+    Ok(result.await?.map_err(|error| Failed::reported(&error))??)
+}
+
+fn decode<M: Message + Default>(http: &Http, body: body::Value) -> Result<M, Error> {
     let bytes = messages::decompress(&body.bytes)?;
     http.backend.check_memory((bytes.len() * DECODED_BYTES_PER_BYTE) as u64)?;
-    let message = M::decode(&*bytes).map_err(|error| Error::invalid(error.to_string()))?;
-    Ok((connection, message))
+    M::decode(&*bytes).map_err(|error| Error::invalid(error.to_string()))
 }
 
 pub(super) async fn write(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
-    let (mut connection, message) = receive(&http, request).await?;
-    writing::Batch::new(message)?.store(&mut connection).await?;
+    serve(&http, request, |mut connection, message| {
+        Box::pin(async move { writing::Batch::new(message)?.store(&mut connection).await })
+    })
+    .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 pub(super) async fn read(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
     let dot_matches_newline = !header_text(&request, header::USER_AGENT).starts_with("Prometheus/2.");
-    let (connection, message) = receive(&http, request).await?;
-    let response =
-        reading::Reader::new(connection, &*http.backend, dot_matches_newline).answer(message).await?;
+    let backend = http.backend.clone();
+    let response = serve(&http, request, move |connection, message| {
+        Box::pin(async move {
+            reading::Reader::new(connection, &*backend, dot_matches_newline).answer(message).await
+        })
+    })
+    .await?;
 
     let headers = [(header::CONTENT_TYPE, "application/x-protobuf"), (header::CONTENT_ENCODING, "snappy")];
     Ok((headers, messages::compress(&response)?).into_response())

@@ -1,12 +1,13 @@
 //! Remote read. The index of the labels applies the equality matchers, and all matchers are then checked here.
 
-use super::connection::{Connection, Failed, fixed};
+use super::connection::{Connection, Failed};
 use super::matcher::Matcher;
 use super::messages::{Label, Query, QueryResult, ReadRequest, ReadResponse, Sample, TimeSeries};
-use super::series::{Id, Labels, json, read_samples};
-use crate::backend::Backend;
+use super::series::{Id, Labels, id_in, json, read_samples};
 use std::collections::BTreeMap;
+use trandb_backend::Backend;
 use trandb_cluster::Error;
+use trandb_sql::value::Value;
 
 /// The only supported response type.
 const SAMPLES: u32 = 0;
@@ -106,19 +107,20 @@ impl<'a> Reader<'a> {
     async fn find_series(&mut self, matchers: &[Matcher]) -> Result<BTreeMap<Id, TimeSeries>, Failed> {
         let required = [json(&matchers.iter().filter_map(Matcher::required_label).collect())];
         let mut found = BTreeMap::new();
-        let take = |[id, text]: [&[u8]; 2]| {
-            let labels: Labels = serde_json::from_slice(text).map_err(|_| {
+        let mut take = |row: &[Value]| {
+            let text = if let [_, Value::Text(text)] = row { &**text } else { "" };
+            let labels: Labels = serde_json::from_str(text).map_err(|_| {
                 Error::invalid("prometheus.series has labels that are not an object of strings")
             })?;
             if matchers.iter().all(|matcher| matcher.matches(&labels)) {
                 self.budget
                     .charge(size_of::<TimeSeries>() + labels.len() * size_of::<Label>() + text.len())?;
                 let labels = labels.into_iter().map(|(name, value)| Label { name, value }).collect();
-                found.insert(fixed(id)?, TimeSeries { labels, ..TimeSeries::default() });
+                found.insert(id_in(row)?, TimeSeries { labels, ..TimeSeries::default() });
             }
             Ok(())
         };
-        self.connection.query(SELECT_SERIES, &required, take).await?;
+        self.connection.query(SELECT_SERIES, &required, &mut take).await?;
         Ok(found)
     }
 }

@@ -1,12 +1,13 @@
 //! Series and samples as the tables hold them.
 
-use super::connection::{Connection, Failed, array, fixed};
+use super::connection::{Connection, Failed, array, unexpected_type};
 use super::messages::Sample;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use trandb_cluster::Error;
-use trandb_sql::types::Type;
+use trandb_sql::value::Value;
 
 /// The times that can be stored: the years 1 to 9999.
 pub(super) const TIMES_MS: RangeInclusive<i64> = -62_135_596_800_000..=253_402_300_799_999;
@@ -34,13 +35,23 @@ pub(super) fn id_of<'a>(texts: impl IntoIterator<Item = &'a String>) -> Id {
     std::array::from_fn(|at| hash[at])
 }
 
-pub(super) fn json(labels: &Labels) -> Vec<u8> {
-    serde_json::to_vec(labels).expect("strings always encode")
+pub(super) fn uuid(id: &Id) -> Value {
+    Value::Uuid(Arc::new(*id))
 }
 
-/// Encodes a `timestamptz`. A time that cannot be stored becomes the nearest bound.
-pub(super) fn timestamp(time_ms: i64) -> [u8; 8] {
-    ((time_ms.clamp(*TIMES_MS.start(), TIMES_MS.end() + 1) - SQL_EPOCH_MS) * 1000).to_be_bytes()
+/// The ID in the first column of a row.
+pub(super) fn id_in(row: &[Value]) -> Result<Id, Error> {
+    if let [Value::Uuid(id), ..] = row { Ok(**id) } else { Err(unexpected_type()) }
+}
+
+/// Labels as a `text` in JSON.
+pub(super) fn json(labels: &Labels) -> Value {
+    Value::Text(serde_json::to_string(labels).expect("strings always encode").into())
+}
+
+/// A `timestamptz`. A time that cannot be stored becomes the nearest bound.
+pub(super) fn timestamp(time_ms: i64) -> Value {
+    Value::Timestamp((time_ms.clamp(*TIMES_MS.start(), TIMES_MS.end() + 1) - SQL_EPOCH_MS) * 1000)
 }
 
 /// Reads the samples of series, in no particular order.
@@ -48,16 +59,21 @@ pub(super) async fn read_samples(
     connection: &mut Connection<'_>,
     ids: Vec<Id>,
     times_ms: RangeInclusive<i64>,
-    mut take: impl FnMut(Id, Sample) -> Result<(), Error>,
+    mut take: impl FnMut(Id, Sample) -> Result<(), Error> + Send,
 ) -> Result<(), Failed> {
     let (start, end) = (timestamp(*times_ms.start()), timestamp(times_ms.end().saturating_add(1)));
     for ids in ids.chunks(SERIES_AT_ONCE) {
-        let params = [array(Type::Uuid, ids.iter()), start.into(), end.into()];
-        let decode = |[id, time, value]: [&[u8]; 3]| {
-            let time_ms = i64::from_be_bytes(fixed(time)?).div_euclid(1000) + SQL_EPOCH_MS;
-            take(fixed(id)?, Sample { bits: u64::from_be_bytes(fixed(value)?), time_ms })
+        let params = [array(ids.iter().map(uuid)), start.clone(), end.clone()];
+        let mut decode = |row: &[Value]| {
+            let [_, Value::Timestamp(micros), Value::Float(value)] = row else {
+                return Err(unexpected_type());
+            };
+            take(
+                id_in(row)?,
+                Sample { bits: value.to_bits(), time_ms: micros.div_euclid(1000) + SQL_EPOCH_MS },
+            )
         };
-        connection.query(SELECT_SAMPLES, &params, decode).await?;
+        connection.query(SELECT_SAMPLES, &params, &mut decode).await?;
     }
     Ok(())
 }

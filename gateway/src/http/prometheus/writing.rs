@@ -1,12 +1,12 @@
 //! Remote write. Series are committed before their samples, and every step can be repeated.
 
-use super::connection::{Connection, Failed, array, fixed};
+use super::connection::{Connection, Failed, array};
 use super::messages::{Label, Metadata, TimeSeries, WriteRequest};
-use super::series::{Id, Labels, TIMES_MS, id_of, json, read_samples, timestamp};
+use super::series::{Id, Labels, TIMES_MS, id_in, id_of, json, read_samples, timestamp, uuid};
 use std::collections::BTreeMap;
 use trandb_cluster::Error;
 use trandb_sql::state;
-use trandb_sql::types::Type;
+use trandb_sql::value::Value;
 
 /// A request with more samples and metadata is refused as `too_large`.
 const ROWS_MAX: usize = 100_000;
@@ -132,9 +132,9 @@ impl Batch {
 
     async fn insert(&mut self, connection: &mut Connection<'_>) -> Result<(), Failed> {
         if !self.metadata.is_empty() {
-            let mut params = vec![array(Type::Uuid, self.metadata.keys())];
+            let mut params = vec![array(self.metadata.keys().map(uuid))];
             params.extend(
-                (0..4).map(|column| array(Type::Text, self.metadata.values().map(|row| &row[column]))),
+                (0..4).map(|column| array(self.metadata.values().map(|row| Value::text(&*row[column])))),
             );
             connection.execute(INSERT_METADATA, &params).await?;
         }
@@ -153,18 +153,16 @@ impl Batch {
 
     async fn insert_series(&self, connection: &mut Connection<'_>) -> Result<(), Failed> {
         let mut new: BTreeMap<Id, &Labels> = self.series.iter().map(|(id, labels)| (*id, labels)).collect();
-        let ids = [array(Type::Uuid, new.keys())];
+        let ids = [array(new.keys().map(uuid))];
         connection
-            .query(SELECT_SERIES, &ids, |[id]| fixed(id).map(|id: Id| new.remove(&id)).map(drop))
+            .query(SELECT_SERIES, &ids, &mut |row| id_in(row).map(|id| new.remove(&id)).map(drop))
             .await?;
 
         let longest = new.values().map(|labels| labels.len()).max().unwrap_or(1);
         for part in Vec::from_iter(new).chunks(LABELS_AT_ONCE.div_ceil(longest)) {
-            let (ids, labels): (Vec<Id>, Vec<_>) =
-                part.iter().map(|(id, labels)| (*id, json(labels))).unzip();
-            connection
-                .execute(INSERT_SERIES, &[array(Type::Uuid, ids.iter()), array(Type::Text, labels.iter())])
-                .await?;
+            let ids = array(part.iter().map(|(id, _)| uuid(id)));
+            let labels = array(part.iter().map(|(_, labels)| json(labels)));
+            connection.execute(INSERT_SERIES, &[ids, labels]).await?;
         }
         Ok(())
     }
@@ -174,9 +172,9 @@ impl Batch {
             return Ok(());
         }
         let params = [
-            array(Type::Uuid, self.samples.keys().map(|(id, _)| id)),
-            array(Type::Timestamptz, self.samples.keys().map(|(_, time_ms)| timestamp(*time_ms))),
-            array(Type::Float8, self.samples.values().map(|bits| bits.to_be_bytes())),
+            array(self.samples.keys().map(|(id, _)| uuid(id))),
+            array(self.samples.keys().map(|(_, time_ms)| timestamp(*time_ms))),
+            array(self.samples.values().map(|bits| Value::Float(f64::from_bits(*bits)))),
         ];
         connection.execute(INSERT_SAMPLES, &params).await
     }

@@ -2,13 +2,13 @@
 
 mod autocommit;
 mod batch_scan;
-pub mod external;
+pub(crate) mod external;
 mod ingest;
 pub(crate) mod pushdown;
-pub mod roles;
+pub(crate) mod roles;
 mod scratch;
-pub mod sessions;
+pub(crate) mod sessions;
 mod snapshots;
-pub mod store;
+pub(crate) mod store;
 mod transaction;
-pub mod watch;
+pub(crate) mod watch;

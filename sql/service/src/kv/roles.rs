@@ -12,7 +12,7 @@ use trandb_sql::privileges::{
 use trandb_sql::{Result, SqlError, state};
 
 /// The user's name while the cluster has no users.
-pub const DEFAULT_USER: &str = "trandb";
+pub(crate) const DEFAULT_USER: &str = "trandb";
 
 /// A user's authority, with the rules and the identity that it was derived from.
 type Derived = (Arc<Rules>, Option<UserId>, Arc<Authority>);
@@ -92,7 +92,7 @@ pub(super) fn authority_of(rules: &Arc<Rules>, user: Option<UserId>) -> Authorit
 }
 
 /// The session user of background jobs, and its name: the oldest administrator who can sign in, or else the oldest such user.
-pub fn background_user(backend: &dyn Backend) -> Option<(Option<SignedIn>, String)> {
+pub(crate) fn background_user(backend: &dyn Backend) -> Option<(Option<SignedIn>, String)> {
     let (rules, _) = backend.rules_for(None);
     if rules.are_open() {
         return Some((None, DEFAULT_USER.to_owned()));

@@ -39,7 +39,7 @@ pub struct Sessions {
     entries: Mutex<BTreeMap<i32, ActorRef<SessionMessage>>>,
     counter: AtomicU32,
     /// The state that they share.
-    pub of_node: Arc<OfNode>,
+    pub(crate) of_node: Arc<OfNode>,
 }
 
 impl Sessions {
@@ -63,7 +63,7 @@ impl Sessions {
     }
 
     /// Cancels the statement of the session with this key. False if this node has no such session.
-    pub async fn cancel(&self, pid: i32, secret: i32) -> bool {
+    pub(crate) async fn cancel(&self, pid: i32, secret: i32) -> bool {
         let Some(actor) = self.actor(pid) else { return false };
         let reply = actor.call(|reply| SessionMessage::Cancel(secret, reply), Some(NODE_WAIT)).await;
         matches!(reply, Ok(CallResult::Success(true)))
@@ -74,7 +74,7 @@ impl Sessions {
     }
 
     /// An unused process ID. A node has fewer connections than the counter has values.
-    pub fn next_pid(&self, node: NodeId) -> i32 {
+    pub(crate) fn next_pid(&self, node: NodeId) -> i32 {
         let entries = lock(&self.entries);
         loop {
             let count = self.counter.fetch_add(1, Ordering::Relaxed) % (1 << COUNTER_BITS);
@@ -86,7 +86,7 @@ impl Sessions {
     }
 
     /// Gives an actor control of its SQL session, and lists it.
-    pub fn register(
+    pub(crate) fn register(
         self: &Arc<Self>,
         actor: ActorRef<SessionMessage>,
         session: &Session,
@@ -114,7 +114,7 @@ fn slot_of(node: NodeId) -> u32 {
 }
 
 /// A session's entry in the list, which is removed when this is dropped.
-pub struct Registered {
+pub(crate) struct Registered {
     sessions: Arc<Sessions>,
     pid: i32,
     entry: Arc<SqlControl>,
@@ -122,12 +122,12 @@ pub struct Registered {
 
 impl Registered {
     /// Records that the session runs a statement, or with none that it waits for its client.
-    pub fn update(&self, session: &Session, running: Option<&Prepared>) {
+    pub(crate) fn update(&self, session: &Session, running: Option<&Prepared>) {
         session.update_activity(&mut lock(&self.entry.activity), running);
     }
 
     /// Cancelled by `pg_terminate_backend`.
-    pub fn terminated(&self) -> &CancellationToken {
+    pub(crate) fn terminated(&self) -> &CancellationToken {
         &self.entry.terminated
     }
 }
@@ -139,7 +139,7 @@ impl Drop for Registered {
 }
 
 /// The last message to a terminated session's client.
-pub fn terminated() -> SqlError {
+pub(crate) fn terminated() -> SqlError {
     SqlError::new(state::ADMIN_SHUTDOWN, "terminating connection due to administrator command")
 }
 

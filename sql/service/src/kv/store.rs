@@ -57,13 +57,13 @@ pub(crate) fn timestamp_of(at: ReadAt) -> Timestamp {
 
 /// Who asks, and from where.
 #[derive(Debug, Clone, Copy)]
-pub struct User {
-    pub signed: Option<SignedIn>,
-    pub from: IpAddr,
+pub(crate) struct User {
+    pub(crate) signed: Option<SignedIn>,
+    pub(crate) from: IpAddr,
 }
 
 impl User {
-    pub fn context(self, within: Duration) -> RequestContext {
+    pub(crate) fn context(self, within: Duration) -> RequestContext {
         let (deadline, trace) = (Instant::now() + within, current_trace_context());
         RequestContext { deadline, trace, user: self.signed, from: Some(self.from) }
     }
@@ -91,7 +91,7 @@ pub fn translated(error: Error) -> SqlError {
 
 /// The database for the sessions of one user.
 #[derive(Clone)]
-pub struct Source {
+pub(crate) struct Source {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) user: User,
     pub(crate) authority: AuthorityCache,
@@ -111,7 +111,7 @@ impl Source {
         }
     }
 
-    pub fn new(backend: Arc<dyn Backend>, user: User, options: SqlOptions) -> Self {
+    pub(crate) fn new(backend: Arc<dyn Backend>, user: User, options: SqlOptions) -> Self {
         Self { backend, user, authority: AuthorityCache::default(), options, last: Arc::default() }
     }
 

@@ -9,32 +9,32 @@ use trandb_sql::session::Session;
 use trandb_sql::{Result, SqlError, state};
 
 /// The reasons for which work can be stopped.
-pub struct Limits {
-    pub backend: Arc<dyn Backend>,
-    pub is_cancelled: Option<Arc<AtomicBool>>,
-    pub until: Option<Instant>,
+pub(crate) struct Limits {
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) is_cancelled: Option<Arc<AtomicBool>>,
+    pub(crate) until: Option<Instant>,
 }
 
 impl Limits {
     /// Only the node's memory.
-    pub fn of(backend: &Arc<dyn Backend>) -> Self {
+    pub(crate) fn of(backend: &Arc<dyn Backend>) -> Self {
         Self { backend: backend.clone(), is_cancelled: None, until: None }
     }
 
     /// For planning or running a statement that begins now.
-    pub fn of_statement(backend: &Arc<dyn Backend>, session: &Session) -> Self {
+    pub(crate) fn of_statement(backend: &Arc<dyn Backend>, session: &Session) -> Self {
         // A cancellation that came earlier was for the statement before.
         session.is_cancelled.store(false, Ordering::Relaxed);
         let until = session.settings().known().statement_timeout.map(|limit| Instant::now() + limit);
         Self { backend: backend.clone(), is_cancelled: Some(session.is_cancelled.clone()), until }
     }
 
-    pub fn run<F: Future + Unpin>(self, work: F) -> impl Future<Output = F::Output> + Unpin {
+    pub(crate) fn run<F: Future + Unpin>(self, work: F) -> impl Future<Output = F::Output> + Unpin {
         watched(Arc::new(self), work)
     }
 }
 
-pub fn timed_out() -> SqlError {
+pub(crate) fn timed_out() -> SqlError {
     SqlError::new(state::QUERY_CANCELED, "canceling statement due to statement timeout")
 }
 

@@ -1,4 +1,4 @@
-//! A connection's metrics. They are found by name once, not for each statement.
+//! A session's metrics. They are found by name once, not for each statement.
 
 use metrics::{Counter, Histogram, counter, histogram};
 use std::time::Duration;

@@ -9,15 +9,16 @@ use trandb_sql::{Result, SqlError, state};
 
 /// The encoding of the text that a client sends and receives.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Encoding {
+pub enum Encoding {
     /// `UTF8`, and `SQL_ASCII`, which asks for no conversion.
     #[default]
     Utf8,
+    /// `LATIN1`.
     Latin1,
 }
 
 /// Text from the client.
-pub(super) fn decode(bytes: &[u8], encoding: Encoding) -> Result<Cow<'_, str>> {
+pub fn decode(bytes: &[u8], encoding: Encoding) -> Result<Cow<'_, str>> {
     if bytes.contains(&0) {
         return Err(invalid_byte(0));
     }
@@ -35,7 +36,8 @@ fn invalid_byte(byte: u8) -> SqlError {
 }
 
 /// Data for the client, from bytes that are UTF-8.
-pub(super) fn encode(text: &[u8], encoding: Encoding) -> Result<Cow<'_, [u8]>> {
+#[inline]
+pub fn encode(text: &[u8], encoding: Encoding) -> Result<Cow<'_, [u8]>> {
     if encoding == Encoding::Utf8 || text.is_ascii() {
         return Ok(Cow::Borrowed(text));
     }
@@ -50,7 +52,7 @@ pub(super) fn encode(text: &[u8], encoding: Encoding) -> Result<Cow<'_, [u8]>> {
 }
 
 /// A name or message for the client, with `?` for characters that its encoding lacks.
-pub(super) fn encode_lossy(text: &str, encoding: Encoding) -> Cow<'_, [u8]> {
+pub fn encode_lossy(text: &str, encoding: Encoding) -> Cow<'_, [u8]> {
     match encoding {
         Encoding::Utf8 => Cow::Borrowed(text.as_bytes()),
         Encoding::Latin1 => text.chars().map(|character| u8::try_from(character).unwrap_or(b'?')).collect(),
@@ -77,7 +79,7 @@ pub(super) fn decode_binary(bytes: Bytes, ty: Type, encoding: Encoding) -> Resul
 }
 
 /// Replaces `out` with a column in binary format.
-pub(super) fn encode_binary(value: &Value, ty: Type, encoding: Encoding, out: &mut Vec<u8>) -> Result<()> {
+pub fn encode_binary(value: &Value, ty: Type, encoding: Encoding, out: &mut Vec<u8>) -> Result<()> {
     out.clear();
     to_binary(value, ty, out)?;
     if encoding == Encoding::Latin1 && is_plain_text(ty) {

@@ -1,8 +1,8 @@
 //! The scheduler of SQL jobs, one actor on each node. `docs/internals/sql-jobs.md` describes it.
 
-use crate::postgres::SqlEngine;
-use crate::sql_kv::roles::background_user;
-use crate::sql_kv::watch::Limits;
+use crate::engine::SqlEngine;
+use crate::kv::roles::background_user;
+use crate::kv::watch::Limits;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use metrics::{Gauge, counter, gauge, histogram};

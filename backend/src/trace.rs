@@ -1,0 +1,23 @@
+//! The spans of requests and statements.
+
+use tracing::Span;
+use tracing::field::display;
+use trandb_cluster::NodeId;
+use trandb_cluster::wire::TraceContext;
+use trandb_runtime::telemetry::{current_trace_context, span_with_parent};
+
+/// A request's span on this node, and the context that its further steps are part of: the span where traces
+/// are exported, else whatever the client sent, so that a node without export does not cut a trace.
+pub fn request_span(
+    name: &'static str,
+    parent: Option<TraceContext>,
+    node: NodeId,
+) -> (Span, Option<TraceContext>) {
+    let span = span_with_parent(name, parent.as_ref());
+    if span.is_disabled() {
+        return (span, parent);
+    }
+    span.record("node", display(node));
+    let context = span.in_scope(current_trace_context).or(parent);
+    (span, context)
+}

@@ -1,0 +1,110 @@
+//! Encodes a session's results as messages.
+
+use super::wire::{Wire, violation};
+use futures_util::future::BoxFuture;
+use pgwire::messages::PgWireFrontendMessage as Message;
+use pgwire::messages::copy::{CopyDone, CopyInResponse, CopyOutResponse};
+use pgwire::messages::extendedquery::PortalSuspended;
+use pgwire::messages::response::EmptyQueryResponse;
+use trandb_sql::bind::Field;
+use trandb_sql::session::Settings;
+use trandb_sql::value::Value;
+use trandb_sql::{Result, SqlError};
+use trandb_sql_service::session::encoding::Encoding;
+use trandb_sql_service::session::{Abort, Client, CopyInput, End, RowFormat};
+
+/// Output of this size is sent although more may follow.
+const OUTPUT_BYTES: usize = 64 << 10;
+
+impl Client for Wire {
+    fn columns(&mut self, fields: &[Field]) {
+        self.output.columns(fields, &[]);
+    }
+
+    fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<(), Abort> {
+        Ok(self.output.row(row, format)?)
+    }
+
+    fn complete(&mut self, tag: &str) {
+        self.output.done(tag);
+    }
+
+    fn empty(&mut self) {
+        self.output.push(&EmptyQueryResponse::new());
+    }
+
+    fn suspended(&mut self) {
+        self.output.push(&PortalSuspended::new());
+    }
+
+    fn error(&mut self, error: &SqlError) {
+        self.output.error(error);
+    }
+
+    fn notice(&mut self, severity: &str, notice: &SqlError) {
+        self.output.notice(severity, notice);
+    }
+
+    fn notification(&mut self, pid: i32, channel: &str, payload: &str) {
+        self.output.notification(pid, channel, payload);
+    }
+
+    fn is_full(&self) -> bool {
+        self.output.len() >= OUTPUT_BYTES
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), End>> {
+        Box::pin(self.send())
+    }
+
+    fn has_disconnected(&mut self) -> bool {
+        self.has_client_gone()
+    }
+
+    fn begin_copy_out(&mut self, width: usize, is_binary: bool) {
+        self.output.push(&CopyOutResponse::new(
+            is_binary.into(),
+            width as i16,
+            vec![is_binary.into(); width],
+        ));
+    }
+
+    fn copy_row(&mut self, row: &[u8]) -> Result<()> {
+        self.output.copy_data(row)
+    }
+
+    fn end_copy_out(&mut self) {
+        self.output.push(&CopyDone::new());
+    }
+
+    fn begin_copy_in(&mut self, width: usize, is_binary: bool) {
+        self.output.push(&CopyInResponse::new(is_binary.into(), width as i16, vec![is_binary.into(); width]));
+    }
+
+    fn copy_input(&mut self) -> BoxFuture<'_, Result<CopyInput, End>> {
+        Box::pin(async move {
+            loop {
+                match self.next().await?.ok_or(End::DISCONNECTED)? {
+                    Message::CopyData(data) => return Ok(CopyInput::Data(data.data)),
+                    Message::CopyDone(_) => return Ok(CopyInput::Done),
+                    Message::CopyFail(fail) => return Ok(CopyInput::Fail(fail.message)),
+                    // Drivers send these after the statement, before they know that it expects rows.
+                    Message::Flush(_) | Message::Sync(_) => {}
+                    _ => return Err(violation("unexpected message type during COPY from stdin")),
+                }
+            }
+        })
+    }
+
+    fn encoding(&self) -> Encoding {
+        self.output.encoding()
+    }
+
+    fn follow_settings(&mut self, settings: &Settings) {
+        self.output.follow_settings(settings);
+    }
+
+    fn report_settings(&mut self, settings: &Settings) {
+        self.output.report_settings(settings);
+    }
+}

@@ -1,0 +1,77 @@
+//! The SQL state of a node.
+
+use crate::kv::sessions::Sessions;
+use crate::kv::store::{Source, User};
+use crate::options::SqlOptions;
+use std::net::Ipv4Addr;
+use std::sync::{Arc, OnceLock};
+use trandb_backend::Backend;
+use trandb_cluster::access::SignedIn;
+use trandb_sql::session::Shared;
+
+/// The SQL state of a node, which the sessions of all protocols share.
+#[derive(Clone)]
+pub struct SqlEngine(Arc<State>);
+
+struct State {
+    backend: Arc<dyn Backend>,
+    options: SqlOptions,
+    /// Shared by the sessions that were opened while the cluster had no users.
+    anonymous: OnceLock<Arc<Shared>>,
+    sessions: Arc<Sessions>,
+}
+
+impl std::fmt::Debug for SqlEngine {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SqlEngine")
+    }
+}
+
+impl SqlEngine {
+    /// Creates it, once per node.
+    pub fn new(backend: Arc<dyn Backend>, sessions: Arc<Sessions>, options: SqlOptions) -> Self {
+        Self(Arc::new(State {
+            sessions,
+            backend: backend.for_sql().unwrap_or(backend),
+            options,
+            anonymous: OnceLock::new(),
+        }))
+    }
+
+    /// The node, as SQL accesses it.
+    pub fn backend(&self) -> &Arc<dyn Backend> {
+        &self.0.backend
+    }
+
+    /// The settings and resources that it was created with.
+    pub fn options(&self) -> &SqlOptions {
+        &self.0.options
+    }
+
+    pub(crate) fn sessions(&self) -> &Arc<Sessions> {
+        &self.0.sessions
+    }
+
+    /// The process ID for a new session.
+    pub(crate) fn next_pid(&self) -> i32 {
+        self.0.sessions.next_pid(self.0.backend.node())
+    }
+
+    /// The database for a client's session.
+    pub(crate) fn shared(&self, user: User) -> Arc<Shared> {
+        let create = || self.new_shared(user);
+        // A user may have been dropped and created again, so only the anonymous state is cached.
+        if user.signed.is_some() { create() } else { self.0.anonymous.get_or_init(create).clone() }
+    }
+
+    /// The database for sessions that have no client.
+    pub(crate) fn shared_for_jobs(&self, signed: Option<SignedIn>) -> Arc<Shared> {
+        self.new_shared(User { signed, from: Ipv4Addr::UNSPECIFIED.into() })
+    }
+
+    fn new_shared(&self, user: User) -> Arc<Shared> {
+        let State { backend, options, sessions, .. } = &*self.0;
+        let source = Source::new(backend.clone(), user, options.clone());
+        Arc::new(Shared::new(Arc::new(source), sessions.of_node.clone(), options.statement_bytes_max))
+    }
+}

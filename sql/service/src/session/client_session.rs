@@ -1,0 +1,325 @@
+//! The session API of all protocols.
+//!
+//! An `async fn` is compiled in the crate that polls it, so functions that run SQL return boxed futures.
+
+use super::admission::{SessionOptions, admit};
+use super::client::{Abort, Client, End, RowFormat};
+use super::interrupts::Interrupts;
+use super::portals::{Binding, Parameter, Portals};
+use super::runner::{KEEP_ALIVE, Runner};
+use crate::connection::SessionMessage;
+use crate::engine::SqlEngine;
+use crate::kv::watch::Limits;
+use futures_util::future::BoxFuture;
+use ractor::ActorRef;
+use std::sync::Arc;
+use tokio::time::{Instant, sleep_until, timeout};
+use trandb_backend::Place;
+use trandb_sql::effort::{Watch, watched};
+use trandb_sql::session::{Prepared, Settings, Status};
+use trandb_sql::value::zone::OwnZone;
+use trandb_sql::{Result, SqlError, state};
+
+/// The SQL session of one client.
+///
+/// A batch is either one [`Self::run_script`], or a sequence of steps that ends with [`Self::sync`]. An error
+/// goes to [`Client::error`], and the batch's remaining steps are skipped. After an [`End`], only
+/// [`Self::close`] may be called.
+pub struct ClientSession {
+    portals: Portals,
+    runner: Runner,
+    scope: Scope,
+    is_skipping: bool,
+    /// When the next keep-alive is due during [`Self::wait_listening`].
+    keep_alive_at: Option<Instant>,
+    cancel_key: (i32, i32),
+    /// Counts against the user's connection limit.
+    _place: Place,
+}
+
+/// The thread-local context of SQL: the session's time zone and styles, and the node's memory limit.
+#[derive(Clone)]
+struct Scope {
+    zone: OwnZone,
+    watch: Arc<dyn Watch>,
+}
+
+impl Scope {
+    fn run<'a, T>(self, work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
+        Box::pin(watched(self.watch, self.zone.within(work)))
+    }
+}
+
+impl ClientSession {
+    /// Admits an authenticated user. The caller runs in the task of `actor`, which then controls the session.
+    #[inline(never)]
+    pub fn open<'a>(
+        engine: &'a SqlEngine,
+        options: SessionOptions,
+        actor: ActorRef<SessionMessage>,
+        interrupts: &'a mut Interrupts,
+    ) -> BoxFuture<'a, Result<Self>> {
+        Box::pin(async move {
+            let (session, pid, _place) = admit(engine, &options).await?;
+            let secret = engine.options().random.next_u64() as i32;
+            let registered = engine.sessions().register(actor, &session, options.from.to_string(), secret);
+            interrupts.terminated = registered.terminated().clone();
+
+            let backend = engine.backend().clone();
+            Ok(Self {
+                portals: Portals::default(),
+                scope: Scope { zone: session.zone.clone(), watch: Arc::new(Limits::of(&backend)) },
+                runner: Runner::new(session, registered, backend, options.profile, options.trace),
+                is_skipping: false,
+                keep_alive_at: None,
+                cancel_key: (pid, secret),
+                _place,
+            })
+        })
+    }
+
+    /// Rolls back, releases all locks and leaves `pg_stat_activity`.
+    #[inline(never)]
+    pub fn close(mut self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.portals.close_all();
+            self.runner.session.end().await;
+            drop(self);
+        })
+    }
+
+    /// The process ID and the secret for [`SqlEngine::cancel`].
+    pub fn cancel_key(&self) -> (i32, i32) {
+        self.cancel_key
+    }
+
+    /// The transaction status.
+    pub fn status(&self) -> Status {
+        self.runner.session.status()
+    }
+
+    /// The current settings.
+    pub fn settings(&self) -> &Settings {
+        self.runner.session.settings()
+    }
+
+    /// Whether it has state that outlives a transaction, so that a pool cannot share it.
+    pub fn has_session_state(&self) -> bool {
+        self.runner.session.has_session_state()
+    }
+
+    /// Whether a step of the current batch has failed.
+    pub fn is_skipping(&self) -> bool {
+        self.is_skipping
+    }
+
+    /// Runs the statements of a text as one batch. Closes the unnamed statement and portal.
+    #[inline(never)]
+    pub fn run_script<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+        text: &'a str,
+    ) -> BoxFuture<'a, Result<(), End>> {
+        self.scope.clone().run(async move {
+            if self.begin_step()? {
+                self.close_statement("");
+                self.close_portal("");
+                let result = self.runner.run_script(client, text).await;
+                self.end_step(client, result).await?;
+            }
+            self.end_batch(client).await;
+            Ok(())
+        })
+    }
+
+    /// A step that prepares one statement. A parameter's type is inferred if its OID is zero or absent.
+    #[inline(never)]
+    pub fn prepare<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+        name: &'a str,
+        text: &'a str,
+        type_oids: &'a [u32],
+    ) -> BoxFuture<'a, Result<(), End>> {
+        self.scope.clone().run(async move {
+            if !self.begin_step()? {
+                return Ok(());
+            }
+            let result = self.portals.prepare(&mut self.runner, name, text, type_oids).await;
+            self.end_step(client, result.map_err(Abort::Statement)).await
+        })
+    }
+
+    /// A step that creates a portal, which lasts until the end of its transaction.
+    #[inline(never)]
+    pub fn bind<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+        binding: Binding,
+    ) -> BoxFuture<'a, Result<(), End>> {
+        self.scope.clone().run(async move {
+            if !self.begin_step()? {
+                return Ok(());
+            }
+            let result = self.portals.bind(&self.runner.session, binding, client.encoding()).await;
+            self.end_step(client, result.map_err(Abort::Statement)).await
+        })
+    }
+
+    /// A step that runs a portal, or fetches more of its rows. `is_last` promises that [`Self::sync`] follows.
+    /// A statement that is its whole transaction then commits at once, and is retried after a conflict.
+    #[inline(never)]
+    pub fn execute<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+        portal: &'a str,
+        rows_max: Option<usize>,
+        is_last: bool,
+    ) -> BoxFuture<'a, Result<(), End>> {
+        self.scope.clone().run(async move {
+            if !self.begin_step()? {
+                return Ok(());
+            }
+            let result = self.portals.execute(&mut self.runner, client, portal, rows_max, is_last).await;
+            self.end_step(client, result).await
+        })
+    }
+
+    /// Binds and executes the unnamed statement. If it `is_last`, also ends the batch.
+    #[inline(never)]
+    pub fn run_unnamed<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+        parameters: Vec<Parameter>,
+        is_last: bool,
+    ) -> BoxFuture<'a, Result<(), End>> {
+        Box::pin(async move {
+            self.bind(client, Binding { parameters, ..Binding::default() }).await?;
+            self.execute(client, "", None, is_last).await?;
+            if is_last { self.sync(client).await } else { Ok(()) }
+        })
+    }
+
+    /// Fails the batch with an error that the protocol has detected.
+    #[inline(never)]
+    pub fn fail<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+        error: SqlError,
+    ) -> BoxFuture<'a, Result<(), End>> {
+        self.scope.clone().run(self.end_step(client, Err(error.into())))
+    }
+
+    /// Ends the batch, and commits its implicit transaction.
+    #[inline(never)]
+    pub fn sync<'a>(&'a mut self, client: &'a mut dyn Client) -> BoxFuture<'a, Result<(), End>> {
+        self.scope.clone().run(async move {
+            self.runner.check_terminated()?;
+            self.end_batch(client).await;
+            Ok(())
+        })
+    }
+
+    /// A prepared statement, with its parameter types and columns.
+    pub fn statement(&self, name: &str) -> Result<Arc<Prepared>> {
+        self.portals.statement(&self.runner.session, name)
+    }
+
+    /// The columns of a portal or a cursor; none if it returns no rows.
+    pub fn describe_portal(&self, name: &str) -> Result<Option<RowFormat<'_>>> {
+        self.portals.describe(&self.runner.session, name)
+    }
+
+    /// Closes a prepared statement, if it exists.
+    pub fn close_statement(&mut self, name: &str) {
+        self.portals.close_statement(&mut self.runner.session, name);
+    }
+
+    /// Closes a portal, if it exists.
+    pub fn close_portal(&mut self, name: &str) {
+        self.portals.close(name);
+    }
+
+    /// Waits for the client's input. Keeps the transaction and advisory locks alive meanwhile, and enforces
+    /// `idle_in_transaction_session_timeout`.
+    pub async fn wait<T>(&mut self, input: impl Future<Output = Result<T, End>>) -> Result<T, End> {
+        if !self.runner.session.has_to_stay() {
+            return input.await;
+        }
+        let mut left = self.settings().known().idle_timeout.filter(|_| self.status() != Status::Idle);
+        let mut input = std::pin::pin!(input);
+        loop {
+            let wait = left.unwrap_or(KEEP_ALIVE).min(KEEP_ALIVE);
+            if let Ok(input) = timeout(wait, &mut input).await {
+                return input;
+            }
+            left = left.map(|left| left - wait);
+            if left.is_some_and(|left| left.is_zero()) {
+                let why = "terminating connection due to idle-in-transaction timeout";
+                return Err(End::Fatal(SqlError::new(state::IDLE_IN_TRANSACTION, why)));
+            }
+            self.keep_alive().await;
+        }
+    }
+
+    /// Whether it listens to a channel and has no open transaction, so that it can receive notifications.
+    pub fn is_listening(&self) -> bool {
+        self.runner.session.takes_notifications()
+    }
+
+    /// Replaces [`Self::wait`] while the session is listening. Cancels `input` and returns none if there may
+    /// be notifications to deliver.
+    pub async fn wait_listening<T>(&mut self, input: impl Future<Output = T>) -> Option<T> {
+        let keep_alive_at = *self.keep_alive_at.get_or_insert_with(|| Instant::now() + KEEP_ALIVE);
+        tokio::select! {
+            biased;
+            input = input => Some(input),
+            () = sleep_until(keep_alive_at), if self.runner.session.has_to_stay() => {
+                self.keep_alive().await;
+                None
+            }
+            () = self.runner.notifications.wait() => None,
+        }
+    }
+
+    /// Passes on the notifications that have arrived. The session must be listening.
+    pub fn deliver_notifications(&mut self, client: &mut dyn Client) {
+        self.runner.notifications.deliver(&self.runner.session, client);
+    }
+
+    #[inline(never)]
+    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
+        self.keep_alive_at = None;
+        Box::pin(self.runner.session.stay())
+    }
+
+    /// Returns false if the step is to be skipped.
+    fn begin_step(&self) -> Result<bool, End> {
+        self.runner.check_terminated().map(|()| !self.is_skipping)
+    }
+
+    async fn end_step(&mut self, client: &mut dyn Client, result: Result<(), Abort>) -> Result<(), End> {
+        match result {
+            Ok(()) => {}
+            Err(Abort::Session(end)) => return Err(end),
+            Err(Abort::Statement(error)) => {
+                Box::pin(self.runner.fail(client, error)).await;
+                self.is_skipping = true;
+            }
+        }
+        self.close_ended_portals();
+        Ok(())
+    }
+
+    async fn end_batch(&mut self, client: &mut dyn Client) {
+        (self.is_skipping, self.keep_alive_at) = (false, None);
+        self.runner.finish(client).await;
+        self.close_ended_portals();
+    }
+
+    fn close_ended_portals(&mut self) {
+        if self.runner.take_transaction_ended() {
+            self.portals.close_all();
+        }
+    }
+}

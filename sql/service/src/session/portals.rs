@@ -1,0 +1,260 @@
+//! Prepared statements and portals.
+
+use super::client::{Abort, Client, RowFormat};
+use super::encoding::{Encoding, decode, decode_binary};
+use super::results::{Streaming, send, send_rows};
+use super::runner::Runner;
+use crate::kv::watch::Limits;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::mem::replace;
+use std::sync::Arc;
+use trandb_sql::bind::Field;
+use trandb_sql::functions::Environment;
+use trandb_sql::session::{Answer, Prepared, Session, StatementKey};
+use trandb_sql::types::Type;
+use trandb_sql::value::{Row, Value};
+use trandb_sql::{Result, SqlError, state};
+
+/// Binding a further portal fails.
+const PORTALS_MAX: usize = 10_000;
+
+/// A parameter of a statement.
+#[derive(Debug)]
+pub enum Parameter {
+    /// NULL, or a value that the caller knows to have the parameter's type.
+    Value(Value),
+    /// In the type's text format and the client's encoding.
+    Text(Bytes),
+    /// In the type's binary format.
+    Binary(Bytes),
+}
+
+/// The definition of a portal.
+#[derive(Debug, Default)]
+pub struct Binding {
+    /// Empty for the unnamed portal.
+    pub portal: String,
+    /// Empty for the unnamed statement.
+    pub statement: String,
+    /// One for each parameter of the statement.
+    pub parameters: Vec<Parameter>,
+    /// Passed to the client with each row. The session does not interpret them.
+    pub format_codes: Vec<i16>,
+}
+
+/// A statement with its parameters.
+struct Portal {
+    prepared: Arc<Prepared>,
+    params: Vec<Value>,
+    format_codes: Vec<i16>,
+    unfetched: Option<Unfetched>,
+    /// Its statement has started. It never runs twice.
+    has_run: bool,
+}
+
+/// The rows that the client has not fetched yet.
+struct Unfetched {
+    rows: std::vec::IntoIter<Row>,
+    /// Their approximate size; zero if all are sent at once.
+    bytes: usize,
+    fields: Vec<Field>,
+    tag: String,
+    /// An earlier fetch has sent rows.
+    is_resumed: bool,
+    names: Option<Arc<Environment>>,
+}
+
+#[derive(Default)]
+pub(super) struct Portals {
+    /// Named statements belong to the [`Session`], where `DEALLOCATE` and `EXECUTE` find them too.
+    unnamed: Option<Arc<Prepared>>,
+    portals: BTreeMap<String, Portal>,
+}
+
+fn no_portal(name: &str) -> SqlError {
+    SqlError::new(state::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist"))
+}
+
+impl Portals {
+    pub(super) fn close_statement(&mut self, session: &mut Session, name: &str) {
+        if name.is_empty() { self.unnamed = None } else { session.close_statement(name) }
+    }
+
+    pub(super) fn close(&mut self, name: &str) {
+        self.portals.remove(name);
+    }
+
+    pub(super) fn close_all(&mut self) {
+        self.portals.clear();
+    }
+
+    pub(super) fn statement(&self, session: &Session, name: &str) -> Result<Arc<Prepared>> {
+        match &self.unnamed {
+            Some(unnamed) if name.is_empty() => Ok(unnamed.clone()),
+            _ => session.statement(name),
+        }
+    }
+
+    pub(super) fn describe<'a>(&'a self, session: &'a Session, name: &str) -> Result<Option<RowFormat<'a>>> {
+        let (fields, codes) = match self.portals.get(name) {
+            Some(portal) => (portal.prepared.fields.as_deref(), &portal.format_codes[..]),
+            // Drivers describe cursors as if they were portals.
+            None => (Some(session.cursor_fields(name).ok_or_else(|| no_portal(name))?), &[][..]),
+        };
+        Ok(fields.map(|fields| RowFormat { fields, codes, names: None }))
+    }
+
+    pub(super) async fn prepare(
+        &mut self,
+        runner: &mut Runner,
+        name: &str,
+        text: &str,
+        type_oids: &[u32],
+    ) -> Result<()> {
+        let session = &mut runner.session;
+        if name.is_empty() {
+            self.unnamed = None;
+        }
+        let mut types = Vec::with_capacity(type_oids.len());
+        for &oid in type_oids {
+            let ty = if oid == 0 { Some(Type::Unknown) } else { session.type_of(oid).await? };
+            types.push(
+                ty.ok_or_else(|| SqlError::unsupported(format!("a parameter of the type with OID {oid}")))?,
+            );
+        }
+
+        let key = StatementKey(text, &types, true);
+        if name.is_empty() {
+            self.unnamed = session.cached_statement(key).await;
+        }
+        if !name.is_empty() || self.unnamed.is_none() {
+            let limits = Limits::of_statement(&runner.backend, session);
+            let prepared = limits.run(std::pin::pin!(session.prepare(text, types.clone()))).await;
+            let prepared = prepared.map_err(|error| error.located_in(text))?;
+            runner.profile.check(&prepared)?;
+            if name.is_empty() {
+                session.cache_statement(key, self.unnamed.insert(Arc::new(prepared)));
+            } else {
+                session.add_statement(name.to_owned(), prepared)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn bind(
+        &mut self,
+        session: &Session,
+        binding: Binding,
+        encoding: Encoding,
+    ) -> Result<()> {
+        let Binding { portal: name, statement, parameters, format_codes } = binding;
+        let prepared = self.statement(session, &statement)?;
+        session.check_not_failed(&prepared)?;
+        if parameters.len() != prepared.params.len() {
+            let message = format!(
+                "bind message supplies {} parameters, but prepared statement \"{statement}\" requires {}",
+                parameters.len(),
+                prepared.params.len()
+            );
+            return Err(SqlError::new(state::PROTOCOL_VIOLATION, message));
+        }
+
+        let mut params = Vec::with_capacity(parameters.len());
+        for (at, (parameter, ty)) in parameters.into_iter().zip(&prepared.params).enumerate() {
+            let value = match parameter {
+                Parameter::Value(value) => Ok(value),
+                Parameter::Binary(bytes) => {
+                    // The labels of an enum may have changed since the statement was prepared.
+                    let current = if ty.is_user_defined() { session.type_of(ty.oid()).await? } else { None };
+                    decode_binary(bytes, current.unwrap_or(*ty), encoding)
+                }
+                Parameter::Text(bytes) => match decode(&bytes, encoding) {
+                    Ok(text) => session.read(&text, *ty).await,
+                    Err(error) => Err(error),
+                },
+            };
+            params.push(value.map_err(|error| match name.as_str() {
+                "" => error.context(format!("unnamed portal parameter ${}", at + 1)),
+                name => error.context(format!("portal \"{name}\" parameter ${}", at + 1)),
+            })?);
+        }
+
+        if !name.is_empty() && self.portals.contains_key(&name) {
+            return Err(SqlError::new(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
+        }
+        if self.portals.len() >= PORTALS_MAX {
+            let message = format!("a connection has at most {PORTALS_MAX} portals");
+            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        self.portals.insert(name, Portal { prepared, params, format_codes, unfetched: None, has_run: false });
+        Ok(())
+    }
+
+    pub(super) async fn execute(
+        &mut self,
+        runner: &mut Runner,
+        client: &mut dyn Client,
+        name: &str,
+        rows_max: Option<usize>,
+        is_last: bool,
+    ) -> Result<(), Abort> {
+        let held: usize =
+            self.portals.values().filter_map(|portal| Some(portal.unfetched.as_ref()?.bytes)).sum();
+        let portal = self.portals.get_mut(name).ok_or_else(|| no_portal(name))?;
+        runner.session.check_not_failed(&portal.prepared)?;
+        if let Some(unfetched) = &mut portal.unfetched {
+            return unfetched.fetch(client, &portal.format_codes, rows_max).await;
+        }
+        if replace(&mut portal.has_run, true) {
+            let message = format!("portal \"{name}\" cannot be run");
+            return Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
+        }
+
+        let streaming = rows_max
+            .is_none()
+            .then_some(Streaming { format_codes: &portal.format_codes, with_columns: false });
+        let answer = runner.execute(client, &portal.prepared, &portal.params, is_last, streaming).await?;
+        let Answer::Rows { fields, rows, tag, names, .. } = answer else {
+            portal.has_run = !matches!(answer, Answer::Empty);
+            return send(client, answer).await;
+        };
+
+        let bytes = if rows_max.is_some() { rows.iter().flatten().map(Value::weight).sum() } else { 0 };
+        if held + bytes > runner.session.bytes_max() {
+            let detail = format!(
+                "The open portals of a connection may hold up to {} MiB of rows.",
+                runner.session.bytes_max() >> 20
+            );
+            return Err(SqlError::new(state::OUT_OF_MEMORY, "out of memory").detail(detail).into());
+        }
+        let unfetched = Unfetched { rows: rows.into_iter(), bytes, fields, tag, is_resumed: false, names };
+        portal.unfetched.insert(unfetched).fetch(client, &portal.format_codes, rows_max).await
+    }
+}
+
+impl Unfetched {
+    async fn fetch(
+        &mut self,
+        client: &mut dyn Client,
+        codes: &[i16],
+        rows_max: Option<usize>,
+    ) -> Result<(), Abort> {
+        let count = rows_max.unwrap_or(usize::MAX).min(self.rows.len());
+        let is_resumed = replace(&mut self.is_resumed, true);
+        let format = RowFormat { fields: &self.fields, codes, names: self.names.as_deref() };
+        send_rows(client, self.rows.by_ref().take(count), format).await?;
+
+        if self.rows.len() > 0 {
+            client.suspended();
+        } else {
+            self.bytes = 0;
+            // The tag counts the rows of this fetch.
+            match self.tag.rsplit_once(' ').filter(|_| is_resumed) {
+                Some((command, _)) => client.complete(&format!("{command} {count}")),
+                None => client.complete(&self.tag),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! Passes results to a client: while their statement runs, or after it.
+
+use super::client::{Abort, Client, End, RowFormat};
+use futures_util::future::BoxFuture;
+use std::borrow::Borrow;
+use std::mem::replace;
+use tokio::sync::Mutex;
+use trandb_sql::bind::Field;
+use trandb_sql::functions::Environment;
+use trandb_sql::session::{Answer, Receiver};
+use trandb_sql::value::Row;
+use trandb_sql::{Result, SqlError, state};
+
+/// How the first rows of a large result are sent while its statement runs.
+#[derive(Clone, Copy)]
+pub(super) struct Streaming<'a> {
+    pub(super) format_codes: &'a [i16],
+    /// The client does not know the columns yet.
+    pub(super) with_columns: bool,
+}
+
+pub(super) struct RowStream<'a, 'c> {
+    client: &'a Mutex<&'c mut dyn Client>,
+    streaming: Streaming<'a>,
+    has_begun: bool,
+    /// Set if a failure to send ends the session.
+    pub(super) end: Option<End>,
+}
+
+impl<'a, 'c> RowStream<'a, 'c> {
+    pub(super) fn new(client: &'a Mutex<&'c mut dyn Client>, streaming: Streaming<'a>) -> Self {
+        Self { client, streaming, has_begun: false, end: None }
+    }
+
+    fn failed(&mut self, abort: Abort) -> SqlError {
+        match abort {
+            Abort::Statement(error) => error,
+            Abort::Session(end) => {
+                self.end = Some(end);
+                SqlError::new(state::QUERY_CANCELED, "the client is not reading responses")
+            }
+        }
+    }
+}
+
+impl Receiver for RowStream<'_, '_> {
+    fn take<'a>(
+        &'a mut self,
+        fields: &'a [Field],
+        rows: Vec<Row>,
+        names: Option<&'a Environment>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let mut client = self.client.lock().await;
+            if !replace(&mut self.has_begun, true) && self.streaming.with_columns {
+                client.columns(fields);
+            }
+            let format = RowFormat { fields, codes: self.streaming.format_codes, names };
+            send_rows(*client, rows.iter(), format).await.map_err(|abort| self.failed(abort))
+        })
+    }
+
+    fn take_copied(
+        &mut self,
+        width: usize,
+        is_binary: bool,
+        rows: Vec<Vec<u8>>,
+    ) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let mut client = self.client.lock().await;
+            if !replace(&mut self.has_begun, true) {
+                client.begin_copy_out(width, is_binary);
+            }
+            send_copy_rows(*client, rows).await.map_err(|abort| self.failed(abort))
+        })
+    }
+}
+
+pub(super) async fn send_rows(
+    client: &mut dyn Client,
+    rows: impl Iterator<Item = impl Borrow<Row>>,
+    format: RowFormat<'_>,
+) -> Result<(), Abort> {
+    for row in rows {
+        client.row(row.borrow(), format)?;
+        if client.is_full() {
+            client.flush().await?;
+        }
+    }
+    Ok(())
+}
+
+async fn send_copy_rows(client: &mut dyn Client, rows: Vec<Vec<u8>>) -> Result<(), Abort> {
+    for row in rows {
+        client.copy_row(&row)?;
+        if client.is_full() {
+            client.flush().await?;
+        }
+    }
+    Ok(())
+}
+
+/// Sends the part of a result that has not been streamed.
+pub(super) async fn send(client: &mut dyn Client, answer: Answer) -> Result<(), Abort> {
+    match answer {
+        Answer::Rows { fields, rows, tag, names, taken } => {
+            if taken == 0 {
+                client.columns(&fields);
+            }
+            let format = RowFormat { fields: &fields, codes: &[], names: names.as_deref() };
+            send_rows(client, rows.iter(), format).await?;
+            client.complete(&tag);
+        }
+        Answer::Done(tag) => client.complete(&tag),
+        Answer::Empty => client.empty(),
+        Answer::CopyOut { width, is_binary, messages, tag, has_begun } => {
+            if !has_begun {
+                client.begin_copy_out(width, is_binary);
+            }
+            send_copy_rows(client, messages).await?;
+            client.end_copy_out();
+            client.complete(&tag);
+        }
+        Answer::CopyIn(_) => unreachable!("its rows were taken before"),
+    }
+    Ok(())
+}

@@ -1,0 +1,330 @@
+//! Runs statements, with their timeouts, audit and metrics.
+//!
+//! The statements of a script, or those up to a `sync`, are a batch and form one implicit transaction.
+
+use super::admission::Profile;
+use super::client::{Abort, Client, CopyInput, End};
+use super::encoding::{check_statement, decode_copy_data, may_fail_after_write};
+use super::interrupts::check_terminated;
+use super::maintenance;
+use super::metrics::Meters;
+use super::notifications::Notifications;
+use super::results::{RowStream, Streaming, send};
+use crate::kv::sessions::Registered;
+use crate::kv::watch::{Limits, timed_out};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout, timeout_at};
+use tracing::Instrument;
+use trandb_backend::Backend;
+use trandb_backend::request_span;
+use trandb_cluster::wire::TraceContext;
+use trandb_sql::session::{Answer, CopyIn, Prepared, Receiver, Session, Settings, StatementKey, Status};
+use trandb_sql::value::Value;
+use trandb_sql::{Result, SqlError, state};
+
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_gateway::postgres::running";
+
+/// How often a long statement checks that its client is still connected.
+const CONNECTION_CHECK: Duration = Duration::from_secs(1);
+
+/// How often an idle session renews its transaction and its advisory locks.
+pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(1);
+
+pub(super) struct Runner {
+    /// The entry in `pg_stat_activity`.
+    registered: Registered,
+    pub(super) session: Session,
+    pub(super) backend: Arc<dyn Backend>,
+    pub(super) profile: Profile,
+    pub(super) notifications: Notifications,
+    trace: Option<TraceContext>,
+    meters: Meters,
+    /// The settings to restore on rollback. They are kept here because `SET` opens no transaction.
+    saved_settings: Option<Settings>,
+    has_transaction_ended: bool,
+}
+
+impl Runner {
+    pub(super) fn new(
+        session: Session,
+        registered: Registered,
+        backend: Arc<dyn Backend>,
+        profile: Profile,
+        trace: Option<TraceContext>,
+    ) -> Self {
+        Self {
+            registered,
+            session,
+            backend,
+            profile,
+            notifications: Notifications::default(),
+            trace,
+            meters: Meters::default(),
+            saved_settings: None,
+            has_transaction_ended: false,
+        }
+    }
+
+    pub(super) fn check_terminated(&self) -> Result<(), End> {
+        check_terminated(self.registered.terminated())
+    }
+
+    /// Runs the statements of a text, up to the first error.
+    pub(super) async fn run_script(&mut self, client: &mut dyn Client, text: &str) -> Result<(), Abort> {
+        let key = StatementKey(text, &[], false);
+        if let Some(prepared) = self.session.cached_statement(key).await {
+            return self.run_in_script(client, &prepared, true).await;
+        }
+        let statements = self.session.parse(text).await?;
+        if statements.is_empty() {
+            client.empty();
+        }
+
+        let is_alone = statements.len() == 1;
+        for (statement, range) in statements {
+            let limits = Limits::of_statement(&self.backend, &self.session);
+            let prepared =
+                limits.run(pin!(self.session.prepare_statement(Some(statement), Vec::new()))).await;
+            let prepared = Arc::new(prepared.map_err(|error| error.located_in(text))?.of_text(&text[range]));
+            if is_alone {
+                self.session.cache_statement(key, &prepared);
+            }
+            self.run_in_script(client, &prepared, is_alone).await?;
+        }
+        Ok(())
+    }
+
+    async fn run_in_script(
+        &mut self,
+        client: &mut dyn Client,
+        prepared: &Prepared,
+        is_alone: bool,
+    ) -> Result<(), Abort> {
+        let streaming = Streaming { format_codes: &[], with_columns: true };
+        let answer = self.execute(client, prepared, &[], is_alone, Some(streaming)).await?;
+        send(client, answer).await
+    }
+
+    /// Runs a statement of the batch. Returns the part of its result that has not been streamed.
+    pub(super) async fn execute(
+        &mut self,
+        client: &mut dyn Client,
+        prepared: &Prepared,
+        params: &[Value],
+        is_alone: bool,
+        streaming: Option<Streaming<'_>>,
+    ) -> Result<Answer, Abort> {
+        let encoding = client.encoding();
+        check_statement(prepared, encoding)?;
+        self.saved_settings.get_or_insert_with(|| self.session.settings().clone());
+
+        let is_alone = is_alone && !may_fail_after_write(prepared, encoding);
+        let began = Instant::now();
+        let result = self.execute_audited(client, prepared, params, is_alone, streaming).await?;
+        self.record(prepared, began.elapsed(), &result);
+
+        if let Ok(Answer::Done(tag)) = &result
+            && self.session.status() == Status::Idle
+        {
+            match tag.as_str() {
+                "ROLLBACK" => self.roll_back_settings(),
+                "COMMIT" | "DISCARD ALL" => self.end_transaction(),
+                _ => {}
+            }
+        }
+        client.follow_settings(self.session.settings());
+        Ok(result?)
+    }
+
+    async fn execute_audited(
+        &mut self,
+        client: &mut dyn Client,
+        prepared: &Prepared,
+        params: &[Value],
+        is_alone: bool,
+        streaming: Option<Streaming<'_>>,
+    ) -> Result<Result<Answer>, End> {
+        // This clears earlier cancellations, so it must happen before other sessions see the statement.
+        let limits = Limits::of_statement(&self.backend, &self.session);
+        self.registered.update(&self.session, Some(prepared));
+        let (span, _) = request_span(prepared.kind(), self.trace, self.backend.node());
+
+        let shared = Mutex::new(&mut *client as &mut dyn Client);
+        let mut stream = streaming.map(|streaming| RowStream::new(&shared, streaming));
+        let receiver = stream.as_mut().map(|stream| stream as &mut dyn Receiver);
+        let result = self
+            .execute_in_time(&shared, limits, prepared, params, is_alone, receiver)
+            .instrument(span.clone())
+            .await;
+        if let Some(end) = stream.and_then(|stream| stream.end) {
+            return Err(end);
+        }
+
+        self.session.audit(prepared, &result);
+        if result.is_err() {
+            self.check_terminated()?;
+        }
+        self.send_notices(client);
+        self.notifications.update(&self.session, &*self.backend);
+        match result {
+            Ok(Answer::CopyIn(copy)) => {
+                Box::pin(self.copy_in(client, *copy, is_alone)).instrument(span).await
+            }
+            other => Ok(other),
+        }
+    }
+
+    /// Cancels the statement if it times out, its session is terminated or its client disconnects.
+    async fn execute_in_time(
+        &mut self,
+        client: &Mutex<&mut dyn Client>,
+        limits: Limits,
+        prepared: &Prepared,
+        params: &[Value],
+        is_alone: bool,
+        receiver: Option<&mut dyn Receiver>,
+    ) -> Result<Answer> {
+        let (until, is_cancelled) = (limits.until, self.session.is_cancelled.clone());
+        let terminated = self.registered.terminated();
+        let statement = pin!(self.session.execute(prepared, params, is_alone, receiver));
+        let mut statement = limits.run(statement);
+        loop {
+            let check = Instant::now() + CONNECTION_CHECK;
+            if let Ok(result) =
+                timeout_at(until.map_or(check, |until| until.min(check)), &mut statement).await
+            {
+                return result;
+            }
+            let is_late = until.is_some_and(|until| Instant::now() >= until);
+            // While the client is locked, a send is in progress, which detects a disconnect by itself.
+            if is_late
+                || terminated.is_cancelled()
+                || client.try_lock().is_ok_and(|mut client| client.has_disconnected())
+            {
+                is_cancelled.store(true, Ordering::Relaxed);
+                return statement.await.map_err(|error| match error.state() {
+                    state::QUERY_CANCELED if is_late => timed_out(),
+                    _ => error,
+                });
+            }
+        }
+    }
+
+    async fn copy_in(
+        &mut self,
+        client: &mut dyn Client,
+        mut copy: CopyIn,
+        is_alone: bool,
+    ) -> Result<Result<Answer>, End> {
+        client.begin_copy_in(copy.width(), copy.is_binary());
+        let error = loop {
+            let result = match self.next_copy_input(client).await? {
+                CopyInput::Data(data) if copy.is_binary() => {
+                    self.session.copy_data(&mut copy, &data, false, is_alone).await
+                }
+                CopyInput::Data(data) => match decode_copy_data(data, client.encoding()) {
+                    Ok(data) => self.session.copy_data(&mut copy, &data, false, is_alone).await,
+                    Err(error) => Err(error),
+                },
+                CopyInput::Done => self.session.copy_data(&mut copy, &[], true, is_alone).await,
+                CopyInput::Fail(reason) => {
+                    Err(SqlError::new(state::QUERY_CANCELED, format!("COPY from stdin failed: {reason}")))
+                }
+            };
+            match result {
+                Ok(None) if self.session.is_cancelled.load(Ordering::Relaxed) => break SqlError::canceled(),
+                Ok(None) => {}
+                Ok(Some(answer)) => return Ok(Ok(answer)),
+                Err(error) => break error,
+            }
+        };
+        self.session.fail().await;
+        Ok(Err(error))
+    }
+
+    /// Keeps the transaction alive for as long as the client takes.
+    async fn next_copy_input(&mut self, client: &mut dyn Client) -> Result<CopyInput, End> {
+        let mut input = client.copy_input();
+        loop {
+            match timeout(KEEP_ALIVE, &mut input).await {
+                Ok(input) => return input.and_then(|input| self.check_terminated().map(|()| input)),
+                Err(_) => self.session.stay().await,
+            }
+        }
+    }
+
+    fn record(&mut self, prepared: &Prepared, took: Duration, result: &Result<Answer>) {
+        let state = result.as_ref().err().map_or("00000", SqlError::state);
+        self.meters.plans.increment(self.session.count(prepared, took, result));
+        self.meters.of(prepared.kind(), state).count(took);
+        if self.session.settings().known().slow_after.is_some_and(|limit| took >= limit) {
+            let took_ms = took.as_millis() as u64;
+            tracing::warn!(target: LOG_TARGET, statement = %prepared.text().text, took_ms, state, "slow statement");
+        }
+    }
+
+    fn send_notices(&mut self, client: &mut dyn Client) {
+        for (severity, notice) in self.session.take_notices() {
+            if self.session.settings().shows_messages_of(severity) {
+                client.notice(severity, &notice);
+            }
+        }
+    }
+
+    /// Reports an error, which fails the transaction.
+    pub(super) async fn fail(&mut self, client: &mut dyn Client, error: SqlError) {
+        self.session.fail().await;
+        if self.session.status() == Status::Idle {
+            self.roll_back_settings();
+        }
+        client.follow_settings(self.session.settings());
+        client.error(&self.session.with_schema_name(error).await);
+    }
+
+    /// Ends the batch. Commits its transaction, unless `BEGIN` has made that explicit.
+    pub(super) async fn finish(&mut self, client: &mut dyn Client) {
+        match self.session.end_implicit().await {
+            Err(error) => Box::pin(self.fail(client, error)).await,
+            Ok(()) if self.session.status() == Status::Idle => self.end_transaction(),
+            Ok(()) => {}
+        }
+        let is_idle = self.session.status() == Status::Idle;
+        if is_idle && self.profile.is_pooled() {
+            // A pool may give the session to another caller.
+            self.session.discard_sequence_values();
+        }
+
+        self.send_notices(client);
+        maintenance::start_due(&self.backend, &self.session);
+        if self.session.takes_new_settings() {
+            client.report_settings(self.session.settings());
+        }
+        if is_idle && self.notifications.is_subscribed() {
+            // A `LISTEN` may have been rolled back.
+            self.notifications.update(&self.session, &*self.backend);
+            self.notifications.deliver(&self.session, client);
+        }
+        self.registered.update(&self.session, None);
+    }
+
+    /// Whether a transaction has ended since the last call.
+    pub(super) fn take_transaction_ended(&mut self) -> bool {
+        std::mem::take(&mut self.has_transaction_ended)
+    }
+
+    fn roll_back_settings(&mut self) {
+        if let Some(settings) = self.saved_settings.take() {
+            self.session.restore_settings(settings);
+        }
+        self.end_transaction();
+    }
+
+    fn end_transaction(&mut self) {
+        (self.saved_settings, self.has_transaction_ended) = (None, true);
+    }
+}
