@@ -28,7 +28,7 @@ pub use rules::Violation;
 pub use secret::Secret;
 pub use sections::{
     AuditConfig, AuthConfig, ClientCertificates, Config, EngineChoice, EngineKind, GrpcConfig, HttpConfig,
-    JwtConfig, LimitsConfig, LogFormat, MemoryConfig, NativeConfig, NodeConfig, PeerConfig, ProbeConfig,
-    RaftConfig, RespConfig, ShutdownConfig, StorageConfig, TlsConfig, Transport,
+    JwtConfig, LimitsConfig, LogFormat, MemoryConfig, NativeConfig, NodeConfig, PeerConfig, PostgresConfig,
+    ProbeConfig, RaftConfig, RespConfig, ShutdownConfig, StorageConfig, TlsConfig, Transport, TxnConfig,
 };
 pub use size::MemorySize;

@@ -1,0 +1,90 @@
+//! The sections and their defaults. Units stand last in names; zero means nothing special unless said so.
+
+mod limits;
+mod listeners;
+mod node;
+mod security;
+mod storage;
+
+pub use limits::{LimitsConfig, TxnConfig};
+pub use listeners::{
+    GrpcConfig, HttpConfig, NativeConfig, PeerConfig, PostgresConfig, ProbeConfig, RespConfig, Transport,
+};
+pub use node::{LogFormat, NodeConfig, RaftConfig, ShutdownConfig};
+pub use security::{AuditConfig, AuthConfig, ClientCertificates, JwtConfig, TlsConfig};
+pub use storage::{EngineChoice, EngineKind, MemoryConfig, StorageConfig};
+
+use serde::{Deserialize, Serialize};
+
+/// Everything that can be set about a node.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Config {
+    /// The node itself.
+    pub node: NodeConfig,
+    /// The native MessagePack protocol.
+    pub native: NativeConfig,
+    /// Links to the other nodes.
+    pub peer: PeerConfig,
+    /// Data, admin and metrics over HTTP.
+    pub http: HttpConfig,
+    /// SQL over the PostgreSQL protocol.
+    pub postgres: PostgresConfig,
+    /// gRPC.
+    pub grpc: GrpcConfig,
+    /// Health probes.
+    pub probe: ProbeConfig,
+    /// The Redis protocol.
+    pub resp: RespConfig,
+    /// Encryption of all connections.
+    pub tls: TlsConfig,
+    /// The first administrator.
+    pub auth: AuthConfig,
+    /// Somebody else who says who users are.
+    pub jwt: JwtConfig,
+    /// Who did what.
+    pub audit: AuditConfig,
+    /// Consensus.
+    pub raft: RaftConfig,
+    /// Log, checkpoints and history.
+    pub storage: StorageConfig,
+    /// Memory as a budget.
+    pub memory: MemoryConfig,
+    /// Bounds of what clients may ask for.
+    pub limits: LimitsConfig,
+    /// Transactions.
+    pub txn: TxnConfig,
+    /// The end of a node's life.
+    pub shutdown: ShutdownConfig,
+}
+
+/// From the native protocol's port to that of gRPC.
+const GRPC_DISTANCE: u16 = 4;
+
+/// From the native protocol's port to PostgreSQL's.
+const POSTGRES_DISTANCE: u16 = 5;
+
+impl Config {
+    /// Where the PostgreSQL protocol is spoken, and whether the node cannot do without. None: nowhere.
+    pub fn postgres_addr(&self) -> Option<(String, bool)> {
+        self.optional_addr(&self.postgres.addr, POSTGRES_DISTANCE)
+    }
+
+    /// The same for gRPC.
+    pub fn grpc_addr(&self) -> Option<(String, bool)> {
+        self.optional_addr(&self.grpc.addr, GRPC_DISTANCE)
+    }
+
+    fn optional_addr(&self, configured: &str, distance: u16) -> Option<(String, bool)> {
+        match configured {
+            "off" => None,
+            "" => {
+                let (host, port) = self.native.addr.rsplit_once(':')?;
+                let port: u16 = port.parse().ok()?;
+                let port = if port == 0 { 0 } else { port.checked_add(distance)? };
+                Some((format!("{host}:{port}"), false))
+            }
+            addr => Some((addr.to_owned(), true)),
+        }
+    }
+}

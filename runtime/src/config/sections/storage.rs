@@ -1,0 +1,165 @@
+//! Storage engines and memory.
+
+use crate::cipher::Algorithm;
+use crate::config::secret::Secret;
+use crate::config::size::MemorySize;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::path::PathBuf;
+
+/// Log, checkpoints and history.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct StorageConfig {
+    /// What holds the checkpoints; where it names another engine on disk than the directory has, they are copied at
+    /// the start. An ephemeral node always uses memory.
+    pub engine: EngineChoice,
+    /// Between two checkpoints of a partition that changed.
+    pub checkpoint_interval_ms: u64,
+    /// Log bytes of a partition after which its checkpoint does not wait for the interval, at the most: it is due sooner
+    /// where an eighth of the partition's live data is less, but not below 1 MiB. The log holds a quarter of the node's
+    /// live data, 32 MiB at the least and four times this at the most.
+    pub checkpoint_log_bytes: u64,
+    /// Size of a log segment, allocated ahead.
+    pub wal_segment_bytes: u64,
+    /// Commands of so many bytes and more are compressed with LZ4 in the log, where that saves something; 0 compresses none.
+    pub wal_lz4_bytes: u64,
+    /// How far back reads of the past go; older versions are dropped.
+    pub history_ms: u64,
+    /// The directory of the cold tier, such as one on a cheaper disk. Empty: there is no cold tier.
+    pub cold_dir: PathBuf,
+    /// Data moves to the cold tier once it has been neither written nor read from disk for this long, such as `12h` or `7d`.
+    pub cold_after: String,
+    /// The algorithm that encrypts new data.
+    pub cipher: Algorithm,
+    /// Encrypts log and checkpoints: a text that nobody can guess. Empty: nothing is encrypted. To be chosen for an empty directory.
+    pub key: Secret,
+    /// File that holds the key, instead of `key`. A line end after it is cut off.
+    pub key_file: PathBuf,
+    /// Command that prints the key, instead of `key`: it may ask a key management service.
+    pub key_command: String,
+    /// The key before this one, for the first start with a new one.
+    pub old_key: Secret,
+    /// File that holds the old key, instead of `old_key`.
+    pub old_key_file: PathBuf,
+    /// Command that prints the old key, instead of `old_key`.
+    pub old_key_command: String,
+}
+
+impl StorageConfig {
+    /// `cold_after` in milliseconds.
+    ///
+    /// # Errors
+    /// Why it is no duration.
+    pub fn cold_after_ms(&self) -> Result<u64, String> {
+        trandb_cluster::times::parse_ms(&self.cold_after)
+    }
+}
+
+impl Default for StorageConfig {
+    fn default() -> Self {
+        Self {
+            engine: EngineChoice::Auto,
+            checkpoint_interval_ms: 30_000,
+            checkpoint_log_bytes: 256 << 20,
+            wal_segment_bytes: 16 << 20,
+            wal_lz4_bytes: 0,
+            history_ms: 3_600_000,
+            cold_dir: PathBuf::new(),
+            cold_after: "7d".into(),
+            cipher: Algorithm::default(),
+            key: Secret::default(),
+            key_file: PathBuf::new(),
+            key_command: String::new(),
+            old_key: Secret::default(),
+            old_key_file: PathBuf::new(),
+            old_key_command: String::new(),
+        }
+    }
+}
+
+/// Memory as a budget.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct MemoryConfig {
+    /// What the process may use. Near it, unused keys are evicted. A share is of the machine's memory, or of the control group's if that is less.
+    pub limit: MemorySize,
+    /// Keyspaces that are never evicted. A name that ends with `*` is a prefix.
+    pub pinned_keyspaces: Vec<String>,
+}
+
+impl MemoryConfig {
+    /// Whether the keyspace of that name is pinned.
+    pub fn pins(&self, name: &str) -> bool {
+        let matches = |pattern: &String| {
+            pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix))
+        };
+        self.pinned_keyspaces.iter().any(matches)
+    }
+}
+
+impl Default for MemoryConfig {
+    fn default() -> Self {
+        Self { limit: MemorySize::Percent(70), pinned_keyspaces: Vec::new() }
+    }
+}
+
+/// A storage engine for checkpoints.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum EngineKind {
+    /// sled, on disk.
+    Sled,
+    /// fjall, on disk: what a new data directory gets.
+    #[default]
+    Fjall,
+    /// Memory: nothing survives the process but what the log still holds.
+    Memory,
+}
+
+impl fmt::Display for EngineKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Sled => "sled",
+            Self::Fjall => "fjall",
+            Self::Memory => "memory",
+        })
+    }
+}
+
+/// Which engine a node is to have.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum EngineChoice {
+    /// The one that the data directory has, and [`EngineKind::default`] where there is none yet.
+    #[default]
+    Auto,
+    /// [`EngineKind::Sled`].
+    Sled,
+    /// [`EngineKind::Fjall`].
+    Fjall,
+    /// [`EngineKind::Memory`].
+    Memory,
+}
+
+impl EngineChoice {
+    /// The engine that is named; none if the data directory decides.
+    pub fn named(self) -> Option<EngineKind> {
+        match self {
+            Self::Auto => None,
+            Self::Sled => Some(EngineKind::Sled),
+            Self::Fjall => Some(EngineKind::Fjall),
+            Self::Memory => Some(EngineKind::Memory),
+        }
+    }
+}
+
+impl From<EngineKind> for EngineChoice {
+    fn from(kind: EngineKind) -> Self {
+        match kind {
+            EngineKind::Sled => Self::Sled,
+            EngineKind::Fjall => Self::Fjall,
+            EngineKind::Memory => Self::Memory,
+        }
+    }
+}
