@@ -2,7 +2,6 @@
 //!
 //! The node implements [`Backend`], which protocols and SQL call. SQL implements [`SqlService`], which the node calls.
 
-mod activity;
 mod catalog_lease;
 mod probed;
 mod request;
@@ -13,7 +12,6 @@ mod startup;
 mod trace;
 mod traits;
 
-pub use activity::{Activity, SessionRequest, Signal};
 pub use catalog_lease::{CATALOG_LEASE_MS, CatalogLease};
 pub use probed::Probed;
 pub use request::{LARGE_BYTES, RequestContext};
@@ -27,3 +25,4 @@ pub use traits::{
     Administration, Audit, Authentication, Authorization, Backend, CatalogLeases, ClusterStatus, Endpoint,
     FaultInjection, KeyValue, Notifications, OpReply, Place, RemoteSql, Resources, SignInMethod, SqlIdentity,
 };
+pub use trandb_cluster::activity::{Activity, SessionRequest, Signal};

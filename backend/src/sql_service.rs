@@ -1,6 +1,5 @@
 //! The calls from the key-value node up into SQL.
 
-use crate::activity::{Activity, SessionRequest};
 use crate::request::RequestContext;
 use crate::sql_catalog::CatalogSnapshot;
 use crate::traits::Backend;
@@ -11,6 +10,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use trandb_cluster::Error;
 use trandb_cluster::access::Rules;
+use trandb_cluster::activity::{Activity, SessionRequest};
 
 /// The SQL layer of a node. The node owns it, so it must not keep a [`Backend`]: neither would ever be freed.
 pub trait SqlService: Send + Sync {

@@ -1,6 +1,5 @@
 //! The backend of a node that does not serve yet. It refuses requests with the reason.
 
-use crate::activity::{Activity, SessionRequest};
 use crate::catalog_lease::CatalogLease;
 use crate::request::RequestContext;
 use crate::traits::{
@@ -15,6 +14,7 @@ use tokio::sync::broadcast;
 use trandb_cluster::access::{
     AccessRequest, AccessResponse, AclChange, Credentials, Rules, SignedIn, UserId,
 };
+use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::extension::Extension;
 use trandb_cluster::health::Health;
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};

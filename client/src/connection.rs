@@ -12,6 +12,7 @@
 
 use crate::dial::{BoxedStream, Dialer};
 use bytes::{Buf, Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use futures_util::future::poll_fn;
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -112,34 +113,40 @@ impl Connection {
         }
     }
 
-    async fn handshake(dialer: &dyn Dialer, addr: &str, client: &str) -> Result<Self, ConnectionError> {
-        let stream = dialer.dial(addr).await.map_err(|error| broken(addr, error))?;
-        let mut connection = Self {
-            addr: addr.to_owned(),
-            stream,
-            codec: LengthDelimitedCodec::builder().max_frame_length(CLIENT_FRAME_BYTES_MAX).new_codec(),
-            inbox: BytesMut::new(),
-            outbox: BytesMut::new(),
-            queued_bytes: 0,
-            written_bytes: 0,
-            welcome: Welcome {
-                protocol: 0,
-                node: Default::default(),
-                cluster: None,
-                version: String::new(),
-                in_flight_max: 0,
-            },
-        };
-        let hello = Hello { protocol: PROTOCOL, client: client.to_owned() };
-        connection.queue_encoded(wire::encode(&hello).into())?;
-        match connection.receive().await? {
-            ServerFrame::Welcome(welcome) if welcome.in_flight_max > 0 => connection.welcome = welcome,
-            ServerFrame::Refused(error) => {
-                return Err(ConnectionError::Refused { addr: addr.to_owned(), error });
+    fn handshake<'a>(
+        dialer: &'a dyn Dialer,
+        addr: &'a str,
+        client: &'a str,
+    ) -> BoxFuture<'a, Result<Self, ConnectionError>> {
+        Box::pin(async move {
+            let stream = dialer.dial(addr).await.map_err(|error| broken(addr, error))?;
+            let mut connection = Self {
+                addr: addr.to_owned(),
+                stream,
+                codec: LengthDelimitedCodec::builder().max_frame_length(CLIENT_FRAME_BYTES_MAX).new_codec(),
+                inbox: BytesMut::new(),
+                outbox: BytesMut::new(),
+                queued_bytes: 0,
+                written_bytes: 0,
+                welcome: Welcome {
+                    protocol: 0,
+                    node: Default::default(),
+                    cluster: None,
+                    version: String::new(),
+                    in_flight_max: 0,
+                },
+            };
+            let hello = Hello { protocol: PROTOCOL, client: client.to_owned() };
+            connection.queue_encoded(wire::encode(&hello).into())?;
+            match connection.receive().await? {
+                ServerFrame::Welcome(welcome) if welcome.in_flight_max > 0 => connection.welcome = welcome,
+                ServerFrame::Refused(error) => {
+                    return Err(ConnectionError::Refused { addr: addr.to_owned(), error });
+                }
+                other => return Err(garbled(addr, format!("expected a welcome, got {}", name_of(&other)))),
             }
-            other => return Err(garbled(addr, format!("expected a welcome, got {}", name_of(&other)))),
-        }
-        Ok(connection)
+            Ok(connection)
+        })
     }
 
     /// Authenticates the connection. Call it before any other request.

@@ -13,6 +13,7 @@ use crate::options::Options;
 use crate::retry::{Bucket, Jitter, pause};
 use crate::routing::{Routes, Target};
 use crate::txn::Names;
+use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -195,7 +196,7 @@ impl Dispatch {
         if self.membership.cluster().is_some() {
             return Ok(());
         }
-        Box::pin(self.membership.join(self.routes().seeds(), &self.options, deadline)).await
+        self.membership.join(self.routes().seeds(), &self.options, deadline).await
     }
 
     /// Names the nodes that are refused as members of another cluster: they may be why a call found no node.
@@ -447,28 +448,30 @@ impl Dispatch {
     }
 
     /// Joins a cluster, signs in at one of its nodes that have answered, and fetches the partition map there.
-    pub(crate) async fn reach(self: &Arc<Self>) -> Result<(), Error> {
-        let deadline = Instant::now() + self.options.timeout;
-        self.join(deadline).await?;
+    pub(crate) fn reach(self: &Arc<Self>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.options.timeout;
+            self.join(deadline).await?;
 
-        let mut last = all_failing();
-        for (index, node) in self.routes().seeds().iter().enumerate() {
-            if !node.has_greeted(self.membership.cluster()) {
-                continue;
-            }
-            match node.channel(&self.options, &self.membership, deadline).await {
-                Ok(_) => {
-                    lock(&self.refresh).last = Some(Instant::now());
-                    // This node has had its turn.
-                    self.turn.store(index + 1, Ordering::Relaxed);
-                    // A node of a cluster that is still forming has no map; it can be asked later.
-                    let _ = self.refresh_from(node).await;
-                    return Ok(());
+            let mut last = all_failing();
+            for (index, node) in self.routes().seeds().iter().enumerate() {
+                if !node.has_greeted(self.membership.cluster()) {
+                    continue;
                 }
-                Err(error) => last = error.into_error(),
+                match node.channel(&self.options, &self.membership, deadline).await {
+                    Ok(_) => {
+                        lock(&self.refresh).last = Some(Instant::now());
+                        // This node has had its turn.
+                        self.turn.store(index + 1, Ordering::Relaxed);
+                        // A node of a cluster that is still forming has no map; it can be asked later.
+                        let _ = self.refresh_from(node).await;
+                        return Ok(());
+                    }
+                    Err(error) => last = error.into_error(),
+                }
             }
-        }
-        Err(last)
+            Err(last)
+        })
     }
 }
 

@@ -11,6 +11,7 @@ use crate::address::parse_address;
 use crate::connection::ConnectionError;
 use crate::node::Node;
 use crate::options::Options;
+use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Mutex, mpsc};
@@ -34,33 +35,35 @@ impl Membership {
     }
 
     /// Chooses the cluster, unless that is done. Succeeds without a choice if only forming nodes answer.
-    pub(crate) async fn join(
-        &self,
-        nodes: &[Arc<Node>],
-        options: &Options,
+    pub(crate) fn join<'a>(
+        &'a self,
+        nodes: &'a [Arc<Node>],
+        options: &'a Options,
         deadline: Instant,
-    ) -> Result<(), Error> {
-        let asked = Instant::now();
-        let Ok(mut last_round) = timeout_at(deadline, self.last_round.lock()).await else {
-            return Err(Error::unavailable("no node responded before the deadline"));
-        };
-        if self.cluster().is_some() {
-            return Ok(());
-        }
-        if let Some((ended, result)) = &*last_round
-            && *ended > asked
-        {
-            return result.clone();
-        }
-
-        let result = Votes::collect(nodes, options, deadline).await.winner(nodes).map(|winner| {
-            if let Some(cluster) = winner {
-                self.cluster.get_or_init(|| cluster);
-                nodes.iter().for_each(|node| node.disconnect());
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let asked = Instant::now();
+            let Ok(mut last_round) = timeout_at(deadline, self.last_round.lock()).await else {
+                return Err(Error::unavailable("no node responded before the deadline"));
+            };
+            if self.cluster().is_some() {
+                return Ok(());
             }
-        });
-        *last_round = Some((Instant::now(), result.clone()));
-        result
+            if let Some((ended, result)) = &*last_round
+                && *ended > asked
+            {
+                return result.clone();
+            }
+
+            let result = Votes::collect(nodes, options, deadline).await.winner(nodes).map(|winner| {
+                if let Some(cluster) = winner {
+                    self.cluster.get_or_init(|| cluster);
+                    nodes.iter().for_each(|node| node.disconnect());
+                }
+            });
+            *last_round = Some((Instant::now(), result.clone()));
+            result
+        })
     }
 }
 

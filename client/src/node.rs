@@ -5,6 +5,7 @@ use crate::channel::Channel;
 use crate::connection::{Connection, ConnectionError};
 use crate::join::Membership;
 use crate::options::Options;
+use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -207,61 +208,65 @@ impl Node {
         }
     }
 
-    async fn dial(
-        &self,
-        slot: &Slot,
-        options: &Options,
-        membership: &Membership,
+    fn dial<'a>(
+        &'a self,
+        slot: &'a Slot,
+        options: &'a Options,
+        membership: &'a Membership,
         deadline: Instant,
-    ) -> Result<Arc<Channel>, ConnectionError> {
-        let asked = Instant::now();
-        let Ok(mut last_failure) = timeout_at(deadline, slot.dialling.lock()).await else {
-            return Err(ConnectionError::Broken {
-                addr: self.addr.clone(),
-                reason: "no connection before the deadline".to_owned(),
-            });
-        };
-        if let Some(channel) = slot.usable_channel() {
-            return Ok(channel);
-        }
-        if let Some((when, error)) = &*last_failure
-            && *when >= asked
-        {
-            return Err(error.clone());
-        }
-        let _dialling = Dialling::start(slot);
-        let timeout = options.connect_timeout.min(deadline.saturating_duration_since(asked));
-        let open = async {
-            let mut connection = match self.take_greeted() {
-                Some(connection) => connection,
-                None => Connection::open(options.dialer.as_ref(), &self.addr, &options.name, timeout).await?,
-            };
-            // Before credentials are sent.
-            self.check_cluster(&connection, membership)?;
-            if let Some(credentials) = &options.credentials {
-                let late = |_| ConnectionError::Broken {
+    ) -> BoxFuture<'a, Result<Arc<Channel>, ConnectionError>> {
+        Box::pin(async move {
+            let asked = Instant::now();
+            let Ok(mut last_failure) = timeout_at(deadline, slot.dialling.lock()).await else {
+                return Err(ConnectionError::Broken {
                     addr: self.addr.clone(),
-                    reason: "authentication timed out".to_owned(),
+                    reason: "no connection before the deadline".to_owned(),
+                });
+            };
+            if let Some(channel) = slot.usable_channel() {
+                return Ok(channel);
+            }
+            if let Some((when, error)) = &*last_failure
+                && *when >= asked
+            {
+                return Err(error.clone());
+            }
+            let _dialling = Dialling::start(slot);
+            let timeout = options.connect_timeout.min(deadline.saturating_duration_since(asked));
+            let open = async {
+                let mut connection = match self.take_greeted() {
+                    Some(connection) => connection,
+                    None => {
+                        Connection::open(options.dialer.as_ref(), &self.addr, &options.name, timeout).await?
+                    }
                 };
-                timeout_at(asked + timeout, connection.sign_in(credentials)).await.map_err(late)??;
-            }
+                // Before credentials are sent.
+                self.check_cluster(&connection, membership)?;
+                if let Some(credentials) = &options.credentials {
+                    let late = |_| ConnectionError::Broken {
+                        addr: self.addr.clone(),
+                        reason: "authentication timed out".to_owned(),
+                    };
+                    timeout_at(asked + timeout, connection.sign_in(credentials)).await.map_err(late)??;
+                }
 
-            // Again under the lock: the client may have chosen its cluster meanwhile.
-            let mut installed = lock(&slot.channel);
-            self.check_cluster(&connection, membership)?;
-            Ok::<_, ConnectionError>(installed.insert(Arc::new(Channel::start(connection))).clone())
-        };
-        match open.await {
-            Ok(channel) => {
-                self.set_id(channel.node());
-                *last_failure = None;
-                Ok(channel)
+                // Again under the lock: the client may have chosen its cluster meanwhile.
+                let mut installed = lock(&slot.channel);
+                self.check_cluster(&connection, membership)?;
+                Ok::<_, ConnectionError>(installed.insert(Arc::new(Channel::start(connection))).clone())
+            };
+            match open.await {
+                Ok(channel) => {
+                    self.set_id(channel.node());
+                    *last_failure = None;
+                    Ok(channel)
+                }
+                Err(error) => {
+                    *last_failure = Some((Instant::now(), error.clone()));
+                    Err(error)
+                }
             }
-            Err(error) => {
-                *last_failure = Some((Instant::now(), error.clone()));
-                Err(error)
-            }
-        }
+        })
     }
 
     /// Opens a connection outside the pool, and switches it to SQL.

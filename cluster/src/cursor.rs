@@ -35,6 +35,8 @@ enum Tagged {
     Reverse(Option<Position>),
 }
 
+crate::messages!(Position, Tagged);
+
 impl Position {
     /// Encodes the cursor that continues from here.
     pub fn cursor(self, is_reverse: bool) -> Bytes {

@@ -138,8 +138,8 @@ mod tests {
     fn it_travels_as_the_digits_that_people_see() {
         let digest = Digest(0xabc);
         assert_eq!(digest.to_string(), "00000000000000000000000000000abc");
-        let bytes = crate::wire::encode(&digest);
-        assert_eq!(crate::wire::decode::<String>(&bytes).expect("text"), digest.to_string());
-        assert_eq!(crate::wire::decode::<Digest>(&bytes).expect("digest"), digest);
+        let bytes = crate::wire::generic::encode(&digest);
+        assert_eq!(crate::wire::generic::decode::<String>(&bytes).expect("text"), digest.to_string());
+        assert_eq!(crate::wire::generic::decode::<Digest>(&bytes).expect("digest"), digest);
     }
 }

@@ -6,8 +6,11 @@
 //! is in the wrong crate.
 
 pub mod access;
+pub mod activity;
 pub mod audit;
 pub mod backup;
+#[cfg(feature = "raft")]
+pub mod calls;
 pub mod catch_up;
 pub mod change;
 pub mod cluster_time;
@@ -53,6 +56,8 @@ pub mod run;
 pub mod settings;
 pub mod shared;
 pub mod span;
+#[cfg(feature = "raft")]
+pub mod stored;
 pub mod system;
 pub mod table;
 pub mod times;

@@ -11,8 +11,9 @@
 //! call. Fields that are decoded without it, or from text formats, are copied.
 
 use crate::error::Error;
+use crate::wire::Message;
 use bytes::Bytes;
-use serde::de::{DeserializeOwned, Deserializer, Visitor};
+use serde::de::{Deserializer, Visitor};
 use serde::ser::Serializer;
 use std::cell::RefCell;
 use std::fmt;
@@ -28,7 +29,7 @@ thread_local! {
 ///
 /// # Errors
 /// `invalid` with the decoder's reason.
-pub fn decode_sharing<T: DeserializeOwned>(message: &Bytes) -> Result<T, Error> {
+pub fn decode_sharing<T: Message>(message: &Bytes) -> Result<T, Error> {
     /// Clears the thread-local also when decoding panics.
     struct Cleared;
     impl Drop for Cleared {

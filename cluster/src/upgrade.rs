@@ -117,8 +117,9 @@ mod tests {
     #[test]
     fn the_version_only_rises_and_is_stored_only_once_it_has() {
         let mut state = state(&[(LEVEL, false)]);
-        let is_stored =
-            |state: &SystemState| wire::encode(state).windows(14).any(|name| name == b"active_version");
+        let is_stored = |state: &SystemState| {
+            wire::generic::encode(state).windows(14).any(|name| name == b"active_version")
+        };
         assert!(!is_stored(&state));
 
         for (index, version) in
@@ -131,7 +132,7 @@ mod tests {
             );
         }
         assert!(is_stored(&state));
-        assert_eq!(wire::decode::<SystemState>(&wire::encode(&state)), Ok(state.clone()));
+        assert_eq!(wire::generic::decode::<SystemState>(&wire::generic::encode(&state)), Ok(state.clone()));
         assert_eq!(UpgradeStatus::of(&state, |_| false).blockers, [""; 0]);
     }
 }

@@ -104,22 +104,24 @@ impl Listener for TcpListener {
 }
 
 /// Writes the last words, if any, and closes so that the client can still read them.
-pub async fn farewell(stream: &mut BoxedStream, last_words: &[u8]) {
-    let goodbye = async {
-        stream.write_all(last_words).await?;
-        stream.shutdown().await?;
-        let mut left = LINGER_BYTES_MAX;
-        let mut scrap = vec![0; 16 << 10];
-        loop {
-            match stream.read(&mut scrap).await? {
-                0 => return Ok::<_, io::Error>(()),
-                read => left = left.saturating_sub(read),
+pub fn farewell<'a>(stream: &'a mut BoxedStream, last_words: &'a [u8]) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let goodbye = async {
+            stream.write_all(last_words).await?;
+            stream.shutdown().await?;
+            let mut left = LINGER_BYTES_MAX;
+            let mut scrap = vec![0; 16 << 10];
+            loop {
+                match stream.read(&mut scrap).await? {
+                    0 => return Ok::<_, io::Error>(()),
+                    read => left = left.saturating_sub(read),
+                }
+                if left == 0 {
+                    return Ok(());
+                }
             }
-            if left == 0 {
-                return Ok(());
-            }
-        }
-    };
-    // Whether it arrived makes no difference to us: the connection is over either way.
-    let _ = tokio::time::timeout(LINGER, goodbye).await;
+        };
+        // Whether it arrived makes no difference to us: the connection is over either way.
+        let _ = tokio::time::timeout(LINGER, goodbye).await;
+    })
 }

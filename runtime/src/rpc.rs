@@ -12,10 +12,9 @@
 
 use bytes::Bytes;
 use ractor::RpcReplyPort;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::fmt;
 use trandb_cluster::shared::decode_sharing;
+use trandb_cluster::wire::{self, Message};
 
 /// Why a call has no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -120,15 +119,12 @@ impl fmt::Debug for PeerReply {
     }
 }
 
-impl<T: Serialize> Reply<T> {
+impl<T: Message> Reply<T> {
     /// Answers. A caller that has gone meanwhile is no error.
     pub fn send(self, value: T) {
         match self {
             Self::Local(port) => drop(port.send(value)),
-            Self::Peer(reply) => match rmp_serde::to_vec_named(&value) {
-                Ok(bytes) => reply.send(PeerAnswer::Answered(bytes)),
-                Err(error) => tracing::error!(%error, "an answer cannot be encoded"),
-            },
+            Self::Peer(reply) => reply.send(PeerAnswer::Answered(wire::encode(&value))),
             Self::Leaving => {}
         }
     }
@@ -161,15 +157,13 @@ const BODY_BYTES: usize = 512;
 
 /// Encodes one message body.
 #[doc(hidden)]
-pub fn encode<T: Serialize>(value: &T) -> Option<Vec<u8>> {
-    let mut body = Vec::with_capacity(BODY_BYTES);
-    rmp_serde::encode::write_named(&mut body, value).ok()?;
-    Some(body)
+pub fn encode<T: Message>(value: &T) -> Vec<u8> {
+    wire::encode_sized(value, BODY_BYTES)
 }
 
 /// Decodes one message body; when it cannot, says so to the caller.
 #[doc(hidden)]
-pub fn decode<T: DeserializeOwned, R>(bytes: &Bytes, reply: PeerReply) -> Option<(T, Reply<R>)> {
+pub fn decode<T: Message, R>(bytes: &Bytes, reply: PeerReply) -> Option<(T, Reply<R>)> {
     match decode_sharing(bytes) {
         Ok(value) => Some((value, Reply::Peer(reply))),
         Err(_) => {
@@ -180,8 +174,8 @@ pub fn decode<T: DeserializeOwned, R>(bytes: &Bytes, reply: PeerReply) -> Option
 }
 
 /// Lets other nodes reach a mailbox: with `wire_message! { Message { call Read(ReadRequest); } }` the variant
-/// `Message::Read(ReadRequest, Reply<…>)` can travel. The request must be `Serialize` and
-/// `DeserializeOwned`, the answer too. `call Read(ReadRequest) as forwarded;` marks a client's request (see [`WireMessage::is_forwarded`]).
+/// `Message::Read(ReadRequest, Reply<…>)` can travel. The request and the answer must implement [`Message`].
+/// `call Read(ReadRequest) as forwarded;` marks a client's request (see [`WireMessage::is_forwarded`]).
 #[macro_export]
 macro_rules! wire_message {
     (@is) => { false };
@@ -194,7 +188,7 @@ macro_rules! wire_message {
                 #[allow(unreachable_patterns, reason = "an enum may have no local-only variant")]
                 match self {
                     $(Self::$variant(request, _) => {
-                        Some((stringify!($variant), $crate::rpc::encode(&request)?))
+                        Some((stringify!($variant), $crate::rpc::encode(&request)))
                     })*
                     _ => None,
                 }

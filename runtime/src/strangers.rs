@@ -4,6 +4,7 @@
 //! begun; its clients get plain HTTP, which many of them know as the sign of a server without TLS.
 
 use crate::net::{BoxedStream, farewell};
+use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use trandb_cluster::Error;
@@ -161,18 +162,22 @@ impl Places {
 
 /// Answers a client that came to the wrong door, in its own protocol, and closes the connection. `first` is what it has said so far; more is
 /// read where that does not tell what it speaks. What that was, if it was anything.
-pub async fn turn_away(
-    stream: &mut BoxedStream,
-    first: &[u8],
+pub fn turn_away<'a>(
+    stream: &'a mut BoxedStream,
+    first: &'a [u8],
     here: Door,
-    places: &Places,
-) -> Option<Protocol> {
-    turn_away_by(stream, first, |protocol| places.directions(here, protocol)).await
+    places: &'a Places,
+) -> BoxFuture<'a, Option<Protocol>> {
+    Box::pin(turn_away_by(stream, first, move |protocol| places.directions(here, protocol)))
 }
 
 /// The same with this text, whatever the client speaks.
-pub async fn turn_away_with(stream: &mut BoxedStream, first: &[u8], text: &str) -> Option<Protocol> {
-    turn_away_by(stream, first, |_| text.to_owned()).await
+pub fn turn_away_with<'a>(
+    stream: &'a mut BoxedStream,
+    first: &'a [u8],
+    text: &'a str,
+) -> BoxFuture<'a, Option<Protocol>> {
+    Box::pin(turn_away_by(stream, first, move |_| text.to_owned()))
 }
 
 async fn turn_away_by(

@@ -64,6 +64,7 @@ use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::replica::Now;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::wire::Announcement;
+use trandb_cluster::wire::{Fields, Message};
 use trandb_cluster::{Epoch, Error, InstanceId, NodeId, PartitionId, Timestamp};
 use trandb_runtime::audit::AuditLog;
 use trandb_runtime::clock::Clock;
@@ -229,10 +230,8 @@ impl NodeContext {
     /// Sends a message to a group's replica on another node. It may be lost.
     pub(crate) fn post(&self, to: NodeId, group: PartitionId, message: &GroupMessage) {
         let mut bytes = Vec::with_capacity(message.weight());
-        match rmp_serde::encode::write(&mut bytes, message) {
-            Ok(()) => self.hub.post(to, group, &bytes),
-            Err(error) => tracing::error!(%error, "a replica's message cannot be encoded"),
-        }
+        message.encode_into(&mut bytes, Fields::Positional);
+        self.hub.post(to, group, &bytes);
     }
 
     /// The turn to change the members of a group.

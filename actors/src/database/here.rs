@@ -7,7 +7,7 @@ use crate::partition::step;
 use std::sync::Arc;
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::replica::Replica;
-use trandb_cluster::wire::{KeyOp, KeyResult, RangePage, RangeScan, TraceContext};
+use trandb_cluster::wire::{KeyOp, KeyResult, Message, RangePage, RangeScan, TraceContext};
 use trandb_cluster::{Error, PartitionId, Timestamp};
 use trandb_runtime::rpc::Reply;
 
@@ -45,7 +45,8 @@ impl Database {
         make: &impl Fn(Reply<Answer<T>>) -> PartitionMessage,
     ) -> Option<T>
     where
-        T: serde::Serialize + serde::de::DeserializeOwned + Send + 'static,
+        T: Send + 'static,
+        Answer<T>: Message,
     {
         let node = self.context.node;
         if self.context.leader(call.partition) == Some(node)

@@ -63,7 +63,7 @@ use trandb_cluster::keyspace::is_hidden;
 use trandb_cluster::replica::keyspace_dropped;
 use trandb_cluster::reshape::is_moved;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::wire::{KeyOp, KeyResult};
+use trandb_cluster::wire::{KeyOp, KeyResult, Message};
 use trandb_cluster::{ClusterId, EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::{Reply, RpcError};
@@ -385,7 +385,8 @@ impl Database {
         make: impl Fn(Reply<Answer<T>>) -> PartitionMessage,
     ) -> Result<(T, bool), Error>
     where
-        T: serde::Serialize + serde::de::DeserializeOwned + Send + 'static,
+        T: Send + 'static,
+        Answer<T>: Message,
     {
         let wait_until = context
             .deadline
@@ -456,7 +457,8 @@ impl Database {
         make: &impl Fn(Reply<Answer<T>>) -> PartitionMessage,
     ) -> Result<Answer<T>, RpcError>
     where
-        T: serde::Serialize + serde::de::DeserializeOwned + Send + 'static,
+        T: Send + 'static,
+        Answer<T>: Message,
     {
         let timeout = deadline.saturating_duration_since(Instant::now());
         if leader != self.context.node {

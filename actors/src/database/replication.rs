@@ -28,6 +28,8 @@ pub(crate) struct StandbyPosition {
     pub(crate) is_promoted: bool,
 }
 
+trandb_cluster::messages!(StandbyPosition);
+
 fn hold_name(standby: ClusterId) -> String {
     format!("standby {standby}")
 }

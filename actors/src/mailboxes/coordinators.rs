@@ -1,13 +1,12 @@
 //! The mailboxes of transactions' coordinators, and of the supervisor that other nodes reach them through.
 
 use ractor::RpcReplyPort;
-use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use trandb_backend::RequestContext;
-use trandb_cluster::access::{SignedIn, UserId};
-use trandb_cluster::txn::{Claim, HeldLock, Probe, TxnOp, TxnOutcome, TxnRequest, TxnResponse};
-use trandb_cluster::wire::{KeyResult, TraceContext};
-use trandb_cluster::{EncodedKey, Error, NodeId, PartitionId, TxnId};
+use trandb_cluster::access::UserId;
+use trandb_cluster::calls::{DeadlockCall, TxnAsk};
+use trandb_cluster::txn::{Claim, HeldLock, TxnOp, TxnOutcome, TxnResponse};
+use trandb_cluster::wire::KeyResult;
+use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::rpc::Reply;
 
 /// Under which name a node's coordinators are reached by others.
@@ -46,51 +45,6 @@ trandb_runtime::wire_message! {
         call OldestCommit(());
         call ExpireCatalog(bool);
         call FollowerGet((EncodedKey, u64)) as forwarded;
-    }
-}
-
-/// A request that another node took in.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct TxnAsk {
-    /// What is asked. Shared, since it may be sent again.
-    pub request: Arc<TxnRequest>,
-    /// How long its client waits.
-    pub within_ms: u64,
-    /// The span that asked.
-    #[serde(default)]
-    pub trace: Option<TraceContext>,
-    /// The user whose request it is.
-    #[serde(default)]
-    pub user: Option<SignedIn>,
-}
-
-/// What nodes tell each other about waits.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum DeadlockCall {
-    /// A transaction of the node that is told waits behind others.
-    Waits {
-        /// Who waits.
-        txn: TxnId,
-        /// The transactions in its way.
-        behind: Vec<TxnId>,
-        /// Its place in the queue.
-        #[serde(default)]
-        tickets: trandb_cluster::txn::Tickets,
-    },
-    /// A path of waits, whose last one is of the node that is told.
-    Probe(Probe),
-    /// A cycle, whose first one, of the node that is told, gives way.
-    Victim(Vec<TxnId>),
-}
-
-impl DeadlockCall {
-    /// The node that is told.
-    pub(crate) fn node(&self) -> Option<NodeId> {
-        match self {
-            Self::Waits { txn, .. } => Some(txn.node),
-            Self::Probe(probe) => probe.path.last().map(|txn| txn.node),
-            Self::Victim(cycle) => cycle.first().map(|txn| txn.node),
-        }
     }
 }
 

@@ -11,15 +11,16 @@ mod system;
 mod turns;
 
 pub(crate) use asker::{Asker, Port, ends_at};
-pub(crate) use control::{ControlAnswer, ControlCall, ControlMessage, FragmentCall};
-pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, DeadlockCall, SessionMessage, TxnAsk};
-pub(crate) use oracle::{GrantCall, GrantSink, LocalOracle, OracleMessage};
-pub(crate) use partition::{
-    Begun, CheckpointStep, DigestCall, DigestReply, Execute, Fetched, LendAnswer, LendCall, LocalPartition,
-    LockCall, Opened, PartitionMessage, PeerCall, ScanCall, SuspectCall, TxnCall, Written,
-};
+pub(crate) use control::ControlMessage;
+pub(crate) use coordinators::{COORDINATORS, CoordinatorsMessage, SessionMessage};
+pub(crate) use oracle::{GrantSink, LocalOracle, OracleMessage};
+pub(crate) use partition::{Begun, CheckpointStep, Fetched, LocalPartition, PartitionMessage, Written};
 pub(crate) use root::RootMessage;
 pub(crate) use router::{Lead, RouterMessage};
 pub(crate) use system::{Proposer, SystemMessage};
+pub(crate) use trandb_cluster::calls::{
+    ControlAnswer, ControlCall, DeadlockCall, DigestCall, DigestReply, Execute, FragmentCall, GrantCall,
+    LendAnswer, LendCall, LockCall, Opened, PeerCall, ScanCall, SuspectCall, TxnAsk, TxnCall,
+};
 pub(crate) use trandb_cluster::replica::{Answer, LockAnswer, LockAsk};
 pub(crate) use turns::{Seat, Turns};

@@ -1,7 +1,7 @@
 //! The mailbox of a node's oracle.
 
-use serde::{Deserialize, Serialize};
 use std::fmt;
+use trandb_cluster::calls::{GrantAnswer, GrantCall};
 use trandb_cluster::{Error, Timestamp};
 use trandb_runtime::rpc::Reply;
 
@@ -21,16 +21,6 @@ trandb_runtime::wire_message! {
         call Grant(GrantCall);
     }
 }
-
-/// Asks for consecutive timestamps.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct GrantCall {
-    /// How many.
-    pub count: u64,
-}
-
-/// The first timestamp, or why there is none.
-pub(crate) type GrantAnswer = Result<Timestamp, String>;
 
 /// What a node asks of its own oracle.
 pub(crate) enum LocalOracle {

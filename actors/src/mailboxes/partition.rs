@@ -1,22 +1,23 @@
 //! The mailbox of a partition's actor.
 
 use super::turns::Turn;
-use super::{Answer, LockAnswer, LockAsk};
-use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use super::{Answer, LockAnswer};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
-use trandb_cluster::audit::{Fault, Report};
-use trandb_cluster::digest::Digest;
+use trandb_cluster::audit::Report;
+use trandb_cluster::calls::{
+    DigestCall, DigestReply, Execute, LendAnswer, LendCall, LockCall, PeerCall, ScanCall, SuspectCall,
+    TxnCall,
+};
 use trandb_cluster::history::{HistoryPage, HistoryScan};
 use trandb_cluster::mvcc::StoredVersion;
-use trandb_cluster::partition::{Flush, Manifest, PartitionHeader, PartitionState, SnapshotCursor};
+use trandb_cluster::partition::{Flush, Manifest, PartitionHeader, PartitionState};
 use trandb_cluster::placement::Members;
-use trandb_cluster::raft::{GroupMessage, MembershipAt};
+use trandb_cluster::raft::MembershipAt;
 use trandb_cluster::run::{BlockBuilder, RunError};
-use trandb_cluster::txn::{TxnApplied, TxnStep};
-use trandb_cluster::wire::{KeyOp, KeyResult, RangePage, RangeScan, TraceContext};
-use trandb_cluster::{EncodedKey, Epoch, Error, NodeId, Timestamp, TxnId};
+use trandb_cluster::txn::TxnApplied;
+use trandb_cluster::wire::{KeyResult, RangePage};
+use trandb_cluster::{EncodedKey, Error, NodeId, Timestamp};
 use trandb_runtime::rpc::Reply;
 use trandb_runtime::runs::StoredRun;
 
@@ -61,91 +62,8 @@ trandb_runtime::wire_message! {
         call Suspect(SuspectCall);
         call Lend(LendCall);
         call History(HistoryScan) as forwarded;
-call ReadIndex(()) as forwarded;
+        call ReadIndex(()) as forwarded;
     }
-}
-
-/// What a replica says to another.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct PeerCall {
-    /// The sender.
-    pub from: NodeId,
-    /// The message.
-    pub message: GroupMessage,
-}
-
-/// Operations that one session sends to one partition together.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Execute {
-    /// In any order; results come in the same. Shared, since a misdirected call is sent again.
-    pub ops: Arc<Vec<KeyOp>>,
-    /// That of the partition map by which they are sent here.
-    #[serde(default)]
-    pub epoch: Epoch,
-    /// The span that asked; of the first one where several were batched.
-    #[serde(default)]
-    pub trace: Option<TraceContext>,
-}
-
-/// A scan of one partition.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct ScanCall {
-    /// What to read.
-    pub scan: RangeScan,
-    /// As of [`Execute::epoch`].
-    #[serde(default)]
-    pub epoch: Epoch,
-    /// The span that asked.
-    #[serde(default)]
-    pub trace: Option<TraceContext>,
-}
-
-/// A step of a transaction in one partition.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct TxnCall {
-    /// Shared, since a misdirected call is sent again.
-    pub step: Arc<TxnStep>,
-    /// The span that asked.
-    #[serde(default)]
-    pub trace: Option<TraceContext>,
-}
-
-/// What a transaction asks about key locks.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct LockCall {
-    /// The transaction.
-    pub txn: TxnId,
-    /// What it asks.
-    pub ask: LockAsk,
-}
-
-/// Asks for a digest.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct DigestCall {
-    /// At this log index; none means at the last applied one.
-    pub at: Option<u64>,
-}
-
-/// A replica's digest.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct DigestReply {
-    /// The last index applied.
-    pub applied: u64,
-    /// Digest and live keys at the index asked for; none when it is ahead of this replica or forgotten.
-    pub digest: Option<(Digest, u64)>,
-    /// Its memory is what was written, as far as it has been walked, and it was not found wrong otherwise.
-    pub sound: bool,
-}
-
-/// Tells a replica that it is wrong.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct SuspectCall {
-    /// The log index at which it was found so.
-    pub index: u64,
-    /// How.
-    pub fault: Fault,
-    /// Nodes whose replicas are right.
-    pub lenders: Vec<NodeId>,
 }
 
 /// What a node asks of its own partition actor.
@@ -224,75 +142,6 @@ pub(crate) enum Begun {
     Records(u64, bytes::Bytes),
     /// As a run, up to that entry.
     Flush(u64, Box<Flush>, MembershipAt),
-}
-
-/// What a borrower asks.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum LendCall {
-    /// Freeze the state as it is.
-    Open {
-        /// The borrower.
-        by: NodeId,
-    },
-    /// The next versions.
-    Chunk {
-        /// The loan.
-        loan: u64,
-        /// Resume after this; none begins.
-        after: Option<SnapshotCursor>,
-    },
-    /// The next blocks of a run, after [`LendAnswer::Runs`].
-    Blocks {
-        /// The loan.
-        loan: u64,
-        /// The run's position in the manifest.
-        run: usize,
-        /// The first block.
-        from: u32,
-    },
-    /// It has all, or gives up.
-    Close {
-        /// The loan.
-        loan: u64,
-    },
-}
-
-/// What a lender answers.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum LendAnswer {
-    /// Frozen.
-    Opened(Box<Opened>),
-    /// Instead of [`Self::Opened`] from cluster version 3 on: a checkpoint whose runs the borrower copies.
-    Runs(Box<Opened>, Manifest),
-    /// Consecutive blocks of a run, at least one.
-    Blocks {
-        /// Compressed and checksummed.
-        blocks: Vec<bytes::Bytes>,
-        /// As of [`Self::Chunk`].
-        rest_ms: u64,
-    },
-    /// A part of the state.
-    Chunk {
-        /// Its versions.
-        versions: Vec<StoredVersion>,
-        /// Where to resume; none when these were the last.
-        resume: Option<SnapshotCursor>,
-        /// How long to wait before the next chunk, so that others are not held up.
-        rest_ms: u64,
-    },
-    /// Let go.
-    Closed,
-}
-
-/// A loan's beginning.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Opened {
-    /// Its name.
-    pub loan: u64,
-    /// What the state is.
-    pub header: PartitionHeader,
-    /// The last entry in it, and the members as of it.
-    pub at: MembershipAt,
 }
 
 /// Another replica's state.

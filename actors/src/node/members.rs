@@ -3,10 +3,10 @@
 use crate::context::Fatal;
 use crate::context::{NodeContext, propose, propose_anywhere};
 use crate::mailboxes::RouterMessage;
-use crate::router::Gossip;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_cluster::calls::Gossip;
 use trandb_cluster::forming::normalize;
 use trandb_cluster::layout::LayoutCommand;
 use trandb_cluster::system::{

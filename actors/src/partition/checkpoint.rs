@@ -3,7 +3,6 @@
 
 use super::Partition;
 use super::ReplicaState;
-use super::load::StoredMeta;
 use super::manifest;
 use super::slot::{make_valid, next_generation, slot};
 use crate::context::{Checkpointed, NodeContext};
@@ -20,6 +19,7 @@ use trandb_cluster::mvcc::StoredVersion;
 use trandb_cluster::partition::{Flush, PartitionState};
 use trandb_cluster::raft::MembershipAt;
 use trandb_cluster::run::Tier;
+use trandb_cluster::stored::StoredMeta;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::Engine;

@@ -2,62 +2,14 @@
 
 use super::slot;
 use crate::context::{Checkpointed, Fatal, NodeContext, ReplicaState};
-use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
+use trandb_cluster::PartitionId;
 use trandb_cluster::partition::{Manifest, PartitionHeader, PartitionState};
 use trandb_cluster::raft::MembershipAt;
 use trandb_cluster::run::RunError;
-use trandb_cluster::system::LEVEL;
-use trandb_cluster::{Error, PartitionId, wire};
+use trandb_cluster::stored::StoredMeta;
 use trandb_runtime::runs::RunStore;
-
-/// The levels of the two formats of checkpoints.
-const RECORDS_LEVEL: u32 = 1;
-const RUNS_LEVEL: u32 = 3;
-
-/// What a checkpoint says of itself; the versions are beside it.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct StoredMeta {
-    /// The lowest [`LEVEL`] of a release that can read this checkpoint.
-    #[serde(default)]
-    pub(super) level: u32,
-    pub(super) header: PartitionHeader,
-    /// The last entry that it holds, and the members as of it.
-    pub(super) at: MembershipAt,
-    /// None in the record format.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) manifest: Option<Manifest>,
-}
-
-impl StoredMeta {
-    pub(super) fn new(header: PartitionHeader, at: MembershipAt) -> Self {
-        Self { level: RECORDS_LEVEL, header, at, manifest: None }
-    }
-
-    pub(super) fn of_runs(Checkpointed { header, at, manifest, .. }: &Checkpointed) -> Self {
-        Self { level: RUNS_LEVEL, header: header.clone(), at: at.clone(), manifest: Some(manifest.clone()) }
-    }
-
-    /// Decodes one.
-    ///
-    /// # Errors
-    /// `invalid` for one that is damaged, or from a later release.
-    pub(super) fn read(bytes: &[u8]) -> Result<Self, Error> {
-        #[derive(Deserialize)]
-        struct Level {
-            #[serde(default)]
-            level: u32,
-        }
-        let Level { level } = wire::decode(bytes)?;
-        if level > LEVEL {
-            return Err(Error::invalid(format!(
-                "a later release wrote it in format level {level}; this release reads up to {LEVEL}"
-            )));
-        }
-        wire::decode(bytes)
-    }
-}
 
 /// Loads the valid checkpoint; none if there is none.
 pub(super) async fn load(

@@ -1,10 +1,10 @@
 //! Commits a checkpoint that consists of runs. Callers hold [`ReplicaState::writing`].
 
-use super::load::StoredMeta;
 use super::slot::{make_valid, next_generation, slot};
 use crate::context::{Checkpointed, NodeContext, ReplicaState};
 use std::io;
 use std::sync::Arc;
+use trandb_cluster::stored::StoredMeta;
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::Engine;
@@ -49,5 +49,5 @@ pub(super) async fn commit_generation(
 /// Also keeps the runs from being deleted: a commit that fails may still be durable.
 fn encode(checkpointed: &Checkpointed) -> Vec<u8> {
     checkpointed.runs.iter().for_each(|run| run.keep());
-    wire::encode(&StoredMeta::of_runs(checkpointed))
+    wire::encode(&StoredMeta::of_runs(&checkpointed.header, &checkpointed.at, &checkpointed.manifest))
 }

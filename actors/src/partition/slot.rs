@@ -7,12 +7,12 @@
 //! In the engine a generation is a partition of its own, with the generation in the high bits of its number;
 //! generation zero of a partition is where the number of the valid generation is kept.
 
-use super::load::StoredMeta;
 use bytes::Bytes;
 use std::io;
 #[cfg(test)]
 use trandb_cluster::raft::{LogId, MembershipAt};
 use trandb_cluster::run::RunInfo;
+use trandb_cluster::stored::StoredMeta;
 use trandb_cluster::system::PARTITION_NUMBER_MAX;
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine::{Engine, EngineError};

@@ -5,22 +5,15 @@ use crate::context::{ExpectedSystem, NodeContext};
 use crate::mailboxes::SystemMessage;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 use trandb_cluster::raft::{Body, Committed, LogId, MembershipAt};
+use trandb_cluster::stored::Applied;
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::{PartitionId, wire};
 use trandb_runtime::engine;
 use trandb_runtime::raft::witness;
-
-/// The state and how far it has come; also what its checkpoint and its snapshot hold.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-struct Applied {
-    state: SystemState,
-    at: MembershipAt,
-}
 
 /// The last log index that the system group's checkpoint holds; none if there is no checkpoint.
 ///

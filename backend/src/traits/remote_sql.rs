@@ -1,9 +1,9 @@
 //! Requests to the SQL service of any node.
 
-use crate::activity::{Activity, SessionRequest};
 use crate::request::RequestContext;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, NodeId, PartitionId};
 

@@ -245,7 +245,7 @@ impl Templates {
         if let Some(slot) = self.done.iter().find_map(|done| done.slot(frame)) {
             return Ok((slot, Ok(())));
         }
-        match wire::decode(frame)? {
+        match wire::generic::decode(frame)? {
             Verdict::Response { id, result } => Ok((slot(id), result.map(|_| ()))),
             Verdict::Refused(error) => Err(error),
             Verdict::Welcome(_) => Err(Error::internal("unexpected second welcome message")),

@@ -4,6 +4,7 @@ use super::connection::Connection;
 use super::error::SqlError;
 use crate::dispatch::Dispatch;
 use crate::node::lock;
+use futures_util::future::BoxFuture;
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex};
@@ -58,12 +59,14 @@ impl Pool {
         }
     }
 
-    async fn connect(&self, deadline: Instant) -> Result<Connection, SqlError> {
-        let (options, (node, stream)) = (&self.dispatch.options, self.dispatch.open_sql(deadline).await?);
-        let start = Connection::start(node, stream, &options.database, &options.name);
-        timeout_at(deadline, start)
-            .await
-            .map_err(|_| Error::unavailable("no SQL session within the timeout"))?
+    fn connect(&self, deadline: Instant) -> BoxFuture<'_, Result<Connection, SqlError>> {
+        Box::pin(async move {
+            let (options, (node, stream)) = (&self.dispatch.options, self.dispatch.open_sql(deadline).await?);
+            let start = Connection::start(node, stream, &options.database, &options.name);
+            timeout_at(deadline, start)
+                .await
+                .map_err(|_| Error::unavailable("no SQL session within the timeout"))?
+        })
     }
 }
 

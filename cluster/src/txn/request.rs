@@ -304,14 +304,14 @@ mod tests {
             page(Some(bytes(1100)), 50),
         ];
         for result in &results {
-            let encoded = wire::encode(result).len();
+            let encoded = wire::generic::encode(result).len();
             assert!(encoded <= result.weight(), "{encoded} bytes, {} said: {result:?}", result.weight());
         }
         let txn = TxnId { begin: version, node: crate::NodeId(u64::MAX) };
         // As many as there can be of what weighs most for its size.
         let results = vec![TxnResponse::Value(None); TXN_OPS_MAX];
         let batch = TxnResponse::Batch { txn, committed: version, results };
-        assert!(wire::encode(&batch).len() <= batch.weight());
+        assert!(wire::generic::encode(&batch).len() <= batch.weight());
     }
 
     #[test]
@@ -326,9 +326,9 @@ mod tests {
         let key = TxnKey { key: Bytes::from_static(b"k"), keyspace: Some("other".to_owned()) };
         let (value, condition) = (Some(Bytes::from_static(b"\xff")), Condition::Absent);
         let write = TxnWrite { key: key.clone(), value: value.clone(), condition, lifetime: None };
-        let flattened = wire::encode(&Flattened { key, value, condition });
-        assert_eq!(wire::encode(&write), flattened);
-        assert_eq!(wire::decode(&flattened), Ok(write));
+        let flattened = wire::generic::encode(&Flattened { key, value, condition });
+        assert_eq!(wire::generic::encode(&write), flattened);
+        assert_eq!(wire::generic::decode(&flattened), Ok(write));
     }
 
     #[test]
@@ -337,7 +337,9 @@ mod tests {
             let get = TxnOp::Get(TxnKey { key: Bytes::from_static(b"k"), keyspace: None });
             TxnBatch { id: None, run: 0, isolation: Isolation::Snapshot, ops: vec![get; count] }
         };
-        let kept = |count| wire::decode::<TxnBatch>(&wire::encode(&of(count))).map(|batch| batch.ops.len());
+        let kept = |count| {
+            wire::generic::decode::<TxnBatch>(&wire::generic::encode(&of(count))).map(|batch| batch.ops.len())
+        };
         assert_eq!(kept(TXN_OPS_MAX), Ok(TXN_OPS_MAX));
         assert_eq!(kept(TXN_OPS_MAX + 1), Ok(TXN_OPS_MAX + 1));
         assert_eq!(kept(TXN_OPS_MAX + 100), Ok(TXN_OPS_MAX + 1));

@@ -7,7 +7,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::AsyncWrite;
-use trandb_cluster::wire::ServerFrame;
+use trandb_cluster::wire::{Fields, Message, ServerFrame};
 
 /// Unwritten bytes after which no more replies are encoded and no more requests are read: a client that
 /// does not read its replies waits for itself. Replies themselves are small or shared until then.
@@ -32,8 +32,7 @@ impl Output {
         let start = self.bytes.len();
         self.bytes.reserve(ROOM_BYTES);
         self.bytes.extend_from_slice(&[0; HEADER_BYTES]);
-        rmp_serde::encode::write_named(&mut self.bytes, frame)
-            .expect("plain data always encodes into memory");
+        frame.encode_into(&mut self.bytes, Fields::Named);
         let length =
             u32::try_from(self.bytes.len() - start - HEADER_BYTES).expect("frames stay far below 4 GiB");
         self.bytes[start..start + HEADER_BYTES].copy_from_slice(&length.to_be_bytes());

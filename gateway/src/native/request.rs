@@ -15,7 +15,7 @@ use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::KeyspaceRequest;
 use trandb_cluster::txn::TxnRequest;
 use trandb_cluster::upgrade::{UpgradeFrame, UpgradeRequest};
-use trandb_cluster::wire::{KeyOp, Request, RequestFrame, ScanRequest, TraceContext, decode};
+use trandb_cluster::wire::{KeyOp, Request, RequestFrame, ScanRequest, TraceContext, decode, generic};
 use trandb_cluster::{Error, NodeId};
 
 /// A request that waits for its reply.
@@ -155,7 +155,7 @@ impl Work {
                     return Ok(());
                 }
                 // A request of a newer protocol is undecodable as a whole but still names its id.
-                let Ok(OnlyId { id }) = decode::<OnlyId>(payload) else { return Err(error) };
+                let Ok(OnlyId { id }) = generic::decode::<OnlyId>(payload) else { return Err(error) };
                 self.refused.push((Waiting { id, kind: Kind::Other }, error));
                 return Ok(());
             }

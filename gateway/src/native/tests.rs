@@ -57,7 +57,7 @@ impl Client {
         self.0.write_all(bytes).await.expect("writes");
     }
 
-    async fn send(&mut self, frame: &impl serde::Serialize) {
+    async fn send(&mut self, frame: &impl trandb_cluster::wire::Message) {
         self.write(&framed(&encode(frame))).await;
     }
 
@@ -186,7 +186,9 @@ async fn bad_requests_are_answered_by_name_and_others_go_on() {
         id: u64,
         body: &'static str,
     }
-    client.send(&FromTheFuture { id: 5, body: "Teleport" }).await;
+    client
+        .write(&framed(&trandb_cluster::wire::generic::encode(&FromTheFuture { id: 5, body: "Teleport" })))
+        .await;
     assert_eq!(client.answer(5).await.expect_err("unheard of").code, ErrorCode::Invalid);
     client.ask(6, put(filled(KEY_BYTES_MAX), filled(VALUE_BYTES_MAX), Condition::Any)).await;
     assert!(client.answer(6).await.is_ok());

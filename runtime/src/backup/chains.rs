@@ -3,6 +3,7 @@
 use super::Repository;
 use super::repository::{DATA, MANIFESTS, OLDEST};
 use crate::calendar::format_time;
+use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use std::collections::BTreeSet;
@@ -40,27 +41,29 @@ impl Repository {
     ///
     /// # Errors
     /// No backup covers it, or a manifest is missing or damaged.
-    pub async fn chain_for(&self, point: RestorePoint) -> Result<(Vec<Manifest>, Timestamp), Error> {
-        let last = match point {
-            RestorePoint::Backup(number) => self.manifest(number).await?,
-            RestorePoint::Latest => self.manifest(*self.existing_numbers().await?.end()).await?,
-            RestorePoint::At(at) => self.first_reaching(self.existing_numbers().await?, at).await?,
-        };
-        let at = if let RestorePoint::At(at) = point { at } else { last.upto };
-        if at > last.upto || last.since.is_none() && at < last.upto {
-            let side = if at > last.upto { "latest" } else { "next" };
-            return Err(Error::not_found(format!(
-                "no backup covers {}: the {side} moment that can be restored is {}",
-                format_time(at),
-                format_time(last.upto)
-            )));
-        }
+    pub fn chain_for(&self, point: RestorePoint) -> BoxFuture<'_, Result<(Vec<Manifest>, Timestamp), Error>> {
+        Box::pin(async move {
+            let last = match point {
+                RestorePoint::Backup(number) => self.manifest(number).await?,
+                RestorePoint::Latest => self.manifest(*self.existing_numbers().await?.end()).await?,
+                RestorePoint::At(at) => self.first_reaching(self.existing_numbers().await?, at).await?,
+            };
+            let at = if let RestorePoint::At(at) = point { at } else { last.upto };
+            if at > last.upto || last.since.is_none() && at < last.upto {
+                let side = if at > last.upto { "latest" } else { "next" };
+                return Err(Error::not_found(format!(
+                    "no backup covers {}: the {side} moment that can be restored is {}",
+                    format_time(at),
+                    format_time(last.upto)
+                )));
+            }
 
-        let chain: Vec<Manifest> = self.manifests(last.base..=last.number).try_collect().await?;
-        match chain.windows(2).find(|pair| !pair[1].follows(&pair[0])) {
-            Some(pair) => Err(self.broken_chain(pair[1].number)),
-            None => Ok((chain, at)),
-        }
+            let chain: Vec<Manifest> = self.manifests(last.base..=last.number).try_collect().await?;
+            match chain.windows(2).find(|pair| !pair[1].follows(&pair[0])) {
+                Some(pair) => Err(self.broken_chain(pair[1].number)),
+                None => Ok((chain, at)),
+            }
+        })
     }
 
     /// Deletes the chains that no moment from `keep_from` on needs, and the files of interrupted backups. The newest chain always stays.
@@ -68,24 +71,26 @@ impl Repository {
     ///
     /// # Errors
     /// A retained manifest cannot be read, in which case nothing is deleted, or a file cannot be deleted.
-    pub async fn prune(&self, keep_from: Timestamp) -> Result<u64, Error> {
-        let numbers = self.existing_numbers().await?;
-        let (oldest, latest) = (*numbers.start(), *numbers.end());
-        let first = self.first_reaching(numbers, keep_from).await?.base.max(oldest);
-        let mut referenced = BTreeSet::new();
-        let mut manifests = std::pin::pin!(self.manifests(first..=latest));
-        while let Some(manifest) = manifests.try_next().await? {
-            referenced.extend(manifest.files.into_iter().map(|file| file.name));
-        }
+    pub fn prune(&self, keep_from: Timestamp) -> BoxFuture<'_, Result<u64, Error>> {
+        Box::pin(async move {
+            let numbers = self.existing_numbers().await?;
+            let (oldest, latest) = (*numbers.start(), *numbers.end());
+            let first = self.first_reaching(numbers, keep_from).await?.base.max(oldest);
+            let mut referenced = BTreeSet::new();
+            let mut manifests = std::pin::pin!(self.manifests(first..=latest));
+            while let Some(manifest) = manifests.try_next().await? {
+                referenced.extend(manifest.files.into_iter().map(|file| file.name));
+            }
 
-        // From this write on the older backups do not exist, whether their files do or not.
-        if first > oldest {
-            self.set_marker(OLDEST, first).await?;
-        }
-        self.delete_where(MANIFESTS, |_, number| number < first).await?;
-        // Files with a higher number belong to a backup that may still be running.
-        self.delete_where(DATA, |name, number| number <= latest && !referenced.contains(name)).await?;
-        Ok(first - oldest)
+            // From this write on the older backups do not exist, whether their files do or not.
+            if first > oldest {
+                self.set_marker(OLDEST, first).await?;
+            }
+            self.delete_where(MANIFESTS, |_, number| number < first).await?;
+            // Files with a higher number belong to a backup that may still be running.
+            self.delete_where(DATA, |name, number| number <= latest && !referenced.contains(name)).await?;
+            Ok(first - oldest)
+        })
     }
 
     /// Deletes files of a folder by their name and their backup's number. Files that no backup wrote are left alone.

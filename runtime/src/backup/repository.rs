@@ -9,6 +9,7 @@ use crate::pool::Pool;
 use crate::random::Random;
 use bytes::Bytes;
 use futures_util::TryStreamExt;
+use futures_util::future::BoxFuture;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode};
 use std::ops::RangeInclusive;
@@ -46,17 +47,24 @@ impl Repository {
     ///
     /// # Errors
     /// `invalid` for a short key, missing credentials, or a directory that cannot be used.
-    pub async fn open(destination: &Destination, may_create: bool, random: &Random) -> Result<Self, Error> {
-        let key = destination.key.as_ref().map(|key| Arc::<str>::from(key.0.as_str()));
-        if key.as_ref().is_some_and(|key| key.chars().count() < KEY_CHARACTERS_MIN) {
-            return Err(Error::invalid(format!(
-                "a backup key needs at least {KEY_CHARACTERS_MIN} characters; `openssl rand -hex 32` creates one"
-            )));
-        }
-        let (pool, opened) = (Pool::threads("backup", THREADS, true), destination.clone());
-        let store = pool.run(move || store::open(&opened, may_create).map_err(std::io::Error::other)).await;
-        let store = store.map_err(|error| Error::invalid(format!("{}: {error}", destination.url)))?;
-        Ok(Self { store, url: destination.url.clone(), key, random: random.clone(), pool })
+    pub fn open<'a>(
+        destination: &'a Destination,
+        may_create: bool,
+        random: &'a Random,
+    ) -> BoxFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let key = destination.key.as_ref().map(|key| Arc::<str>::from(key.0.as_str()));
+            if key.as_ref().is_some_and(|key| key.chars().count() < KEY_CHARACTERS_MIN) {
+                return Err(Error::invalid(format!(
+                    "a backup key needs at least {KEY_CHARACTERS_MIN} characters; `openssl rand -hex 32` creates one"
+                )));
+            }
+            let (pool, opened) = (Pool::threads("backup", THREADS, true), destination.clone());
+            let store =
+                pool.run(move || store::open(&opened, may_create).map_err(std::io::Error::other)).await;
+            let store = store.map_err(|error| Error::invalid(format!("{}: {error}", destination.url)))?;
+            Ok(Self { store, url: destination.url.clone(), key, random: random.clone(), pool })
+        })
     }
 
     /// The destination's URL.
@@ -96,15 +104,11 @@ impl Repository {
         self.compute(name, seal).await.map(Bytes::from)
     }
 
-    async fn decode<T: serde::de::DeserializeOwned + Send + 'static>(
-        &self,
-        name: &str,
-        file: Bytes,
-    ) -> Result<T, Error> {
+    async fn decode<T: wire::Message + Send + 'static>(&self, name: &str, file: Bytes) -> Result<T, Error> {
         let key = self.key.clone();
         self.compute(name, move |name| {
             let contents = envelope::open(name, &file, key.as_deref())?;
-            rmp_serde::from_slice(&contents).map_err(|error| format!("cannot be decoded: {error}"))
+            T::decode_from(&contents).map_err(|error| format!("cannot be decoded: {error}"))
         })
         .await
     }
@@ -159,17 +163,19 @@ impl Repository {
     ///
     /// # Errors
     /// A marker is missing or damaged, or the key is wrong.
-    pub async fn numbers(&self) -> Result<Option<RangeInclusive<u64>>, Error> {
-        let (oldest, mut latest) = match (self.marker(OLDEST).await?, self.marker(LATEST).await?) {
-            (Some(oldest), Some(latest)) => (oldest, latest.max(oldest.saturating_sub(1))),
-            (None, None | Some(0)) if !self.has_manifests().await? => return Ok(None),
-            (None, _) => return Err(self.file_error(OLDEST, "is missing")),
-            (_, None) => return Err(self.file_error(LATEST, "is missing")),
-        };
-        while self.get(&manifest_name(latest + 1)).await?.is_some() {
-            latest += 1;
-        }
-        Ok((oldest <= latest).then_some(oldest..=latest))
+    pub fn numbers(&self) -> BoxFuture<'_, Result<Option<RangeInclusive<u64>>, Error>> {
+        Box::pin(async move {
+            let (oldest, mut latest) = match (self.marker(OLDEST).await?, self.marker(LATEST).await?) {
+                (Some(oldest), Some(latest)) => (oldest, latest.max(oldest.saturating_sub(1))),
+                (None, None | Some(0)) if !self.has_manifests().await? => return Ok(None),
+                (None, _) => return Err(self.file_error(OLDEST, "is missing")),
+                (_, None) => return Err(self.file_error(LATEST, "is missing")),
+            };
+            while self.get(&manifest_name(latest + 1)).await?.is_some() {
+                latest += 1;
+            }
+            Ok((oldest <= latest).then_some(oldest..=latest))
+        })
     }
 
     /// The same for a destination that must have a backup.
@@ -184,29 +190,33 @@ impl Repository {
     ///
     /// # Errors
     /// A file cannot be read or written.
-    pub async fn prepare(&self) -> Result<Option<Manifest>, Error> {
-        if let Some(numbers) = self.numbers().await? {
-            return self.manifest(*numbers.end()).await.map(Some);
-        }
-        self.set_marker(LATEST, 0).await?;
-        self.set_marker(OLDEST, 1).await?;
-        Ok(None)
+    pub fn prepare(&self) -> BoxFuture<'_, Result<Option<Manifest>, Error>> {
+        Box::pin(async move {
+            if let Some(numbers) = self.numbers().await? {
+                return self.manifest(*numbers.end()).await.map(Some);
+            }
+            self.set_marker(LATEST, 0).await?;
+            self.set_marker(OLDEST, 1).await?;
+            Ok(None)
+        })
     }
 
     /// Reads a manifest.
     ///
     /// # Errors
     /// It is missing or damaged, or a later release wrote it.
-    pub async fn manifest(&self, number: u64) -> Result<Manifest, Error> {
-        let name = manifest_name(number);
-        let manifest: Manifest = self.decode(&name, self.get_existing(&name).await?).await?;
-        if manifest.cluster_version > LEVEL {
-            return Err(self.file_error(
-                &name,
-                format!("needs a release with cluster version {}", manifest.cluster_version),
-            ));
-        }
-        Ok(manifest)
+    pub fn manifest(&self, number: u64) -> BoxFuture<'_, Result<Manifest, Error>> {
+        Box::pin(async move {
+            let name = manifest_name(number);
+            let manifest: Manifest = self.decode(&name, self.get_existing(&name).await?).await?;
+            if manifest.cluster_version > LEVEL {
+                return Err(self.file_error(
+                    &name,
+                    format!("needs a release with cluster version {}", manifest.cluster_version),
+                ));
+            }
+            Ok(manifest)
+        })
     }
 
     /// The error for a manifest that does not continue its chain.
@@ -218,73 +228,81 @@ impl Repository {
     ///
     /// # Errors
     /// `conflict` if another backup has taken its number.
-    pub async fn commit(&self, manifest: &Manifest) -> Result<(), Error> {
-        let (name, contents) = (manifest_name(manifest.number), wire::encode(manifest));
-        let conflict = || Error::conflict(format!("another backup to {} finished first", self.url));
-        // A number that was pruned is free again, and must not be used.
-        if self.marker(LATEST).await? >= Some(manifest.number) {
-            return Err(conflict());
-        }
-        let file = self.seal(&name, move || contents).await?;
-        match self
-            .store
-            .put_opts(&Path::from(name.as_str()), file.clone().into(), PutMode::Create.into())
-            .await
-        {
-            Ok(_) => {}
-            Err(object_store::Error::AlreadyExists { .. }) if self.get(&name).await? == Some(file) => {}
-            Err(object_store::Error::AlreadyExists { .. }) => return Err(conflict()),
-            Err(error) => return Err(self.file_error(&name, format!("cannot be written: {error}"))),
-        }
-        self.set_marker(LATEST, manifest.number).await
+    pub fn commit<'a>(&'a self, manifest: &'a Manifest) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let (name, contents) = (manifest_name(manifest.number), wire::encode(manifest));
+            let conflict = || Error::conflict(format!("another backup to {} finished first", self.url));
+            // A number that was pruned is free again, and must not be used.
+            if self.marker(LATEST).await? >= Some(manifest.number) {
+                return Err(conflict());
+            }
+            let file = self.seal(&name, move || contents).await?;
+            match self
+                .store
+                .put_opts(&Path::from(name.as_str()), file.clone().into(), PutMode::Create.into())
+                .await
+            {
+                Ok(_) => {}
+                Err(object_store::Error::AlreadyExists { .. }) if self.get(&name).await? == Some(file) => {}
+                Err(object_store::Error::AlreadyExists { .. }) => return Err(conflict()),
+                Err(error) => return Err(self.file_error(&name, format!("cannot be written: {error}"))),
+            }
+            self.set_marker(LATEST, manifest.number).await
+        })
     }
 
     /// Writes a data file of a backup, under a name that no other attempt uses.
     ///
     /// # Errors
     /// It cannot be written.
-    pub async fn write_data(&self, number: u64, records: Vec<Record>) -> Result<DataFile, Error> {
-        let name = format!("{DATA}/{number:020}-{:016x}", self.random.next_u64());
-        let (count, mut keyspaces) =
-            (records.len() as u64, records.iter().map(Record::keyspace).collect::<Vec<_>>());
-        keyspaces.dedup();
-        let file = self.seal(&name, move || wire::encode(&records)).await?;
-        let (bytes, checksum) = (file.len() as u64, envelope::stored_checksum(&file));
-        self.put(&name, file).await?;
-        Ok(DataFile { name, bytes, checksum, records: count, keyspaces: keyspaces.into_iter().collect() })
+    pub fn write_data(&self, number: u64, records: Vec<Record>) -> BoxFuture<'_, Result<DataFile, Error>> {
+        Box::pin(async move {
+            let name = format!("{DATA}/{number:020}-{:016x}", self.random.next_u64());
+            let (count, mut keyspaces) =
+                (records.len() as u64, records.iter().map(Record::keyspace).collect::<Vec<_>>());
+            keyspaces.dedup();
+            let file = self.seal(&name, move || wire::encode(&records)).await?;
+            let (bytes, checksum) = (file.len() as u64, envelope::stored_checksum(&file));
+            self.put(&name, file).await?;
+            Ok(DataFile { name, bytes, checksum, records: count, keyspaces: keyspaces.into_iter().collect() })
+        })
     }
 
     /// Reads a data file, and checks it against its manifest.
     ///
     /// # Errors
     /// It is missing or damaged.
-    pub async fn read_data(&self, listed: &DataFile) -> Result<Vec<Record>, Error> {
-        let file = self.get_existing(&listed.name).await?;
-        if (file.len() as u64, envelope::stored_checksum(&file)) != (listed.bytes, listed.checksum) {
-            return Err(self.file_error(&listed.name, "is truncated or altered"));
-        }
-        self.decode(&listed.name, file).await
+    pub fn read_data<'a>(&'a self, listed: &'a DataFile) -> BoxFuture<'a, Result<Vec<Record>, Error>> {
+        Box::pin(async move {
+            let file = self.get_existing(&listed.name).await?;
+            if (file.len() as u64, envelope::stored_checksum(&file)) != (listed.bytes, listed.checksum) {
+                return Err(self.file_error(&listed.name, "is truncated or altered"));
+            }
+            self.decode(&listed.name, file).await
+        })
     }
 
     /// Creates an empty file by which other nodes can tell that they see the same directory. Returns its name.
     ///
     /// # Errors
     /// It cannot be written.
-    pub async fn create_probe(&self) -> Result<String, Error> {
-        let name = format!("probe-{:016x}", self.random.next_u64());
-        self.put(&name, Bytes::new()).await.map(|()| name)
+    pub fn create_probe(&self) -> BoxFuture<'_, Result<String, Error>> {
+        Box::pin(async move {
+            let name = format!("probe-{:016x}", self.random.next_u64());
+            self.put(&name, Bytes::new()).await.map(|()| name)
+        })
     }
 
     /// Whether a probe exists.
-    pub async fn has_probe(&self, name: &str) -> bool {
-        self.store.head(&Path::from(name)).await.is_ok()
+    pub fn has_probe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move { self.store.head(&Path::from(name)).await.is_ok() })
     }
 
     /// Deletes a probe.
     ///
     /// # Errors
     /// It cannot be deleted.
-    pub async fn delete_probe(&self, name: &str) -> Result<(), Error> {
-        self.delete(name).await
+    pub fn delete_probe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(self.delete(name))
     }
 }

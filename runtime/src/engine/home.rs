@@ -28,6 +28,7 @@ use super::conversion::{self, Conversion};
 use super::{Engine, EngineError, FjallEngine, FjallOptions, MemoryEngine, SledEngine, SledOptions, files};
 use crate::config::EngineKind;
 use crate::datadir::{DataDir, DataDirError, read_control_file, replace};
+use futures_util::future::BoxFuture;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -113,21 +114,23 @@ pub type Told = Arc<dyn Fn(&Conversion) + Send + Sync>;
 /// # Errors
 /// As [`open`].
 #[allow(clippy::disallowed_methods, reason = "this is the door: the simulation opens no engine on disk")]
-pub async fn open_aside(
+pub fn open_aside(
     directory: DataDir,
     kind: Option<EngineKind>,
     cache_bytes: Option<u64>,
     told: Told,
-) -> Result<(DataDir, Arc<dyn Engine>), HomeError> {
-    let (reply, opened) = tokio::sync::oneshot::channel();
-    let thread = std::thread::Builder::new().name("trandb-open".into());
-    let open = move || {
-        let opened = open_watched(directory.path(), kind, cache_bytes, &*told, &mut |_| ());
-        // Whoever asked may have gone.
-        let _ = reply.send(opened.map(|engine| (directory, engine)));
-    };
-    thread.spawn(open).map_err(HomeError::Thread)?;
-    opened.await.map_err(|_| HomeError::Thread(io::Error::other("it panicked")))?
+) -> BoxFuture<'static, Result<(DataDir, Arc<dyn Engine>), HomeError>> {
+    Box::pin(async move {
+        let (reply, opened) = tokio::sync::oneshot::channel();
+        let thread = std::thread::Builder::new().name("trandb-open".into());
+        let open = move || {
+            let opened = open_watched(directory.path(), kind, cache_bytes, &*told, &mut |_| ());
+            // Whoever asked may have gone.
+            let _ = reply.send(opened.map(|engine| (directory, engine)));
+        };
+        thread.spawn(open).map_err(HomeError::Thread)?;
+        opened.await.map_err(|_| HomeError::Thread(io::Error::other("it panicked")))?
+    })
 }
 
 /// Opens the engine of that kind in the data directory at `dir`; if the directory has another, it is converted first. Without

@@ -35,7 +35,7 @@ fn pristine(open: Open) -> (tempfile::TempDir, Vec<PartitionHeader>) {
         while let Some(puts) = state.checkpoint_puts(1 << 16) {
             bench.engine().put(P, &puts).expect("puts");
         }
-        bench.engine().commit(P, &wire::encode(&header)).expect("commits");
+        bench.engine().commit(P, &wire::generic::encode(&header)).expect("commits");
         state.end_checkpoint(true);
         headers.push(header);
     }
@@ -48,7 +48,7 @@ fn loaded(open: Open, dir: &Path) -> Result<PartitionHeader, String> {
     let text = |error: EngineError| error.to_string();
     let engine = open(dir).map_err(text)?;
     let Some(meta) = engine.meta(P).map_err(text)? else { return Ok(PartitionHeader::default()) };
-    let header: PartitionHeader = wire::decode(&meta).map_err(|error| error.to_string())?;
+    let header: PartitionHeader = wire::generic::decode(&meta).map_err(|error| error.to_string())?;
     let mut restore = PartitionState::restore_from_checkpoint(header.clone());
     engine.load(P, &mut |version| restore.add(version)).map_err(text)?;
     restore.finish().map_err(|error| error.to_string())?;

@@ -10,71 +10,18 @@
 //! independently still have matching logs. Entries that the checkpoint holds are purged: the members before them may be unknown.
 
 use super::MigrationError;
-use crate::raft::{StoredVote, encode_payload};
+use crate::raft::encode_payload;
 use crate::wal::{Record, RecordKind, RecoveredGroup, WalReader};
 use bytes::Bytes;
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use std::collections::{BTreeMap, BTreeSet};
 use trandb_cluster::raft::{LogId, Membership, MembershipAt, Vote};
-use trandb_cluster::{NodeId, PartitionId, wire};
-
-/// The entry that every group's log begins after.
-const FOUNDING: LogId = LogId { term: 1, index: 1 };
+use trandb_cluster::stored::StoredVote;
+use trandb_cluster::stored::openraft::{FOUNDING, OldLeader, OldLogId, OldMembership, OldVote};
+use trandb_cluster::{PartitionId, wire};
 
 /// The first byte of a membership entry.
 const MEMBERSHIP: u8 = 2;
 
-#[derive(Clone, Copy, Deserialize)]
-pub(super) struct OldLogId {
-    /// The term.
-    leader_id: u64,
-    index: u64,
-}
-
-impl OldLogId {
-    pub(super) fn convert(self) -> LogId {
-        if self.index <= FOUNDING.index {
-            FOUNDING
-        } else {
-            LogId { term: self.leader_id, index: self.index }
-        }
-    }
-}
-
-#[derive(Deserialize)]
-struct OldVote {
-    leader_id: OldLeader,
-}
-
-#[derive(Deserialize)]
-struct OldLeader {
-    term: u64,
-    voted_for: Option<NodeId>,
-}
-
-#[derive(Default, Deserialize)]
-pub(super) struct OldMembership {
-    /// The voters; the old and the new ones while they change.
-    configs: Vec<BTreeSet<NodeId>>,
-    /// Voters and learners.
-    nodes: BTreeMap<NodeId, ()>,
-}
-
-impl OldMembership {
-    pub(super) fn convert(&self) -> Membership {
-        let (outgoing, voters) = match self.configs.as_slice() {
-            [] => Default::default(),
-            [voters] => (BTreeSet::new(), voters.clone()),
-            [outgoing, .., voters] => (outgoing.clone(), voters.clone()),
-        };
-        let is_learner = |node: &NodeId| !voters.contains(node) && !outgoing.contains(node);
-        let learners = self.nodes.keys().copied().filter(is_learner).collect();
-        Membership { voters, learners, outgoing, learners_next: BTreeSet::new() }
-    }
-}
-
-pub(super) fn decode<T: DeserializeOwned>(id: PartitionId, bytes: &[u8]) -> Result<T, MigrationError> {
+pub(super) fn decode<T: wire::Message>(id: PartitionId, bytes: &[u8]) -> Result<T, MigrationError> {
     wire::decode(bytes).map_err(|error| MigrationError::Damaged(id, error.message))
 }
 

@@ -15,12 +15,8 @@ mod tests;
 
 use crate::engine::{Engine, EngineError};
 use crate::wal::{Record, RecoveredGroup, Wal, WalError, WalReader};
-use log::{OldLogId, OldMembership};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use trandb_cluster::partition::PartitionHeader;
-use trandb_cluster::raft::MembershipAt;
-use trandb_cluster::system::SystemState;
+use trandb_cluster::stored::openraft::Meta;
 use trandb_cluster::{PartitionId, wire};
 
 /// A data partition's checkpoints are stored under its number, with their generation above this many bits.
@@ -118,36 +114,4 @@ fn valid_slot(engine: &dyn Engine, id: PartitionId) -> Result<PartitionId, Migra
     }
     let generation: Option<u16> = engine.meta(id)?.map(|meta| log::decode(id, &meta)).transpose()?;
     Ok(PartitionId(id.0 | u32::from(generation.unwrap_or(1)) << PARTITION_BITS))
-}
-
-/// A checkpoint's header in either format.
-#[derive(Serialize, Deserialize)]
-struct Meta {
-    /// Of a data partition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    header: Option<PartitionHeader>,
-    /// Of the system group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    state: Option<SystemState>,
-    /// The position in the new format.
-    #[serde(default)]
-    at: Option<MembershipAt>,
-    /// The position in the old format.
-    #[serde(default, skip_serializing)]
-    log_id: Option<OldLogId>,
-    #[serde(default, skip_serializing)]
-    membership: OldStoredMembership,
-}
-
-#[derive(Default, Deserialize)]
-struct OldStoredMembership {
-    membership: OldMembership,
-}
-
-impl Meta {
-    fn convert(&mut self) {
-        let membership = self.membership.membership.convert();
-        let at = self.log_id.map(|id| MembershipAt { id: id.convert(), membership });
-        self.at = Some(at.unwrap_or_default());
-    }
 }

@@ -3,17 +3,20 @@
 use super::*;
 use crate::disk::SimDisk;
 use crate::engine::MemoryEngine;
-use crate::raft::{StoredVote, decode_payload};
+use crate::raft::decode_payload;
 use crate::wal::{RecordKind, WalOptions};
 use bytes::Bytes;
+use serde::Serialize;
 use serde_json::json;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_cluster::NodeId;
+use trandb_cluster::partition::PartitionHeader;
 use trandb_cluster::raft::{
-    Archive, Body, EntryLog, Group, LogId, Membership, Options, Payload, Start, Vote,
+    Archive, Body, EntryLog, Group, LogId, Membership, MembershipAt, Options, Payload, Start, Vote,
 };
+use trandb_cluster::stored::StoredVote;
 
 const P: PartitionId = PartitionId(1);
 const TERM: u64 = 2;
@@ -30,7 +33,7 @@ fn members(configs: &[&[u64]], learners: &[u64]) -> Members {
 }
 
 fn membership(configs: &[&[u64]], learners: &[u64]) -> Vec<u8> {
-    [vec![2], wire::encode(&members(configs, learners))].concat()
+    [vec![2], wire::generic::encode(&members(configs, learners))].concat()
 }
 
 fn command(text: &str) -> Vec<u8> {
@@ -74,7 +77,7 @@ impl Directory {
                 payload: payload.into(),
             };
             let vote = json!({ "leader_id": { "term": TERM, "voted_for": 1 }, "committed": true });
-            let mut records = vec![record(RecordKind::HardState, TERM, 0, wire::encode(&vote))];
+            let mut records = vec![record(RecordKind::HardState, TERM, 0, wire::generic::encode(&vote))];
             for (index, entry) in (0..).zip(entries) {
                 records.push(record(
                     RecordKind::Entry,
@@ -84,7 +87,7 @@ impl Directory {
                 ));
             }
             let id = json!({ "leader_id": TERM, "index": committed });
-            records.push(record(RecordKind::Committed, TERM, committed, wire::encode(&id)));
+            records.push(record(RecordKind::Committed, TERM, committed, wire::generic::encode(&id)));
             log.write(&records).expect("is written");
         }
         directory
@@ -107,9 +110,9 @@ impl Directory {
             log_id: json!({ "leader_id": term, "index": index }),
             membership: Stored { membership: members },
         };
-        self.engine.commit(P, &wire::encode(&3)).expect("is written");
-        self.engine.commit(PartitionId(P.0 | 3 << 16), &wire::encode(&meta)).expect("is written");
-        let payload = wire::encode(&json!({ "leader_id": TERM, "index": purged })).into();
+        self.engine.commit(P, &wire::generic::encode(&3)).expect("is written");
+        self.engine.commit(PartitionId(P.0 | 3 << 16), &wire::generic::encode(&meta)).expect("is written");
+        let payload = wire::generic::encode(&json!({ "leader_id": TERM, "index": purged })).into();
         let purge = Record { group: P, kind: RecordKind::PurgedTo, term: TERM, index: purged, payload };
         self.open().0.write(&[purge]).expect("is written");
         self

@@ -10,13 +10,13 @@ use crate::rpc::{PeerAnswer, PeerReply, Reply, RpcError, WireMessage};
 use bytes::Bytes;
 use ractor::concurrency::oneshot;
 use ractor::{ActorCell, ActorRef, ActorStatus};
-use serde::de::DeserializeOwned;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 use trandb_cluster::ids::NodeId;
 use trandb_cluster::known_logs::LogExtent;
+use trandb_cluster::wire;
 
 /// Longest that an incoming call is kept, whatever its sender says.
 const DEADLINE_MAX: Duration = Duration::from_secs(600);
@@ -26,7 +26,7 @@ const LATE_MAX: Duration = Duration::from_millis(500);
 
 impl Hub {
     /// See [`super::PeerHub::call`].
-    pub(super) async fn call<M: WireMessage, T: DeserializeOwned + Send + 'static>(
+    pub(super) async fn call<M: WireMessage, T: wire::Message + Send + 'static>(
         &self,
         node: NodeId,
         actor: &str,
@@ -212,7 +212,7 @@ impl Registered {
     }
 }
 
-async fn call_there<M: WireMessage, T: DeserializeOwned>(
+async fn call_there<M: WireMessage, T: wire::Message>(
     peer: &Peer,
     actor: &str,
     until: Instant,
@@ -228,6 +228,23 @@ async fn call_there<M: WireMessage, T: DeserializeOwned>(
     let message = make(Reply::Leaving);
     let path = if message.is_forwarded() { Path::Direct } else { Path::Session };
     let (variant, body) = message.into_wire().ok_or(RpcError::Decode)?;
+    let answer = exchange(&link, actor, until, weight, path, variant, body).await?;
+    T::decode_from(&answer).map_err(|_| RpcError::Decode)
+}
+
+/// Sends an encoded request, for which `weight` bytes of the peer's budget are already reserved, and returns the encoded answer.
+///
+/// Not generic, so that all message types share one copy.
+async fn exchange(
+    link: &Arc<Link>,
+    actor: &str,
+    until: Instant,
+    weight: usize,
+    path: Path,
+    variant: &str,
+    body: Vec<u8>,
+) -> Result<Bytes, RpcError> {
+    let peer = &link.peer;
     if body.len() > MESSAGE_BYTES_MAX {
         return Err(RpcError::TooLarge);
     }
@@ -257,6 +274,5 @@ async fn call_there<M: WireMessage, T: DeserializeOwned>(
             () = lost => Err(RpcError::Lost),
         }
     });
-    let answer = answered.await.unwrap_or(Err(RpcError::Timeout))?;
-    rmp_serde::from_slice(&answer).map_err(|_| RpcError::Decode)
+    answered.await.unwrap_or(Err(RpcError::Timeout))
 }

@@ -83,9 +83,9 @@ pub use token::Token;
 use crate::rpc::{Reply, RpcError, WireMessage};
 use bytes::Bytes;
 use calls::Registered;
+use futures_util::future::BoxFuture;
 use hub::Hub;
 use ractor::{ActorCell, ActorRef};
-use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,6 +93,7 @@ use tokio::sync::watch;
 use trandb_cluster::cluster_time::Reading;
 use trandb_cluster::ids::{ClusterId, InstanceId, NodeId, PartitionId};
 use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::wire;
 
 /// Largest message that is posted: it shares the session with heartbeats and small calls.
 pub const POST_BYTES_MAX: usize = 128 << 10;
@@ -107,15 +108,15 @@ impl PeerHub {
     /// Starts answering on the listener, and links once the node has an id and peers.
     ///
     /// Errors: the parking port is taken.
-    pub async fn start(options: PeerOptions) -> Result<Self, PeerError> {
-        Ok(Self { hub: Hub::start(options).await? })
+    pub fn start(options: PeerOptions) -> BoxFuture<'static, Result<Self, PeerError>> {
+        Box::pin(async move { Ok(Self { hub: Hub::start(options).await? }) })
     }
 
     /// Takes the node's id, which a fresh node learns only by asking. The same one again changes nothing.
     ///
     /// Errors: it has another one; the parking port is taken.
-    pub async fn identify(&self, node: NodeId) -> Result<(), PeerError> {
-        self.hub.identify(node).await
+    pub fn identify(&self, node: NodeId) -> BoxFuture<'_, Result<(), PeerError>> {
+        Box::pin(self.hub.identify(node))
     }
 
     /// This node's id, once it has one.
@@ -229,7 +230,7 @@ impl PeerHub {
     /// too). An actor that is not there yet is waited for up to 200 ms.
     ///
     /// Errors: see [`RpcError`]; with [`RpcError::is_undelivered`] it may be sent again.
-    pub async fn call<M: WireMessage, T: DeserializeOwned + Send + 'static>(
+    pub async fn call<M: WireMessage, T: wire::Message + Send + 'static>(
         &self,
         node: NodeId,
         actor: &str,
@@ -254,8 +255,8 @@ impl PeerHub {
     /// Asks whoever lives at `addr`, over a connection of its own. Takes at most 12 s.
     ///
     /// Errors: cannot be reached, wrong secret or cluster, too slow.
-    pub async fn ask(&self, addr: &str, ask: Ask) -> Result<Answer, PeerError> {
-        connect::ask(&self.hub, addr, &ask).await
+    pub fn ask<'a>(&'a self, addr: &'a str, ask: Ask) -> BoxFuture<'a, Result<Answer, PeerError>> {
+        Box::pin(async move { connect::ask(&self.hub, addr, &ask).await })
     }
 
     /// What peers hear from this node with the next heartbeat, and again on every new link: at most
@@ -270,7 +271,9 @@ impl PeerHub {
     }
 
     /// Stops listening, cuts all links, and waits for the hub's actors to end.
-    pub async fn shutdown(&self) {
-        self.hub.shutdown().await;
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.hub.shutdown().await;
+        })
     }
 }

@@ -8,27 +8,18 @@ use super::witness;
 use crate::fault::{Planted, is_planted};
 use crate::wal::{self, Done, Location, RecordKind, RecoveredGroup, WalError, WalReader};
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use trandb_cluster::raft::{Archive, LogId, Membership, MembershipAt, Payload, Record, Vote};
+use trandb_cluster::stored::StoredVote;
 use trandb_cluster::{NodeId, PartitionId, wire};
 
 /// Where groups' records go. Records become durable in the order of the calls.
 pub trait LogSink: Send + Sync + 'static {
     /// Queues `records`; `done` is called exactly once.
     fn submit(&self, records: Vec<wal::Record>, done: Done);
-}
-
-/// A vote as it lies in the log.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) struct StoredVote {
-    pub(crate) vote: Vote,
-    /// After the loss of all other members this node went on alone, with the log as it was up to this index.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) alone_since: Option<u64>,
 }
 
 /// What a group's log holds durably.

@@ -10,6 +10,5 @@ mod survivor;
 pub mod witness;
 
 pub use codec::{decode_command, decode_payload, encode_payload};
-pub(crate) use journal::StoredVote;
 pub use journal::{Journal, LogSink, Stored};
 pub use survivor::{last_entry, survive};

@@ -5,12 +5,12 @@
 //! node elects itself and commits what is in its log.
 
 use super::codec::encode_payload;
-use super::journal::StoredVote;
 use crate::wal::{Record, RecordKind, RecoveredGroup};
 use bytes::Bytes;
 use std::io;
 use trandb_cluster::raft::{MembershipAt, Payload, Vote};
 use trandb_cluster::recovery::LastEntry;
+use trandb_cluster::stored::StoredVote;
 use trandb_cluster::{NodeId, PartitionId, wire};
 
 /// The last entry of a group's log, purged or not; none if there never was one.
@@ -52,6 +52,6 @@ pub fn survive(
     Ok(records)
 }
 
-pub(super) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+pub(super) fn decode<T: wire::Message>(bytes: &[u8]) -> io::Result<T> {
     wire::decode(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }

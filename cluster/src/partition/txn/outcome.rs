@@ -89,6 +89,8 @@ pub(super) enum Outcome {
     Forgotten,
 }
 
+crate::messages!(Outcome);
+
 impl Outcome {
     pub(super) fn answer(self) -> TxnApplied {
         match self {

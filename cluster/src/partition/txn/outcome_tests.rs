@@ -256,7 +256,7 @@ fn what_older_entries_kept_one_by_one_is_packed_by_newer_ones() {
         steps: Vec<TxnStep>,
     }
     let older = Older { timestamp: Timestamp(7), gc_floor: Timestamp(3), steps: Vec::new() };
-    let read: TxnEntry = wire::decode(&wire::encode(&older)).expect("it is read");
+    let read: TxnEntry = wire::generic::decode(&wire::generic::encode(&older)).expect("it is read");
     assert!(!read.packs_outcomes && read.timestamp == older.timestamp);
 
     let mut bench = Bench::new(Bounds { all_max: usize::MAX, ..BOUNDS });

@@ -47,6 +47,8 @@ enum Record {
     },
 }
 
+crate::messages!(Record);
+
 /// Whether a record of an engine or snapshot is one of these.
 pub(in crate::partition) fn is_holding(bytes: &[u8]) -> bool {
     bytes.len() > 4 && bytes[..4] == KeyspaceId::INTERNAL.0.to_be_bytes() && bytes[4] == TAG

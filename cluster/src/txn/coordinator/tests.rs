@@ -81,7 +81,7 @@ fn a_write_must_fit_a_log_entry() {
     let mut txn = open(Isolation::Snapshot);
     txn.write(key("a"), value(1), None).expect_err("is over the limit");
     txn.write(key("a"), value(0), None).expect("is at the limit");
-    assert!(crate::wire::encode(&planned(&txn).1).len() < crate::limits::ENTRY_BYTES_MAX - 8192);
+    assert!(crate::wire::generic::encode(&planned(&txn).1).len() < crate::limits::ENTRY_BYTES_MAX - 8192);
 }
 
 #[test]

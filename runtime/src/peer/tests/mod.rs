@@ -48,6 +48,7 @@ enum Message {
     Do(Request, Reply<Response>),
 }
 
+trandb_cluster::messages!(Request, Response);
 wire_message! { Message { call Do(Request); } }
 
 /// Does what requests say. Counts those held, and checks that ordered ones come in order.

@@ -129,9 +129,11 @@ async fn ask(source: &Source, node: NodeId, ranges: &[Range], at: Timestamp) -> 
             break;
         }
     }
-    let answer =
-        source.backend.fragment(node, [MARKER, &wire::encode(&request)].concat().into(), context).await?;
-    let answer: Answer = wire::decode(&answer)?;
+    let answer = source
+        .backend
+        .fragment(node, [MARKER, &wire::generic::encode(&request)].concat().into(), context)
+        .await?;
+    let answer: Answer = wire::generic::decode(&answer)?;
     Ok(answer.into_iter().map(|(entries, next)| Page { entries, next }).collect())
 }
 
@@ -141,7 +143,7 @@ pub(super) async fn serve(
     request: &[u8],
     context: RequestContext,
 ) -> Result<Bytes, Error> {
-    let Request { at, ranges } = wire::decode(request)?;
+    let Request { at, ranges } = wire::generic::decode(request)?;
     let range = |(keyspace, start, end, limit): (String, _, _, _)| Range {
         keyspace: keyspace.into(),
         start,
@@ -152,7 +154,7 @@ pub(super) async fn serve(
     let pages = read_here(backend, &Vec::from_iter(ranges.into_iter().map(range)), at, context).await?;
     let answer: Answer = pages.into_iter().map(|page| (page.entries, page.next)).collect();
     metrics::counter!("trandb_sql_errands_total").increment(1);
-    Ok(wire::encode(&answer).into())
+    Ok(wire::generic::encode(&answer).into())
 }
 
 async fn read_here(

@@ -133,7 +133,7 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
         return batch_scan::serve(backend, request, context).await;
     }
     let failed = |error: SqlError| Error::invalid(error.to_string());
-    let Request { fragment, mut rest } = wire::decode(request)?;
+    let Request { fragment, mut rest } = wire::generic::decode(request)?;
     let mut run = Run::new(Arc::new(Fragment::from_bytes(&fragment).map_err(failed)?));
     let (mut rows, mut count, mut has_more) = (Vec::new(), Count::default(), true);
     while has_more && count.read < ROWS_PER_REQUEST && rows.len() < BYTES_PER_REQUEST {
@@ -145,7 +145,7 @@ async fn run_pages(backend: &dyn Backend, request: &[u8], context: RequestContex
     }
     rows.extend(rows_to_bytes(&run.groups()));
     metrics::counter!("trandb_sql_errands_total").increment(1);
-    Ok(wire::encode(&Done { rows: rows.into(), count, next: has_more.then_some(rest.start) }).into())
+    Ok(wire::generic::encode(&Done { rows: rows.into(), count, next: has_more.then_some(rest.start) }).into())
 }
 
 /// What those have in common who work on one node's partitions.
@@ -206,8 +206,9 @@ impl Work {
         loop {
             let request = Request { fragment: fragment.clone(), rest: rest.clone() };
             let context = self.source.user.context(REQUEST_MAX);
-            let done = self.source.backend.fragment(node, wire::encode(&request).into(), context).await;
-            let Done { rows, count, next } = match done.and_then(|done| wire::decode(&done)) {
+            let done =
+                self.source.backend.fragment(node, wire::generic::encode(&request).into(), context).await;
+            let Done { rows, count, next } = match done.and_then(|done| wire::generic::decode(&done)) {
                 Ok(done) => done,
                 Err(error) => {
                     tracing::debug!(target: LOG_TARGET, %node, %error, "another node did not execute a plan fragment");

@@ -71,7 +71,7 @@ pub(super) fn all(version: Timestamp) -> Vec<TxnOp> {
 
 /// The variants of an enum, as its decoder lists them when it meets an unknown one.
 fn variants<T: serde::de::DeserializeOwned + std::fmt::Debug>() -> Vec<String> {
-    let error = wire::decode::<T>(&wire::encode(&"?")).expect_err("is no variant").message;
+    let error = wire::generic::decode::<T>(&wire::generic::encode(&"?")).expect_err("is no variant").message;
     let (_, listed) = error.split_once("expected one of").expect("the decoder lists the variants");
     listed.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }

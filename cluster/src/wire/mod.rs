@@ -14,6 +14,11 @@
 //!   ◀─────────────── Response{id: 1}
 //! ```
 
+mod codec;
+mod messages;
+
+pub use codec::{DecodeError, Fields, Message, decode, encode, encode_sized, generic};
+
 use crate::access::{AccessRequest, AccessResponse, Credentials};
 use crate::change::Change;
 use crate::command::{Condition, WriteOutcome};
@@ -25,33 +30,10 @@ use crate::partition_map::{PartitionMap, Territory};
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 
 /// The native protocol's version; a node refuses another major one.
 pub const PROTOCOL: u32 = 1;
-
-/// Encodes with field names.
-///
-/// # Panics
-/// Never for the types of this crate: their serialisation has no failing case and memory is the only writer.
-pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    rmp_serde::to_vec_named(value).expect("plain data always encodes")
-}
-
-/// Encodes with field names into a buffer of `bytes_expected`, which spares large messages the growing.
-pub fn encode_sized<T: Serialize>(value: &T, bytes_expected: usize) -> Vec<u8> {
-    let mut out = Vec::with_capacity(bytes_expected);
-    rmp_serde::encode::write_named(&mut out, value).expect("plain data always encodes");
-    out
-}
-
-/// Decodes what [`encode`] wrote.
-///
-/// # Errors
-/// `invalid` with the decoder's reason.
-pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
-    rmp_serde::from_slice(bytes).map_err(|error| Error::invalid(format!("undecodable message: {error}")))
-}
 
 /// The W3C trace context of a request: which trace and span it belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,112 @@
+//! Calls to the control actor of a node.
+
+use crate::access::SignedIn;
+use crate::system::{SystemApplied, SystemCommand};
+use crate::version::ClusterVersion;
+use crate::wire::Announcement;
+use crate::{Epoch, Error, NodeId, PartitionId};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
+
+// Requests.
+crate::messages!(ControlCall);
+
+// Answers.
+crate::messages!(Result<ControlAnswer, String>);
+
+/// What one node asks of another.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum ControlCall {
+    /// Of the system leader: put this into the system log.
+    Propose(SystemCommand),
+    /// Of a group's leader: make its members these.
+    Reconfigure {
+        /// The group.
+        group: PartitionId,
+        /// Which map wants that.
+        map: Epoch,
+        /// Voters, exactly.
+        voters: Vec<NodeId>,
+        /// Members that only follow.
+        learners: Vec<NodeId>,
+    },
+    /// Of a node with a replica: write a checkpoint now.
+    Checkpoint {
+        /// Of which partition.
+        group: PartitionId,
+        /// How long that may take.
+        within_ms: u64,
+    },
+    /// Do a part of a query.
+    #[serde(rename = "Errand")]
+    Fragment(FragmentCall),
+    /// List or signal this node's SQL sessions. Needs cluster version 2.
+    Sessions(crate::activity::SessionRequest),
+    /// Tell this node's clients.
+    Announce(Vec<Announcement>),
+    /// Of a group's leader: hand leadership to this node.
+    Transfer {
+        /// The group.
+        group: PartitionId,
+        /// Who should lead.
+        to: NodeId,
+    },
+    /// Of every member, before an upgrade is finalized: refuse releases that do not support this version.
+    RaiseFence(ClusterVersion),
+    /// Of the system leader: return its epoch, if it holds a lease. Needs cluster version 4.
+    Epoch,
+    /// Check that this directory has this probe file. Needs cluster version 4.
+    FindProbe(String, String),
+    /// Of a partition's leader: a bound that divides its data, or its requests if true. Needs cluster version 5.
+    SplitPoint(PartitionId, bool),
+    /// Of a decommissioned node: shut down. Needs cluster version 5.
+    Leave,
+    /// Of the system leader: remove this member.
+    Remove {
+        /// Which one.
+        node: NodeId,
+        /// How long that may take.
+        within_ms: u64,
+    },
+    /// Return this node's statements for the index advisor. Needs cluster version 7.
+    Workload,
+}
+
+/// A part of another node's query.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct FragmentCall {
+    /// The fragment, and for which rows.
+    #[serde(rename = "errand")]
+    pub fragment: Bytes,
+    /// How long the other node waits.
+    pub within_ms: u64,
+    /// The user who runs the query.
+    pub user: Option<SignedIn>,
+    /// The address of that user.
+    pub from: Option<IpAddr>,
+}
+
+/// What came of a [`ControlCall`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum ControlAnswer {
+    /// The SQL sessions that a request concerns.
+    Sessions(Vec<crate::activity::Activity>),
+    /// Done.
+    Done,
+    /// What applying the system command answered.
+    Applied(SystemApplied),
+    /// The rows that a fragment has found.
+    #[serde(rename = "Errand")]
+    Fragment(Result<Bytes, Error>),
+    /// The log index that a durable checkpoint reaches to.
+    Checkpointed(u64),
+    /// The epoch of the system group's state.
+    Epoch(Epoch),
+    /// None if no bound divides the partition.
+    SplitPoint(Option<crate::span::Territory>),
+    /// The answer to a request to remove a member.
+    Removal(Result<(), Error>),
+    /// The node's statements, encoded.
+    Workload(Bytes),
+}

@@ -1,0 +1,59 @@
+//! Calls to the transaction coordinators of a node.
+
+use crate::access::{SignedIn, UserId};
+use crate::txn::{Claim, HeldLock, Probe, TxnRequest, TxnResponse};
+use crate::wire::{KeyResult, TraceContext};
+use crate::{EncodedKey, Error, NodeId, PartitionId, TxnId};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+// Requests.
+crate::messages!(TxnAsk, DeadlockCall, (Vec<TxnId>, Option<UserId>), (PartitionId, u64), (EncodedKey, u64));
+
+// Answers.
+crate::messages!(Result<TxnResponse, Error>, Vec<HeldLock>, Vec<Claim>, Option<u64>, Option<Result<KeyResult, Error>>);
+
+/// A request that another node took in.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct TxnAsk {
+    /// What is asked. Shared, since it may be sent again.
+    pub request: Arc<TxnRequest>,
+    /// How long its client waits.
+    pub within_ms: u64,
+    /// The span that asked.
+    #[serde(default)]
+    pub trace: Option<TraceContext>,
+    /// The user whose request it is.
+    #[serde(default)]
+    pub user: Option<SignedIn>,
+}
+
+/// What nodes tell each other about waits.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum DeadlockCall {
+    /// A transaction of the node that is told waits behind others.
+    Waits {
+        /// Who waits.
+        txn: TxnId,
+        /// The transactions in its way.
+        behind: Vec<TxnId>,
+        /// Its place in the queue.
+        #[serde(default)]
+        tickets: crate::txn::Tickets,
+    },
+    /// A path of waits, whose last one is of the node that is told.
+    Probe(Probe),
+    /// A cycle, whose first one, of the node that is told, gives way.
+    Victim(Vec<TxnId>),
+}
+
+impl DeadlockCall {
+    /// The node that is told.
+    pub fn node(&self) -> Option<NodeId> {
+        match self {
+            Self::Waits { txn, .. } => Some(txn.node),
+            Self::Probe(probe) => probe.path.last().map(|txn| txn.node),
+            Self::Victim(cycle) => cycle.first().map(|txn| txn.node),
+        }
+    }
+}

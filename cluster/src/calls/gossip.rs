@@ -1,0 +1,47 @@
+//! The state that nodes exchange with their heartbeats.
+
+use crate::{Epoch, KeyspaceId, NodeId, PartitionId, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+crate::messages!(Gossip);
+
+/// What a node tells the others with its heartbeats.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+pub struct Gossip {
+    /// Group, term, last applied index, voters.
+    pub leads: Vec<(PartitionId, u64, u64, Vec<NodeId>)>,
+    /// It is about to stop, or can write nothing, so nothing should be handed to it.
+    #[serde(default)]
+    pub stopping: bool,
+    /// It has no memory for more values, so none should be put where it keeps them.
+    #[serde(default)]
+    pub full: bool,
+    /// That of the partition map that it knows.
+    #[serde(default)]
+    pub epoch: Epoch,
+    /// Learners of the groups in `leads` that have any.
+    #[serde(default)]
+    pub learners: BTreeMap<PartitionId, Vec<NodeId>>,
+    /// The keys, bytes, reads and writes of those partitions.
+    #[serde(default)]
+    pub loads: Vec<(PartitionId, [u64; 4])>,
+    /// The oldest point in time that its open transactions read at.
+    #[serde(default)]
+    pub oldest_snapshot: Option<Timestamp>,
+    /// Those of the groups in `leads` of which it hears from no majority.
+    #[serde(default)]
+    pub cut_off: BTreeSet<PartitionId>,
+    /// Its disk takes no writes.
+    #[serde(default)]
+    pub read_only: bool,
+    /// Keys and bytes of each keyspace with a limit, in the partitions that this node leads.
+    #[serde(default)]
+    pub usage: Vec<(KeyspaceId, [u64; 2])>,
+    /// Those of the groups in `leads` that commit nothing.
+    #[serde(default)]
+    pub stalled: BTreeSet<PartitionId>,
+    /// Its replicas have not caught up since it started.
+    #[serde(default)]
+    pub catching_up: bool,
+}

@@ -1,0 +1,18 @@
+//! The requests and answers that the actors of different nodes exchange.
+//!
+//! They are defined here, apart from their mailboxes, so that their codecs are compiled once: see [`crate::wire::Message`].
+
+mod control;
+mod coordinators;
+mod gossip;
+mod oracle;
+mod partition;
+
+pub use control::{ControlAnswer, ControlCall, FragmentCall};
+pub use coordinators::{DeadlockCall, TxnAsk};
+pub use gossip::Gossip;
+pub use oracle::{GrantAnswer, GrantCall};
+pub use partition::{
+    DigestCall, DigestReply, Execute, LendAnswer, LendCall, LockCall, Opened, PeerCall, ScanCall,
+    SuspectCall, TxnCall,
+};

@@ -1,0 +1,184 @@
+//! Calls to the replica of a partition.
+
+use crate::audit::Fault;
+use crate::digest::Digest;
+use crate::history::{HistoryPage, HistoryScan};
+use crate::mvcc::StoredVersion;
+use crate::partition::{Manifest, PartitionHeader, SnapshotCursor};
+use crate::raft::{GroupMessage, MembershipAt};
+use crate::replica::{Answer, LockAnswer, LockAsk};
+use crate::txn::{TxnApplied, TxnStep};
+use crate::wire::{KeyOp, KeyResult, RangePage, RangeScan, TraceContext};
+use crate::{Epoch, Error, NodeId, Timestamp, TxnId};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+// Requests.
+crate::messages!(
+    Execute,
+    ScanCall,
+    HistoryScan,
+    TxnCall,
+    LockCall,
+    GroupMessage,
+    PeerCall,
+    DigestCall,
+    NodeId,
+    SuspectCall,
+    LendCall
+);
+
+// Answers.
+crate::messages!(Answer<Vec<Result<KeyResult, Error>>>, Answer<RangePage>, Answer<HistoryPage>, Answer<TxnApplied>, Answer<LockAnswer>, Option<(u64, Timestamp)>, DigestReply, Result<LendAnswer, String>);
+
+/// What a replica says to another.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PeerCall {
+    /// The sender.
+    pub from: NodeId,
+    /// The message.
+    pub message: GroupMessage,
+}
+
+/// Operations that one session sends to one partition together.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Execute {
+    /// In any order; results come in the same. Shared, since a misdirected call is sent again.
+    pub ops: Arc<Vec<KeyOp>>,
+    /// That of the partition map by which they are sent here.
+    #[serde(default)]
+    pub epoch: Epoch,
+    /// The span that asked; of the first one where several were batched.
+    #[serde(default)]
+    pub trace: Option<TraceContext>,
+}
+
+/// A scan of one partition.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ScanCall {
+    /// What to read.
+    pub scan: RangeScan,
+    /// As of [`Execute::epoch`].
+    #[serde(default)]
+    pub epoch: Epoch,
+    /// The span that asked.
+    #[serde(default)]
+    pub trace: Option<TraceContext>,
+}
+
+/// A step of a transaction in one partition.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct TxnCall {
+    /// Shared, since a misdirected call is sent again.
+    pub step: Arc<TxnStep>,
+    /// The span that asked.
+    #[serde(default)]
+    pub trace: Option<TraceContext>,
+}
+
+/// What a transaction asks about key locks.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LockCall {
+    /// The transaction.
+    pub txn: TxnId,
+    /// What it asks.
+    pub ask: LockAsk,
+}
+
+/// Asks for a digest.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct DigestCall {
+    /// At this log index; none means at the last applied one.
+    pub at: Option<u64>,
+}
+
+/// A replica's digest.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct DigestReply {
+    /// The last index applied.
+    pub applied: u64,
+    /// Digest and live keys at the index asked for; none when it is ahead of this replica or forgotten.
+    pub digest: Option<(Digest, u64)>,
+    /// Its memory is what was written, as far as it has been walked, and it was not found wrong otherwise.
+    pub sound: bool,
+}
+
+/// Tells a replica that it is wrong.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SuspectCall {
+    /// The log index at which it was found so.
+    pub index: u64,
+    /// How.
+    pub fault: Fault,
+    /// Nodes whose replicas are right.
+    pub lenders: Vec<NodeId>,
+}
+
+/// What a borrower asks.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum LendCall {
+    /// Freeze the state as it is.
+    Open {
+        /// The borrower.
+        by: NodeId,
+    },
+    /// The next versions.
+    Chunk {
+        /// The loan.
+        loan: u64,
+        /// Resume after this; none begins.
+        after: Option<SnapshotCursor>,
+    },
+    /// The next blocks of a run, after [`LendAnswer::Runs`].
+    Blocks {
+        /// The loan.
+        loan: u64,
+        /// The run's position in the manifest.
+        run: usize,
+        /// The first block.
+        from: u32,
+    },
+    /// It has all, or gives up.
+    Close {
+        /// The loan.
+        loan: u64,
+    },
+}
+
+/// What a lender answers.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum LendAnswer {
+    /// Frozen.
+    Opened(Box<Opened>),
+    /// Instead of [`Self::Opened`] from cluster version 3 on: a checkpoint whose runs the borrower copies.
+    Runs(Box<Opened>, Manifest),
+    /// Consecutive blocks of a run, at least one.
+    Blocks {
+        /// Compressed and checksummed.
+        blocks: Vec<bytes::Bytes>,
+        /// As of [`Self::Chunk`].
+        rest_ms: u64,
+    },
+    /// A part of the state.
+    Chunk {
+        /// Its versions.
+        versions: Vec<StoredVersion>,
+        /// Where to resume; none when these were the last.
+        resume: Option<SnapshotCursor>,
+        /// How long to wait before the next chunk, so that others are not held up.
+        rest_ms: u64,
+    },
+    /// Let go.
+    Closed,
+}
+
+/// A loan's beginning.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Opened {
+    /// Its name.
+    pub loan: u64,
+    /// What the state is.
+    pub header: PartitionHeader,
+    /// The last entry in it, and the members as of it.
+    pub at: MembershipAt,
+}

@@ -1,0 +1,80 @@
+//! The metadata that replicas store in their logs and checkpoints.
+
+pub mod openraft;
+
+use crate::partition::{Manifest, PartitionHeader};
+use crate::raft::{MembershipAt, Vote};
+use crate::system::{LEVEL, SystemState};
+use crate::{Error, wire};
+use serde::{Deserialize, Serialize};
+
+crate::messages!(Applied, MembershipAt, StoredMeta, StoredVote);
+
+/// A vote as stored in the log.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct StoredVote {
+    /// The term, and the candidate that received the vote.
+    pub vote: Vote,
+    /// After the loss of all other members this node went on alone, with the log as it was up to this index.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alone_since: Option<u64>,
+}
+
+/// The levels of the two formats of checkpoints.
+const RECORDS_LEVEL: u32 = 1;
+const RUNS_LEVEL: u32 = 3;
+
+/// The metadata of a data partition's checkpoint.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct StoredMeta {
+    /// The lowest [`LEVEL`] of a release that can read this checkpoint.
+    #[serde(default)]
+    pub level: u32,
+    /// The partition's state, without its versions.
+    pub header: PartitionHeader,
+    /// The last entry that it holds, and the members as of it.
+    pub at: MembershipAt,
+    /// None in the record format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manifest: Option<Manifest>,
+}
+
+impl StoredMeta {
+    /// Describes a checkpoint in the record format.
+    pub fn new(header: PartitionHeader, at: MembershipAt) -> Self {
+        Self { level: RECORDS_LEVEL, header, at, manifest: None }
+    }
+
+    /// Describes a checkpoint that consists of runs.
+    pub fn of_runs(header: &PartitionHeader, at: &MembershipAt, manifest: &Manifest) -> Self {
+        Self { level: RUNS_LEVEL, header: header.clone(), at: at.clone(), manifest: Some(manifest.clone()) }
+    }
+
+    /// Decodes one.
+    ///
+    /// # Errors
+    /// `invalid` for one that is damaged, or from a later release.
+    pub fn read(bytes: &[u8]) -> Result<Self, Error> {
+        #[derive(Deserialize)]
+        struct Level {
+            #[serde(default)]
+            level: u32,
+        }
+        let Level { level } = wire::generic::decode(bytes)?;
+        if level > LEVEL {
+            return Err(Error::invalid(format!(
+                "a later release wrote it in format level {level}; this release reads up to {LEVEL}"
+            )));
+        }
+        wire::decode(bytes)
+    }
+}
+
+/// A checkpoint or snapshot of the system group.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Applied {
+    /// The state.
+    pub state: SystemState,
+    /// The last applied entry, and the members as of it.
+    pub at: MembershipAt,
+}
