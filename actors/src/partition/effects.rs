@@ -12,6 +12,7 @@ use std::time::Duration;
 use trandb_cluster::memory::write_rate;
 use trandb_cluster::raft::{GroupMessage, Record};
 use trandb_cluster::replica::{Effects, Input, Now, Push};
+use trandb_cluster::txn::TxnApplied;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::reach;
 use trandb_runtime::peer::POST_BYTES_MAX;
@@ -217,6 +218,9 @@ impl Partition {
         let (context, seat) = (self.context.clone(), self.seat.clone());
         tokio::spawn(async move {
             let answer = context.others.push(context.clone(), push).await;
+            if matches!(answer, Ok(TxnApplied::Aborted(_))) {
+                tracing::debug!(txn = %push.by.txn, "a pushed transaction is aborted");
+            }
             // A partition that died meanwhile has dropped who waited; they ask again.
             let Push { by, number } = push;
             context.turns.give(&seat, Input::Pushed { txn: by.txn, number, answer });

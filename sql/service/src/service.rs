@@ -13,6 +13,7 @@ use trandb_cluster::access::Rules;
 /// The SQL service of the node that has these sessions.
 #[inline(never)]
 pub fn sql_service(sessions: Arc<Sessions>) -> Arc<dyn SqlService> {
+    trandb_sql::register_extensions();
     Arc::new(Service { sessions })
 }
 

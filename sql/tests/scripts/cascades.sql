@@ -8,6 +8,7 @@ UPDATE p SET t = 'long';
 UPDATE p SET n = 1000;
 UPDATE p SET n = 2.25;
 -- differs: PostgreSQL skips the check of a key that rounds to its old value, and leaves an orphan.
+-- trandb: ERROR:  23503
 UPDATE p SET n = 1.01;
 UPDATE p SET k = 7, t = 'abc', n = 1;
 UPDATE p SET n = 3;

@@ -22,6 +22,7 @@ SELECT json_agg(s) OVER (ORDER BY k) FROM (VALUES (1), (2)) s (k);
 SELECT json_agg(DISTINCT k), jsonb_agg(DISTINCT s) FROM (VALUES (10), (9), (10)) s (k);
 UPDATE t SET f = 2 WHERE id = 2 RETURNING to_jsonb(t) - 'a';
 -- differs: the row type changes from row to row, and that is refused.
+-- trandb: ERROR:  0A000
 SELECT to_json(CASE WHEN true THEN a ELSE b END) FROM (SELECT 1 AS x) a, (SELECT 2 AS y) b;
 -- The missing side of an outer join is NULL. A real row of NULLs is not.
 CREATE TABLE c (id int);

@@ -13,6 +13,7 @@ WITH s AS (SELECT n FROM t) SELECT * FROM s, t WHERE s.n = t.n ORDER BY 1 FOR UP
 SELECT * FROM (SELECT n FROM t) s, t WHERE s.n = t.n ORDER BY 1 FOR UPDATE OF t;
 SELECT * FROM (SELECT n FROM t FOR UPDATE) s ORDER BY 1;
 -- differs: the rows of a subquery are locked inside it.
+-- trandb: ERROR:  0A000
 SELECT * FROM (SELECT n FROM t) s ORDER BY 1 FOR UPDATE;
 SELECT count(*) FROM t FOR UPDATE;
 SELECT DISTINCT n FROM t FOR UPDATE;

@@ -39,4 +39,5 @@ WITH gone AS (WITH jobs AS (SELECT 3 AS id) DELETE FROM done USING jobs WHERE do
 INSERT INTO done VALUES (50) RETURNING (SELECT count(*) FROM done);
 INSERT INTO done VALUES (51) RETURNING (SELECT count(*) FROM jobs WHERE id < 0);
 -- differs: the query of an INSERT may have a data-modifying CTE too.
+-- trandb:
 INSERT INTO done WITH d AS (DELETE FROM jobs RETURNING id) SELECT 60 + count(*) FROM jobs;

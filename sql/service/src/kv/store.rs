@@ -24,6 +24,10 @@ use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
+use trandb_sql::kv::{
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, Resources, Runtime,
+    Transactions, VersionGates,
+};
 use trandb_sql::kv::{Database, Fault, Scratch, Store, TableKeyspaces, repeat_if_unknown};
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
@@ -201,7 +205,7 @@ impl Source {
     }
 }
 
-impl Database for Source {
+impl Transactions for Source {
     fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>> {
         let source = self.clone();
         Box::pin(async move {
@@ -215,6 +219,25 @@ impl Database for Source {
         })
     }
 
+    fn transaction_limits(&self) -> TransactionSize {
+        let bounds = self.backend.transaction_bounds();
+        TransactionSize { operations: bounds.ops as u64, bytes: bounds.bytes as u64 }
+    }
+
+    fn is_distributed(&self) -> bool {
+        self.backend.needs_catalog_leases()
+    }
+
+    fn can_ingest(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V3
+    }
+
+    fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+        Box::pin(self.write_batch(puts))
+    }
+}
+
+impl Keyspaces for Source {
     fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>> {
         let (source, name) = (self.clone(), name.to_owned());
         let placement = match placement {
@@ -229,90 +252,8 @@ impl Database for Source {
         Ok(if is_ordered { Placement::Range } else { Placement::Column })
     }
 
-    fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
-        self.backend.expire_catalogs(false)
-    }
-
-    fn announce_change(&self) -> BoxFuture<'static, ()> {
-        self.backend.expire_catalogs(true)
-    }
-
-    fn catalog_epoch(&self) -> u64 {
-        self.backend.catalog_epoch()
-    }
-
-    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
-        let mut store = Autocommit::new(self.clone(), Once::Key, None);
-        Box::pin(async move {
-            let Some(value) = store.get(&CATALOG.into(), key, Reading::Snapshot).await? else { return Ok(0) };
-            let number = std::str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
-            number.ok_or_else(|| {
-                SqlError::new(state::DATA_CORRUPTED, "a counter of the catalog is not a number")
-            })
-        })
-    }
-
-    fn is_distributed(&self) -> bool {
-        self.backend.needs_catalog_leases()
-    }
-
-    fn is_upgraded(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V2
-    }
-
-    fn has_extended_catalog(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V6
-    }
-
-    fn has_data_models(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V7
-    }
-
-    fn can_ingest(&self) -> bool {
-        self.backend.cluster_version() >= ClusterVersion::V3
-    }
-
-    fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
-        Box::pin(self.write_batch(puts))
-    }
-
-    fn transaction_limits(&self) -> TransactionSize {
-        let bounds = self.backend.transaction_bounds();
-        TransactionSize { operations: bounds.ops as u64, bytes: bounds.bytes as u64 }
-    }
-
-    fn has_memory_for(&self, bytes: u64) -> bool {
-        self.backend.check_memory(bytes).is_ok()
-    }
-
     fn table_keyspaces(&self) -> BoxFuture<'_, Result<TableKeyspaces>> {
         Box::pin(self.list_table_keyspaces())
-    }
-
-    fn is_planted(&self, fault: Fault) -> bool {
-        is_planted(match fault {
-            Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
-            Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
-            Fault::TableLocksIgnored => Planted::TableLocksIgnored,
-            Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,
-            Fault::DeletesSkipInvalidation => Planted::DeletesSkipInvalidation,
-            Fault::WritesIgnoreCompressedRows => Planted::WritesIgnoreCompressedRows,
-            Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
-            Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
-            Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
-        })
-    }
-
-    fn compares_footprints(&self) -> bool {
-        !is_planted(Planted::SchemaConflictsIgnored)
-    }
-
-    fn begin_commit(&self) -> Box<dyn Send> {
-        self.backend.begin_commit()
-    }
-
-    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
-        self.backend.wait_for_commits()
     }
 
     fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>> {
@@ -325,7 +266,9 @@ impl Database for Source {
             }
         })
     }
+}
 
+impl Counters for Source {
     fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>> {
         let source = self.clone();
         Box::pin(async move { source.write(key, None, Some(Change::Increment(Increment { by }))).await })
@@ -336,6 +279,55 @@ impl Database for Source {
         Box::pin(async move { source.write(key, Some(to.to_string().into()), None).await.map(drop) })
     }
 
+    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
+        let mut store = Autocommit::new(self.clone(), Once::Key, None);
+        Box::pin(async move {
+            let Some(value) = store.get(&CATALOG.into(), key, Reading::Snapshot).await? else { return Ok(0) };
+            let number = std::str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
+            number.ok_or_else(|| {
+                SqlError::new(state::DATA_CORRUPTED, "a counter of the catalog is not a number")
+            })
+        })
+    }
+}
+
+impl CatalogInvalidation for Source {
+    fn catalog_epoch(&self) -> u64 {
+        self.backend.catalog_epoch()
+    }
+
+    fn announce_change(&self) -> BoxFuture<'static, ()> {
+        self.backend.expire_catalogs(true)
+    }
+
+    fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
+        self.backend.expire_catalogs(false)
+    }
+
+    fn begin_commit(&self) -> Box<dyn Send> {
+        self.backend.begin_commit()
+    }
+
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        self.backend.wait_for_commits()
+    }
+}
+
+impl VersionGates for Source {
+    fn is_upgraded(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V2
+    }
+
+    fn has_extended_catalog(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V6
+    }
+
+    fn has_data_models(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V7
+    }
+}
+
+impl AccessControl for Source {
     fn authority(&self) -> Arc<Authority> {
         self.current_authority()
     }
@@ -349,21 +341,19 @@ impl Database for Source {
         let refusal = refusal.map(|error| Error::denied(error.fields().message.clone()));
         self.backend.audit_statement(statement, refusal.as_ref(), self.user.context(REQUEST_MAX));
     }
+}
 
+impl ClusterSessions for Source {
     fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(self.list_sessions())
     }
 
-    fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
-        Box::pin(self.list_workloads())
-    }
-
-    fn is_under_pressure(&self) -> bool {
-        self.backend.is_under_pressure()
-    }
-
     fn session(&self, pid: i32, signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
         Box::pin(self.ask_session(pid, signal))
+    }
+
+    fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
+        Box::pin(self.list_workloads())
     }
 
     fn notify(&self, notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
@@ -377,9 +367,15 @@ impl Database for Source {
         let told = self.backend.announce(announcements, self.user.context(REQUEST_MAX));
         Box::pin(async move { told.await.map_err(translated) })
     }
+}
 
-    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
-        Box::pin(tokio::time::sleep(Duration::from_micros(micros)))
+impl Resources for Source {
+    fn has_memory_for(&self, bytes: u64) -> bool {
+        self.backend.check_memory(bytes).is_ok()
+    }
+
+    fn is_under_pressure(&self) -> bool {
+        self.backend.is_under_pressure()
     }
 
     fn scratch(&self) -> Option<Box<dyn Scratch>> {
@@ -391,6 +387,12 @@ impl Database for Source {
                 None
             }
         }
+    }
+}
+
+impl Runtime for Source {
+    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
+        Box::pin(tokio::time::sleep(Duration::from_micros(micros)))
     }
 
     fn now(&self) -> i64 {
@@ -409,6 +411,24 @@ impl Database for Source {
 
     fn random(&self) -> u64 {
         self.options.random.next_u64()
+    }
+
+    fn is_planted(&self, fault: Fault) -> bool {
+        is_planted(match fault {
+            Fault::InvertedIndexIgnoresUpdates => Planted::InvertedIndexIgnoresUpdates,
+            Fault::TriggersIgnoreDeletes => Planted::TriggersIgnoreDeletes,
+            Fault::TableLocksIgnored => Planted::TableLocksIgnored,
+            Fault::SpatialIndexIgnoresUpdates => Planted::SpatialIndexIgnoresUpdates,
+            Fault::DeletesSkipInvalidation => Planted::DeletesSkipInvalidation,
+            Fault::WritesIgnoreCompressedRows => Planted::WritesIgnoreCompressedRows,
+            Fault::TraversalSkipsLastLevel => Planted::TraversalSkipsLastLevel,
+            Fault::JobsRunUnclaimed => Planted::JobsRunUnclaimed,
+            Fault::AutomaticIndexRegresses => Planted::AutomaticIndexRegresses,
+        })
+    }
+
+    fn compares_footprints(&self) -> bool {
+        !is_planted(Planted::SchemaConflictsIgnored)
     }
 }
 

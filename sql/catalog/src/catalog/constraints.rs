@@ -1,0 +1,188 @@
+//! The indexes and constraints in the record of a table.
+
+use super::{IndexOptions, ObjectId, Table, is_default};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use trandb_sql_types::value::Value;
+
+/// An index, or the place of a table's rows.
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Index {
+    /// Its number.
+    pub id: ObjectId,
+    /// Its name.
+    pub name: String,
+    /// The keyspace that holds it.
+    pub keyspace: Arc<str>,
+    /// The columns of its key.
+    pub columns: Vec<IndexColumn>,
+    /// No two rows have the same values in it, unless one of them is NULL.
+    #[serde(default)]
+    pub is_unique: bool,
+    /// It belongs to a constraint.
+    #[serde(default)]
+    pub is_constraint: bool,
+    /// It is being built: it is written, and not read.
+    #[serde(default)]
+    pub is_building: bool,
+    /// The first state of a build: writers remove entries and add none. A node that does not know the index yet would leave an entry behind when
+    /// it deletes the row.
+    #[serde(default)]
+    pub only_deletes: bool,
+    /// It has only rows for which this column is true: a hidden one with the condition.
+    #[serde(default)]
+    pub only_if: Option<u32>,
+    /// The index of the partitioned table that it is attached to.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub parent: Option<ObjectId>,
+    /// The advisor has created it. Only plans and writes see it: see [`Table::all_indexes`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_automatic: bool,
+    /// Its method and what goes with it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: IndexOptions,
+    /// Set for a deferrable unique constraint. Its entries may be equal, so `is_unique` is false.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deferral: Deferral,
+}
+
+impl Index {
+    /// The columns that it is made of.
+    pub fn needs(&self) -> impl Iterator<Item = u32> {
+        self.columns
+            .iter()
+            .map(|part| part.column)
+            .chain(self.only_if)
+            .chain(self.options.include.iter().copied())
+    }
+}
+
+/// A column of an index.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct IndexColumn {
+    /// The column's number.
+    pub column: u32,
+    /// Greater values come first.
+    #[serde(default)]
+    pub descending: bool,
+    /// It was declared `NULLS FIRST` or `DESC NULLS LAST`. Entries lie in the usual order all the same, and a query that wants this one sorts.
+    #[serde(default)]
+    pub moves_nulls: bool,
+}
+
+impl IndexColumn {
+    pub fn ascending(column: u32) -> Self {
+        Self { column, ..Self::default() }
+    }
+}
+
+/// A check constraint.
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Check {
+    /// Its number.
+    pub id: ObjectId,
+    /// Its name.
+    pub name: String,
+    /// The expression.
+    pub expression: String,
+    /// Rows from before its creation may violate it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_not_valid: bool,
+    /// Child tables do not get it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_no_inherit: bool,
+    /// The table does not declare it itself.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_only_inherited: bool,
+}
+
+/// A row of another table that must be there.
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ForeignKey {
+    /// Its number.
+    pub id: ObjectId,
+    /// Its name.
+    pub name: String,
+    /// The columns that refer.
+    pub columns: Vec<u32>,
+    /// The other table.
+    pub to: ObjectId,
+    /// Its columns that are referred to.
+    pub to_columns: Vec<u32>,
+    /// The `ON DELETE` action.
+    pub on_delete: OnChange,
+    /// The `ON UPDATE` action.
+    pub on_update: OnChange,
+    /// When it is looked at.
+    #[serde(default)]
+    pub deferral: Deferral,
+    /// Rows from before its creation may violate it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_not_valid: bool,
+    /// The foreign key of the partitioned table that it is a copy of.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub parent: Option<ObjectId>,
+    /// Its columns are either all NULL or none of them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_match_full: bool,
+    /// The columns that `ON DELETE SET NULL` or `SET DEFAULT` changes. Empty for all.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub set_columns: Vec<u32>,
+}
+
+/// Whether a foreign key may be looked at when the transaction ends, and not after each statement.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Deferral {
+    /// It may not.
+    #[default]
+    Never,
+    /// It is where the transaction asks for that.
+    OnDemand,
+    /// It is unless the transaction asks for the other.
+    Always,
+}
+
+impl ForeignKey {
+    /// The index of the other table by which its rows are found.
+    pub fn index_of<'a>(&self, to: &'a Table) -> Option<&'a Index> {
+        to.all_indexes().find(|index| {
+            index.is_unique
+                && index.columns.len() == self.to_columns.len()
+                && index.columns.iter().all(|part| self.to_columns.contains(&part.column))
+        })
+    }
+}
+
+/// A foreign key's referential action.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OnChange {
+    /// The change is refused, if there is still such a row at the end of the statement.
+    #[default]
+    NoAction,
+    /// The change is refused.
+    Restrict,
+    /// The row changes with it, or is deleted.
+    Cascade,
+    /// Its columns become NULL.
+    SetNull,
+    /// Its columns get their defaults.
+    SetDefault,
+}
+
+impl OnChange {
+    /// Whether rows of its own table change.
+    pub fn changes(self) -> bool {
+        !matches!(self, Self::NoAction | Self::Restrict)
+    }
+}
+
+impl ForeignKey {
+    /// Whether a row with these values must have a parent. With `MATCH FULL`, one that is partly NULL must, and never has.
+    pub fn needs_parent(&self, values: &[Value]) -> bool {
+        if self.is_match_full {
+            !values.iter().all(Value::is_null)
+        } else {
+            !values.iter().any(Value::is_null)
+        }
+    }
+}

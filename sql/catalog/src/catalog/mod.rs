@@ -1,0 +1,439 @@
+//! What there is: schemas, tables, views and sequences. Each is a record of its own in the keyspace [`CATALOG`](crate::store::CATALOG), written
+//! by the same transactions that write rows. So `CREATE TABLE` can be rolled back, together with what was put into the table.
+//!
+//! A node keeps a copy of all records, and reads one number to learn whether it is still right (`trandb_sql_exec::kv::catalog::VERSION`).
+
+mod access;
+pub mod aggregates;
+pub mod auto_index;
+mod constraints;
+pub mod continuous;
+mod dependencies;
+pub mod extensions;
+mod footprint;
+pub mod graph;
+mod hypertable;
+mod index_options;
+mod inherit;
+pub mod jobs;
+mod objects;
+mod partition;
+mod partition_hash;
+mod policies;
+mod privileges;
+mod records;
+mod roles;
+pub mod routines;
+mod statistics;
+mod system;
+mod table;
+mod triggers;
+mod types;
+mod version_gate;
+
+pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, OnChange};
+pub use dependencies::{Dependency, Dependent};
+pub use footprint::{Footprint, Resource};
+pub use hypertable::TimeSpan;
+pub use hypertable::{Compression, Hypertable};
+pub use index_options::{IndexMethod, IndexOptions, OperatorClass};
+pub use objects::{Column, Identity, Schema, Sequence, SequenceFunction, View};
+pub use partition::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
+pub use partition::{Partitions, compare_limits};
+pub use partition_hash::{is_hashable, lookup3, partition_hash};
+pub use records::Object;
+pub use routines::{Routine, Volatility};
+pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
+pub use system::SystemTable;
+pub use table::{AtCommit, Held, ReplicaIdentity, Table};
+pub use trandb_sql_types::types::ObjectId;
+pub use triggers::Trigger;
+pub use triggers::{BuiltInTrigger, TriggerEvent, TriggerMode, TriggerTiming};
+pub use types::{Domain, DomainCheck, TypeKind, TypeReference, UserType, row_type_oid};
+pub use {access::*, policies::*, privileges::*, roles::*};
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::truncated;
+
+/// Numbers from here on are given to new objects; those below are PostgreSQL's own.
+pub const FIRST_ID: ObjectId = 16_384;
+
+/// The schemas that are always there.
+pub const PG_CATALOG: ObjectId = 11;
+/// The schema that tables are made in unless another one is named.
+pub const PUBLIC: ObjectId = 2200;
+/// The schema of the SQL standard's tables about tables.
+pub const INFORMATION_SCHEMA: ObjectId = 13_000;
+/// The schema of temporary tables: each session has its own ones there.
+pub const TEMPORARY: ObjectId = 13_001;
+/// The schema of the views of the extension `timescaledb`. It exists only with the extension.
+pub const TIMESCALEDB_INFORMATION: ObjectId = 15_930;
+
+/// Whether a field is left out of its record. So a record that uses no newer feature is one that earlier releases can read.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// All objects, as of one version.
+#[derive(Debug, Default, Clone)]
+pub struct Catalog {
+    /// Grows with each change.
+    pub version: i64,
+    /// The same for the session's temporary tables; zero without any.
+    pub temporary: u64,
+    /// The database whose objects are seen; none: the one that is always there.
+    pub database: Option<String>,
+    objects: BTreeMap<ObjectId, Object>,
+    names: BTreeMap<(ObjectId, String), ObjectId>,
+    /// The schemas among `objects`.
+    schema_records: BTreeMap<ObjectId, Arc<Schema>>,
+    types: types::Types,
+    pub access: AccessIndex,
+    /// Each parent table with each of its children.
+    inheritance: BTreeSet<(ObjectId, ObjectId)>,
+    partition_cache: partition::Cache,
+    /// The number of user-defined functions.
+    routine_count: usize,
+    system: &'static [&'static SystemTable],
+}
+
+/// Something that can stand in `FROM`.
+#[derive(Debug, Clone)]
+pub enum Relation {
+    /// A table.
+    Table(Arc<Table>),
+    /// A view.
+    View(Arc<View>),
+    /// A sequence.
+    Sequence(Arc<Sequence>),
+    /// A table about tables.
+    System(&'static SystemTable),
+}
+
+impl Relation {
+    /// Its number.
+    pub fn id(&self) -> ObjectId {
+        match self {
+            Self::Table(table) => table.id,
+            Self::View(view) => view.id,
+            Self::Sequence(sequence) => sequence.id,
+            Self::System(table) => table.id,
+        }
+    }
+}
+
+/// A name as a statement writes it, with or without a schema.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Name {
+    /// The schema.
+    pub schema: Option<String>,
+    /// The object.
+    pub name: String,
+}
+
+impl std::fmt::Display for Name {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.schema {
+            Some(schema) => write!(f, "{schema}.{}", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
+}
+
+impl Catalog {
+    /// Creates a catalog that has only these system tables.
+    pub fn new(system: &'static [&'static SystemTable]) -> Self {
+        Self { system, ..Self::default() }
+    }
+
+    /// Returns another version without objects.
+    pub fn emptied(&self, version: i64) -> Self {
+        Self { version, ..Self::new(self.system) }
+    }
+
+    pub fn system_tables(&self) -> impl Iterator<Item = &'static SystemTable> {
+        self.system
+            .iter()
+            .copied()
+            .filter(|table| table.extension().is_none_or(|name| self.has_extension(name)))
+    }
+
+    /// What a plan that was made for it goes by.
+    pub fn stamp(&self) -> (i64, u64) {
+        (self.version, self.temporary)
+    }
+
+    /// The same with the temporary tables of another one.
+    #[must_use]
+    pub fn with_temporary_of(mut self, other: &Self) -> Self {
+        other.objects().filter(|object| object.is_temporary()).cloned().for_each(|own| self.put(own));
+        self.temporary = other.temporary;
+        self.database.clone_from(&other.database);
+        self
+    }
+
+    /// The same as another database has it.
+    #[must_use]
+    pub fn of_database(&self, database: Option<String>) -> Self {
+        Self { database, ..self.clone() }
+    }
+
+    /// The name of the database whose objects are seen.
+    pub fn database_name(&self) -> &str {
+        self.database.as_deref().unwrap_or(trandb_sql_types::DATABASE)
+    }
+
+    /// Databases beside the one that is always there: number and name.
+    pub fn databases(&self) -> Vec<(ObjectId, String)> {
+        let public = self.schema_records.values().filter(|schema| schema.name == "public");
+        public.filter_map(|schema| Some((schema.id, schema.database.clone()?))).collect()
+    }
+
+    /// Whether a schema belongs to the database whose objects are seen.
+    fn is_own(&self, schema: ObjectId) -> bool {
+        match self.schema_records.get(&schema) {
+            Some(schema) => schema.database == self.database,
+            _ => schema != PUBLIC || self.database.is_none(),
+        }
+    }
+
+    /// Adds or replaces an object.
+    pub fn put(&mut self, object: Object) {
+        self.remove(object.id());
+        if let Some(name) = object.qualified_name() {
+            self.names.insert(name, object.id());
+        }
+        self.inheritance.extend(object.parents().iter().map(|parent| (*parent, object.id())));
+        self.routine_count += usize::from(matches!(object, Object::Function(_)));
+        if let Object::Schema(schema) = &object {
+            self.schema_records.insert(schema.id, schema.clone());
+        }
+        self.access.put(&object);
+        let id = object.id();
+        self.objects.insert(id, object);
+        self.define_types(id);
+    }
+
+    /// Removes an object.
+    pub fn remove(&mut self, id: ObjectId) {
+        self.partition_cache = partition::Cache::default();
+        let Some(object) = self.objects.remove(&id) else { return };
+        for parent in object.parents() {
+            self.inheritance.remove(&(*parent, id));
+        }
+        if let Some(name) = object.qualified_name().filter(|name| self.names.get(name) == Some(&id)) {
+            self.names.remove(&name);
+        }
+        self.routine_count -= usize::from(matches!(object, Object::Function(_)));
+        self.schema_records.remove(&id);
+        self.access.remove(&object);
+        self.forget_types(&object);
+    }
+
+    /// The object of that number.
+    pub fn object(&self, id: ObjectId) -> Option<&Object> {
+        self.objects.get(&id)
+    }
+
+    /// The objects of its database, without permanent access records.
+    pub fn objects(&self) -> impl Iterator<Item = &Object> {
+        self.objects.values().filter(|object| object.schema() != 0 && self.is_own(object.schema()))
+    }
+
+    /// All tables.
+    pub fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.objects().filter_map(|object| match object {
+            Object::Table(table) => Some(table),
+            _ => None,
+        })
+    }
+
+    /// The keyspaces of the tables and indexes of all databases.
+    pub fn all_keyspaces(&self) -> impl Iterator<Item = &str> {
+        let tables = self
+            .objects
+            .values()
+            .filter_map(|object| if let Object::Table(table) = object { Some(table) } else { None });
+        tables.flat_map(|table| table.keyspaces())
+    }
+
+    /// The table of that number.
+    pub fn table(&self, id: ObjectId) -> Option<&Arc<Table>> {
+        match self.objects.get(&id)? {
+            Object::Table(table) => Some(table),
+            _ => None,
+        }
+    }
+
+    /// The sequence of that number.
+    pub fn sequence(&self, id: ObjectId) -> Option<&Arc<Sequence>> {
+        match self.objects.get(&id)? {
+            Object::Sequence(sequence) => Some(sequence),
+            _ => None,
+        }
+    }
+
+    fn schema_names(&self) -> impl Iterator<Item = (ObjectId, &str)> {
+        let fixed = [
+            (PG_CATALOG, "pg_catalog"),
+            (PUBLIC, "public"),
+            (INFORMATION_SCHEMA, "information_schema"),
+            (TEMPORARY, "pg_temp_1"),
+        ];
+        let made = self
+            .schema_records
+            .values()
+            .filter(|schema| schema.database == self.database && !schema.is_dropped);
+        let fixed =
+            fixed.into_iter().filter(|(id, _)| self.is_own(*id) && !self.schema_records.contains_key(id));
+        let added = std::iter::once((TIMESCALEDB_INFORMATION, "timescaledb_information"))
+            .filter(|_| self.has_extension("timescaledb"));
+        fixed.chain(made.map(|schema| (schema.id, &*schema.name))).chain(added)
+    }
+
+    /// All schemas: number and name.
+    pub fn schemas(&self) -> Vec<(ObjectId, String)> {
+        self.schema_names().map(|(id, name)| (id, name.to_owned())).collect()
+    }
+
+    /// The schema of that name.
+    pub fn schema(&self, name: &str) -> Option<ObjectId> {
+        let name = if name == "pg_temp" { "pg_temp_1" } else { name };
+        self.schema_names().find(|(_, known)| *known == name).map(|(id, _)| id)
+    }
+
+    /// The name of a schema.
+    pub fn schema_name(&self, id: ObjectId) -> String {
+        self.schema_names().find(|(known, _)| *known == id).map_or("", |(_, name)| name).to_owned()
+    }
+
+    /// What a name in a schema stands for: a table, a view, a sequence or an index.
+    pub fn named(&self, schema: ObjectId, name: &str) -> Option<&Object> {
+        self.names.get(&(schema, name.to_owned())).and_then(|id| self.objects.get(id))
+    }
+
+    /// The names in all databases that are too long for an identifier.
+    pub fn long_names(&self) -> BTreeSet<&str> {
+        let mut names: Vec<&String> = Vec::new();
+        for object in self.objects.values() {
+            match object {
+                Object::Schema(schema) => names.extend(schema.database.iter().chain([&schema.name])),
+                Object::Table(table) => {
+                    names.extend(table.columns.iter().map(|column| &column.name));
+                    names.extend(table.all_indexes().map(|index| &index.name));
+                    names.extend(table.checks.iter().map(|check| &check.name));
+                    names.extend(table.foreign_keys.iter().map(|key| &key.name));
+                }
+                Object::View(view) => names.extend(view.columns.iter().map(|(name, ..)| name)),
+                _ => {}
+            }
+        }
+        names.extend(self.names.keys().map(|(_, name)| name));
+        names.into_iter().map(String::as_str).filter(|name| truncated(name) != *name).collect()
+    }
+
+    /// Whether a name is taken, by an index, too.
+    pub fn is_taken(&self, schema: ObjectId, name: &str) -> bool {
+        self.named(schema, name).is_some() || self.index_named(schema, name).is_some()
+    }
+
+    /// An index and its table.
+    pub fn index_named(&self, schema: ObjectId, name: &str) -> Option<(&Arc<Table>, &Index)> {
+        let tables = self.tables().filter(|table| table.schema == schema);
+        tables.into_iter().find_map(|table| {
+            table.all_indexes().find(|index| index.name == name).map(|index| (table, index))
+        })
+    }
+
+    /// The schemas in which a name is looked for, in order.
+    pub fn schemas_of(&self, name: &Name, path: &[String]) -> Vec<ObjectId> {
+        match &name.schema {
+            Some(schema) => self.schema(schema).into_iter().collect(),
+            None => {
+                let mut schemas = vec![TEMPORARY, PG_CATALOG];
+                for schema in path.iter().filter_map(|schema| self.schema(schema)) {
+                    // A path that ends with `pg_temp` keeps temporary tables from hiding others.
+                    schemas.retain(|implicit| schema != TEMPORARY || *implicit != TEMPORARY);
+                    schemas.push(schema);
+                }
+                schemas
+            }
+        }
+    }
+
+    /// What a name in `FROM` stands for. Schemas in `path` are looked through in order, after temporary tables and `pg_catalog`.
+    ///
+    /// # Errors
+    /// `42P01`, and `3F000` for an unknown schema.
+    pub fn relation(&self, name: &Name, path: &[String]) -> Result<Relation> {
+        match self.relation_or_graph(name, path)? {
+            Relation::View(view) if view.graph.is_some() => Err(graph::not_a_relation(&view.name)),
+            relation => Ok(relation),
+        }
+    }
+
+    pub fn relation_or_graph(&self, name: &Name, path: &[String]) -> Result<Relation> {
+        self.find_relation(name, path)?.ok_or_else(|| {
+            SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))
+        })
+    }
+
+    /// The same; none where there is no such relation.
+    ///
+    /// # Errors
+    /// As of [`Self::relation`].
+    pub fn find_relation(&self, name: &Name, path: &[String]) -> Result<Option<Relation>> {
+        let schemas = self.schemas_of(name, path);
+        if schemas.is_empty() {
+            let message = format!("relation \"{name}\" does not exist");
+            return Err(SqlError::new(state::UNDEFINED_TABLE, message));
+        }
+        let found = schemas.into_iter().find_map(|schema| {
+            if let Some(table) =
+                self.system.iter().find(|table| table.schema == schema && table.name == name.name)
+                && (schema != PG_CATALOG || table.extension().is_none())
+            {
+                return Some(Relation::System(table));
+            }
+            match self.named(schema, &name.name)? {
+                Object::Table(table) => Some(Relation::Table(table.clone())),
+                Object::View(view) => Some(Relation::View(view.clone())),
+                Object::Sequence(sequence) => Some(Relation::Sequence(sequence.clone())),
+                _ => None,
+            }
+        });
+        Ok(found.or_else(|| self.extension_relation(name).map(Relation::System)))
+    }
+
+    /// The schema in which a new object is made, and its name.
+    ///
+    /// # Errors
+    /// `3F000` where there is no such schema, `42501` in those that hold no objects of users.
+    pub fn place(&self, name: &Name, path: &[String]) -> Result<(ObjectId, String)> {
+        let schema = match &name.schema {
+            Some(schema) => self.schema(schema).ok_or_else(|| {
+                SqlError::new(state::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"))
+            })?,
+            None => path.iter().find_map(|schema| self.schema(schema)).ok_or_else(|| {
+                SqlError::new(state::INVALID_SCHEMA_NAME, "no schema has been selected to create in")
+            })?,
+        };
+        if schema == TEMPORARY {
+            return Err(SqlError::unsupported("this kind of temporary object"));
+        }
+        if matches!(schema, PG_CATALOG | INFORMATION_SCHEMA | TIMESCALEDB_INFORMATION) {
+            let schema = self.schema_name(schema);
+            let message = format!("permission denied for schema {schema}");
+            return Err(SqlError::new(state::INSUFFICIENT_PRIVILEGE, message));
+        }
+        Ok((schema, name.name.clone()))
+    }
+
+    /// Foreign keys of other tables, or of the same one, that refer to a table.
+    pub fn references_to(&self, table: ObjectId) -> Vec<(Arc<Table>, ForeignKey)> {
+        let all = self.tables().flat_map(|from| from.foreign_keys.iter().map(move |key| (from, key)));
+        all.filter(|(_, key)| key.to == table).map(|(from, key)| (from.clone(), key.clone())).collect()
+    }
+}

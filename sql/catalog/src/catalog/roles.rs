@@ -1,0 +1,160 @@
+//! Users, roles and privileges, as the cluster stores them.
+
+use super::{Acl, ObjectId, Privileges, merge_acl};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Key-value rights on a keyspace.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Grant {
+    /// By name: `read`, `scan`, `write`, `delete`, `admin`, `users`.
+    pub rights: BTreeSet<String>,
+    /// The keyspace; none: all.
+    pub keyspace: Option<String>,
+    /// The prefix of the keys.
+    pub prefix: String,
+}
+
+/// A holder of privileges. The cluster has separate namespaces for users and roles.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Grantee {
+    /// Every user.
+    Public,
+    /// One user.
+    User(String),
+    /// The members of a role.
+    Role(String),
+}
+
+/// A role that can log in.
+#[derive(Debug, Default, Clone)]
+pub struct User {
+    /// Never reused.
+    pub id: u32,
+    /// The roles that it is a member of.
+    pub roles: BTreeSet<String>,
+    /// Its connection limit on each node.
+    pub connections: Option<u32>,
+}
+
+/// All users, roles and privileges.
+#[derive(Debug, Default, Clone)]
+pub struct Roles {
+    /// By name.
+    pub users: BTreeMap<String, User>,
+    /// The key-value grants of each role.
+    pub roles: BTreeMap<String, Vec<Grant>>,
+    /// The privileges on SQL objects.
+    pub acls: BTreeMap<Grantee, Acl>,
+    /// False in cluster version 1, which stores privileges as key-value grants.
+    pub supports_acls: bool,
+}
+
+impl Roles {
+    /// Whether there is a user or a role of that name.
+    pub fn has(&self, name: &str) -> bool {
+        self.users.contains_key(name) || self.roles.contains_key(name)
+    }
+
+    pub fn has_marker(&self, grantee: &Grantee, id: ObjectId, marker: Privileges) -> bool {
+        self.acls.get(grantee).and_then(|acl| acl.get(&id)).is_some_and(|bits| bits.contains(marker))
+    }
+
+    /// Whether a record of the catalog belongs to the present user or role of this name.
+    pub fn has_record(&self, name: &str, id: ObjectId) -> bool {
+        let grantees = [Grantee::User(name.to_owned()), Grantee::Role(name.to_owned())];
+        grantees.iter().any(|grantee| self.has_marker(grantee, id, Privileges::ROLE_MARKER))
+    }
+
+    /// Applies a change as the cluster would, without its checks.
+    pub fn apply(&mut self, change: RoleChange) {
+        match change {
+            RoleChange::PutUser { name, roles, connections, .. } => {
+                let id = self.users.values().map(|user| user.id).max().unwrap_or(0) + 1;
+                let new = User { id, roles: roles.unwrap_or_default(), connections: None };
+                let user = self.users.entry(name).or_insert(new);
+                user.connections = connections.unwrap_or(user.connections);
+            }
+            RoleChange::Membership { user, role, is_member } => {
+                if let Some(user) = self.users.get_mut(&user) {
+                    user.roles.remove(&role);
+                    user.roles.extend(is_member.then_some(role));
+                }
+            }
+            RoleChange::DropUser(name) => {
+                self.users.remove(&name);
+                self.acls.remove(&Grantee::User(name));
+            }
+            RoleChange::PutRole { name, grants, .. } => drop(self.roles.insert(name, grants)),
+            RoleChange::DropRole(name) => {
+                self.roles.remove(&name);
+                self.acls.remove(&Grantee::Role(name));
+            }
+            RoleChange::Acls(changes) => changes.into_iter().for_each(|change| self.change_acl(change)),
+        }
+    }
+
+    fn change_acl(&mut self, AclChange { grantee, grant, revoke, converted }: AclChange) {
+        if let (Grantee::Role(name), Some((_, grants))) = (&grantee, converted) {
+            self.roles.insert(name.clone(), grants);
+        }
+        let acl = self.acls.entry(grantee).or_default();
+        merge_acl(acl, &grant);
+        acl.retain(|id, held| {
+            *held = *held - revoke.get(id).copied().unwrap_or_default();
+            !held.is_empty()
+        });
+    }
+}
+
+/// A change to the access control list of one grantee. Revocations are applied last.
+#[derive(Debug, Clone, PartialEq)]
+pub struct AclChange {
+    /// Whose list changes.
+    pub grantee: Grantee,
+    /// Privileges to add.
+    pub grant: Acl,
+    /// Privileges to remove.
+    pub revoke: Acl,
+    /// A role's key-value grants before and after some of them were converted into `grant`.
+    pub converted: Option<(Vec<Grant>, Vec<Grant>)>,
+}
+
+/// A change to users, roles or privileges.
+#[derive(Debug, Clone, PartialEq)]
+pub enum RoleChange {
+    /// Creates or alters a user.
+    PutUser {
+        /// Its name.
+        name: String,
+        /// Its password; none: unchanged.
+        password: Option<String>,
+        /// The roles of a new user; none: the user exists.
+        roles: Option<BTreeSet<String>>,
+        /// Its connection limit; none: unchanged.
+        connections: Option<Option<u32>>,
+    },
+    /// Adds a user to a role, or removes it.
+    Membership {
+        /// The user's name.
+        user: String,
+        /// The role's name.
+        role: String,
+        /// Whether it is a member afterwards.
+        is_member: bool,
+    },
+    /// Drops a user.
+    DropUser(String),
+    /// Creates a role, or replaces its key-value grants.
+    PutRole {
+        /// Its name.
+        name: String,
+        /// All of its grants.
+        grants: Vec<Grant>,
+        /// Its previous grants. The change fails if they differ.
+        was: Vec<Grant>,
+    },
+    /// Drops a role.
+    DropRole(String),
+    /// Changes access control lists atomically.
+    Acls(Vec<AclChange>),
+}

@@ -1,0 +1,276 @@
+//! What `ANALYZE` has found out about the rows of a table. Plans go by it, and people see it in `pg_stats`.
+
+use super::{Column, Table};
+use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
+use std::mem::discriminant;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::{Comparison, Row, Value, compare, from_text, to_text};
+
+/// Values that are listed with their shares, and parts into which the others are divided, at the most.
+const LISTED_MAX: usize = 50;
+
+/// Bytes of a value that is listed.
+const TEXT_MAX: usize = 200;
+
+/// How much more often than on average a value must be there to be listed.
+const COMMON: f64 = 1.25;
+
+/// Of a table.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct TableStatistics {
+    /// How many rows it had.
+    pub rows: u64,
+    /// When that was, in microseconds since 2000.
+    pub at: i64,
+    /// Of its columns.
+    pub columns: Vec<ColumnStatistics>,
+}
+
+/// Of a column. Values are written as texts.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ColumnStatistics {
+    /// The column's number.
+    pub column: u32,
+    /// Which share of the rows has none.
+    pub nulls: f64,
+    /// How many bytes a value takes, on average.
+    pub width: u32,
+    /// How many different values there are.
+    pub distinct: f64,
+    /// Values that many rows have, the most common first, each with its share of all rows.
+    pub common: Vec<(String, f64)>,
+    /// Values that divide the rows with others into equal parts, the least and the greatest among them.
+    pub bounds: Vec<String>,
+}
+
+impl TableStatistics {
+    /// Made of some of the rows, that were chosen by chance, and the number of all of them.
+    pub fn new(table: &Table, sample: &[Row], rows: u64, at: i64) -> Self {
+        let places = table.columns.iter().enumerate().filter(|(_, column)| !column.is_dropped);
+        let columns = places.map(|(place, column)| {
+            ColumnStatistics::new(column, sample.iter().map(|row| &row[place]).collect(), rows)
+        });
+        Self { rows, at, columns: columns.collect() }
+    }
+
+    /// How many pages of 8 KiB its rows would fill.
+    pub fn pages(&self) -> u64 {
+        let width: u64 = self.columns.iter().map(|column| u64::from(column.width)).sum();
+        (self.rows * (width + 24)).div_ceil(8192)
+    }
+
+    /// Those of a column.
+    pub fn of(&self, column: u32) -> Option<&ColumnStatistics> {
+        self.columns.iter().find(|statistics| statistics.column == column)
+    }
+}
+
+impl ColumnStatistics {
+    fn new(column: &Column, sample: Vec<&Value>, rows: u64) -> Self {
+        let size = sample.len().max(1) as f64;
+        let mut values: Vec<&Value> = sample.into_iter().filter(|value| !value.is_null()).collect();
+        let nulls = 1.0 - values.len() as f64 / size;
+        let bytes: usize = values.iter().map(|value| value.weight()).sum();
+        let width = (bytes / values.len().max(1)).saturating_sub(size_of::<Value>() / 2) as u32;
+        let ty = column.ty();
+        if matches!(ty, Type::Json | Type::Jsonb) {
+            let distinct = rows as f64 * (1.0 - nulls);
+            return Self {
+                column: column.id,
+                nulls,
+                width,
+                distinct,
+                common: Vec::new(),
+                bounds: Vec::new(),
+            };
+        }
+        values.sort_by(|left, right| compare(left, right));
+        let mut groups: Vec<(&Value, usize)> = Vec::new();
+        for value in &values {
+            match groups.last_mut() {
+                Some((last, count)) if compare(last, value).is_eq() => *count += 1,
+                _ => groups.push((value, 1)),
+            }
+        }
+        let distinct = distinct(&groups, values.len(), rows as f64 * (1.0 - nulls));
+        let text = |value: &Value| Some(to_text(value, ty)).filter(|text| text.len() <= TEXT_MAX);
+
+        let average = values.len() as f64 / groups.len().max(1) as f64;
+        let lists_all = groups.len() <= LISTED_MAX && (groups.len() as f64) >= distinct;
+        let is_common = |count: usize| count > 1 && (lists_all || count as f64 > COMMON * average);
+        let mut common: Vec<(&Value, usize)> =
+            groups.iter().copied().filter(|(_, count)| is_common(*count)).collect();
+        common.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        common.truncate(LISTED_MAX);
+
+        let is_listed = |value: &Value| common.iter().any(|(other, _)| compare(other, value).is_eq());
+        let others: Vec<&Value> = groups
+            .iter()
+            .filter(|(value, _)| !is_listed(value))
+            .flat_map(|(value, count)| std::iter::repeat_n(*value, *count))
+            .collect();
+        let parts = LISTED_MAX.min(others.len().saturating_sub(1));
+        let bound = |at: usize| others[at * (others.len() - 1) / parts];
+        let bounds = if parts == 0 { Vec::new() } else { (0..=parts).map(bound).collect() };
+        Self {
+            column: column.id,
+            nulls,
+            width,
+            distinct,
+            common: common
+                .iter()
+                .filter_map(|(value, count)| Some((text(value)?, *count as f64 / size)))
+                .collect(),
+            bounds: bounds.into_iter().filter_map(text).collect(),
+        }
+    }
+
+    /// The share of rows that have one of the values that are not listed.
+    fn others(&self) -> f64 {
+        let listed: f64 = self.common.iter().map(|(_, share)| share).sum();
+        (1.0 - self.nulls - listed).max(0.0)
+    }
+
+    /// The share of rows that have this value; none: one that is not known yet.
+    pub fn equal(&self, value: Option<&Value>, ty: Type) -> f64 {
+        let Some(value) = value else { return (1.0 - self.nulls) / self.distinct.max(1.0) };
+        let is_it = |text: &str| order(text, value, ty).is_some_and(Ordering::is_eq);
+        match self.common.iter().find(|(text, _)| is_it(text)) {
+            Some((_, share)) => *share,
+            None => self.others() / (self.distinct - self.common.len() as f64).max(1.0),
+        }
+    }
+
+    /// The share of rows for which `<`, `<=`, `>` or `>=` with this value holds.
+    pub fn compared(&self, op: Comparison, value: &Value, ty: Type) -> f64 {
+        let holds = |text: &str| order(text, value, ty).is_some_and(|order| op.holds(order));
+        let of_common: f64 = self.common.iter().filter(|(text, _)| holds(text)).map(|(_, share)| share).sum();
+        let parts = self.bounds.len().saturating_sub(1).max(1) as f64;
+        let is_less = matches!(op, Comparison::Less | Comparison::LessOrEqual);
+        let bucket = self.bounds.partition_point(|text| holds(text) == is_less);
+        let position = self.position(bucket, value, ty).unwrap_or(0.5);
+        let holding = match is_less {
+            true => bucket as f64 - 1.0 + position,
+            false => (self.bounds.len() - bucket) as f64 - position,
+        };
+        of_common + self.others() * (holding / parts).clamp(0.0, 1.0)
+    }
+
+    /// Where a number lies in the histogram bucket that ends with the bound `upper`, from 0 to 1.
+    fn position(&self, upper: usize, value: &Value, ty: Type) -> Option<f64> {
+        let bound = |at: usize| self.bounds.get(at).filter(|_| ty.is_number())?.parse::<f64>().ok();
+        let (low, high) = (bound(upper.checked_sub(1)?)?, bound(upper)?);
+        Some((to_text(value, ty).parse::<f64>().ok()? - low) / (high - low)).filter(|share| share.is_finite())
+    }
+}
+
+/// How a listed value stands to another one; none if they cannot be compared any more.
+fn order(text: &str, value: &Value, ty: Type) -> Option<Ordering> {
+    let listed = from_text(text, ty).ok()?;
+    (discriminant(&listed) == discriminant(value)).then(|| compare(&listed, value))
+}
+
+/// How many different values all rows have, as far as a part of them tells: by Haas and Stokes, as PostgreSQL has it.
+fn distinct(groups: &[(&Value, usize)], sample: usize, rows: f64) -> f64 {
+    let once = groups.iter().filter(|(_, count)| *count == 1).count() as f64;
+    let (found, sample) = (groups.len() as f64, sample as f64);
+    if once == sample {
+        return rows;
+    }
+    let estimated = sample * found / (sample - once + once * sample / rows.max(1.0));
+    estimated.clamp(found, rows.max(found))
+}
+
+/// Rows by which statistics are made: each has the same chance to be among them.
+#[derive(Debug, Default)]
+pub struct Sample {
+    /// The rows.
+    pub rows: Vec<Row>,
+    /// How many there were to choose from.
+    pub seen: u64,
+}
+
+impl Sample {
+    /// As many rows as are kept.
+    pub const ROWS_MAX: usize = 10_000;
+
+    /// Where the next row is kept, if it is.
+    pub fn next(&mut self, random: u64) -> Option<usize> {
+        self.seen += 1;
+        let at = if self.rows.len() < Self::ROWS_MAX { self.rows.len() as u64 } else { random % self.seen };
+        Some(at as usize).filter(|at| *at < Self::ROWS_MAX)
+    }
+
+    /// Keeps a row there.
+    pub fn keep(&mut self, at: usize, row: Row) {
+        match self.rows.get_mut(at) {
+            Some(kept) => *kept = row,
+            None => self.rows.push(row),
+        }
+    }
+}
+
+/// Whether so many changes are worth new statistics.
+pub fn is_due(table: &Table, changed: u64) -> bool {
+    match &table.statistics {
+        None => changed >= 500,
+        Some(old) => changed >= 50 + old.rows / 10,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(values: impl Iterator<Item = i64>, rows: u64) -> ColumnStatistics {
+        let column: Column =
+            serde_json::from_str(r#"{"id": 1, "name": "a", "type_id": 20}"#).expect("a column");
+        let values: Vec<Value> = values.map(Value::Int).collect();
+        ColumnStatistics::new(&column, values.iter().collect(), rows)
+    }
+
+    #[test]
+    fn shares_are_estimated() {
+        let near =
+            |estimate: f64, truth: f64| assert!((estimate - truth).abs() < 0.02, "{estimate}, not {truth}");
+        let numbers = of(0..1000, 100_000);
+        assert_eq!((numbers.distinct, numbers.common.len()), (100_000.0, 0));
+        near(numbers.compared(Comparison::Less, &Value::Int(250), Type::Int8), 0.25);
+        near(numbers.compared(Comparison::GreaterOrEqual, &Value::Int(900), Type::Int8), 0.1);
+        near(numbers.compared(Comparison::Less, &Value::Int(-5), Type::Int8), 0.0);
+        near(numbers.equal(Some(&Value::Int(7)), Type::Int8), 0.0);
+        // One value in half of the rows, ten others in the rest.
+        let mixed = of((0..1000).map(|at| if at % 2 == 0 { 7 } else { 100 + at % 10 }), 1000);
+        near(mixed.equal(Some(&Value::Int(7)), Type::Int8), 0.5);
+        near(mixed.equal(Some(&Value::Int(101)), Type::Int8), 0.1);
+        near(mixed.compared(Comparison::Greater, &Value::Int(50), Type::Int8), 0.5);
+        assert_eq!(mixed.distinct, 6.0);
+    }
+
+    #[test]
+    fn the_estimate_of_a_range_does_not_depend_on_where_the_buckets_end() {
+        let numbers = of(0..1000, 1000);
+        for low in 90..130 {
+            let share = |op, value| numbers.compared(op, &Value::Int(value), Type::Int8);
+            let estimate = share(Comparison::GreaterOrEqual, low) + share(Comparison::Less, low + 30) - 1.0;
+            assert!((estimate - 0.03).abs() < 0.002, "{estimate} from {low}");
+        }
+    }
+
+    #[test]
+    fn every_row_has_the_same_chance() {
+        let mut sample = Sample::default();
+        let mut random = 1_u64;
+        for number in 0..5 * Sample::ROWS_MAX as i64 {
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            if let Some(at) = sample.next(random >> 20) {
+                sample.keep(at, vec![Value::Int(number)]);
+            }
+        }
+        assert_eq!((sample.rows.len(), sample.seen), (Sample::ROWS_MAX, 5 * Sample::ROWS_MAX as u64));
+        let late =
+            sample.rows.iter().filter(|row| row[0].as_int() >= Some(4 * Sample::ROWS_MAX as i64)).count();
+        assert!((1800..2200).contains(&late), "{late} of the last fifth");
+    }
+}

@@ -1,0 +1,291 @@
+//! The record of a table.
+
+use super::{
+    Check, Column, Deferral, Dependency, ForeignKey, Index, IndexColumn, ObjectId, PartitionBound,
+    PartitionKey, RowSecurity, TableStatistics, Trigger, is_default,
+};
+use crate::store::{Part, is_exact};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+
+/// A table.
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Table {
+    /// Its number.
+    pub id: ObjectId,
+    /// The schema that it is in.
+    pub schema: ObjectId,
+    /// Its name.
+    pub name: String,
+    /// Its columns in order, dropped ones among them.
+    pub columns: Vec<Column>,
+    /// Where its rows are, by their key. One without a primary key has a hidden column for that.
+    pub rows: Index,
+    /// Its other indexes.
+    #[serde(default)]
+    pub indexes: Vec<Index>,
+    /// Its check constraints.
+    #[serde(default)]
+    pub checks: Vec<Check>,
+    /// Rows of other tables that must be there.
+    #[serde(default)]
+    pub foreign_keys: Vec<ForeignKey>,
+    /// What somebody wrote about it, or about a column, an index or a constraint with that number.
+    #[serde(default)]
+    pub comments: Vec<(u32, String)>,
+    /// What `ANALYZE` has found out about its rows.
+    #[serde(default)]
+    pub statistics: Option<Arc<TableStatistics>>,
+    /// The query whose rows it holds, where it is a materialized view.
+    #[serde(default)]
+    pub holds: Option<Box<Held>>,
+    /// Set for a materialized view that is a continuous aggregate.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub continuous: Option<Box<super::continuous::Continuous>>,
+    /// Set for a hypertable.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hypertable: Option<Box<super::Hypertable>>,
+    /// A table rewrite blocks writers until this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_until: Option<i64>,
+    /// The dependencies of its stored definitions. None below cluster version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dependencies: Option<Vec<Dependency>>,
+    /// Rows were written before the commit that created it or its keyspaces, so an older snapshot could see some of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ingested: bool,
+    /// What becomes of a temporary table when a transaction has committed.
+    #[serde(skip)]
+    pub at_commit: AtCommit,
+    /// The tables that it inherits from, or the one table that it is a partition of.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub parents: Vec<ObjectId>,
+    /// Set for a partitioned table, whose own keyspaces stay empty.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub partition_key: Option<PartitionKey>,
+    /// Set for a partition.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub bound: Option<PartitionBound>,
+    /// Declared `UNLOGGED`. Its rows are as durable as all others.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_unlogged: bool,
+    /// PostgreSQL's storage parameters, which are only shown.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: Vec<(String, String)>,
+    /// The composite type of a typed table.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub of_type: Option<u32>,
+    /// Only shown: change feeds do not depend on it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replica_identity: ReplicaIdentity,
+    /// The index of `CLUSTER`. Rows are always stored in the order of their primary key.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub clustered_on: Option<ObjectId>,
+    /// Its triggers.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub triggers: Vec<Trigger>,
+    /// The foreign keys whose checks and actions on this table `DISABLE TRIGGER ALL` has disabled.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub disabled_foreign_keys: Vec<ObjectId>,
+    /// The advisor's decisions about its automatic indexes, the oldest first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub index_decisions: Vec<super::auto_index::Decision>,
+    /// Its row-level security.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub security: RowSecurity,
+    /// Its retention, compression and refresh policies.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub jobs: Vec<super::jobs::Job>,
+}
+
+/// The query of a materialized view, and whether the view has its rows.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Held {
+    /// The query.
+    pub query: String,
+    /// Tables and views that it reads.
+    pub needs: Vec<ObjectId>,
+    /// It has its rows. One that has not cannot be read.
+    pub is_there: bool,
+}
+
+/// The value of `REPLICA IDENTITY`.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReplicaIdentity {
+    /// The primary key.
+    #[default]
+    Default,
+    /// All columns.
+    Full,
+    /// No columns.
+    Nothing,
+    /// The columns of this index.
+    Index(ObjectId),
+}
+
+/// See [`Table::at_commit`].
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub enum AtCommit {
+    /// It stays as it is.
+    #[default]
+    Keep,
+    /// Its rows go.
+    Empty,
+    /// It goes.
+    Drop,
+}
+
+impl Table {
+    /// All keyspaces that belong to it.
+    pub fn keyspaces(&self) -> impl Iterator<Item = &str> {
+        let indexes = std::iter::once(&self.rows).chain(&self.indexes).map(|index| &*index.keyspace);
+        indexes
+            .chain(self.batch_keyspace().map(|batches| &**batches))
+            .chain(self.continuous.iter().map(|continuous| &*continuous.log))
+    }
+
+    /// Whether rows that were written by this definition are as a later one wants them: no index lacks them, and they keep to all rules.
+    pub fn writes_as(&self, later: &Self) -> bool {
+        self.writes_as_declared(later) && later.automatic_indexes().all(|index| self.maintains(index))
+    }
+
+    /// The same, apart from automatic indexes.
+    pub fn writes_as_declared(&self, later: &Self) -> bool {
+        self.rows.keyspace == later.rows.keyspace
+            && later.indexes.iter().all(|index| index.is_automatic || self.maintains(index))
+            && self.keeps_to_rules_of(later)
+    }
+
+    /// Whether writers by this definition treat an index as a later definition wants.
+    pub fn maintains(&self, index: &Index) -> bool {
+        self.indexes
+            .iter()
+            .any(|known| known.keyspace == index.keyspace && known.only_deletes == index.only_deletes)
+    }
+
+    /// Whether it has all rules for rows that a later definition has.
+    pub fn keeps_to_rules_of(&self, later: &Self) -> bool {
+        later.checks.iter().all(|check| self.checks.iter().any(|known| known.id == check.id))
+            && later.foreign_keys.iter().all(|key| self.foreign_keys.iter().any(|known| known.id == key.id))
+            && self.has_not_nulls_of(later)
+            && self.has_deferrable_keys_of(later)
+    }
+
+    pub fn has_not_nulls_of(&self, later: &Self) -> bool {
+        let mut required = later.columns.iter().filter(|column| column.not_null && !column.is_dropped);
+        required.all(|column| self.column(column.id).map_or(column.missing.is_some(), |known| known.not_null))
+    }
+
+    pub fn has_deferrable_keys_of(&self, later: &Self) -> bool {
+        later.indexes.iter().all(|index| !self.lacks_deferrable_key(index))
+    }
+
+    fn lacks_deferrable_key(&self, index: &Index) -> bool {
+        index.deferral != Deferral::Never && self.indexes.iter().all(|known| known.id != index.id)
+    }
+
+    /// Forgets the rules that an earlier definition had not.
+    pub fn take_rules_back(&mut self, earlier: &Self) {
+        self.checks.retain(|check| earlier.checks.iter().any(|known| known.id == check.id));
+        self.foreign_keys.retain(|key| earlier.foreign_keys.iter().any(|known| known.id == key.id));
+        self.remove_indexes(|index| earlier.lacks_deferrable_key(index));
+        for column in &mut self.columns {
+            column.not_null &= earlier.column(column.id).is_some_and(|known| known.not_null);
+        }
+    }
+
+    /// Whether writers have to wait.
+    pub fn is_paused(&self, now: i64) -> bool {
+        self.paused_until.is_some_and(|until| now < until)
+    }
+
+    /// The column of that name.
+    pub fn column_named(&self, name: &str) -> Option<&Column> {
+        self.columns.iter().find(|column| column.is_visible() && column.name == name)
+    }
+
+    /// The column of that number.
+    pub fn column(&self, id: u32) -> Option<&Column> {
+        self.columns.iter().find(|column| column.id == id && !column.is_dropped)
+    }
+
+    /// Where a column stands among all of the table's columns.
+    pub fn place(&self, id: u32) -> Option<usize> {
+        self.columns.iter().position(|column| column.id == id && !column.is_dropped)
+    }
+
+    /// The letter for it in the column `relkind` of `pg_class`.
+    pub fn letter(&self) -> &'static str {
+        match self.holds {
+            Some(_) => "m",
+            None if self.is_partitioned() => "p",
+            None => "r",
+        }
+    }
+
+    /// Whether a row is in an index.
+    pub fn is_in(&self, index: &Index, row: &[Value]) -> bool {
+        let holds = |id| self.place(id).is_some_and(|place| row[place].is_true());
+        index.only_if.is_none_or(holds)
+    }
+
+    /// Removes indexes, with the hidden columns that only they need.
+    pub fn remove_indexes(&mut self, is_meant: impl Fn(&Index) -> bool) {
+        self.indexes.retain(|index| !is_meant(index));
+        let needed: Vec<u32> = self
+            .indexes
+            .iter()
+            .flat_map(Index::needs)
+            .chain(self.partition_columns().iter().copied())
+            .collect();
+        for column in self.columns.iter_mut().filter(|column| column.is_computed()) {
+            column.is_dropped |= !needed.contains(&column.id);
+        }
+    }
+
+    /// The indexes that users have declared, the primary key first.
+    pub fn all_indexes(&self) -> impl Iterator<Item = &Index> {
+        let declared = self.indexes.iter().filter(|index| !index.is_automatic);
+        std::iter::once(&self.rows).filter(|rows| rows.is_constraint).chain(declared)
+    }
+
+    /// Returns the index of its rows, and all others.
+    pub fn indexes_mut(&mut self) -> impl Iterator<Item = &mut Index> {
+        std::iter::once(&mut self.rows).chain(&mut self.indexes)
+    }
+
+    pub fn constraint_names(&self) -> impl Iterator<Item = &str> {
+        let keys = self.all_indexes().filter(|index| index.is_constraint).map(|index| &*index.name);
+        keys.chain(self.checks.iter().map(|check| &*check.name))
+            .chain(self.foreign_keys.iter().map(|key| &*key.name))
+    }
+
+    pub fn has_constraint(&self, name: &str) -> bool {
+        self.constraint_names().any(|own| own == name)
+    }
+
+    pub fn next_column_id(&self) -> u32 {
+        self.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1
+    }
+
+    /// Whether it has a primary key.
+    pub fn has_primary_key(&self) -> bool {
+        self.rows.is_constraint
+    }
+
+    /// The parts of an index's key.
+    pub fn parts(&self, index: &Index) -> Vec<Part> {
+        let part = |column: &IndexColumn| {
+            let ty = self.column(column.column).map_or(Type::Unknown, Column::ty);
+            Part { ty, descending: column.descending }
+        };
+        index.columns.iter().map(part).collect()
+    }
+
+    /// Whether a column's value stands in the row's key alone.
+    pub fn is_in_key(&self, column: &Column) -> bool {
+        is_exact(column.ty()) && self.rows.columns.iter().any(|part| part.column == column.id)
+    }
+}

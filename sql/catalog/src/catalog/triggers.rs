@@ -1,0 +1,160 @@
+//! Triggers. They are part of the record of their table or view.
+
+use super::{Catalog, Deferral, Object, ObjectId, Table, View};
+use serde::{Deserialize, Serialize};
+
+/// A trigger. It needs cluster version 6.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Trigger {
+    pub id: ObjectId,
+    pub name: String,
+    pub timing: TriggerTiming,
+    /// Sorted.
+    pub events: Vec<TriggerEvent>,
+    /// The column numbers of `UPDATE OF`.
+    pub columns: Vec<u32>,
+    pub is_per_row: bool,
+    /// The text of `WHEN`, over `old` and `new`.
+    pub condition: Option<String>,
+    /// A user-defined function, or a built-in one.
+    pub function: ObjectId,
+    pub arguments: Vec<String>,
+    /// The names of its transition tables.
+    pub old_table: Option<String>,
+    pub new_table: Option<String>,
+    /// Set for a constraint trigger.
+    pub deferral: Option<Deferral>,
+    /// The table after `FROM` of a constraint trigger.
+    pub referenced: Option<ObjectId>,
+    pub mode: TriggerMode,
+    /// The trigger of the partitioned table that it is a clone of.
+    pub parent: Option<ObjectId>,
+    pub comment: Option<String>,
+}
+
+/// When a trigger fires, relative to its event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TriggerTiming {
+    Before,
+    After,
+    InsteadOf,
+}
+
+/// The operations that fire triggers, in the order in which a definition lists them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum TriggerEvent {
+    Insert,
+    Delete,
+    Update,
+    Truncate,
+}
+
+/// The values of `session_replication_role` under which a trigger fires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TriggerMode {
+    Origin,
+    Replica,
+    Always,
+    Disabled,
+}
+
+/// A trigger function that is part of `pg_catalog`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BuiltInTrigger {
+    pub id: ObjectId,
+    pub name: &'static str,
+}
+
+impl BuiltInTrigger {
+    pub const SUPPRESS_REDUNDANT_UPDATES: Self =
+        Self { id: 1291, name: "suppress_redundant_updates_trigger" };
+    pub const ALL: [Self; 3] = [
+        Self::SUPPRESS_REDUNDANT_UPDATES,
+        Self { id: 3752, name: "tsvector_update_trigger" },
+        Self { id: 3753, name: "tsvector_update_trigger_column" },
+    ];
+
+    pub fn with_id(id: ObjectId) -> Option<Self> {
+        Self::ALL.into_iter().find(|function| function.id == id)
+    }
+}
+
+impl TriggerTiming {
+    pub fn keyword(self) -> &'static str {
+        match self {
+            Self::Before => "BEFORE",
+            Self::After => "AFTER",
+            Self::InsteadOf => "INSTEAD OF",
+        }
+    }
+}
+
+impl TriggerEvent {
+    pub fn keyword(self) -> &'static str {
+        match self {
+            Self::Insert => "INSERT",
+            Self::Delete => "DELETE",
+            Self::Update => "UPDATE",
+            Self::Truncate => "TRUNCATE",
+        }
+    }
+}
+
+impl Trigger {
+    pub fn is_enabled(&self, is_replica: bool) -> bool {
+        match self.mode {
+            TriggerMode::Origin => !is_replica,
+            TriggerMode::Replica => is_replica,
+            TriggerMode::Always => true,
+            TriggerMode::Disabled => false,
+        }
+    }
+
+    pub fn level(&self) -> &'static str {
+        if self.is_per_row { "ROW" } else { "STATEMENT" }
+    }
+
+    pub fn has_transition_tables(&self) -> bool {
+        self.old_table.is_some() || self.new_table.is_some()
+    }
+
+    /// Whether a writer that fired `known` has also done the work of this trigger. A replaced trigger gets a new OID.
+    pub(crate) fn is_covered_by(&self, known: &[Self]) -> bool {
+        self.mode == TriggerMode::Disabled
+            || known.iter().any(|known| (known.id, known.mode) == (self.id, self.mode))
+    }
+}
+
+impl View {
+    pub fn has_instead_trigger(&self, event: TriggerEvent) -> bool {
+        self.triggers
+            .iter()
+            .any(|trigger| trigger.timing == TriggerTiming::InsteadOf && trigger.events.contains(&event))
+    }
+}
+
+impl Object {
+    /// The triggers of a table or view, sorted by name.
+    pub fn triggers(&self) -> &[Trigger] {
+        match self {
+            Self::Table(table) => &table.triggers,
+            Self::View(view) => &view.triggers,
+            _ => &[],
+        }
+    }
+}
+
+impl Catalog {
+    /// Whether a write to a table can fire a trigger that it did not fire under an earlier catalog.
+    pub fn has_new_triggers(&self, table: &Table, then: &Self) -> bool {
+        self.ancestors(table).into_iter().map(|ancestor| &**ancestor).chain([table]).any(|table| {
+            then.table(table.id)
+                .is_some_and(|old| !table.triggers.iter().all(|trigger| trigger.is_covered_by(&old.triggers)))
+        })
+    }
+
+    /// All triggers, each with its relation.
+    pub fn triggers(&self) -> impl Iterator<Item = (&Object, &Trigger)> {
+        self.objects().flat_map(|object| object.triggers().iter().map(move |trigger| (object, trigger)))
+    }
+}

@@ -1,0 +1,312 @@
+//! User-defined types, and the row types of relations. Names and OIDs resolve only through a catalog, so types follow transactions like
+//! all other objects.
+//!
+//! Records refer to types by OID. A [`Type`] is built from them on first use, and cached until the catalog changes.
+
+mod domains;
+mod record;
+mod uses;
+
+pub use record::{Domain, DomainCheck, TypeKind, TypeReference, UserType};
+
+use super::{Catalog, FIRST_ID, Name, Object, ObjectId, PG_CATALOG};
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use trandb_sql_types::types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
+
+/// The OID of a row type is that of its relation with this bit.
+const ROW_TYPE: u32 = 1 << 30;
+
+/// The OID of its array type has this bit as well.
+const ROW_ARRAY: u32 = 1 << 29;
+
+/// The OID of the row type of a table or view.
+pub fn row_type_oid(relation: ObjectId) -> u32 {
+    relation | ROW_TYPE
+}
+
+/// The indexes and the cache of a catalog's types.
+#[derive(Debug, Default, Clone)]
+pub(super) struct Types {
+    /// The record that defines each OID.
+    records: BTreeMap<u32, ObjectId>,
+    /// The OIDs of the user-defined types that any version of a record has used.
+    used: BTreeSet<u32>,
+    /// The tables that have had columns of such types.
+    tables: BTreeSet<ObjectId>,
+    cache: Arc<Mutex<Cache>>,
+}
+
+#[derive(Debug, Default)]
+struct Cache {
+    /// By the defining object. None while it is being built, which ends a cycle.
+    types: BTreeMap<ObjectId, Option<Type>>,
+    /// The bound condition of each check of a domain.
+    checks: BTreeMap<ObjectId, Arc<dyn Any + Send + Sync>>,
+}
+
+impl Catalog {
+    fn type_cache(&self) -> MutexGuard<'_, Cache> {
+        self.types.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The type record or the relation that defines the type or array type with this OID.
+    pub fn type_definer(&self, oid: u32) -> Option<ObjectId> {
+        self.types
+            .records
+            .get(&oid)
+            .copied()
+            .or((oid & ROW_TYPE != 0).then_some(oid & !(ROW_TYPE | ROW_ARRAY)))
+    }
+
+    /// The record that defines the type or array type with this OID.
+    pub fn user_type(&self, oid: u32) -> Option<&Arc<UserType>> {
+        if let Object::Type(own) = self.object(*self.types.records.get(&oid)?)? { Some(own) } else { None }
+    }
+
+    /// The records of the current database's types.
+    pub fn user_types(&self) -> impl Iterator<Item = &Arc<UserType>> {
+        self.objects().filter_map(|object| if let Object::Type(own) = object { Some(own) } else { None })
+    }
+
+    /// The type with this OID; for a domain, its base type.
+    pub fn type_of(&self, oid: u32) -> Option<Type> {
+        if oid < FIRST_ID { Type::of_oid(oid) } else { self.resolve_type(oid, &mut self.type_cache()) }
+    }
+
+    /// The type with this OID, with the modifier of a domain.
+    pub fn declared_type(&self, oid: u32) -> Option<(Type, Modifier)> {
+        let is_domain = self.user_type(oid).is_some_and(|own| own.domain().is_some());
+        Some((self.type_of(oid)?, if is_domain { Modifier::of_domain(oid) } else { Modifier::NONE }))
+    }
+
+    /// The row type of a table or view.
+    pub fn row_type(&self, relation: ObjectId) -> Option<Type> {
+        self.type_of(row_type_oid(relation))
+    }
+
+    fn resolve_type(&self, oid: u32, cache: &mut Cache) -> Option<Type> {
+        let Some(id) = self.type_definer(oid) else { return Type::of_oid(oid) };
+        let object = self.object(id)?;
+        if !cache.types.contains_key(&id) {
+            cache.types.insert(id, None);
+            let built = self.build_type(object, cache);
+            cache.types.insert(id, built);
+        }
+
+        let ty = cache.types[&id]?;
+        let multirange = ty.range_type().map(Type::Multirange);
+        let defined = [Some(ty), ty.array(), multirange, multirange.and_then(Type::array)];
+        object.defined_types().into_iter().zip(defined).find(|(own, _)| *own == oid)?.1
+    }
+
+    fn build_type(&self, object: &Object, cache: &mut Cache) -> Option<Type> {
+        let identity = match object {
+            Object::Type(own) => match &own.kind {
+                TypeKind::Enum => return Some(Type::enumeration(own.identity(), own.labels.clone())),
+                TypeKind::Domain(domain) => return self.resolve_type(domain.base.type_id, cache),
+                TypeKind::Range { subtype, multirange } => {
+                    let ty = self.resolve_type(subtype.type_id, cache)?;
+                    return Some(Type::Range(
+                        RangeType::new(own.identity(), multirange.clone(), ty, subtype.modifier).interned(),
+                    ));
+                }
+                TypeKind::Composite { .. } => own.identity(),
+            },
+            _ => object.row_type_identity()?,
+        };
+        let attribute = |(id, name, TypeReference { type_id, modifier }): (u32, &str, _)| {
+            Some(Attribute { id, name: name.to_owned(), ty: self.resolve_type(type_id, cache)?, modifier })
+        };
+        Some(Type::composite(
+            identity,
+            object.type_members().into_iter().map(attribute).collect::<Option<_>>()?,
+            object.last_member_id(),
+        ))
+    }
+
+    /// The OID of the type or domain with this name.
+    ///
+    /// Stored definitions name built-in types without a schema, so nothing that a user creates may hide one. The exception is an enum
+    /// that had the name first. `citext` is found in any schema, as it belongs to an extension.
+    pub fn type_oid_named(&self, name: &Name, path: &[String]) -> Option<u32> {
+        let schemas = self.schemas_of(name, path);
+        let mut own = schemas.iter().filter_map(|schema| self.type_in(*schema, &name.name));
+        if let Some(ty) = Type::named(&name.name).filter(|ty| ty.is_spatial()) {
+            return own.next().or_else(|| self.reaches_extension(name, "postgis").then(|| ty.oid()));
+        }
+        let is_visible =
+            |ty: &Type| schemas.contains(&PG_CATALOG) || ty.element().unwrap_or(*ty) == Type::Citext;
+        let Some(built_in) = Type::named(&name.name).filter(is_visible) else { return own.next() };
+
+        let hides_it = |oid: &u32| {
+            built_in.is_extended()
+                && self.user_type(*oid).is_some_and(|own| !own.is_extended() && !own.yields_to_built_in)
+        };
+        Some(own.find(hides_it).unwrap_or(built_in.oid()))
+    }
+
+    /// The type with this name; for a domain, its base type.
+    pub fn type_named(&self, name: &Name, path: &[String]) -> Option<Type> {
+        self.type_of(self.type_oid_named(name, path)?)
+    }
+
+    /// Whether a range or multirange type in any schema has this name. It is faster than a lookup.
+    pub fn has_range_named(&self, name: &str) -> bool {
+        let mut records = self.types.records.keys().filter_map(|oid| self.user_type(*oid));
+        Type::named(name).and_then(Type::range_type).is_some()
+            || records.any(|own| {
+                own.multirange().is_some_and(|multirange| own.name == name || multirange.name == name)
+            })
+    }
+
+    /// An enum with this name in any schema. Stored definitions of earlier releases may lack the schema, or have an outdated one.
+    pub fn type_in_any_schema(&self, name: &str) -> Option<u32> {
+        let mut found = self.schemas().into_iter().filter_map(|(schema, _)| self.type_in(schema, name));
+        found.find(|oid| self.user_type(*oid).is_some())
+    }
+
+    fn type_in(&self, schema: ObjectId, name: &str) -> Option<u32> {
+        let array = || self.types_named(schema, name.strip_prefix('_').or_else(|| name.strip_suffix("[]"))?);
+        self.types_named(schema, name).map(|[own, _]| own).or_else(|| array().map(|[_, array]| array))
+    }
+
+    /// The OIDs of a type and of its array type.
+    pub fn types_named(&self, schema: ObjectId, name: &str) -> Option<[u32; 2]> {
+        if let Some(object) = self.named(schema, name) {
+            return object.defined_types().first_chunk().copied();
+        }
+        let mut multiranges = self.types.records.keys().filter_map(|oid| self.user_type(*oid)?.multirange());
+        multiranges.find(|own| own.schema == schema && own.name == name).map(|own| [own.id, own.array_id])
+    }
+
+    /// Updates the types after an object was added, and points columns at the current definitions.
+    pub(super) fn define_types(&mut self, id: ObjectId) {
+        self.types.cache = Arc::default();
+        let Some(object) = self.objects.get(&id) else { return };
+        if let Object::Type(own) = object {
+            self.types.records.extend(own.oids().map(|oid| (oid, id)));
+        }
+
+        let used: Vec<u32> = match object {
+            Object::Table(table) => table.columns.iter().map(|column| column.type_id).collect(),
+            other => other.type_members().iter().map(|(.., member)| member.type_id).collect(),
+        };
+        for oid in used.into_iter().filter(|oid| *oid >= FIRST_ID) {
+            self.types.used.insert(oid);
+            self.types.tables.extend(matches!(object, Object::Table(_)).then_some(id));
+        }
+
+        if object.defined_types().iter().any(|oid| self.types.used.contains(oid)) {
+            self.types.tables.clone().into_iter().for_each(|table| self.resolve_columns(table));
+        } else if self.types.tables.contains(&id) {
+            self.resolve_columns(id);
+        }
+    }
+
+    /// Updates the types after an object was removed.
+    pub(super) fn forget_types(&mut self, object: &Object) {
+        self.types.cache = Arc::default();
+        self.types.tables.remove(&object.id());
+        for oid in object.defined_types() {
+            self.types.records.remove(&oid);
+        }
+    }
+
+    fn resolve_columns(&mut self, id: ObjectId) {
+        let columns = self.table(id).into_iter().flat_map(|table| &table.columns);
+        let types: Vec<_> =
+            columns.map(|column| self.type_of(column.type_id).filter(|ty| ty.is_user_defined())).collect();
+        if let Some(Object::Table(table)) = self.objects.get_mut(&id) {
+            for (column, ty) in Arc::make_mut(table).columns.iter_mut().zip(types) {
+                column.user_type = ty.or(column.user_type);
+            }
+        }
+    }
+}
+
+impl Object {
+    /// The OIDs of the types that it defines, each followed by that of its array type.
+    pub fn defined_types(&self) -> Vec<u32> {
+        match self {
+            Self::Type(own) => own.oids().collect(),
+            Self::Table(_) | Self::View(_) if !self.is_graph() => {
+                vec![row_type_oid(self.id()), row_type_oid(self.id()) | ROW_ARRAY]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The OIDs and name of the type that it defines.
+    pub fn row_type_identity(&self) -> Option<TypeIdentity> {
+        let ([id, array_id], (schema, name)) = (*self.defined_types().first_chunk()?, self.qualified_name()?);
+        Some(TypeIdentity { id, array_id, schema, name })
+    }
+
+    fn last_member_id(&self) -> u32 {
+        match self {
+            Self::Table(table) => table.columns.iter().map(|column| column.id).max().unwrap_or(0),
+            Self::Type(own) if let TypeKind::Composite { attributes, .. } = &own.kind => {
+                attributes.len() as u32
+            }
+            other => other.type_members().len() as u32,
+        }
+    }
+
+    /// The number, name and type of each visible column or attribute. A base type or subtype has the number zero.
+    pub fn type_members(&self) -> Vec<(u32, &str, TypeReference)> {
+        let reference = |type_id, modifier| TypeReference { type_id, modifier: Modifier(modifier) };
+        match self {
+            Self::Table(table) => {
+                let visible = table.columns.iter().filter(|column| column.is_visible());
+                visible
+                    .map(|column| (column.id, &*column.name, reference(column.type_id, column.modifier)))
+                    .collect()
+            }
+            Self::View(view) => (1..)
+                .zip(&view.columns)
+                .map(|(id, (name, ty, modifier))| (id, &**name, reference(*ty, *modifier)))
+                .collect(),
+            Self::Type(own) => match &own.kind {
+                TypeKind::Enum => Vec::new(),
+                TypeKind::Domain(Domain { base, .. }) | TypeKind::Range { subtype: base, .. } => {
+                    vec![(0, "", *base)]
+                }
+                TypeKind::Composite { attributes, .. } => (1..)
+                    .zip(attributes)
+                    .filter_map(|(id, attribute)| attribute.as_ref().map(|(name, ty)| (id, &**name, *ty)))
+                    .collect(),
+            },
+            _ => Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::PUBLIC;
+
+    #[test]
+    fn only_an_older_enum_hides_a_new_built_in_type() {
+        for (name, yields_to_built_in, oid) in
+            [("point", false, 20_000), ("point", true, 600), ("text", false, 25)]
+        {
+            let own = UserType {
+                id: 20_000,
+                array_id: 20_001,
+                schema: PUBLIC,
+                name: name.to_owned(),
+                yields_to_built_in,
+                ..UserType::default()
+            };
+            let mut catalog = Catalog::default();
+            catalog.put(Object::Type(Arc::new(own)));
+            assert_eq!(
+                catalog.type_oid_named(&Name { schema: None, name: name.to_owned() }, &["public".to_owned()]),
+                Some(oid)
+            );
+        }
+    }
+}

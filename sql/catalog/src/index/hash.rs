@@ -1,0 +1,34 @@
+//! Hash indexes: one entry per row, under a digest of the key.
+
+use super::kind::{Entry, IndexKind, IndexedRow};
+use crate::catalog::{Index, Table};
+use crate::store::{Cell, KeyBuilder, Part};
+use sha2::{Digest, Sha256};
+use std::sync::Arc;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+
+/// The only key column: 128 bits of the value's SHA-256.
+const DIGEST: Part = Part { ty: Type::Uuid, descending: false };
+
+pub(super) struct Hash;
+
+impl IndexKind for Hash {
+    fn entries(&self, row: IndexedRow<'_>) -> Vec<Entry> {
+        let mut key = KeyBuilder::default();
+        row.key_cells().for_each(|Cell { ty, value, .. }| key.push(value, Part { ty, descending: false }));
+        let mut key = self.search_key(key);
+        key.push_row(row.key);
+        vec![Entry::of_key(key.finish())]
+    }
+
+    fn search_key(&self, values: KeyBuilder) -> KeyBuilder {
+        let (digest, mut hashed) = (Sha256::digest(values.finish()), KeyBuilder::default());
+        hashed.push(&Value::Uuid(Arc::new(std::array::from_fn(|at| digest[at]))), DIGEST);
+        hashed
+    }
+
+    fn key_parts(&self, _: &Table, _: &Index) -> Vec<Part> {
+        vec![DIGEST]
+    }
+}

@@ -1,0 +1,27 @@
+//! The SQL catalog, and the stored form of rows and indexes.
+//!
+//! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `store` | key and row encodings; the arguments of key-value requests |
+//! | `catalog` | the definitions of objects |
+//! | `stored` | the stored rows of a table |
+//! | `index` | index kinds |
+//! | `columnar` | compressed batches of a hypertable |
+//! | `advisor` | index selection |
+//! | `statistics` | statement statistics |
+//! | `privileges` | roles and privileges |
+//! | `deferred` | deferred constraint checks |
+
+#![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
+
+pub mod advisor;
+pub mod catalog;
+pub mod columnar;
+pub mod deferred;
+pub mod index;
+pub mod privileges;
+pub mod statistics;
+pub mod store;
+pub mod stored;

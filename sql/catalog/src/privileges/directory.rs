@@ -1,0 +1,224 @@
+//! All roles, as SQL sees them.
+//!
+//! The cluster decides which users and roles exist, because all protocols share them. A user and a role of the same name count as one.
+//! When SQL creates one, or first stores a reference to it, it gets a record in the catalog, and the record's OID is written as a marker
+//! into its access control list in the cluster. That list is dropped with it, so a later role of the same name never matches the record.
+
+use super::{Grantee, Privileges, Roles, acl};
+use crate::catalog::{
+    AccessData, AccessIndex, AclItem, AclKind, BOOTSTRAP_ROLE, Catalog, DATABASE_OWNER_ROLE,
+    INFORMATION_SCHEMA, Object, ObjectAccess, ObjectId, PG_CATALOG, PUBLIC, PUBLIC_ROLE, Role, RoleId,
+    TEMPORARY, TIMESCALEDB_INFORMATION,
+};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// Without a record, users have OIDs from here on, and other roles from twice this number on. These are never stored.
+const FIRST_USER: u32 = 1 << 29;
+
+pub(super) const READ_ALL_DATA: RoleId = 6181;
+pub(super) const WRITE_ALL_DATA: RoleId = 6182;
+pub const READ_ALL_STATS: RoleId = 3375;
+pub const SIGNAL_BACKEND: RoleId = 4200;
+const READ_ALL_SETTINGS: RoleId = 3374;
+
+/// PostgreSQL's predefined roles that have a meaning here, with their memberships.
+const PREDEFINED: [(RoleId, &str, &[RoleId]); 7] = [
+    (DATABASE_OWNER_ROLE, "pg_database_owner", &[]),
+    (READ_ALL_DATA, "pg_read_all_data", &[]),
+    (WRITE_ALL_DATA, "pg_write_all_data", &[]),
+    (3373, "pg_monitor", &[READ_ALL_SETTINGS, READ_ALL_STATS]),
+    (READ_ALL_SETTINGS, "pg_read_all_settings", &[]),
+    (READ_ALL_STATS, "pg_read_all_stats", &[]),
+    (SIGNAL_BACKEND, "pg_signal_backend", &[]),
+];
+
+pub fn missing_role(name: &str) -> SqlError {
+    SqlError::new(state::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
+}
+
+/// One role.
+#[derive(Debug, Clone)]
+pub struct Entry {
+    pub id: RoleId,
+    /// The OID of its record. It differs from `id` for the bootstrap role.
+    pub record: Option<ObjectId>,
+    pub role: Role,
+}
+
+impl Entry {
+    pub fn is_predefined(&self) -> bool {
+        PREDEFINED.iter().any(|(id, ..)| *id == self.id)
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub struct Directory {
+    /// With the transaction's pending changes.
+    pub cluster: Arc<Roles>,
+    entries: BTreeMap<String, Entry>,
+    /// Also by the OIDs that a role had earlier.
+    names: BTreeMap<RoleId, String>,
+    /// Of the current database.
+    pub(super) database_access: ObjectAccess,
+    /// The inputs, for [`Self::is_for`].
+    index: AccessIndex,
+    database: Option<String>,
+    login: String,
+}
+
+impl Directory {
+    /// In a cluster without users, `login` names the bootstrap role.
+    pub(super) fn new(mut cluster: Arc<Roles>, is_open: bool, login: &str, catalog: &Catalog) -> Self {
+        for record in catalog.access.shared.values() {
+            if let AccessData::Pending(changes) = &record.data {
+                changes.iter().for_each(|change| Arc::make_mut(&mut cluster).apply(change.clone()));
+            }
+        }
+        let database = catalog.find_database(catalog.database_name()).map(|key| catalog.database_access(key));
+        let mut directory = Self {
+            cluster: cluster.clone(),
+            entries: BTreeMap::new(),
+            names: BTreeMap::new(),
+            database_access: database.unwrap_or_default().access,
+            index: catalog.access.clone(),
+            database: catalog.database.clone(),
+            login: login.to_owned(),
+        };
+
+        let hash =
+            |name: &str| name.bytes().fold(0_u32, |hash, byte| hash.wrapping_mul(131) ^ u32::from(byte));
+        for name in cluster.roles.keys() {
+            let mut ids = 2 * FIRST_USER + hash(name) % FIRST_USER..RoleId::MAX;
+            let id = ids.find(|id| !directory.names.contains_key(id)).unwrap_or(RoleId::MAX);
+            directory.add(id, name);
+        }
+        for (name, user) in &cluster.users {
+            directory.add(FIRST_USER + user.id, name);
+        }
+        for (id, name, member_of) in PREDEFINED.into_iter().filter(|(_, name, _)| !cluster.has(name)) {
+            directory.add(id, name).role.member_of.extend(member_of);
+        }
+        for (&id, record) in catalog.access.shared.iter() {
+            if let AccessData::Role(role) = &record.data
+                && cluster.has_record(&role.name, id)
+            {
+                *directory.add(id, &role.name) = Entry { id, record: Some(id), role: role.clone() };
+            }
+        }
+
+        let admins = cluster.users.iter().filter(|(_, user)| user.roles.contains("admin"));
+        match admins.min_by_key(|(_, user)| user.id) {
+            _ if is_open => directory.add(BOOTSTRAP_ROLE, login),
+            Some((name, _)) => directory.add(BOOTSTRAP_ROLE, name),
+            None if cluster.users.contains_key("admin") => {
+                directory.add(BOOTSTRAP_ROLE, "bootstrap superuser")
+            }
+            None => directory.add(BOOTSTRAP_ROLE, "admin"),
+        };
+        directory
+    }
+
+    fn add(&mut self, id: RoleId, name: &str) -> &mut Entry {
+        self.names.insert(id, name.to_owned());
+        let role = Role { name: name.to_owned(), ..Role::default() };
+        let entry = self.entries.entry(name.to_owned()).or_insert(Entry { id, record: None, role });
+        entry.id = id;
+        entry
+    }
+
+    pub(super) fn is_for(&self, login: &str, catalog: &Catalog) -> bool {
+        Arc::ptr_eq(&self.index.shared, &catalog.access.shared)
+            && self.database == catalog.database
+            && self.login == login
+    }
+
+    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values()
+    }
+
+    pub fn named(&self, name: &str) -> Result<&Entry> {
+        self.entries.get(name).ok_or_else(|| missing_role(name))
+    }
+
+    pub fn entry(&self, id: RoleId) -> Option<&Entry> {
+        self.entries.get(self.names.get(&id)?)
+    }
+
+    /// The present OID of the role that a stored one refers to.
+    pub fn current_id(&self, id: RoleId) -> RoleId {
+        self.entry(id).map_or(id, |entry| entry.id)
+    }
+
+    pub fn name(&self, id: RoleId) -> String {
+        self.names.get(&id).cloned().unwrap_or_else(|| format!("unknown (OID={id})"))
+    }
+
+    /// The roles of the cluster whose key-value grants a role has directly.
+    pub(super) fn cluster_roles<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
+        self.cluster
+            .users
+            .get(name)
+            .map_or_else(|| vec![name], |user| user.roles.iter().map(String::as_str).collect())
+    }
+
+    /// The roles that a role is a direct member of.
+    pub fn parents<'a>(&'a self, member: &'a Entry) -> impl Iterator<Item = &'a Entry> {
+        // Membership in a role of the cluster does not extend to a user who merely has the same name.
+        let is_role = |entry: &&Entry| {
+            let role = Grantee::Role(entry.role.name.clone());
+            !self.cluster.users.contains_key(&entry.role.name)
+                || entry.record.is_some_and(|id| self.cluster.has_marker(&role, id, Privileges::ROLE_MARKER))
+        };
+        let in_cluster =
+            self.cluster_roles(&member.role.name).into_iter().filter_map(|name| self.entries.get(name));
+        let in_catalog = member.role.member_of.iter().filter_map(|id| self.entry(*id));
+        in_cluster.filter(is_role).chain(in_catalog).filter(|parent| parent.id != member.id)
+    }
+
+    /// A role and all that it is a member of, directly or not. `only_inherited` stops at roles with `NOINHERIT`.
+    pub fn memberships(&self, id: RoleId, only_inherited: bool) -> BTreeSet<RoleId> {
+        let (mut all, mut pending) = (BTreeSet::new(), Vec::from_iter(self.entry(id)));
+        while let Some(entry) = pending.pop() {
+            if all.insert(entry.id) && !(only_inherited && entry.role.no_inherit) {
+                pending.extend(self.parents(entry));
+                if entry.id == self.current_id(self.database_access.owner) {
+                    pending.extend(self.entry(DATABASE_OWNER_ROLE));
+                }
+            }
+        }
+        all
+    }
+
+    /// The owner and privileges of an object, which need not have a record.
+    pub fn access<'a>(&self, id: ObjectId, catalog: &'a Catalog) -> Cow<'a, ObjectAccess> {
+        if let Some(access) = catalog.stored_access(id) {
+            return Cow::Borrowed(access);
+        }
+        // Schemas from before cluster version 6 could be used by everybody.
+        let usable_schema = |owner| {
+            let mut items = AclKind::Schema.default_acl(owner);
+            acl::grant(&mut items, AclItem::new(PUBLIC_ROLE, owner, Privileges::USAGE));
+            ObjectAccess { acl: Some(items), ..ObjectAccess::owned_by(owner) }
+        };
+        Cow::Owned(match (id, catalog.object(id)) {
+            (PUBLIC, _) => usable_schema(DATABASE_OWNER_ROLE),
+            (_, Some(Object::Schema(schema))) if schema.name == "public" => {
+                usable_schema(DATABASE_OWNER_ROLE)
+            }
+            (PG_CATALOG | INFORMATION_SCHEMA | TIMESCALEDB_INFORMATION | TEMPORARY, _)
+            | (_, Some(Object::Schema(_))) => usable_schema(BOOTSTRAP_ROLE),
+            (_, Some(object)) if object.is_temporary() => {
+                ObjectAccess::owned_by(self.entries.get(&self.login).map_or(RoleId::MAX, |entry| entry.id))
+            }
+            _ => ObjectAccess::default(),
+        })
+    }
+
+    pub fn owner(&self, id: ObjectId, catalog: &Catalog) -> RoleId {
+        self.current_id(self.access(id, catalog).owner)
+    }
+}

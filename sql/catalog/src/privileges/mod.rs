@@ -1,0 +1,25 @@
+//! Roles, owners and privileges.
+//!
+//! SQL reaches storage under an internal identity, so every check happens in this crate, against the session's [`Authority`]:
+//!
+//! | checked in | what |
+//! |---|---|
+//! | `bind/privileges.rs`, `bind/policies.rs` | the relations, columns and rows that a query reads, locks or modifies |
+//! | `exec/subplan.rs` | sequence functions, whose argument is known only at run time |
+//! | `ddl/access/` | schema changes, and statements about roles and privileges |
+//! | `session/authorize.rs`, `session/identity.rs` | `ANALYZE`, error details, connections and `SET ROLE` |
+//!
+//! Privileges are stored in the catalog. Below cluster version 6 the cluster stored them, and those stay valid until they are revoked.
+
+pub mod acl;
+mod authority;
+mod checks;
+mod directory;
+pub mod key_value;
+mod rights;
+
+pub use crate::catalog::{Acl, AclChange, Grant, Grantee, Privileges, RoleChange, Roles, User};
+pub use authority::Authority;
+
+pub use directory::{Directory, Entry, READ_ALL_STATS, SIGNAL_BACKEND, missing_role};
+pub use rights::Rights;

@@ -1,0 +1,254 @@
+//! The effective privileges of one role.
+
+use super::directory::{READ_ALL_DATA, WRITE_ALL_DATA};
+use super::{Acl, Directory, Grant, Grantee, Privileges, Roles, acl, key_value};
+use crate::catalog::{
+    AclItem, AclKind, BOOTSTRAP_ROLE, Catalog, FIRST_ID, Object, ObjectAccess, ObjectId, PUBLIC_ROLE, RoleId,
+    Table, merge_acl,
+};
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+
+/// The key-value rights that some roles of the cluster have on all keyspaces.
+pub(super) struct GlobalRights(BTreeSet<String>);
+
+fn grants_of<'a>(roles: &'a [&str], cluster: &'a Roles) -> impl Iterator<Item = &'a Grant> {
+    roles.iter().filter_map(|&role| cluster.roles.get(role)).flatten()
+}
+
+impl GlobalRights {
+    pub(super) fn of(roles: &[&str], cluster: &Roles) -> Self {
+        let global =
+            grants_of(roles, cluster).filter(|grant| grant.keyspace.is_none() && grant.prefix.is_empty());
+        Self(global.flat_map(|grant| grant.rights.iter().cloned()).collect())
+    }
+
+    pub(super) fn owns_everything(&self) -> bool {
+        key_value::DATA_RIGHTS.iter().chain(&["admin"]).all(|right| self.0.contains(*right))
+    }
+
+    pub(super) fn manages_roles(&self) -> bool {
+        self.0.contains("users")
+    }
+}
+
+/// The privileges of a role, with those that it inherits and those of `PUBLIC`.
+#[derive(Debug)]
+pub struct Rights {
+    pub directory: Arc<Directory>,
+    pub id: RoleId,
+    /// May run any DDL, and has all privileges on all objects.
+    pub owns_everything: bool,
+    /// May operate the cluster, which includes seeing and ending the sessions of others.
+    pub is_operator: bool,
+    /// May manage all users, roles and privileges.
+    pub manages_roles: bool,
+    /// May manage the roles that have no rights outside SQL.
+    pub creates_roles: bool,
+    pub creates_databases: bool,
+    pub bypasses_row_security: bool,
+    /// The roles whose privileges it has.
+    inherited: BTreeSet<RoleId>,
+    /// On all tables, views and sequences.
+    everywhere: Privileges,
+    /// Granted below cluster version 6.
+    from_cluster: Acl,
+    from_key_value: Acl,
+    unusable_schemas: OnceLock<Vec<String>>,
+}
+
+impl Rights {
+    /// An unknown role has the rights of `PUBLIC`.
+    pub fn of(id: RoleId, directory: &Arc<Directory>) -> Self {
+        let (cluster, id) = (&directory.cluster, directory.current_id(id));
+        let role = directory.entry(id).map(|entry| entry.role.clone()).unwrap_or_default();
+        let mut inherited = directory.memberships(id, true);
+
+        let (mut grantees, mut cluster_roles) = (vec![Grantee::Public], Vec::new());
+        for role in inherited.iter().filter_map(|id| Some(&directory.entry(*id)?.role)) {
+            grantees.push(Grantee::User(role.name.clone()));
+            let all = directory.cluster_roles(&role.name).into_iter();
+            cluster_roles.extend(all.filter(|name| !role.no_inherit || *name == role.name));
+        }
+        grantees.extend(cluster_roles.iter().map(|&name| Grantee::Role(name.to_owned())));
+        let mut from_cluster = Acl::new();
+        grantees
+            .iter()
+            .filter_map(|grantee| cluster.acls.get(grantee))
+            .for_each(|acl| merge_acl(&mut from_cluster, acl));
+
+        let mut everywhere = key_value::everywhere(&GlobalRights::of(&cluster_roles, cluster).0);
+        if inherited.contains(&READ_ALL_DATA) {
+            everywhere |= Privileges::SELECT;
+        }
+        if inherited.contains(&WRITE_ALL_DATA) {
+            everywhere |= Privileges::DML - Privileges::SELECT;
+        }
+        inherited.insert(PUBLIC_ROLE);
+
+        // Attributes are not inherited.
+        let direct = GlobalRights::of(&directory.cluster_roles(&role.name), cluster);
+        let is_superuser =
+            id == BOOTSTRAP_ROLE || role.is_superuser && !cluster.users.contains_key(&role.name);
+        let owns_everything = is_superuser || direct.owns_everything();
+        let manages_roles = is_superuser || direct.manages_roles();
+        Self {
+            directory: directory.clone(),
+            id,
+            owns_everything,
+            is_operator: is_superuser || direct.0.contains("admin"),
+            manages_roles,
+            creates_roles: manages_roles || role.creates_roles,
+            creates_databases: owns_everything || role.creates_databases,
+            bypasses_row_security: owns_everything || role.bypasses_row_security,
+            inherited,
+            everywhere,
+            unusable_schemas: OnceLock::new(),
+            from_cluster,
+            from_key_value: key_value::acl_of(grants_of(&cluster_roles, cluster)),
+        }
+    }
+
+    /// Not even the rights of `PUBLIC`.
+    pub(super) fn none(directory: &Arc<Directory>) -> Self {
+        Self { inherited: BTreeSet::new(), from_cluster: Acl::new(), ..Self::of(RoleId::MAX, directory) }
+    }
+
+    pub fn is_superuser(&self) -> bool {
+        self.owns_everything && self.manages_roles
+    }
+
+    /// Whether it can become a superuser, or has key-value rights. `CREATEROLE` gives no control over such a role.
+    pub fn is_protected(&self) -> bool {
+        let directory = &self.directory;
+        directory.memberships(self.id, false).into_iter().filter_map(|id| directory.entry(id)).any(|entry| {
+            let mut roles = directory.cluster_roles(&entry.role.name);
+            roles.push(&entry.role.name);
+            let has_grants = grants_of(&roles, &directory.cluster).next().is_some();
+            has_grants || entry.id == BOOTSTRAP_ROLE || entry.role.is_superuser
+        })
+    }
+
+    /// Whether it may write to every table.
+    pub fn writes_everywhere(&self) -> bool {
+        self.owns_everything || self.everywhere.contains(Privileges::DML)
+    }
+
+    /// Whether it has the privileges of a role.
+    pub fn inherits(&self, role: RoleId) -> bool {
+        self.owns_everything || self.inherited.contains(&self.directory.current_id(role))
+    }
+
+    /// Whether it may become a role.
+    pub fn is_member(&self, role: RoleId) -> bool {
+        self.is_superuser()
+            || self.directory.memberships(self.id, false).contains(&self.directory.current_id(role))
+    }
+
+    /// Whether it has the admin option on a role.
+    pub fn administers(&self, role: RoleId) -> bool {
+        let directory = &self.directory;
+        let mut all = directory.memberships(self.id, false).into_iter().filter_map(|id| directory.entry(id));
+        self.is_superuser()
+            || all.any(|entry| {
+                entry.role.administers.contains(&role)
+                    && directory.parents(entry).any(|parent| parent.id == role)
+            })
+    }
+
+    pub fn owns(&self, id: ObjectId, catalog: &Catalog) -> bool {
+        self.inherits(self.directory.owner(id, catalog))
+    }
+
+    pub fn owns_database(&self) -> bool {
+        self.inherits(self.directory.database_access.owner)
+    }
+
+    /// Its privileges and grant options in a list.
+    pub fn in_acl(&self, items: &[AclItem]) -> (Privileges, Privileges) {
+        acl::held(items, |role| self.inherits(role))
+    }
+
+    /// Its privileges and grant options by a record. An owner has all grant options.
+    pub fn by_access(&self, access: &ObjectAccess, kind: AclKind) -> (Privileges, Privileges) {
+        let (held, grantable) = match &access.acl {
+            _ if self.owns_everything => (kind.privileges(), kind.privileges()),
+            Some(items) => self.in_acl(items),
+            None => self.in_acl(&kind.default_acl(access.owner)),
+        };
+        (held, if self.inherits(access.owner) { kind.privileges() } else { grantable })
+    }
+
+    /// Its privileges on an object.
+    pub fn on(&self, id: ObjectId, catalog: &Catalog) -> Privileges {
+        let Some(kind) = catalog.acl_kind(id) else {
+            let of_built_in = Privileges::SELECT | Privileges::EXECUTE | Privileges::USAGE;
+            return if id < FIRST_ID { of_built_in } else { Privileges::NONE };
+        };
+        let mut held = self.by_access(&self.directory.access(id, catalog), kind).0;
+        match kind {
+            AclKind::Relation | AclKind::Sequence => {
+                let listed = |acl: &Acl| acl.get(&id).copied().unwrap_or_default();
+                held |= self.everywhere | listed(&self.from_cluster) | listed(&self.from_key_value);
+                if matches!(catalog.object(id), Some(Object::View(_)))
+                    && key_value::allows_view(&self.from_key_value, id, catalog)
+                {
+                    held |= Privileges::SELECT;
+                }
+            }
+            AclKind::Schema if !self.everywhere.is_empty() => held |= Privileges::USAGE,
+            _ => {}
+        }
+        held & kind.privileges()
+    }
+
+    /// The names of the schemas on which it lacks `USAGE`. Every statement needs them.
+    pub(super) fn unusable_schemas(&self, catalog: &Catalog) -> &[String] {
+        self.unusable_schemas.get_or_init(|| {
+            let unusable = catalog
+                .schemas()
+                .into_iter()
+                .filter(|(id, _)| !self.on(*id, catalog).contains(Privileges::USAGE));
+            unusable.map(|(_, name)| name).collect()
+        })
+    }
+
+    /// Its privileges and grant options on one column, or else on any, without those on the whole relation.
+    pub fn on_column(
+        &self,
+        id: ObjectId,
+        column: Option<u32>,
+        catalog: &Catalog,
+    ) -> (Privileges, Privileges) {
+        let columns = catalog.stored_access(id).into_iter().flat_map(|access| &access.columns);
+        let meant = columns.filter(|(number, _)| column.is_none_or(|column| column == **number));
+        meant
+            .map(|(_, items)| self.in_acl(items))
+            .fold(Default::default(), |all, one| (all.0 | one.0, all.1 | one.1))
+    }
+
+    /// Whether it has a privilege on a relation or on all of these columns. No columns stand for any one.
+    pub fn has_columns(
+        &self,
+        id: ObjectId,
+        privilege: Privileges,
+        columns: &[u32],
+        catalog: &Catalog,
+    ) -> bool {
+        let has = |column| self.on_column(id, column, catalog).0.intersects(privilege);
+        self.on(id, catalog).intersects(privilege)
+            || has(None) && columns.iter().all(|column| has(Some(*column)))
+    }
+
+    pub fn is_subject_to_policies(&self, table: &Table, catalog: &Catalog) -> bool {
+        table.security.is_enabled
+            && !self.bypasses_row_security
+            && (table.security.is_forced || !self.owns(table.id, catalog))
+    }
+
+    /// Whether statistics and error details may show values of these columns to it.
+    pub fn sees_values(&self, table: &Table, columns: &[u32], catalog: &Catalog) -> bool {
+        self.has_columns(table.id, Privileges::SELECT, columns, catalog)
+            && !self.is_subject_to_policies(table, catalog)
+    }
+}

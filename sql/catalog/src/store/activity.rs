@@ -1,0 +1,121 @@
+//! The sessions of the cluster, as `pg_stat_activity` shows them.
+
+use super::lock::{Lock, LockMode as RowMode};
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use trandb_sql_types::parse::ast::LockMode;
+
+/// The state of a session.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SessionState {
+    /// Outside a transaction, waiting for its client.
+    #[default]
+    Idle,
+    /// Running a statement.
+    Active,
+    /// In a transaction, waiting for its client.
+    InTransaction,
+    /// In a failed transaction, waiting for its client.
+    Aborted,
+}
+
+/// One session. Times are microseconds since 2000.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Activity {
+    /// Its `pg_backend_pid()`, unique in the cluster.
+    pub pid: i32,
+    /// The database that it is connected to.
+    pub database: String,
+    /// Its user.
+    pub user: String,
+    /// Its `application_name`.
+    pub application: String,
+    /// Its client's address.
+    pub client: String,
+    /// When it connected.
+    pub started: i64,
+    /// When its open transaction began.
+    pub transaction_started: Option<i64>,
+    /// When its latest statement began.
+    pub query_started: Option<i64>,
+    /// Its state.
+    pub state: SessionState,
+    /// When it entered that state.
+    pub state_changed: i64,
+    /// The beginning of its latest statement, without constants.
+    pub query: Option<Arc<str>>,
+    /// Its advisory and table locks, and the row lock that it waits for.
+    pub locks: LockList,
+}
+
+/// The object and mode of a lock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LockTarget {
+    Advisory(Vec<i64>),
+    /// The OID, and the mode as `pg_locks` names it.
+    Table(u32, String),
+    /// A row or unique key of this table. It is listed only while it is awaited.
+    Row(u32, String),
+}
+
+impl LockTarget {
+    pub fn table(id: u32, mode: LockMode) -> Self {
+        Self::Table(id, format!("{mode:?}Lock"))
+    }
+
+    /// None unless the keyspace belongs to a table. The modes are those of PostgreSQL's tuple locks.
+    pub fn row(keyspace: &str, lock: Lock) -> Option<Self> {
+        let table: u32 = keyspace.strip_prefix("sql-")?.split('.').next()?.parse().ok()?;
+        let mode = match lock {
+            Lock::Present(mode) | Lock::Any(mode) => mode,
+            Lock::Absent => RowMode::Update,
+        };
+        let name = match mode {
+            RowMode::KeyShare => "AccessShareLock",
+            RowMode::Share => "RowShareLock",
+            RowMode::Update => "ExclusiveLock",
+            RowMode::Exclusive => "AccessExclusiveLock",
+        };
+        Some(Self::Row(table, name.to_owned()))
+    }
+}
+
+/// The locks of a session, each with whether it is granted. All clones show the current state.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+pub struct LockList(Arc<Mutex<Vec<(LockTarget, bool)>>>);
+
+impl LockList {
+    pub fn entries(&self) -> MutexGuard<'_, Vec<(LockTarget, bool)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn add(&self, target: LockTarget, is_granted: bool) -> ListedLock {
+        self.entries().push((target.clone(), is_granted));
+        ListedLock { list: self.clone(), entry: (target, is_granted) }
+    }
+}
+
+/// An entry of a [`LockList`], which is removed when this is dropped.
+pub struct ListedLock {
+    list: LockList,
+    entry: (LockTarget, bool),
+}
+
+impl Drop for ListedLock {
+    fn drop(&mut self) {
+        let mut entries = self.list.entries();
+        if let Some(at) = entries.iter().rposition(|entry| *entry == self.entry) {
+            entries.swap_remove(at);
+        }
+    }
+}
+
+/// What one session can do to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Signal {
+    /// `pg_cancel_backend`: ends its running statement.
+    Cancel,
+    /// `pg_terminate_backend`: rolls back its transaction and closes its connection.
+    Terminate,
+}

@@ -1,0 +1,380 @@
+//! Keys of rows and of index entries: bytes in the order of their columns' values.
+//!
+//! ```text
+//! first column, without any '/' in it │ '/' │ second column │ … │ for an entry that may have equals: the row's key
+//! ```
+//!
+//! The keyspace places keys by what stands before the first `/`. So rows lie together that share their first column, and so do the
+//! index entries that begin with the same value.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::sync::Arc;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::range::cuts;
+use trandb_sql_types::value::{Array, Range, Value, without_blanks};
+
+/// What keyspaces of tables are told to place keys by.
+pub const SEPARATOR: u8 = b'/';
+
+/// Stands for a separator, and for itself, in the first column.
+const ESCAPE: u8 = SEPARATOR - 1;
+
+/// How the encoding of a column begins. NULL comes last.
+mod tag {
+    /// One below it, a negative number follows in one byte; one above it, a positive one.
+    pub(super) const INT: u8 = 0x20;
+    pub(super) const FLOAT: u8 = 0x30;
+    pub(super) const BOOL: u8 = 0x31;
+    pub(super) const BYTES: u8 = 0x32;
+    pub(super) const NUMERIC_BELOW_ZERO: u8 = 0x33;
+    pub(super) const NUMERIC_ZERO: u8 = 0x34;
+    pub(super) const NUMERIC_ABOVE_ZERO: u8 = 0x35;
+    pub(super) const INTERVAL: u8 = 0x36;
+    pub(super) const UUID: u8 = 0x37;
+    pub(super) const ARRAY: u8 = 0x38;
+    /// Bytes that only give the order of a value.
+    pub(super) const OPAQUE: u8 = 0x39;
+    pub(super) const NULL: u8 = 0xf0;
+}
+
+/// A column of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// Its type.
+    pub ty: Type,
+    /// Greater values come first.
+    pub descending: bool,
+}
+
+/// Whether a key tells the exact value of such a column, so that the row need not hold it again.
+pub fn is_exact(ty: Type) -> bool {
+    !matches!(
+        ty,
+        Type::Numeric
+            | Type::Float4
+            | Type::Float8
+            | Type::Interval
+            | Type::Char
+            | Type::Array(_)
+            | Type::Jsonb
+            | Type::Int2Vector
+            | Type::OidVector
+    ) && !ty.is_extended()
+        && !ty.is_record()
+}
+
+/// Whether there are keys of such columns.
+///
+/// # Errors
+/// `42704` for types without an order.
+pub fn check_type(ty: Type) -> Result<()> {
+    match ty {
+        _ if ty.is_pseudo() || ty.check_ordering().is_err() => Err(SqlError::new(
+            state::UNDEFINED_OBJECT,
+            format!("data type {ty} has no default operator class for access method \"btree\""),
+        )
+        .hint("Such columns cannot be in a key or an index.")),
+        _ => Ok(()),
+    }
+}
+
+/// Builds a key, column by column.
+#[derive(Debug, Clone, Default)]
+pub struct KeyBuilder {
+    bytes: Vec<u8>,
+    columns: usize,
+}
+
+impl KeyBuilder {
+    /// Adds a column.
+    pub fn push(&mut self, value: &Value, part: Part) {
+        /// Most keys fit, and need no second allocation.
+        const USUAL_BYTES: usize = 32;
+        let start = self.bytes.len();
+        self.bytes.reserve(USUAL_BYTES.saturating_sub(start));
+        encode(value, &mut self.bytes);
+        if part.descending {
+            self.bytes[start..].iter_mut().for_each(|byte| *byte = !*byte);
+        }
+        if self.columns == 0 {
+            if self.bytes.iter().any(|byte| matches!(*byte, ESCAPE | SEPARATOR)) {
+                self.bytes = escape(&self.bytes);
+            }
+            self.bytes.push(SEPARATOR);
+        }
+        self.columns += 1;
+    }
+
+    /// How many columns it has.
+    pub fn columns(&self) -> usize {
+        self.columns
+    }
+
+    /// Adds the key of the row that an index entry is for.
+    pub fn push_row(&mut self, row: &[u8]) {
+        self.bytes.extend_from_slice(row);
+    }
+
+    /// The key.
+    pub fn finish(self) -> Bytes {
+        self.bytes.into()
+    }
+}
+
+fn escape(bytes: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(bytes.len() + 2);
+    for &byte in bytes {
+        match byte {
+            ESCAPE => out.extend([ESCAPE, 1]),
+            SEPARATOR => out.extend([ESCAPE, 2]),
+            other => out.push(other),
+        }
+    }
+    out
+}
+
+/// Takes the first column apart from the rest.
+fn unescape(key: &[u8]) -> Option<(Cow<'_, [u8]>, &[u8])> {
+    let end = key.iter().position(|byte| *byte == SEPARATOR)?;
+    if !key[..end].contains(&ESCAPE) {
+        return Some((key[..end].into(), &key[end + 1..]));
+    }
+    let mut out = Vec::with_capacity(end);
+    let mut bytes = key[..end].iter();
+    while let Some(&byte) = bytes.next() {
+        out.push(match byte {
+            ESCAPE if *bytes.next()? == 1 => ESCAPE,
+            ESCAPE => SEPARATOR,
+            other => other,
+        });
+    }
+    Some((out.into(), &key[end + 1..]))
+}
+
+fn encode(value: &Value, out: &mut Vec<u8>) {
+    match value {
+        Value::Null => out.push(tag::NULL),
+        Value::Int(number) | Value::Time(number) | Value::Timestamp(number) => encode_int(*number, out),
+        Value::Date(days) => encode_int((*days).into(), out),
+        Value::Bool(value) => out.extend([tag::BOOL, u8::from(*value)]),
+        Value::Float(number) => {
+            out.push(tag::FLOAT);
+            let number = if *number == 0.0 {
+                0.0
+            } else if number.is_nan() {
+                f64::NAN
+            } else {
+                *number
+            };
+            let bits = number.to_bits();
+            let ordered = if bits >> 63 == 0 { bits | 1 << 63 } else { !bits };
+            out.extend(ordered.to_be_bytes());
+        }
+        Value::Text(text) => encode_bytes(text.as_bytes(), out),
+        Value::Character(text) => encode_bytes(without_blanks(text).as_bytes(), out),
+        Value::Bytes(bytes) => encode_bytes(bytes, out),
+        Value::Numeric(number) => {
+            let (weight, groups) = number.groups();
+            let is_below = number.signum() < 0;
+            out.push(match number.signum() {
+                0 => return out.push(tag::NUMERIC_ZERO),
+                -1 => tag::NUMERIC_BELOW_ZERO,
+                _ => tag::NUMERIC_ABOVE_ZERO,
+            });
+            let start = out.len();
+            out.extend((weight as u16 ^ 0x8000).to_be_bytes());
+            groups.iter().for_each(|group| out.extend((group + 1).to_be_bytes()));
+            out.extend([0, 0]);
+            if is_below {
+                out[start..].iter_mut().for_each(|byte| *byte = !*byte);
+            }
+        }
+        Value::Interval(interval) => {
+            out.push(tag::INTERVAL);
+            out.extend((interval.length() as u128 ^ 1 << 127).to_be_bytes());
+        }
+        Value::Uuid(bytes) => {
+            out.push(tag::UUID);
+            out.extend(&bytes[..]);
+        }
+        Value::Array(array) => {
+            out.push(tag::ARRAY);
+            array.elements.iter().for_each(|element| encode_member(element, out));
+            out.push(0);
+        }
+        Value::Scalar(scalar) => encode_opaque(out, |key| *key = scalar.to_key()),
+        Value::Json(json) => encode_opaque(out, |key| json.write_key(key)),
+        Value::Record(fields) => {
+            out.push(tag::ARRAY);
+            fields.iter().for_each(|field| encode_member(field, out));
+            out.push(0);
+        }
+        Value::Range(ranges) | Value::Multirange(ranges) => {
+            encode_opaque(out, |key| encode_ranges(ranges, key))
+        }
+    }
+}
+
+fn encode_member(value: &Value, out: &mut Vec<u8>) {
+    out.push(1);
+    encode(value, out);
+}
+
+fn encode_opaque(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let (start, mut key) = (out.len(), Vec::new());
+    write(&mut key);
+    encode_bytes(&key, out);
+    out[start] = tag::OPAQUE;
+}
+
+fn encode_ranges(ranges: &[Range], out: &mut Vec<u8>) {
+    for cut in cuts(ranges) {
+        if let Some(value) = cut.value() {
+            encode_member(value, out);
+        }
+        out.push(cut.rank());
+    }
+}
+
+/// Small numbers take few bytes. The tag says how many follow, and grows with the number.
+fn encode_int(number: i64, out: &mut Vec<u8>) {
+    let bytes = number.to_be_bytes();
+    let unsigned = if number < 0 { !number } else { number } as u64;
+    let length = 8 - unsigned.leading_zeros() as usize / 8;
+    out.push(if number < 0 { tag::INT - length.max(1) as u8 } else { tag::INT + length as u8 });
+    let length = if number < 0 { length.max(1) } else { length };
+    out.extend(&bytes[8 - length..]);
+}
+
+fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    out.push(tag::BYTES);
+    for &byte in bytes {
+        out.push(byte);
+        if byte == 0 {
+            out.push(0xff);
+        }
+    }
+    out.extend([0, 1]);
+}
+
+/// Reads a key's columns. Values of types that are not [exact](is_exact) may differ from what was written, and stand for nothing but
+/// their length. What stands behind the columns is answered, too.
+///
+/// # Errors
+/// `XX001` for bytes that are no such key.
+pub fn decode_key<'a>(key: &'a [u8], parts: &[Part]) -> Result<(Vec<Value>, &'a [u8])> {
+    let mut values = Vec::with_capacity(parts.len());
+    let rest = each_key_column(key, parts, |_, value| values.push(value))?;
+    Ok((values, rest))
+}
+
+/// The same without a list: `tell` gets each column's number and value.
+pub(crate) fn each_key_column<'a>(
+    key: &'a [u8],
+    parts: &[Part],
+    mut tell: impl FnMut(usize, Value),
+) -> Result<&'a [u8]> {
+    let corrupt = || SqlError::new(state::DATA_CORRUPTED, "a stored key cannot be read");
+    let (first, mut rest) = unescape(key).ok_or_else(corrupt)?;
+    for (number, part) in parts.iter().enumerate() {
+        let source = if number == 0 { &first[..] } else { rest };
+        let mut reader = Reader { rest: source, mask: if part.descending { 0xff } else { 0 } };
+        tell(number, reader.value(part.ty).ok_or_else(corrupt)?);
+        if number > 0 {
+            rest = &rest[source.len() - reader.rest.len()..];
+        }
+    }
+    Ok(rest)
+}
+
+struct Reader<'a> {
+    rest: &'a [u8],
+    /// What is inverted in a descending column.
+    mask: u8,
+}
+
+impl Reader<'_> {
+    fn byte(&mut self) -> Option<u8> {
+        let (&byte, rest) = self.rest.split_first()?;
+        self.rest = rest;
+        Some(byte ^ self.mask)
+    }
+
+    fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
+        let mut out = [0; N];
+        for byte in &mut out {
+            *byte = self.byte()?;
+        }
+        Some(out)
+    }
+
+    fn bytes(&mut self) -> Option<Vec<u8>> {
+        let mut out = Vec::new();
+        loop {
+            match self.byte()? {
+                0 if self.byte()? == 1 => return Some(out),
+                byte => out.push(byte),
+            }
+        }
+    }
+
+    fn value(&mut self, ty: Type) -> Option<Value> {
+        Some(match self.byte()? {
+            tag::NULL => Value::Null,
+            tag::BOOL => Value::Bool(self.byte()? != 0),
+            tag::FLOAT => {
+                let ordered = u64::from_be_bytes(self.take()?);
+                let bits = if ordered >> 63 == 1 { ordered & !(1 << 63) } else { !ordered };
+                Value::Float(f64::from_bits(bits))
+            }
+            tag::BYTES => {
+                let bytes = self.bytes()?;
+                if ty == Type::Bytea {
+                    Value::Bytes(bytes.into())
+                } else {
+                    Value::text(String::from_utf8(bytes).ok()?)
+                }
+            }
+            tag::OPAQUE => self.bytes().map(|_| Value::Null)?,
+            tag::NUMERIC_ZERO => Value::Null,
+            sign @ (tag::NUMERIC_BELOW_ZERO | tag::NUMERIC_ABOVE_ZERO) => {
+                let end = if sign == tag::NUMERIC_BELOW_ZERO { [0xff; 2] } else { [0; 2] };
+                self.take::<2>()?;
+                while self.take::<2>()? != end {}
+                Value::Null
+            }
+            tag::INTERVAL => self.take::<16>().map(|_| Value::Null)?,
+            tag::UUID => Value::Uuid(Arc::new(self.take()?)),
+            tag::ARRAY => {
+                while self.byte()? == 1 {
+                    self.value(Type::Bytea)?;
+                }
+                Value::Array(Arc::new(Array::default()))
+            }
+            tag @ 0x18..=0x28 => {
+                let (length, fill) = match tag.checked_sub(tag::INT) {
+                    Some(length) => (length, 0),
+                    None => (tag::INT - tag, 0xff),
+                };
+                let mut bytes = [fill; 8];
+                for byte in &mut bytes[8 - usize::from(length)..] {
+                    *byte = self.byte()?;
+                }
+                let number = i64::from_be_bytes(bytes);
+                match ty {
+                    Type::Date => Value::Date(i32::try_from(number).ok()?),
+                    Type::Time => Value::Time(number),
+                    Type::Timestamp | Type::Timestamptz => Value::Timestamp(number),
+                    _ => Value::Int(number),
+                }
+            }
+            _ => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

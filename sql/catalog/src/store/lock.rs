@@ -1,0 +1,56 @@
+//! How keys are locked, and how long a statement waits for that.
+
+use std::time::Duration;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// The strength of a lock. Each mode includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LockMode {
+    /// `FOR KEY SHARE`, and the parent of a new row.
+    KeyShare,
+    /// `FOR SHARE`.
+    Share,
+    /// `FOR NO KEY UPDATE`, `INSERT`, and an `UPDATE` that leaves unique columns alone.
+    Update,
+    /// `FOR UPDATE`, `DELETE`, and any other `UPDATE`.
+    Exclusive,
+}
+
+/// Which keys are locked, and in which mode.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lock {
+    /// Keys that have a value.
+    Present(LockMode),
+    /// Keys that have none, in the mode [`LockMode::Update`].
+    Absent,
+    /// Both.
+    Any(LockMode),
+}
+
+/// What is left of a wait for a lock. A statement waits in short steps, so that it notices a cancellation.
+#[derive(Debug, Clone, Copy)]
+pub struct Patience(Duration);
+
+impl Patience {
+    /// One step of a wait.
+    pub const STEP: Duration = Duration::from_millis(200);
+
+    /// From the setting `lock_timeout`. As in PostgreSQL, zero stands for no limit.
+    pub fn new(lock_timeout: Option<&String>) -> Self {
+        let ms = lock_timeout.and_then(|ms| ms.parse().ok());
+        Self(ms.filter(|&ms| ms > 0).map_or(Duration::MAX, Duration::from_millis))
+    }
+
+    /// How long to wait next.
+    ///
+    /// # Errors
+    /// `55P03` if the time is up.
+    pub fn step(&mut self) -> Result<Duration> {
+        if self.0.is_zero() {
+            return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"));
+        }
+        let step = self.0.min(Self::STEP);
+        self.0 -= step;
+        Ok(step)
+    }
+}

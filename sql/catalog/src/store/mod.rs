@@ -1,0 +1,242 @@
+//! The encodings of keys and rows, and the data types of requests to the [key-value database](trandb_sql_exec::kv).
+
+mod activity;
+mod automatic;
+mod key;
+mod lease;
+mod lock;
+mod notification;
+
+mod row;
+mod snapshot;
+
+pub use activity::{Activity, LockList, SessionState, Signal};
+pub use activity::{ListedLock, LockTarget};
+pub use automatic::{AutomaticWrites, TransactionSize};
+pub(crate) use key::each_key_column;
+pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
+pub use lease::{Lease, Renew};
+pub use lock::Patience;
+pub use lock::{Lock, LockMode};
+pub use notification::Notification;
+pub use notification::check_notification;
+pub(crate) use row::Locator;
+pub use row::{Cell, decode_columns, decode_row, encode_row};
+pub use row::{decode_decimal, decode_int};
+pub use snapshot::{ReadAt, Snapshot};
+
+use trandb_sql_types::error::SqlError;
+
+use bytes::Bytes;
+
+use std::sync::Arc;
+
+/// How a key or a range is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reading {
+    /// As the statement's snapshot shows it.
+    Snapshot,
+    /// The same, but with the commits that the statement has waited for: for constraints.
+    Current,
+    /// As the last one, and it must not change before the transaction commits, whatever the isolation level.
+    Checked,
+}
+
+/// Keys that are wanted.
+#[derive(Debug, Clone)]
+pub struct Range {
+    /// Where.
+    pub keyspace: Arc<str>,
+    /// The first one that may be.
+    pub start: Bytes,
+    /// The first one behind them; none: up to the last.
+    pub end: Option<Bytes>,
+    /// As many at the most.
+    pub limit: usize,
+    /// How they are read.
+    pub how: Reading,
+}
+
+/// A key that is to be written.
+#[derive(Debug, Clone)]
+pub struct Put {
+    /// Where.
+    pub keyspace: Arc<str>,
+    /// The key.
+    pub key: Bytes,
+    /// Its new value; none: it is removed.
+    pub value: Option<Bytes>,
+    /// Only if it has none.
+    pub is_new: bool,
+}
+
+impl Put {
+    /// The size of its key and value.
+    pub fn bytes(&self) -> usize {
+        self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+/// The error of a key that must be new and is not.
+pub type Taken = Box<dyn Fn() -> SqlError + Send + Sync>;
+
+/// For each of several keys its value, if it has one.
+pub type Values = Vec<Option<Bytes>>;
+
+/// Some keys of a range, in order.
+#[derive(Debug, Default)]
+pub struct Page {
+    /// Keys and values.
+    pub entries: Vec<(Bytes, Bytes)>,
+    /// The first key that was not looked at; none: there are no more.
+    pub next: Option<Bytes>,
+}
+
+impl Page {
+    /// The start and the end of the part of its range that it covers.
+    pub fn bounds(&self, range: &Range, is_reverse: bool) -> (Bytes, Option<Bytes>) {
+        match &self.next {
+            Some(next) if is_reverse => (next.clone(), range.end.clone()),
+            next => (range.start.clone(), next.clone().or_else(|| range.end.clone())),
+        }
+    }
+
+    /// Sets or removes keys within its bounds.
+    #[must_use]
+    pub fn overlaid(self, changes: impl Iterator<Item = (Bytes, Option<Bytes>)>, is_reverse: bool) -> Self {
+        let mut all: std::collections::BTreeMap<_, _> =
+            self.entries.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        all.extend(changes);
+        let entries = all.into_iter().filter_map(|(key, value)| Some((key, value?)));
+        Self {
+            entries: if is_reverse { entries.rev().collect() } else { entries.collect() },
+            next: self.next,
+        }
+    }
+}
+
+/// See `Store::amend`.
+#[derive(Debug, Clone)]
+pub enum Amendment {
+    /// Set or release savepoints until there are so many.
+    Savepoints(usize),
+    /// Take back the writes and locks since the last savepoint, which stays.
+    RollBack,
+    /// Read at the statement snapshot of this nesting level. A new statement replaces it and the deeper ones, and keeps the others.
+    Snapshot(usize),
+    /// The transaction has created this keyspace, and no other session writes or reads it before the commit.
+    Create(Arc<str>),
+    /// The next batch of writes begins a large load, whatever its own size.
+    ExpectBulk,
+    /// Double the size limits, to make room for automatic indexes. Repeating it has no effect.
+    DoubleLimits,
+    /// Take back all writes to a keyspace, which may have been dropped.
+    Discard(Arc<str>),
+    /// Refuse to commit if another transaction commits a reference to this key that [`Reading::Current`] does not show now. A lock in the mode
+    /// [`LockMode::KeyShare`] counts as a reference.
+    ForbidReferences(Arc<str>, Bytes),
+    /// If the transaction has scanned a table, refuse to commit if another one has written to the table since.
+    ForbidWrites {
+        /// The keyspace of the table's rows.
+        rows: Arc<str>,
+        /// Those of its indexes.
+        indexes: Vec<Arc<str>>,
+        /// The keyspace of the rows is dropped after the commit: see `Store::close`.
+        closes: bool,
+    },
+}
+
+/// What others may do meanwhile, as PostgreSQL calls it.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub enum Isolation {
+    /// The same as the next one, by another name.
+    ReadUncommitted,
+    /// Each statement sees what was committed when it began.
+    #[default]
+    ReadCommitted,
+    /// All statements see one moment.
+    RepeatableRead,
+    /// As if transactions ran one after the other.
+    Serializable,
+}
+
+impl Isolation {
+    /// Its name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::ReadUncommitted => "read uncommitted",
+            Self::ReadCommitted => "read committed",
+            Self::RepeatableRead => "repeatable read",
+            Self::Serializable => "serializable",
+        }
+    }
+
+    /// Whether all statements see one moment.
+    pub fn sees_one_moment(self) -> bool {
+        matches!(self, Self::RepeatableRead | Self::Serializable)
+    }
+}
+
+/// How a transaction begins.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct Begin {
+    /// What it may see of others.
+    pub isolation: Isolation,
+    /// It writes nothing.
+    pub read_only: bool,
+    /// `DEFERRABLE`. A read-only transaction never fails to serialize, so it need not wait.
+    pub is_deferrable: bool,
+    /// It is a single query, which takes no locks and is not repeated.
+    pub once: Option<Once>,
+    /// It reads this past state, and writes nothing.
+    pub at: Option<ReadAt>,
+}
+
+impl Begin {
+    /// The value of a setting that shows a transaction's mode. None for other settings.
+    pub fn setting(self, name: &str) -> Option<&'static str> {
+        match name {
+            "transaction_isolation" => Some(self.isolation.name()),
+            "transaction_deferrable" => Some(if self.is_deferrable { "on" } else { "off" }),
+            "transaction_read_only" => Some(if self.read_only { "on" } else { "off" }),
+            _ => None,
+        }
+    }
+}
+
+/// What a query reads that is all of its transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Once {
+    /// Nothing.
+    Nothing,
+    /// One key at the most: as it is when it is read.
+    Key,
+    /// More, all of one moment.
+    More,
+}
+
+/// Where the rows of a table and the entries of an index lie.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub enum Placement {
+    /// Together where their first column is the same, whatever table or index they are of.
+    #[default]
+    Column,
+    /// All in order.
+    Range,
+}
+
+/// The keyspace that holds the catalog: see [`crate::catalog`].
+pub const CATALOG: &str = "sql-catalog";
+
+/// What the names of keyspaces begin with that only one session has, in its memory.
+const TEMPORARY: &str = "temporary-";
+
+/// The keyspace of a temporary table or of one of its indexes.
+pub fn temporary_keyspace(id: u32) -> Arc<str> {
+    format!("{TEMPORARY}{id}").into()
+}
+
+/// Whether a keyspace is one of those.
+pub fn is_temporary(keyspace: &str) -> bool {
+    keyspace.starts_with(TEMPORARY)
+}

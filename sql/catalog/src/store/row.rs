@@ -1,0 +1,307 @@
+//! Rows as they are stored: for each column its number, the length of its value, and the value. NULL is left out, but for columns that were
+//! added later with another value for older rows. So columns can be added and dropped without rewriting rows, and a node that does not know
+//! a new column yet keeps it when it changes a row.
+
+#[cfg(test)]
+mod codec_tests;
+mod nested;
+
+use bytes::{Buf, Bytes};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::spatial::wkb;
+use trandb_sql_types::value::{Decimal, Value, from_binary, to_binary};
+
+fn corrupt() -> SqlError {
+    SqlError::new(state::DATA_CORRUPTED, "a stored row cannot be read")
+}
+
+fn put_number(mut number: u64, out: &mut Vec<u8>) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+#[inline]
+fn take_number(bytes: &mut &[u8]) -> Result<u64> {
+    if let [small @ 0..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Ok(u64::from(*small));
+    }
+    take_long_number(bytes)
+}
+
+#[cold]
+fn take_long_number(bytes: &mut &[u8]) -> Result<u64> {
+    let mut number = 0;
+    for shift in (0..64).step_by(7) {
+        if !bytes.has_remaining() {
+            return Err(corrupt());
+        }
+        let byte = bytes.get_u8();
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte & 0x80 == 0 {
+            return Ok(number);
+        }
+    }
+    Err(corrupt())
+}
+
+/// Writes a value that is not NULL. Whole numbers take no more bytes than they need.
+fn put_value(value: &Value, ty: Type, out: &mut Vec<u8>) -> Result<()> {
+    match value {
+        Value::Int(number) | Value::Time(number) | Value::Timestamp(number) => put_int(*number, out),
+        Value::Date(days) => put_int((*days).into(), out),
+        Value::Numeric(number) => {
+            put_number(number.scale().into(), out);
+            match number.digits() {
+                Some(digits) => put_int(digits, out),
+                None => out.extend(number.to_bytes()),
+            }
+        }
+        value if nested::applies_to(ty) => nested::put(value, ty, out)?,
+        value => to_binary(value, stored(ty), out)?,
+    }
+    Ok(())
+}
+
+/// Labels can get other names, their numbers stay.
+fn stored(ty: Type) -> Type {
+    if let Type::Array(Type::Enum(_)) = ty { Type::Array(&Type::Int8) } else { ty }
+}
+
+fn put_int(number: i64, out: &mut Vec<u8>) {
+    let bytes = number.to_le_bytes();
+    let fill = if number < 0 { 0xff } else { 0 };
+    let mut length = 8;
+    while length > 1 && bytes[length - 1] == fill && (bytes[length - 2] ^ fill) & 0x80 == 0 {
+        length -= 1;
+    }
+    out.extend(&bytes[..length]);
+}
+
+/// Decodes a cell that holds an integer of one to eight bytes.
+#[inline]
+pub fn decode_int(cell: &[u8]) -> Option<i64> {
+    let last = *cell.last().filter(|_| cell.len() <= 8)?;
+    let sign = i64::from(last.cast_signed() >> 7);
+    Some(cell.iter().rfold(sign, |number, byte| number << 8 | i64::from(*byte)))
+}
+
+/// Decodes the digits and the scale of a `numeric` cell, if the digits fit in 64 bits.
+#[inline]
+pub fn decode_decimal(mut cell: &[u8]) -> Option<(i64, u32)> {
+    let scale = take_number(&mut cell).ok()?.try_into().ok()?;
+    Some((decode_int(cell)?, scale))
+}
+
+/// Reads a value of a row; `bytes` is where it stands there.
+fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
+    let int = |bytes: &[u8]| decode_int(bytes).ok_or_else(corrupt);
+    Ok(match ty {
+        Type::Date => Value::Date(int(bytes)? as i32),
+        Type::Time => Value::Time(int(bytes)?),
+        Type::Timestamp | Type::Timestamptz => Value::Timestamp(int(bytes)?),
+        Type::Enum(_) | Type::Xid | Type::Xid8 => Value::Int(int(bytes)?),
+        ty if ty.is_integer() || ty.is_object_number() => Value::Int(int(bytes)?),
+        Type::Numeric => {
+            let scale = take_number(&mut bytes)? as u32;
+            Value::Numeric(match int(bytes) {
+                Ok(digits) => Decimal::new(digits, scale),
+                Err(_) => Decimal::from_bytes(bytes, scale),
+            })
+        }
+        Type::Text | Type::Varchar => Value::text(std::str::from_utf8(bytes).map_err(|_| corrupt())?),
+        Type::Geometry => Value::scalar(wkb::read(bytes)?),
+        ty if nested::applies_to(ty) => nested::take(row, bytes, ty)?,
+        ty => from_binary(row.slice_ref(bytes), stored(ty))?,
+    })
+}
+
+/// A column that a row is written with.
+#[derive(Debug, Clone, Copy)]
+pub struct Cell<'a> {
+    /// Its number.
+    pub id: u32,
+    /// Its type.
+    pub ty: Type,
+    /// Its value.
+    pub value: &'a Value,
+    /// Rows without it are taken to have another value than NULL.
+    pub writes_null: bool,
+}
+
+/// A column that is not in the row has its value. `id` stands here with a last bit that says whether it is NULL.
+fn mark(id: u32, is_null: bool) -> u64 {
+    u64::from(id) << 1 | u64::from(is_null)
+}
+
+/// Writes a row. `others` are columns that are unknown here, as they were read.
+///
+/// # Errors
+/// `0A000` for values that cannot be stored.
+pub fn encode_row<'a>(columns: impl IntoIterator<Item = Cell<'a>>, others: &[(u64, Bytes)]) -> Result<Bytes> {
+    let mut out = Vec::with_capacity(128);
+    for Cell { id, ty, value, writes_null } in columns {
+        if value.is_null() && !writes_null {
+            continue;
+        }
+        put_number(mark(id, value.is_null()), &mut out);
+        // The length usually takes one byte.
+        let length_at = out.len();
+        out.push(0);
+        if !value.is_null() {
+            put_value(value, ty, &mut out)?;
+        }
+        match out.len() - length_at - 1 {
+            short @ 0..0x80 => out[length_at] = short as u8,
+            long => {
+                let mut length = Vec::new();
+                put_number(long as u64, &mut length);
+                out.splice(length_at..=length_at, length);
+            }
+        }
+    }
+    for (id, bytes) in others {
+        put_number(*id, &mut out);
+        put_number(bytes.len() as u64, &mut out);
+        out.extend(bytes);
+    }
+    Ok(out.into())
+}
+
+/// Reads a row into `values`, which hold what columns have that are not in it. `place` says which column stands at which place, and of which
+/// type it is. Columns that it does not know are answered as they are.
+///
+/// # Errors
+/// `XX001` for bytes that are no row.
+pub fn decode_row(
+    row: Bytes,
+    values: &mut [Value],
+    place: impl Fn(u32) -> Option<(usize, Type)>,
+) -> Result<Vec<(u64, Bytes)>> {
+    let mut others = Vec::new();
+    let mut rest = &row[..];
+    while !rest.is_empty() {
+        let (marked, bytes) = take_cell(&mut rest)?;
+        match place((marked >> 1) as u32) {
+            Some((place, _)) if marked & 1 == 1 => values[place] = Value::Null,
+            Some((place, ty)) => values[place] = take_value(&row, bytes, ty)?,
+            None => others.push((marked, row.slice_ref(bytes))),
+        }
+    }
+    Ok(others)
+}
+
+/// The same for some of the columns: `columns` has place and type of each at its number. The row is a part of `memory`.
+///
+/// # Errors
+/// `XX001` for bytes that are no row.
+pub fn decode_columns(
+    (mut rest, memory): (&[u8], &Bytes),
+    values: &mut [Value],
+    columns: &[Option<(usize, Type)>],
+) -> Result<()> {
+    let mut wanted = values.len();
+    while wanted > 0 && !rest.is_empty() && !columns.is_empty() {
+        let (marked, bytes) = take_cell(&mut rest)?;
+        if let Some(Some((place, ty))) = columns.get((marked >> 1) as usize) {
+            values[*place] = if marked & 1 == 1 { Value::Null } else { take_value(memory, bytes, *ty)? };
+            wanted -= 1;
+        }
+    }
+    Ok(())
+}
+
+/// Finds the cells of some columns without decoding them.
+pub struct Locator {
+    /// The output position of each wanted column, at its number.
+    positions: Vec<Option<u16>>,
+    wanted: usize,
+}
+
+impl Locator {
+    pub fn new(columns: &[Option<(usize, Type)>]) -> Self {
+        let positions =
+            columns.iter().map(|column| column.and_then(|(position, _)| position.try_into().ok())).collect();
+        Self { positions, wanted: columns.iter().flatten().count() }
+    }
+
+    /// Absent and NULL columns keep their entry in `cells`. None for a damaged row.
+    #[inline]
+    pub fn locate<'a>(&self, mut row: &'a [u8], cells: &mut [Option<&'a [u8]>]) -> Option<()> {
+        let mut remaining = self.wanted;
+        while remaining > 0 && !row.is_empty() {
+            let (marked, bytes);
+            (marked, bytes, row) = match *row {
+                [marked @ 0..0x80, length @ 0..0x80, ref rest @ ..] => {
+                    let (bytes, rest) = rest.split_at_checked(length.into())?;
+                    (usize::from(marked), bytes, rest)
+                }
+                _ => take_long_cell(row)?,
+            };
+            if let Some(Some(position)) = self.positions.get(marked >> 1) {
+                cells[usize::from(*position)] = (marked & 1 == 0).then_some(bytes);
+                remaining -= 1;
+            }
+        }
+        Some(())
+    }
+}
+
+/// Returns a cell's mark and bytes, and the rest of the row.
+#[cold]
+fn take_long_cell(mut row: &[u8]) -> Option<(usize, &[u8], &[u8])> {
+    let (marked, bytes) = take_cell(&mut row).ok()?;
+    Some((marked.try_into().ok()?, bytes, row))
+}
+
+/// The next column's [`mark`] and bytes.
+#[inline]
+fn take_cell<'a>(row: &mut &'a [u8]) -> Result<(u64, &'a [u8])> {
+    let marked = take_number(row)?;
+    let length = take_number(row)? as usize;
+    Ok((marked, row.split_off(..length).ok_or_else(corrupt)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use trandb_sql_types::value::from_text;
+
+    #[test]
+    fn rows_lead_back_and_keep_unknown_columns() {
+        let columns = [
+            (1, Type::Int8, "-129"),
+            (2, Type::Text, "ä"),
+            (3, Type::Numeric, "-12.50"),
+            (4, Type::Timestamptz, "2024-01-01"),
+            (5, Type::Int4, "127"),
+            (6, Type::Int8, "9223372036854775807"),
+            (7, Type::Array(&Type::Int4), "{1,NULL}"),
+            (200, Type::Bool, "t"),
+        ];
+        let values = columns.map(|(_, ty, text)| from_text(text, ty).expect(text));
+        let all = columns.iter().zip(&values).map(|((id, ty, _), value)| Cell {
+            id: *id,
+            ty: *ty,
+            value,
+            writes_null: false,
+        });
+        let row = encode_row(all, &[]).expect("can be stored");
+        let mut read = vec![Value::Null; columns.len()];
+        let known = |id: u32| {
+            columns.iter().position(|column| column.0 == id && id != 2).map(|at| (at, columns[at].1))
+        };
+        let others = decode_row(row.clone(), &mut read, known).expect("is one");
+        assert_eq!(others, [(2 << 1, Bytes::from_static("ä".as_bytes()))]);
+        assert_eq!(read[1], Value::Null);
+        for (place, value) in values.iter().enumerate().filter(|(place, _)| *place != 1) {
+            assert_eq!(read[place], *value);
+        }
+        let mut cut = vec![Value::Null; columns.len()];
+        assert!(decode_row(row.slice(..row.len() - 1), &mut cut, known).is_err());
+    }
+}

@@ -1,0 +1,248 @@
+//! Between rows as statements see them and keys and values as the store has them.
+
+use crate::catalog::{Column, Index, IndexColumn, Table};
+use crate::store::{
+    Cell, KeyBuilder, Locator, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row,
+    is_exact,
+};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use trandb_sql_types::effort::spend;
+use trandb_sql_types::error::Result;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::{Row, Value, from_text};
+
+/// A key and its value.
+pub type Entry<'a> = (&'a [u8], &'a [u8]);
+
+/// A row with what belongs to it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct StoredRow {
+    /// Its key.
+    pub key: Bytes,
+    /// All columns at their places.
+    pub values: Row,
+    /// Columns that this node does not know.
+    pub others: Vec<(u64, Bytes)>,
+}
+
+impl StoredRow {
+    pub fn new(table: &Table, values: Row) -> Self {
+        Self { key: row_key(table, &values), values, others: Vec::new() }
+    }
+}
+
+/// The key of a row.
+pub fn row_key(table: &Table, values: &[Value]) -> Bytes {
+    index_key(table, &table.rows, values).finish()
+}
+
+fn index_key(table: &Table, index: &Index, values: &[Value]) -> KeyBuilder {
+    let mut key = KeyBuilder::default();
+    for &IndexColumn { column, descending, .. } in &index.columns {
+        let (value, ty) = table
+            .place(column)
+            .map_or((&Value::Null, Type::Unknown), |place| (&values[place], table.columns[place].ty()));
+        key.push(value, Part { ty, descending });
+    }
+    key
+}
+
+/// The key of a row's entry in an index, and the entry's value. Where equal entries may be, the row's key is part of the entry's.
+pub fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) -> (Bytes, Bytes) {
+    let mut key = index_key(table, index, values);
+    if is_alone(table, index, values) {
+        return (key.finish(), row.clone());
+    }
+    key.push_row(row);
+    (key.finish(), Bytes::new())
+}
+
+/// Whether no other row may have the same entry.
+pub fn is_alone(table: &Table, index: &Index, values: &[Value]) -> bool {
+    let is_null = |column: u32| table.place(column).is_none_or(|place| values[place].is_null());
+    index.is_unique
+        && table.is_in(index, values)
+        && (index.options.nulls_not_distinct || !index.columns.iter().any(|part| is_null(part.column)))
+}
+
+/// The value that a row is stored as.
+///
+/// # Errors
+/// `0A000` for values that cannot be stored.
+pub fn row_value(table: &Table, values: &[Value], others: &[(u64, Bytes)]) -> Result<Bytes> {
+    let cell = |(column, value)| {
+        let is_stored = |column: &&Column| !column.is_dropped && !table.is_in_key(column);
+        Some(column).filter(is_stored).map(|column| Cell {
+            id: column.id,
+            ty: column.ty(),
+            value,
+            writes_null: column.missing.is_some(),
+        })
+    };
+    encode_row(table.columns.iter().zip(values).filter_map(cell), others)
+}
+
+/// Reads some columns of a table's rows, and makes rows of these alone.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RowReader {
+    /// Where the columns stand in the table.
+    pub places: Vec<usize>,
+    /// What is there before anything is read.
+    empty: Row,
+    /// Places and types of columns in the value, by their numbers.
+    columns: Vec<Option<(usize, Type)>>,
+    /// The parts of the key, and the places of those that are read.
+    key: Option<(Vec<Part>, Vec<Option<usize>>)>,
+}
+
+impl RowReader {
+    /// One for the columns at these places.
+    ///
+    /// # Errors
+    /// `XX001` where the catalog has a value that cannot be read.
+    pub fn new(table: &Table, places: &[usize]) -> Result<Self> {
+        let mut columns = Vec::new();
+        let mut empty = Vec::with_capacity(places.len());
+        for (to, place) in places.iter().enumerate() {
+            let column = &table.columns[*place];
+            empty.push(match &column.missing {
+                Some(text) if !column.is_dropped => from_text(text, column.ty())?,
+                _ => Value::Null,
+            });
+            if !column.is_dropped && !table.is_in_key(column) {
+                let number = column.id as usize;
+                columns.resize(columns.len().max(number + 1), None);
+                columns[number] = Some((to, column.ty()));
+            }
+        }
+        let read_from_key = |column: u32| {
+            let place = table.place(column).filter(|place| table.is_in_key(&table.columns[*place]))?;
+            places.binary_search(&place).ok()
+        };
+        let in_key: Vec<Option<usize>> =
+            table.rows.columns.iter().map(|part| read_from_key(part.column)).collect();
+        let key = in_key.iter().any(Option::is_some).then(|| (table.parts(&table.rows), in_key));
+        Ok(Self { places: places.to_vec(), empty, columns, key })
+    }
+
+    /// A reader of an index's entries. None unless their keys hold the exact values of these columns.
+    pub fn of_index(table: &Table, index: &Index, places: &[usize]) -> Option<Self> {
+        let parts = table.parts(index);
+        let output = |(column, part): (&IndexColumn, &Part)| {
+            places.binary_search(&table.place(column.column).filter(|_| is_exact(part.ty))?).ok()
+        };
+        let in_key: Vec<Option<usize>> = index.columns.iter().zip(&parts).map(output).collect();
+        let is_complete = (0..places.len()).all(|position| in_key.contains(&Some(position)));
+        (is_complete && index.options.method.is_ordered()).then(|| Self {
+            places: places.to_vec(),
+            empty: vec![Value::Null; places.len()],
+            columns: Vec::new(),
+            key: (!places.is_empty()).then_some((parts, in_key)),
+        })
+    }
+
+    /// Reads a row.
+    ///
+    /// # Errors
+    /// `XX001`.
+    pub fn read(&self, key: Bytes, value: Bytes) -> Result<StoredRow> {
+        let mut values = Row::new();
+        self.read_into((&key, &value), &value, &mut values)?;
+        Ok(StoredRow { key, values, others: Vec::new() })
+    }
+
+    /// The same into a row that was used before. `memory` contains the value.
+    pub fn read_into(&self, (key, value): Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
+        spend(value.len())?;
+        values.clear();
+        values.reserve_exact(self.empty.len());
+        values
+            .extend(self.empty.iter().map(|empty| if empty.is_null() { Value::Null } else { empty.clone() }));
+        decode_columns((value, memory), values, &self.columns)?;
+        if let Some((parts, places)) = &self.key {
+            let wanted = places.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
+            each_key_column(key, &parts[..wanted], |number, value| {
+                if let Some(place) = places[number] {
+                    values[place] = value;
+                }
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns where an output column is stored. None if it was dropped, or has a default for rows that predate it.
+    pub fn source(&self, index: usize) -> Option<Source> {
+        if let Some((_, ty)) = self.columns.iter().flatten().find(|(place, _)| *place == index) {
+            return self.empty[index].is_null().then_some(Source::Value(*ty));
+        }
+        let (parts, places) = self.key.as_ref()?;
+        let part = places.iter().position(|place| *place == Some(index))?;
+        Some(Source::Key(part, parts[part].ty))
+    }
+
+    /// Returns what finds the encoded output columns in a row's value.
+    pub fn locator(&self) -> Locator {
+        Locator::new(&self.columns)
+    }
+
+    /// Decodes one part of a row's key.
+    pub fn key_part(&self, key: &[u8], part: usize) -> Result<Value> {
+        let mut last = Value::Null;
+        if let Some((parts, _)) = &self.key {
+            each_key_column(key, &parts[..=part], |_, value| last = value)?;
+        }
+        Ok(last)
+    }
+}
+
+/// Where a column of a row is stored, and its type.
+pub enum Source {
+    Value(Type),
+    /// In this part of the key.
+    Key(usize, Type),
+}
+
+/// Reads a row with everything in it.
+///
+/// # Errors
+/// `XX001`.
+pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
+    let missing = |column: &Column| match &column.missing {
+        Some(text) if !column.is_dropped => from_text(text, column.ty()),
+        _ => Ok(Value::Null),
+    };
+    spend(value.len())?;
+    let mut values = table.columns.iter().map(missing).collect::<Result<Row>>()?;
+    let place = |id: u32| {
+        table
+            .columns
+            .iter()
+            .position(|column| column.id == id)
+            .map(|place| (place, table.columns[place].ty()))
+    };
+    let others = decode_row(value, &mut values, place)?;
+    for (column, value) in table.columns.iter().zip(&mut values) {
+        if column.is_dropped {
+            *value = Value::Null;
+        }
+    }
+    if table
+        .rows
+        .columns
+        .iter()
+        .filter_map(|part| table.column(part.column))
+        .any(|column| table.is_in_key(column))
+    {
+        let (parts, _) = decode_key(&key, &table.parts(&table.rows))?;
+        for (part, value) in table.rows.columns.iter().zip(parts) {
+            if let Some(place) =
+                table.place(part.column).filter(|place| table.is_in_key(&table.columns[*place]))
+            {
+                values[place] = value;
+            }
+        }
+    }
+    debug_assert!(table.columns.iter().all(|column| column.ty() != Type::Unknown));
+    Ok(StoredRow { key, values, others })
+}

@@ -1,0 +1,75 @@
+//! Statements about roles, privileges and policies, and the authorization of all schema changes.
+
+mod authorize;
+mod defaults;
+mod editor;
+mod grants;
+mod memberships;
+mod owners;
+mod policies;
+mod roles;
+mod settle;
+mod targets;
+
+pub use authorize::authorize;
+pub use editor::{Editor, needs_catalog, role_name};
+pub use grants::cluster_change;
+pub use targets::{Requested, targets};
+
+use super::Schema;
+use futures_util::future::BoxFuture;
+use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::parse::ast::Access;
+
+const INVALID_GRANT_OPERATION: &str = "0LP01";
+
+impl Schema<'_> {
+    pub(super) fn editor(&mut self) -> Editor<'_> {
+        Editor {
+            database: self.database,
+            environment: self.environment,
+            catalog: &mut self.catalog,
+            changed: &mut self.changed,
+            notices: &mut self.notices,
+            has_catalog: self.database.has_extended_catalog(),
+        }
+    }
+
+    /// Runs a statement about roles or privileges.
+    pub fn access_statement<'f>(&'f mut self, statement: &'f Access) -> BoxFuture<'f, Result<()>> {
+        Box::pin(async move {
+            match statement {
+                Access::DropOwned { roles, cascade } => self.drop_owned(roles, *cascade).await,
+                _ => self.editor().run(statement).await,
+            }
+        })
+    }
+}
+
+impl Editor<'_> {
+    pub fn run<'f>(&'f mut self, statement: &'f Access) -> BoxFuture<'f, Result<()>> {
+        Box::pin(async move {
+            match statement {
+                Access::CreateRole { name, options } => self.create_role(name, options).await,
+                Access::AlterRole { name, options } => self.alter_role(name, options).await,
+                Access::RenameRole { .. } => Err(SqlError::unsupported("renaming a role")),
+                Access::AlterRoleSetting { role, database, change } => {
+                    self.alter_setting(role.as_ref(), database.as_ref(), change).await
+                }
+                Access::DropRoles { names, if_exists } => self.drop_roles(names, *if_exists).await,
+                Access::Membership { is_grant, roles, members, admin_option, granted_by } => {
+                    self.check_grantor(granted_by.as_ref())?;
+                    self.change_memberships(roles, members, *is_grant, *admin_option).await
+                }
+                Access::Privileges { grant, objects } => self.change_privileges(grant, objects).await,
+                Access::DefaultPrivileges { roles, schemas, kind, grant } => {
+                    self.change_defaults(roles, schemas, *kind, grant).await
+                }
+                Access::ReassignOwned { roles, to } => self.reassign_owned(roles, to).await,
+                Access::DropOwned { .. } => {
+                    Err(trandb_sql_catalog::privileges::key_value::needs_upgrade("DROP OWNED"))
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,126 @@
+//! Column definitions: types, defaults and generation expressions.
+
+use super::Schema;
+use super::errors::{fail, invalid_table};
+use super::table::plain_column;
+use trandb_sql_catalog::catalog::{Column, Table};
+use trandb_sql_expr::functions::CastKind;
+use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_planner::bind::{Binder, Scope, check_collation, kept_default};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{self, ColumnDef, ColumnValue, QualifiedName, TypeName};
+use trandb_sql_types::types::{Modifier, Type};
+
+/// The type behind `serial` and its kin.
+fn serial(ty: &TypeName) -> Option<Type> {
+    match ty.name.name() {
+        _ if !ty.modifiers.is_empty() || ty.is_array => None,
+        "serial" | "serial4" => Some(Type::Int4),
+        "bigserial" | "serial8" => Some(Type::Int8),
+        "smallserial" | "serial2" => Some(Type::Int2),
+        _ => None,
+    }
+}
+
+/// Refuses the functions that need several rows, or return several.
+pub(super) fn refuse_set_functions(expr: &Expr, place: &str) -> Result<()> {
+    let mut found = None;
+    expr.any(&mut |part| {
+        found = found.or(match part.kind {
+            Kind::Aggregate(_) => Some((state::GROUPING_ERROR, "aggregate")),
+            Kind::Window(_) => Some((state::WINDOWING_ERROR, "window")),
+            Kind::Rows(_) => Some((state::FEATURE_NOT_SUPPORTED, "set-returning")),
+            _ => None,
+        });
+        found.is_some()
+    });
+    found.map_or(Ok(()), |(state, kind)| fail(state, format!("{kind} functions are not allowed in {place}")))
+}
+
+/// Refuses a type that no column can have.
+pub(super) fn check_column_type(name: &str, ty: Type) -> Result<()> {
+    if ty.element().unwrap_or(ty).is_pseudo() {
+        return invalid_table(format!("column \"{name}\" has pseudo-type {ty}"));
+    }
+    Ok(())
+}
+
+impl Schema<'_> {
+    /// Returns the next column of a table, with only its name, type and collation.
+    pub(super) fn typed_column(&self, table: &Table, definition: &ColumnDef) -> Result<Column> {
+        let name = &definition.name.name;
+        let (ty, modifier) = serial(&definition.ty)
+            .map_or_else(|| self.data_type(&definition.ty), |ty| Ok((ty, Modifier::NONE)))?;
+        check_column_type(name, ty)?;
+        let collation = self.collation(definition.collation.as_ref(), ty)?;
+        Ok(Column { id: table.next_column_id(), collation, ..plain_column(name.clone(), ty, modifier) })
+    }
+
+    /// Returns the collation to store. Earlier releases accept the clause for any type, and cannot store it.
+    pub(super) fn collation(&self, written: Option<&QualifiedName>, ty: Type) -> Result<Option<String>> {
+        written.map(check_collation).transpose()?;
+        let ty = ty.element().unwrap_or(ty);
+        if !ty.is_text() && ty != Type::Citext {
+            return Ok(None);
+        }
+        Ok(written
+            .map(|name| name.name().to_owned())
+            .filter(|name| name != "default" && self.database.has_extended_catalog()))
+    }
+
+    /// Applies a definition's `NOT NULL`, and its default, generation expression or identity.
+    pub(super) async fn complete_column(
+        &mut self,
+        table: &Table,
+        column: &mut Column,
+        definition: &ColumnDef,
+    ) -> Result<()> {
+        column.not_null |= definition.not_null;
+        let is_serial = serial(&definition.ty).is_some();
+        match &definition.value {
+            None if is_serial => self.number(table, column, &[]).await?,
+            None => {}
+            Some(ColumnValue::Default(_) | ColumnValue::Generated(_)) if is_serial => {
+                let message = format!(
+                    "multiple default values specified for column \"{}\" of table \"{}\"",
+                    column.name, table.name
+                );
+                return fail(state::SYNTAX_ERROR, message);
+            }
+            Some(ColumnValue::Default(expr)) => column.default = Some(self.default_text(expr, column)?),
+            Some(ColumnValue::Generated(expr)) => {
+                (column.generated, column.default) = (Some(expr.to_string()), None)
+            }
+            Some(ColumnValue::Identity(identity)) => self.make_identity(table, column, identity).await?,
+        }
+        Ok(())
+    }
+
+    /// The text of a default after making sure that it can be one.
+    pub(super) fn default_text(&self, expr: &ast::Expr, column: &Column) -> Result<String> {
+        let binder = Binder::new(self.environment, Vec::new());
+        let bound = binder.expr(expr, &Scope::default()).map_err(|error| match error.state() {
+            state::UNDEFINED_COLUMN => SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                "cannot use column reference in DEFAULT expression",
+            ),
+            _ => error,
+        })?;
+        refuse_set_functions(&bound, "DEFAULT expressions")?;
+        let from = bound.ty;
+        binder.coerce(bound, column.ty(), column.modifier(), CastKind::Assignment).map_err(|error| {
+            match error.state() {
+                state::DATATYPE_MISMATCH => {
+                    let message = format!(
+                        "column \"{}\" is of type {} but default expression is of type {from}",
+                        column.name,
+                        column.ty()
+                    );
+                    SqlError::new(state::DATATYPE_MISMATCH, message)
+                }
+                _ => error,
+            }
+        })?;
+        kept_default(expr, column.ty(), self.environment)
+    }
+}

@@ -1,0 +1,205 @@
+//! Databases: each has schemas of its own, and a connection sees those of one.
+
+use super::Schema;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{DatabaseAccess, Object, Schema as Named};
+use trandb_sql_planner::bind::is_bytewise;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{AlterDatabase, Ident, NamedOption, QualifiedName};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::from_text;
+
+fn is_built_in(name: &str) -> bool {
+    name == trandb_sql_types::DATABASE || name == "postgres"
+}
+
+/// Stores an option other than the owner, or accepts one that describes every database.
+fn set_option(database: &mut DatabaseAccess, NamedOption { name, value }: &NamedOption) -> Result<()> {
+    let Some(value) = value else { return Ok(()) };
+    let is_true = || from_text(value, Type::Bool).map(|value| value.is_true());
+    match (name.as_str(), value.to_lowercase().as_str()) {
+        ("owner", _)
+        | ("encoding", "utf8" | "utf-8" | "unicode")
+        | ("template", "template0" | "template1")
+        | ("locale_provider", "libc")
+        | ("tablespace", "pg_default")
+        | ("strategy", "wal_log" | "file_copy") => {}
+        ("is_template", _) if !is_true()? => {}
+        ("allow_connections", _) => database.refuses_connections = !is_true()?,
+        ("connection_limit", "-1") => database.connection_limit = None,
+        ("connection_limit", limit) => {
+            let invalid = |_| {
+                SqlError::new(state::INVALID_PARAMETER_VALUE, format!("invalid connection limit: {limit}"))
+            };
+            database.connection_limit = Some(limit.parse().map_err(invalid)?);
+        }
+        ("locale", _) if is_bytewise(value) => {
+            database.locale.0.get_or_insert_with(|| value.clone());
+            database.locale.1.get_or_insert_with(|| value.clone());
+        }
+        ("lc_collate", _) if is_bytewise(value) => database.locale.0 = Some(value.clone()),
+        ("lc_ctype", _) if is_bytewise(value) => database.locale.1 = Some(value.clone()),
+        _ => return Err(SqlError::unsupported(format!("a database with {} {value}", name.to_uppercase()))),
+    }
+    Ok(())
+}
+
+impl Schema<'_> {
+    /// Makes a database with the schema `public`.
+    ///
+    /// # Errors
+    /// `42P04` where there is one of that name.
+    pub(crate) async fn create_database(
+        &mut self,
+        name: &str,
+        if_not_exists: bool,
+        options: &[NamedOption],
+    ) -> Result<()> {
+        self.require_createdb("create database")?;
+        let mut database = DatabaseAccess::default();
+        options.iter().try_for_each(|option| set_option(&mut database, option))?;
+        let name = name.to_owned();
+        let is_there = self.has_database(&name);
+        if is_there && if_not_exists {
+            self.notices.push(format!("database \"{name}\" already exists, skipping"));
+            return Ok(());
+        }
+        if is_there {
+            let message = format!("database \"{name}\" already exists");
+            return Err(SqlError::new(state::DUPLICATE_DATABASE, message));
+        }
+        let id = self.next_id().await?;
+        self.put(Object::Schema(Arc::new(Named {
+            id,
+            name: "public".to_owned(),
+            database: Some(name),
+            ..Named::default()
+        })));
+
+        let owner =
+            options.iter().rfind(|option| option.name == "owner").and_then(|option| option.value.as_deref());
+        let mut editor = self.editor();
+        if editor.has_catalog {
+            database.access.owner = editor.stored_id("current_user").await?;
+        } else {
+            database.locale = (None, None);
+        }
+        if let Some(owner) = owner
+            && let Some(owner) = editor.new_owner(owner).await?
+        {
+            database.access.owner = owner;
+        }
+        editor.put_database(id, database);
+        Ok(())
+    }
+
+    fn require_createdb(&mut self, action: &str) -> Result<()> {
+        let editor = self.editor();
+        editor.require(editor.rights().creates_databases, &format!("permission denied to {action}"))
+    }
+
+    pub(crate) async fn alter_database(&mut self, name: &Ident, action: &AlterDatabase) -> Result<()> {
+        let mut editor = self.editor();
+        let options = match action {
+            AlterDatabase::Setting(change) => return editor.alter_setting(None, Some(name), change).await,
+            AlterDatabase::Options(options) => options,
+        };
+        let key = editor.owned_database(&name.name)?;
+        let mut database = editor.database_access(key);
+        for option in options {
+            if !matches!(
+                &*option.name,
+                "allow_connections" | "connection_limit" | "is_template" | "tablespace"
+            ) {
+                return Err(SqlError::new(
+                    state::SYNTAX_ERROR,
+                    format!("option \"{}\" not recognized", option.name),
+                ));
+            }
+            set_option(&mut database, option)?;
+        }
+        if database.refuses_connections
+            && (is_built_in(&name.name) || name.name == editor.catalog.database_name())
+        {
+            let message = "cannot disallow connections for the current or the built-in database";
+            return Err(SqlError::new(state::INVALID_PARAMETER_VALUE, message));
+        }
+        editor.put_database(key, database);
+        Ok(())
+    }
+
+    pub(crate) async fn change_database_owner(&mut self, name: &str, owner: &Ident) -> Result<()> {
+        let key = self.editor().owned_database(name)?;
+        let mut database = self.editor().database_access(key);
+        if let Some(owner) =
+            self.editor().new_owner(&owner.name).await?.filter(|owner| *owner != database.access.owner)
+        {
+            self.require_createdb("change owner of database")?;
+            database.access.set_owner(owner);
+            self.editor().put_database(key, database);
+        }
+        Ok(())
+    }
+
+    fn has_database(&self, name: &str) -> bool {
+        is_built_in(name) || self.catalog.databases().iter().any(|(_, known)| known == name)
+    }
+
+    /// Gives a database another name. Sessions that are connected to it find no tables any more, as if it was dropped.
+    ///
+    /// # Errors
+    /// `3D000` if there is none, `42P04` if the name is taken, `0A000` for the session's own and the built-in one.
+    pub(crate) async fn rename_database(&mut self, old: &str, new: &str) -> Result<()> {
+        let [old, new] = [old, new].map(str::to_owned);
+        self.editor().owned_database(&old)?;
+        self.require_createdb("rename database")?;
+        if self.has_database(&new) {
+            return Err(SqlError::new(
+                state::DUPLICATE_DATABASE,
+                format!("database \"{new}\" already exists"),
+            ));
+        }
+        if is_built_in(&old) || old == self.catalog.database_name() {
+            return Err(SqlError::unsupported("renaming the current or the built-in database"));
+        }
+        let renamed = self.catalog.of_database(Some(old));
+        for object in renamed.objects() {
+            if let Object::Schema(schema) = object {
+                self.put(Object::Schema(Arc::new(Named {
+                    database: Some(new.clone()),
+                    ..Named::clone(schema)
+                })));
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops a database with all that it has.
+    ///
+    /// # Errors
+    /// `3D000` where there is none, `55006` for the one that the session is connected to.
+    pub(super) async fn drop_database(&mut self, name: &QualifiedName, if_exists: bool) -> Result<()> {
+        let name = name.name().to_owned();
+        if name == self.catalog.database_name() {
+            let message = "cannot drop the currently open database";
+            return Err(SqlError::new(state::OBJECT_IN_USE, message));
+        }
+        if name == trandb_sql_types::DATABASE {
+            return Err(SqlError::unsupported(format!("dropping the database {name}")));
+        }
+        if !self.catalog.databases().iter().any(|(_, known)| *known == name) {
+            let message = format!("database \"{name}\" does not exist");
+            if if_exists {
+                self.notices.push(format!("{message}, skipping"));
+                return Ok(());
+            }
+            return Err(SqlError::new(state::INVALID_CATALOG_NAME, message));
+        }
+        self.editor().owned_database(&name)?;
+        let own = self.catalog.database.replace(name);
+        let objects = self.catalog.objects().filter(|object| !object.is_temporary()).cloned().collect();
+        let dropped = self.drop_together(objects, true).await;
+        self.catalog.database = own;
+        dropped
+    }
+}

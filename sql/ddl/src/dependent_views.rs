@@ -1,0 +1,251 @@
+//! Preserves the meaning of views and policies when the relations that they read change.
+//!
+//! A view is stored as text. When a relation or its columns get other names, or a new column would capture a name in the text, the view
+//! keeps the old names as an alias: `FROM t` becomes `FROM u AS t (a, b, x_1)`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, Dependent, Object, ObjectId};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::names::relation_name;
+use trandb_sql_expr::functions::text::quote_name;
+use trandb_sql_planner::bind::{ColumnId, FromItem, References, edited, is_valid, map_definitions};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::Span;
+
+/// The number and name of each visible column.
+fn columns_of(object: &Object) -> Vec<(u32, &str)> {
+    match object {
+        Object::Table(table) => {
+            let visible = table.columns.iter().filter(|column| column.is_visible());
+            visible.map(|column| (column.id, &*column.name)).collect()
+        }
+        Object::View(view) if view.graph.is_none() => {
+            (1..).zip(&view.columns).map(|(number, (name, ..))| (number, &**name)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// How much of its old naming a `FROM` item keeps. The first that preserves the view's meaning is used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Alias {
+    AsWritten,
+    Relation,
+    Columns,
+}
+
+/// One view, and the relations that a statement has changed.
+struct Rewrite<'a> {
+    query: &'a str,
+    before: References,
+    /// The new names of row types.
+    types: Vec<(Span, String)>,
+    changed: &'a [ObjectId],
+    after: &'a Environment,
+}
+
+impl Rewrite<'_> {
+    /// None if no alias preserves the meaning.
+    fn query(&self) -> Option<String> {
+        [Alias::AsWritten, Alias::Relation, Alias::Columns].into_iter().find_map(|alias| {
+            let mut new_names = Vec::new();
+            let items = self.before.items.iter().filter(|item| self.changed.contains(&item.relation));
+            let edits = items.map(|item| Some(item.replace_with(self.item(item, alias, &mut new_names)?)));
+            let query =
+                edited(self.query, edits.chain(self.types.iter().cloned().map(Some)).collect::<Option<_>>()?);
+            let columns = References::of(&query, self.after).ok()?.columns;
+            columns
+                .iter()
+                .filter(|(_, column)| !column.is_some_and(|column| self.joins_whole_row(column)))
+                .eq(&self.before.columns)
+                .then_some(query)
+        })
+    }
+
+    /// Whether a column is new in a relation whose whole row the query uses.
+    fn joins_whole_row(&self, (relation, column): ColumnId) -> bool {
+        self.before.whole_rows.contains(&relation)
+            && self.before.columns.iter().all(|(_, known)| *known != Some((relation, column)))
+    }
+
+    fn item(&self, item: &FromItem, alias: Alias, new_names: &mut Vec<String>) -> Option<String> {
+        let catalog = &self.after.catalog;
+        let relation = relation_name(item.relation, catalog, &[])?;
+        let columns = columns_of(catalog.object(item.relation)?);
+        let kept =
+            if alias == Alias::Columns { &item.columns[..] } else { &item.columns[..item.aliased_columns] };
+        let mut names: Vec<String> = Vec::new();
+        for &(id, name) in &columns {
+            names.push(match kept.iter().find(|(old, _)| *old == id) {
+                Some((_, old_name)) => old_name.clone(),
+                None if alias == Alias::Columns => self.unused_name(name, new_names),
+                None => break,
+            });
+        }
+
+        if alias == Alias::Columns {
+            while names.len() > item.aliased_columns
+                && names.last().is_some_and(|last| last == columns[names.len() - 1].1)
+            {
+                names.pop();
+            }
+            // A record would show the aliases as its field names.
+            if names.len() > item.aliased_columns && self.before.whole_rows.contains(&item.relation) {
+                return None;
+            }
+        }
+        let name = quote_name(&item.name);
+        Some(if !names.is_empty() {
+            let names: Vec<String> = names.iter().map(|name| quote_name(name)).collect();
+            format!("{relation} AS {name} ({})", names.join(", "))
+        } else if item.has_alias || alias != Alias::AsWritten {
+            format!("{relation} AS {name}")
+        } else {
+            relation
+        })
+    }
+
+    /// A name for a new column that neither the text nor a natural join can refer to.
+    fn unused_name(&self, name: &str, new_names: &mut Vec<String>) -> String {
+        let text = self.query.to_lowercase();
+        let is_used = |name: &String| {
+            text.contains(&quote_name(name).to_lowercase())
+                || new_names.contains(name)
+                || self.before.items.iter().flat_map(|item| &item.columns).any(|(_, other)| other == name)
+        };
+        let stem = &name[..name.floor_char_boundary(55)];
+        let numbered = (1..).map(|number| format!("{stem}_{number}"));
+        let unused = std::iter::once(name.to_owned()).chain(numbered).find(|name| !is_used(name));
+        new_names.extend(unused.clone());
+        unused.unwrap_or_default()
+    }
+}
+
+/// The views that must be stored again after a statement has changed the catalog of `before` into `after`.
+///
+/// # Errors
+/// `0A000` if the meaning of a view cannot be preserved.
+pub fn follow_relations(
+    before: &Environment,
+    after: &Catalog,
+    environment_of: impl Fn(Arc<Catalog>) -> Environment,
+) -> Result<Vec<Object>> {
+    super::graph::check_readers(before, after, &environment_of)?;
+    let has_changed = |id: &ObjectId| {
+        before.catalog.object(*id).zip(after.object(*id)).is_some_and(|(old, new)| {
+            matches!(old, Object::Table(_) | Object::View(_) | Object::Sequence(_))
+                && (old.qualified_name() != new.qualified_name() || columns_of(old) != columns_of(new))
+        })
+    };
+    let mut views: Vec<&Object> = after.objects().filter(|object| !queried(object).is_empty()).collect();
+    let mut changed: Vec<ObjectId> = views.iter().flat_map(|view| queried(view)).collect();
+    changed.sort_unstable();
+    changed.dedup();
+    changed.retain(has_changed);
+    if changed.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let (mut environment, mut rewritten) = (environment_of(Arc::new(after.clone())), Vec::new());
+    while !views.is_empty() {
+        // A view binds only after those that it reads are rewritten.
+        let is_ready = |view: &&Object| {
+            let needs = queried(view);
+            !views.iter().any(|other| other.query().is_some() && needs.contains(&other.id()))
+        };
+        let view = views.remove(views.iter().position(is_ready).unwrap_or(0));
+        let changed: Vec<ObjectId> = queried(view).into_iter().filter(|id| changed.contains(id)).collect();
+        if changed.is_empty() {
+            continue;
+        }
+        let new = follow_queries(view, &changed, before, &environment)?;
+        if new != *view {
+            let mut catalog = (*environment.catalog).clone();
+            catalog.put(new.clone());
+            environment = environment_of(Arc::new(catalog));
+            rewritten.push(new);
+        }
+    }
+    Ok(rewritten)
+}
+
+/// Returns the objects that the query of a view, or the policies of a table, name.
+fn queried(object: &Object) -> Vec<ObjectId> {
+    let of_policies = object
+        .dependencies()
+        .unwrap_or_default()
+        .iter()
+        .filter(|one| matches!(one.dependent, Dependent::Policy(_)));
+    of_policies.map(|one| one.object).chain(object.needs().iter().copied()).collect()
+}
+
+fn follow_queries(
+    object: &Object,
+    changed: &[ObjectId],
+    before: &Environment,
+    after: &Environment,
+) -> Result<Object> {
+    let mut new = object.clone();
+    let definitions = new.definitions_mut().into_iter();
+    for (_, query) in
+        definitions.filter(|(dependent, _)| matches!(dependent, Dependent::Query | Dependent::Policy(_)))
+    {
+        let new_query = match References::of(query, before) {
+            Ok(references) => {
+                let types = References::type_edits(query, before, &after.catalog)?;
+                Rewrite { query, before: references, types, changed, after }.query()
+            }
+            Err(_) if !changed.iter().any(|id| loses_names(*id, &before.catalog, &after.catalog)) => continue,
+            Err(_) => None,
+        };
+        *query = new_query.ok_or_else(|| {
+            SqlError::unsupported(format!("this change of a relation that {} reads", object.description()))
+        })?;
+    }
+    Ok(new)
+}
+
+/// Whether a change does more to a relation than add columns.
+fn loses_names(id: ObjectId, before: &Catalog, after: &Catalog) -> bool {
+    before.object(id).zip(after.object(id)).is_some_and(|(old, new)| {
+        old.qualified_name() != new.qualified_name() || !columns_of(new).starts_with(&columns_of(old))
+    })
+}
+
+/// Refuses a change of a composite type that breaks a stored definition. References to fields, and literals of the type, are not recorded.
+pub fn check_field_references(
+    before: &Environment,
+    after: &Environment,
+    changed: &BTreeSet<ObjectId>,
+) -> Result<()> {
+    let (mut lost, mut checks_all) = (Vec::new(), false);
+    for (old, new) in
+        changed.iter().filter_map(|id| before.catalog.object(*id).zip(after.catalog.object(*id)))
+    {
+        let kept: BTreeSet<&str> = new.type_members().iter().map(|member| member.1).collect();
+        checks_all |= new.type_members() != old.type_members()
+            && (matches!(new, Object::Type(_)) || !after.catalog.columns_containing(new.id()).is_empty());
+        let gone = old.type_members().into_iter().filter(|member| !kept.contains(member.1));
+        lost.extend(gone.map(|member| member.1.to_lowercase()));
+    }
+    let invalid = |object: &Object, environment: &Environment| {
+        let mut found = BTreeSet::new();
+        map_definitions(object, &environment.catalog, |dependent, text, kind| {
+            let may_break = checks_all || lost.iter().any(|name| text.to_lowercase().contains(name));
+            found.extend((may_break && !is_valid(text, kind, environment)).then_some(dependent));
+            None
+        });
+        found
+    };
+    for object in after.catalog.objects().filter(|_| checks_all || !lost.is_empty()) {
+        let broken = invalid(object, after);
+        if !broken.is_empty()
+            && before.catalog.object(object.id()).is_some_and(|old| !broken.is_subset(&invalid(old, before)))
+        {
+            let message = format!("cannot change the fields that {} depends on", object.description());
+            return Err(SqlError::new(state::DEPENDENT_OBJECTS_STILL_EXIST, message));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,210 @@
+//! `CREATE INDEX`, and filling an index with the rows that are there.
+//!
+//! An index of a table that others write to is filled after the commit. `session::building` takes it through its states.
+
+mod automatic;
+mod fill;
+mod options;
+
+pub use fill::{ROWS_AT_ONCE, duplicate, fill_next};
+pub(super) use options::{check_index, index_parameters, update_spatial_classes};
+
+use super::Schema;
+use super::constraint::names_of;
+use super::table::plain_column;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{
+    Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, OperatorClass, Relation, TEMPORARY, Table,
+};
+use trandb_sql_catalog::store::Placement;
+use trandb_sql_planner::bind::{check_collation, object_name};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{self, Expr};
+use trandb_sql_types::types::Type;
+
+impl Schema<'_> {
+    /// Adds an index to a table, and remembers that rows are still to be put into it.
+    pub(super) async fn add_index(
+        &mut self,
+        table: &mut Table,
+        mut index: Index,
+        placement: Placement,
+    ) -> Result<()> {
+        check_index(table, &index)?;
+        let placement = if index.options.is_spatial() { Placement::Range } else { placement };
+        index.keyspace = self.keyspace(table, index.id, placement).await?;
+        if self.is_own(table) {
+            self.make_private(table, &index.keyspace).await?;
+        } else {
+            index.is_building = true;
+            self.unfilled.push((table.id, index.id));
+        }
+        table.indexes.push(index);
+        Ok(())
+    }
+
+    /// Whether nobody else has rows in a table.
+    pub(super) fn is_own(&self, table: &Table) -> bool {
+        table.schema == TEMPORARY || table.is_partitioned() || self.own.contains(&table.id)
+    }
+
+    /// Puts the rows that are there into new indexes, if nobody else has rows in the table. Otherwise that is done after the commit.
+    pub(super) async fn fill_own(&mut self, table: &Table, from: usize) -> Result<()> {
+        if self.is_own(table) {
+            for index in &table.indexes[from..] {
+                self.fill_here(table, index).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes an index.
+    ///
+    /// # Errors
+    /// Those of names and types, and `0A000` by name for what is not supported.
+    pub(crate) async fn create_index(&mut self, create: &ast::CreateIndex) -> Result<()> {
+        let table_name = object_name(&create.table)?;
+        let Relation::Table(table) = self.catalog.relation(&table_name, &self.environment.path)? else {
+            return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{table_name}\" is not a table")));
+        };
+        let mut table = (*table).clone();
+        let (mut index, names) = self.define_index(&mut table, create)?;
+        let name = match &create.name {
+            Some(name) => name.name.clone(),
+            None => {
+                let parts: Vec<&str> =
+                    std::iter::once(&*table.name).chain(names.iter().map(String::as_str)).collect();
+                self.free_name(table.schema, &parts, "idx", &names_of(&table))
+            }
+        };
+        if self.catalog.is_taken(table.schema, &name) {
+            if create.if_not_exists {
+                self.notices.push(format!("relation \"{name}\" already exists, skipping"));
+                return Ok(());
+            }
+            return Err(self.already_there(&name));
+        }
+        (index.id, index.name) = (self.next_id().await?, name);
+        self.add_index(&mut table, index, Placement::Column).await?;
+        self.fill_own(&table, table.indexes.len() - 1).await?;
+        self.put(Object::Table(Arc::new(table)));
+        Ok(())
+    }
+
+    /// Resolves the clauses of an index, and adds its hidden columns. Also returns the column names for its default name.
+    fn define_index(&self, table: &mut Table, create: &ast::CreateIndex) -> Result<(Index, Vec<String>)> {
+        let mut index = Index { is_unique: create.is_unique, ..Index::default() };
+        let mut names: Vec<String> = Vec::new();
+        let mut add_name = |name: &str| {
+            let numbered = (1..).map(|number| format!("{name}{number}"));
+            let free = std::iter::once(name.to_owned()).chain(numbered).find(|name| !names.contains(name));
+            names.extend(free);
+        };
+        for key in &create.keys {
+            let (name, column) = self.key_column(table, &key.sort.expr)?;
+            let descending = key.sort.descending;
+            index.columns.push(IndexColumn {
+                column,
+                descending,
+                moves_nulls: key.sort.nulls_first == Some(!descending),
+            });
+            add_name(name);
+        }
+        create.include.iter().for_each(|column| add_name(&column.name));
+
+        if let Some(predicate) = &create.predicate {
+            let column = *index.only_if.insert(self.computed_column(table, predicate)?);
+            if table.column(column).is_some_and(|column| column.ty() != Type::Bool) {
+                return Err(SqlError::new(
+                    state::DATATYPE_MISMATCH,
+                    "argument of WHERE must be type boolean",
+                ));
+            }
+        }
+        index.options = self.options_of_index(table, &index, create)?;
+        Ok((index, names))
+    }
+
+    fn options_of_index(
+        &self,
+        table: &Table,
+        index: &Index,
+        create: &ast::CreateIndex,
+    ) -> Result<IndexOptions> {
+        let mut method = options::method_of(create)?;
+        let mut classes = Vec::with_capacity(create.keys.len());
+        for (key, part) in create.keys.iter().zip(table.parts(index)) {
+            classes.push(options::class_of(
+                method,
+                key.operator_class.as_ref().map(|class| class.name()),
+                part.ty,
+            )?);
+        }
+        // Below cluster version 6, a plain B-tree stands in for a hash index and for the pattern classes.
+        let is_plain =
+            matches!(method, IndexMethod::Btree | IndexMethod::Hash) && !self.database.has_extended_catalog();
+        if is_plain {
+            method = IndexMethod::Btree;
+        }
+        if is_plain || classes.iter().all(|class| *class == OperatorClass::Scalar) {
+            classes.clear();
+        }
+        Ok(IndexOptions {
+            method,
+            classes,
+            include: create
+                .include
+                .iter()
+                .map(|column| column_number(table, &column.name))
+                .collect::<Result<_>>()?,
+            nulls_not_distinct: create.nulls_not_distinct,
+            parameters: index_parameters(method, &create.options)?,
+        })
+    }
+
+    /// The name and number of the column that holds a key.
+    fn key_column<'e>(&self, table: &mut Table, key: &'e Expr) -> Result<(&'e str, u32)> {
+        match key.without_parens() {
+            Expr::Collate { operand, collation } => {
+                check_collation(collation)?;
+                self.key_column(table, operand)
+            }
+            key if let Some(name) = key.as_name() => Ok((name, column_number(table, name)?)),
+            Expr::Call(call) => Ok((call.name.name(), self.computed_column(table, key)?)),
+            _ => Ok(("expr", self.computed_column(table, key)?)),
+        }
+    }
+
+    /// A hidden column that always has the value of an expression.
+    pub(super) fn computed_column(&self, table: &mut Table, expr: &Expr) -> Result<u32> {
+        let text = expr.without_parens().to_string();
+        if let Some(column) = table
+            .columns
+            .iter()
+            .find(|column| column.is_computed() && column.generated.as_ref() == Some(&text))
+        {
+            return Ok(column.id);
+        }
+        let bound = trandb_sql_planner::bind::of_row(table, &text, None, self.environment)?;
+        if !bound.is_immutable() {
+            return Err(not_immutable());
+        }
+        let id = table.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1;
+        table.columns.push(Column {
+            id,
+            generated: Some(text),
+            is_hidden: true,
+            ..plain_column(format!("?{id}"), bound.ty, bound.modifier)
+        });
+        Ok(id)
+    }
+}
+
+pub(super) fn not_immutable() -> SqlError {
+    SqlError::new(state::INVALID_OBJECT_DEFINITION, "functions in index expression must be marked IMMUTABLE")
+}
+
+fn column_number(table: &Table, name: &str) -> Result<u32> {
+    let missing = || SqlError::new(state::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"));
+    table.column_named(name).map(|column| column.id).ok_or_else(missing)
+}

@@ -1,0 +1,266 @@
+//! Statements that change what there is: tables, indexes, views, sequences and schemas.
+//!
+//! They change the transaction's copy of the catalog, whose records the session writes at commit. Keyspaces are not
+//! part of transactions: new ones are made before the commit, and dropped again if it does not come; old ones are dropped after it.
+
+#![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
+
+pub mod access;
+mod aggregate;
+mod alter;
+mod alter_column;
+mod analyze;
+mod cascade;
+mod column;
+mod column_definition;
+mod column_types;
+mod comment;
+mod constraint;
+pub mod continuous;
+mod database;
+mod dependent_views;
+mod drop;
+mod errors;
+mod extension;
+mod foreign_keys;
+mod function;
+mod function_signature;
+mod graph;
+mod host;
+pub mod hypertable;
+mod identity;
+mod index;
+mod inherit;
+mod keys;
+mod like;
+mod names;
+mod partition;
+mod partition_bounds;
+mod partition_indexes;
+mod references;
+mod renames;
+mod rewrite;
+mod sequence;
+mod statement;
+mod storage;
+mod table;
+mod trigger_definition;
+mod triggers;
+mod truncate;
+mod types;
+mod validation;
+mod view;
+
+pub use analyze::look_at;
+pub use dependent_views::{check_field_references, follow_relations};
+pub use host::{SchemaHost, Transaction};
+pub use index::{ROWS_AT_ONCE, duplicate, fill_next};
+pub use renames::follow_renames;
+pub use statement::Fill;
+pub use truncate::truncated_tables;
+
+use trandb_sql_catalog::catalog::{Catalog, FIRST_ID, Index, Name, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_planner::bind::Binder;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+use bytes::Bytes;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::store::{Amendment, Placement, temporary_keyspace};
+use trandb_sql_exec::kv::Database;
+use trandb_sql_exec::sequences::Sequences;
+use trandb_sql_types::parse::ast::TypeName;
+use trandb_sql_types::types::{Modifier, Type};
+
+/// The key of the number that the next object gets.
+pub const NEXT_ID: &[u8] = b"next-id";
+
+/// The length of an identifier.
+const NAME_BYTES_MAX: usize = 63;
+
+/// What a statement does to keyspaces.
+#[derive(Debug, Default, Clone)]
+pub struct Keyspaces {
+    /// Made for it: they go if the transaction does not commit.
+    pub made: Vec<String>,
+    /// Not needed after the commit.
+    pub dropped: Vec<String>,
+}
+
+impl Keyspaces {
+    /// Goes back to a savepoint: keyspaces that were to be dropped since then are needed again, and those that were made are not.
+    pub fn back_to(&mut self, then: &Self) {
+        self.dropped = [&then.dropped, &self.made[then.made.len()..]].concat();
+    }
+}
+
+/// Changes what there is, within a transaction.
+pub struct Schema<'a> {
+    /// The transaction.
+    pub store: Transaction<'a>,
+    /// The cluster.
+    pub database: &'a dyn Database,
+    /// The node's sequences.
+    pub sequences: &'a Sequences,
+    /// The session.
+    pub environment: &'a Environment,
+    /// What there is, with all changes so far.
+    pub catalog: Catalog,
+    /// What happens to keyspaces.
+    pub keyspaces: Keyspaces,
+    /// What people are told.
+    pub notices: Vec<String>,
+    /// Indexes that the rows of older tables are still to be put into: table and index.
+    pub unfilled: Vec<(ObjectId, ObjectId)>,
+    /// Tables that this transaction has made: nobody else has rows in them.
+    pub own: Vec<ObjectId>,
+    /// The objects that were created, changed or dropped.
+    pub changed: BTreeSet<ObjectId>,
+}
+
+/// What the names of all keyspaces of a table begin with, up to a dot: rights on this name are rights on all of them.
+pub(crate) fn keyspace_of_table(id: ObjectId) -> String {
+    format!("sql-{id}")
+}
+
+impl Schema<'_> {
+    /// A number for a new object.
+    async fn next_id(&self) -> Result<ObjectId> {
+        let number = self.database.allocate(Bytes::from_static(NEXT_ID), 1).await?;
+        // The three highest bits mark derived OIDs: those of constraints, row types and access records.
+        u32::try_from(number)
+            .ok()
+            .and_then(|number| number.checked_add(FIRST_ID))
+            .filter(|id| id >> 29 == 0)
+            .ok_or_else(|| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no OIDs are left for new objects"))
+    }
+
+    /// The schema of a new table or view, and its name.
+    fn place(&self, name: &Name, is_temporary: bool) -> Result<(ObjectId, String)> {
+        let schema = match &name.schema {
+            Some(schema) => Some(self.catalog.schema(schema).ok_or_else(|| errors::missing_schema(schema))?),
+            None => self
+                .environment
+                .path
+                .iter()
+                .find_map(|schema| self.catalog.schema(schema))
+                .filter(|_| !is_temporary),
+        };
+        match (is_temporary, schema) {
+            (_, Some(TEMPORARY)) | (true, None) => Ok((TEMPORARY, name.name.clone())),
+            (true, _) => {
+                let message = "cannot create temporary relation in non-temporary schema";
+                Err(SqlError::new(state::INVALID_TABLE_DEFINITION, message))
+            }
+            (false, _) => self.catalog.place(name, &self.environment.path),
+        }
+    }
+
+    fn data_type(&self, written: &TypeName) -> Result<(Type, Modifier)> {
+        Binder::new(self.environment, Vec::new()).data_type(written)
+    }
+
+    /// Adds or replaces an object. Its new dependencies are recorded at the end of the statement.
+    pub fn put(&mut self, object: Object) {
+        let mut object = renames::normalized(&object, &self.catalog, self.environment);
+        if let Object::Table(table) = &mut object {
+            Arc::make_mut(table).prune_dependencies();
+        }
+        self.changed.insert(object.id());
+        self.catalog.put(object);
+    }
+
+    fn table_copy(&self, id: ObjectId) -> Result<Table> {
+        self.catalog.table(id).map(|table| Table::clone(table)).ok_or_else(|| errors::missing_relation(id))
+    }
+
+    fn put_table(&mut self, table: Table) {
+        self.put(Object::Table(Arc::new(table)));
+    }
+
+    pub fn edit_table(&mut self, id: ObjectId, edit: impl FnOnce(&mut Table)) -> Result<()> {
+        let mut table = self.table_copy(id)?;
+        edit(&mut table);
+        self.put_table(table);
+        Ok(())
+    }
+
+    fn edit_index(&mut self, table: ObjectId, id: ObjectId, edit: impl FnOnce(&mut Index)) -> Result<()> {
+        self.edit_table(table, |table| table.indexes_mut().find(|index| index.id == id).map_or((), edit))
+    }
+
+    /// Turns an error into a notice if the statement has `IF EXISTS` or `IF NOT EXISTS`.
+    fn skip_if(&mut self, may_skip: bool, error: SqlError) -> Result<()> {
+        if !may_skip {
+            return Err(error);
+        }
+        self.notices.push(format!("{}, skipping", error.fields().message));
+        Ok(())
+    }
+
+    fn placement(&self, table: &Table, keyspace: &str) -> Result<Placement> {
+        if table.schema == TEMPORARY { Ok(Placement::default()) } else { self.database.placement(keyspace) }
+    }
+
+    fn remove(&mut self, id: ObjectId) {
+        self.changed.insert(id);
+        self.catalog.remove(id);
+    }
+
+    /// Makes a keyspace for the rows of a table, or for one of its indexes.
+    async fn keyspace(&mut self, table: &Table, id: ObjectId, placement: Placement) -> Result<Arc<str>> {
+        if table.schema == TEMPORARY {
+            return Ok(temporary_keyspace(id));
+        }
+        let name = format!("{}.{id}", keyspace_of_table(table.id));
+        self.database.create_keyspace(&name, placement).await?;
+        self.keyspaces.made.push(name.clone());
+        Ok(name.into())
+    }
+
+    /// Permits bulk ingest into a new keyspace, which only this transaction fills.
+    async fn make_private(&mut self, table: &Table, keyspace: &Arc<str>) -> Result<()> {
+        if table.schema == TEMPORARY {
+            Ok(())
+        } else {
+            self.store.amend(Amendment::Create(keyspace.clone())).await
+        }
+    }
+
+    /// Creates an empty keyspace with the placement of `old`, which is dropped after the commit.
+    async fn replace_keyspace(&mut self, table: &Table, old: &str) -> Result<Arc<str>> {
+        let placement = self.placement(table, old)?;
+        self.keyspaces.dropped.push(old.to_owned());
+
+        let id = self.next_id().await?;
+        let keyspace = self.keyspace(table, id, placement).await?;
+        // An index that is being built is filled after the commit.
+        if !table.indexes.iter().any(|index| *index.keyspace == *old && index.is_building) {
+            self.make_private(table, &keyspace).await?;
+        }
+        Ok(keyspace)
+    }
+
+    /// A name that is not taken yet, made of these parts.
+    fn free_name(&self, schema: ObjectId, parts: &[&str], ending: &str, taken: &[String]) -> String {
+        let (table, columns) = (parts[0], parts[1..].join("_"));
+        let name = |number: usize| {
+            let ending = if number == 0 { ending.to_owned() } else { format!("{ending}{number}") };
+            // The longer part is shortened first.
+            let room = NAME_BYTES_MAX - ending.len() - parts.len().min(2);
+            let for_columns = columns.len().min((room / 2).max(room.saturating_sub(table.len())));
+            let kept = [
+                &table[..table.floor_char_boundary(room - for_columns)],
+                &columns[..columns.floor_char_boundary(for_columns)],
+            ];
+            format!("{}_{ending}", kept[..parts.len().min(2)].join("_"))
+        };
+        let is_free = |name: &String| !self.catalog.is_taken(schema, name) && !taken.contains(name);
+        (0..).map(name).find(is_free).unwrap_or_else(|| unreachable!("there are more numbers than names"))
+    }
+
+    fn already_there(&self, name: &str) -> SqlError {
+        SqlError::new(state::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))
+    }
+}

@@ -1,0 +1,188 @@
+//! Changes for which all rows of a table are written anew: with another key, or with another value in a column.
+
+use super::Schema;
+use super::errors::{missing_schema, wrong_object};
+use super::names::Target;
+use super::validation::refuse_null;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Object, ObjectId, Sequence, Table};
+use trandb_sql_catalog::store::{Amendment, Reading, Taken};
+use trandb_sql_catalog::stored::{row_key, row_value};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::plan::Expr;
+use trandb_sql_planner::bind::of_row;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{ObjectKind, QualifiedName};
+use trandb_sql_types::types::Modifier;
+use trandb_sql_types::value::Value;
+use trandb_sql_types::value::zone::Clock;
+
+/// Where the new value of a column comes from.
+pub(super) enum Source {
+    /// From the row as it was.
+    Expr(Box<Expr>),
+    /// The next value of a sequence that the statement has created, which the session does not know yet.
+    Sequence(Arc<Sequence>),
+}
+
+impl Schema<'_> {
+    /// What an expression of a table's column stands for.
+    pub(super) fn source_of(&self, table: &Table, place: usize, text: String) -> Result<Source> {
+        let column = &table.columns[place];
+        let number = text.strip_prefix("nextval(").and_then(|rest| rest.strip_suffix("::regclass)"));
+        if let Some(sequence) = number
+            .and_then(|id| self.catalog.sequence(id.parse().ok()?))
+            .filter(|sequence| self.changed.contains(&sequence.id))
+        {
+            return Ok(Source::Sequence(sequence.clone()));
+        }
+        let wanted = (column.ty(), Modifier(column.modifier));
+        Ok(Source::Expr(Box::new(of_row(table, &text, Some(wanted), self.environment)?)))
+    }
+
+    /// Writes all rows of a table to places of their own. `before` says how they were, `table` how they are from now on, and `new` which columns
+    /// get other values. All of these are computed from the old row.
+    pub(super) async fn write_anew(
+        &mut self,
+        before: &Table,
+        table: &mut Table,
+        new: &[(usize, Source)],
+    ) -> Result<()> {
+        self.drop_automatic_indexes(table);
+        table.rows.keyspace = self.replace_keyspace(table, &before.rows.keyspace).await?;
+        self.replace_batches(table).await?;
+        let mut generated = trandb_sql_planner::bind::rules(table, self.environment)?.generated;
+        if before.has_primary_key() && !table.has_primary_key() {
+            generated.push((before.columns.len(), of_row(table, "row_id()", None, self.environment)?));
+        }
+        let environment = self.environment_for(table);
+        let (mut next, mut is_first_page) = (Some(Bytes::new()), true);
+        while let Some(rows) = self.next_rows(before, &mut next, Reading::Checked).await? {
+            if std::mem::take(&mut is_first_page) && next.is_some() {
+                self.store.amend(Amendment::ExpectBulk).await?;
+            }
+            for mut row in rows {
+                row.values.resize(table.columns.len(), Value::Null);
+                self.convert_row(&mut row.values, new, &generated, &environment).await?;
+                if before.rows.columns != table.rows.columns {
+                    self.sequences.row_ids.assign(table, &mut row.values, self.environment);
+                }
+                refuse_null(table, &row.values)?;
+                let value = row_value(table, &row.values, &row.others)?;
+                let name = table.rows.name.clone();
+                let taken: Taken = Box::new(move || {
+                    let message = format!("could not create unique index \"{name}\"");
+                    SqlError::new(state::UNIQUE_VIOLATION, message).detail("A key is duplicated.")
+                });
+                let key = row_key(table, &row.values);
+                self.store.put(&table.rows.keyspace, key, Some(value), Some(taken)).await?;
+            }
+        }
+        self.store.settle().await?;
+        // What an index has says where the rows were.
+        for place in 0..table.indexes.len() {
+            let keyspace = self.replace_keyspace(table, &table.indexes[place].keyspace).await?;
+            table.indexes[place].keyspace = keyspace;
+            // One that this transaction has begun is filled after it.
+            if !self.unfilled.contains(&(table.id, table.indexes[place].id)) {
+                self.fill_here(table, &table.indexes[place]).await?;
+            }
+        }
+        table.statistics = None;
+        Ok(())
+    }
+
+    async fn convert_row(
+        &mut self,
+        row: &mut [Value],
+        new: &[(usize, Source)],
+        generated: &[(usize, Expr)],
+        environment: &Environment,
+    ) -> Result<()> {
+        let mut values = Vec::with_capacity(new.len());
+        for (_, source) in new {
+            values.push(match source {
+                Source::Expr(expr) => self.compute(expr, row, environment).await?,
+                Source::Sequence(sequence) => Value::Int(self.sequences.next(sequence, self.database).await?),
+            });
+        }
+        for ((place, _), value) in new.iter().zip(values) {
+            row[*place] = value;
+        }
+        for (place, expr) in generated {
+            row[*place] = Clock::without(self.compute(expr, row, environment)).await?;
+        }
+        Ok(())
+    }
+
+    /// Moves a table's rows to new keyspaces. False, and nothing is done, if its definition is no longer `expected`.
+    pub fn rewrite_unchanged<'f>(&'f mut self, expected: &'f Table) -> BoxFuture<'f, Result<bool>> {
+        Box::pin(async move {
+            let is_unchanged = |table: &Arc<Table>| {
+                (&table.columns, &table.rows) == (&expected.columns, &expected.rows)
+                    && table.all_indexes().eq(expected.all_indexes())
+                    && table.all_indexes().all(|index| !index.is_building)
+            };
+            let Some(before) = self.catalog.table(expected.id).cloned().filter(is_unchanged) else {
+                return Ok(false);
+            };
+            let mut table = (*before).clone();
+            self.write_anew(&before, &mut table, &[]).await?;
+            self.put(Object::Table(Arc::new(table)));
+            Ok(true)
+        })
+    }
+
+    /// `REINDEX`. Rows store the values of index expressions, so the tables are rewritten with all their indexes.
+    pub(super) async fn reindex(&mut self, kind: ObjectKind, name: &QualifiedName) -> Result<()> {
+        if let (ObjectKind::Table, Ok(table)) = (kind, self.plain_table(name)) {
+            self.resume_writers(table.id)?;
+        }
+        let tables = match kind {
+            ObjectKind::Database if name.name() != self.catalog.database_name() => {
+                return Err(SqlError::unsupported("REINDEX of another database"));
+            }
+            ObjectKind::Database => self.catalog.tables().collect(),
+            ObjectKind::Schema => {
+                let schema = self.catalog.schema(name.name()).ok_or_else(|| missing_schema(name.name()))?;
+                self.catalog.tables().filter(|table| table.schema == schema).collect()
+            }
+            _ => match self.target(kind, name, false)? {
+                Some(Target::Relation(Object::Table(table)) | Target::Index(table, _))
+                    if table.is_partitioned() =>
+                {
+                    self.catalog.members(table.id)
+                }
+                Some(Target::Relation(Object::Table(table)) | Target::Index(table, _)) => {
+                    Vec::from_iter(self.catalog.table(table.id))
+                }
+                _ => return wrong_object(format!("\"{name}\" is not a table or materialized view")),
+            },
+        };
+        for before in tables
+            .into_iter()
+            .filter(|table| table.indexes.iter().any(|index| !index.is_automatic))
+            .cloned()
+            .collect::<Vec<_>>()
+        {
+            self.move_rows(&before).await?;
+        }
+        Ok(())
+    }
+
+    /// Ends the pause that earlier attempts of the statement have imposed on a table's writers.
+    pub(super) fn resume_writers(&mut self, id: ObjectId) -> Result<()> {
+        let is_paused = self.catalog.table(id).is_some_and(|table| table.paused_until.is_some());
+        if is_paused { self.edit_table(id, |table| table.paused_until = None) } else { Ok(()) }
+    }
+
+    /// Moves a table's rows and indexes to new keyspaces.
+    pub(super) async fn move_rows(&mut self, before: &Table) -> Result<()> {
+        let mut table = before.clone();
+        self.write_anew(before, &mut table, &[]).await?;
+        self.put_table(Table { statistics: before.statistics.clone(), ..table });
+        Ok(())
+    }
+}

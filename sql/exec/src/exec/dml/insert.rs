@@ -1,0 +1,131 @@
+//! `INSERT`, with `ON CONFLICT`.
+
+use super::append;
+use super::part::{Part, assigned};
+use super::writer::Locked;
+use crate::exec::{BATCH, Exec, Outer, Running, table_access};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, Table, TriggerEvent};
+use trandb_sql_catalog::stored::StoredRow;
+use trandb_sql_expr::plan::{CheckedRow, Conflict, Expr, Plan};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::{Row, Value};
+
+/// The number under which an `INSERT` gathers its source rows.
+const GATHERED: usize = usize::MAX - 1;
+
+/// The `xmax` of an inserted row, and of an updated one.
+const XMAX_INSERTED: &[Value] = &[Value::Int(0)];
+const XMAX_UPDATED: &[Value] = &[Value::Int(1)];
+
+pub(super) async fn insert(
+    part: &mut Part<'_>,
+    source: &Plan,
+    (places, defaults): (&[usize], &[(usize, Expr)]),
+    conflict: Option<&Conflict>,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let change = part.change;
+    // The source must not find the new rows.
+    let source =
+        if source.may_read(change.table.id) || change.table.is_partitioned() && change.is_read_by(source) {
+            exec.name_rows_of(GATHERED, source, &Outer::default()).await?;
+            &Plan::Named { id: GATHERED, width: places.len() }
+        } else {
+            source
+        };
+    if conflict.is_some_and(|conflict| conflict.update.is_some()) {
+        exec.pending().touched.get_or_insert_default();
+        part.writer.may_move = false;
+    }
+
+    let mut running = Running::new(source, Outer::default());
+    let mut next = Some(std::mem::take(&mut part.incoming));
+    let mut appends = None;
+    while let Some(mut rows) = next {
+        if rows.len() >= append::ROWS_MIN && *appends.get_or_insert_with(|| append::applies(part, exec)) {
+            Box::pin(append::append(part, std::mem::take(&mut rows), places, exec)).await?;
+        }
+        for (number, given) in (1..).zip(rows) {
+            if number % BATCH == 0 {
+                exec.pause(BATCH).await?;
+            }
+            let mut row = whole_row(given, places, change.table.columns.len());
+            for (place, expr) in defaults {
+                row[*place] = exec.of_row(expr, &[]).await?;
+            }
+            if let Some(conflict) = conflict {
+                Box::pin(upsert(part, conflict, row, exec)).await?;
+            } else if exec.is_met(part.filter, &row).await? {
+                let row = part.writer.insert(row, exec).await?;
+                part.output(row, XMAX_INSERTED, exec).await?;
+            }
+        }
+        next = running.next(exec).await?;
+    }
+    Ok(())
+}
+
+/// Puts values at their places in a row, whose other columns are NULL.
+pub(super) fn whole_row(mut given: Row, places: &[usize], width: usize) -> Row {
+    if given.capacity() >= width && places.iter().copied().eq(0..given.len()) {
+        given.resize(width, Value::Null);
+        return given;
+    }
+    let mut row = vec![Value::Null; width];
+    places.iter().zip(given).for_each(|(place, value)| row[*place] = value);
+    row
+}
+
+async fn upsert(part: &mut Part<'_>, conflict: &Conflict, row: Row, exec: &mut Exec<'_>) -> Result<()> {
+    let Some((member, row)) = part.writer.prepare_insert(row, TriggerEvent::Insert, exec).await? else {
+        return Ok(());
+    };
+    let Some(existing) = conflicting_row(member.table(), conflict, &row, exec).await? else {
+        let row = part.writer.finish_insert(&member, row, exec).await?;
+        return part.output(Some(row), XMAX_INSERTED, exec).await;
+    };
+    let Some(assignments) = &conflict.update else { return Ok(()) };
+    if exec.pending().has_touched(member.table(), &existing.key) {
+        return Err(SqlError::new(state::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
+            .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
+    }
+
+    let both = [member.layout.in_target(&existing.values), member.layout.in_target(row)].concat();
+    let mut old = Locked { member, row: existing, rewrites: exec.nested_rewrites() };
+    if !exec.is_met(conflict.condition.as_ref(), &both).await? {
+        return Ok(());
+    }
+    part.writer.check(CheckedRow::Existing(TriggerEvent::Update), &old.member, &old.row.values, exec).await?;
+    let row = assigned(assignments, &old, &both, exec).await?;
+    let row = part.writer.update(&mut old, row, exec).await?;
+    part.output(row, XMAX_UPDATED, exec).await
+}
+
+async fn conflicting_row(
+    table: &Arc<Table>,
+    conflict: &Conflict,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<Option<StoredRow>> {
+    for index in table.all_indexes() {
+        if index.is_unique
+            && (conflict.indexes.is_empty()
+                || is_arbiter(table, index, &conflict.indexes, &exec.environment.catalog))
+            && let Some(found) =
+                table_access(table).find_conflict(table, index, row, conflict.update.is_some(), exec).await?
+        {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether an index is one of the arbiters, or a partition of one.
+fn is_arbiter(table: &Table, index: &Index, arbiters: &[ObjectId], catalog: &Catalog) -> bool {
+    let mut lineage = std::iter::successors(Some((table, index)), |(table, index)| {
+        let parent = &**catalog.table(table.partition_parent()?)?;
+        Some((parent, parent.all_indexes().find(|above| Some(above.id) == index.parent)?))
+    });
+    lineage.any(|(_, index)| arbiters.contains(&index.id))
+}

@@ -1,0 +1,136 @@
+//! One change of a statement while it runs: its assignments and its result.
+
+use super::find::ToChange;
+use super::writer::{Locked, Writer};
+use crate::exec::Exec;
+use trandb_sql_catalog::store::LockMode;
+use trandb_sql_expr::plan::{AheadKind, Assignments, Change, Expr, Kind, Plan};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::{Row, Value};
+
+/// The result of a change.
+#[derive(Debug, Default)]
+pub struct Changed {
+    /// The number of rows.
+    pub count: u64,
+    /// The rows of `RETURNING`.
+    pub rows: Vec<Row>,
+}
+
+/// A change that is running.
+pub(super) struct Part<'a> {
+    pub(super) change: &'a Change,
+    /// The `WHERE` of `COPY FROM`.
+    pub(super) filter: Option<&'a Expr>,
+    /// The rows of `COPY FROM`, which come before those of the plan.
+    pub(super) incoming: Vec<Row>,
+    /// It is not in a `WITH`.
+    pub(super) is_whole_statement: bool,
+    pub(super) writer: Writer<'a>,
+    pub(super) changed: Changed,
+}
+
+impl<'a> Part<'a> {
+    pub(super) fn new(change: &'a Change, filter: Option<&'a Expr>) -> Self {
+        Self {
+            change,
+            filter,
+            incoming: Vec::new(),
+            is_whole_statement: true,
+            writer: Writer::of_change(change),
+            changed: Changed::default(),
+        }
+    }
+
+    pub(super) async fn update_all(
+        &mut self,
+        found: &Plan,
+        condition: Option<&Expr>,
+        assignments: &Assignments,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let mut rows = ToChange::find(found, LockMode::Update, &mut self.writer.members, exec).await?;
+        // A volatile function sees the rows that the statement has changed already. Subqueries and other functions must not.
+        let is_volatile = assignments.iter().any(|(_, expr)| expr.any(&mut is_volatile_call));
+        if is_volatile {
+            exec.hide_own_writes();
+        }
+        let computes_first = !is_volatile && assignments.iter().any(|(_, expr)| expr.needs_database());
+        let mut waiting = Vec::new();
+        while let Some((found, old)) = rows.next(condition, exec).await? {
+            let row = assigned(assignments, &old, &found, exec).await?;
+            if computes_first {
+                exec.charge(row.iter().chain(&found).map(Value::weight).sum())?;
+                waiting.push((old, row, found));
+            } else {
+                self.update(old, row, &found, exec).await?;
+            }
+        }
+        for (old, row, found) in waiting {
+            self.update(old, row, &found, exec).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn update(
+        &mut self,
+        mut old: Locked,
+        row: Row,
+        found: &[Value],
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let row = self.writer.update(&mut old, row, exec).await?;
+        self.output(row, &found[self.change.target.width(&self.change.table)..], exec).await
+    }
+
+    pub(super) async fn delete(&mut self, mut old: Locked, found: Row, exec: &mut Exec<'_>) -> Result<()> {
+        let is_deleted = self.writer.delete(&mut old, exec).await?;
+        self.output(is_deleted.then_some(found), &[], exec).await
+    }
+
+    /// Counts a row, unless it was skipped. `RETURNING` sees it followed by `rest`.
+    pub(super) async fn output(
+        &mut self,
+        row: Option<Row>,
+        rest: &[Value],
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        let Some(mut row) = row else { return Ok(()) };
+        self.changed.count += 1;
+        if let Some(returning) = &self.change.returning {
+            row.extend_from_slice(rest);
+            let mut values = Vec::with_capacity(returning.len());
+            for expr in returning {
+                values.push(exec.of_row(expr, &row).await?);
+            }
+            exec.charge(values.iter().map(Value::weight).sum())?;
+            self.changed.rows.push(values);
+        }
+        Ok(())
+    }
+}
+
+fn is_volatile_call(expr: &Expr) -> bool {
+    matches!(&expr.kind, Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Routine(_)))
+        && expr.is_volatile()
+}
+
+/// Returns a row with its new values, which are computed from `found`.
+pub(super) async fn assigned(
+    assignments: &Assignments,
+    old: &Locked,
+    found: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<Row> {
+    let (layout, mut row) = (&old.member.layout, old.row.values.clone());
+    for (places, expr) in assignments {
+        match (&places[..], exec.of_row(expr, found).await?) {
+            ([_, _, ..], Value::Record(values)) => places
+                .iter()
+                .zip(&*values)
+                .for_each(|(place, value)| layout.set(&mut row, *place, value.clone())),
+            (_, value) => layout.set(&mut row, places[0], value),
+        }
+    }
+    Ok(row)
+}

@@ -1,0 +1,101 @@
+//! The entry points for statements that change rows.
+
+use super::find::ToChange;
+use super::part::{Changed, Part};
+use super::statement::{Written, begin, finish};
+use super::{insert, merge, references, unique};
+use crate::exec::{Exec, Outer};
+use futures_util::future::BoxFuture;
+use trandb_sql_catalog::catalog::TriggerEvent;
+use trandb_sql_catalog::store::LockMode;
+use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan, has_overlap};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::{Row, weight};
+
+/// The order of `BEFORE` statement triggers. `AFTER` triggers have the reverse one.
+const EVENTS: [TriggerEvent; 3] = [TriggerEvent::Insert, TriggerEvent::Update, TriggerEvent::Delete];
+
+/// Runs a statement that changes rows.
+///
+/// # Errors
+/// Those of constraints, expressions and the database. The transaction may hold a part of its changes then, and must not commit.
+pub fn run<'f>(change: &'f Change, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<Changed>> {
+    Box::pin(async move {
+        begin(change.has_overlap, exec);
+        let done = run_rows(Part::new(change, None), exec).await;
+        finish(done, exec).await
+    })
+}
+
+/// Runs a query whose `WITH` changes rows.
+pub(crate) async fn run_query(plan: &Plan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
+    begin(has_overlap(plan, None), exec);
+    let done = exec.collect(plan, outer).await;
+    let rows = finish(done, exec).await?;
+    // The caller counts them again.
+    exec.release(weight(&rows));
+    Ok(rows)
+}
+
+/// Runs one of the changes of a statement. Its foreign keys and `AFTER` triggers wait for the end of the statement.
+pub(crate) async fn run_part(change: &Change, exec: &mut Exec<'_>) -> Result<Changed> {
+    run_rows(Part { is_whole_statement: false, ..Part::new(change, None) }, exec).await
+}
+
+/// Inserts a batch of `COPY FROM`, and returns the number of rows. All batches are one statement, whose state is `written`.
+pub fn run_copy_batch<'f>(
+    (change, condition): (&'f Change, Option<&'f Expr>),
+    incoming: Vec<Row>,
+    written: &'f mut Written,
+    is_last: bool,
+    exec: &'f mut Exec<'_>,
+) -> BoxFuture<'f, Result<u64>> {
+    Box::pin(async move {
+        exec.charge(written.bytes)?;
+        exec.written = Some(std::mem::take(written));
+        let done = run_rows(Part { incoming, ..Part::new(change, condition) }, exec)
+            .await
+            .map(|changed| changed.count);
+        if is_last || done.is_err() {
+            return finish(done, exec).await;
+        }
+        exec.store.settle_new().await?;
+        unique::check_queued(exec).await?;
+        references::check_children(false, exec).await?;
+        *written = exec.written.take().unwrap_or_default();
+        done
+    })
+}
+
+/// Changes the rows, between the statement triggers.
+async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
+    let change = part.change;
+    let events: Vec<_> = EVENTS
+        .into_iter()
+        .filter(|event| !change.table.triggers.is_empty() && change.performs(*event))
+        .collect();
+    for event in &events {
+        Box::pin(part.writer.firing.before_statement(&part.writer.members.root, *event, exec)).await?;
+    }
+    match &change.kind {
+        ChangeKind::Insert { source, places, defaults, conflict } => {
+            insert::insert(&mut part, source, (places, defaults), conflict.as_ref(), exec).await?
+        }
+        ChangeKind::Update { found, condition, assignments } => {
+            part.update_all(found, condition.as_ref(), assignments, exec).await?
+        }
+        ChangeKind::Merge { found, condition, clauses } => {
+            Box::pin(merge::merge(&mut part, found, condition, clauses, exec)).await?
+        }
+        ChangeKind::Delete { found, condition } => {
+            let mut rows = ToChange::find(found, LockMode::Exclusive, &mut part.writer.members, exec).await?;
+            while let Some((found, old)) = rows.next(condition.as_ref(), exec).await? {
+                part.delete(old, found, exec).await?;
+            }
+        }
+    }
+    for event in events.iter().rev() {
+        Box::pin(part.writer.firing.after_statement(&part.writer.members.root, *event, exec)).await?;
+    }
+    Ok(part.changed)
+}

@@ -1,0 +1,278 @@
+//! Writing single rows, with their index entries.
+
+use crate::exec::Exec;
+use crate::kv::Fault;
+use bytes::Bytes;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Index, Table};
+use trandb_sql_catalog::index::{Entry, entries, remove_common};
+use trandb_sql_catalog::store::{Lock, LockMode, Taken};
+use trandb_sql_catalog::stored::{StoredRow, row_key, row_value};
+use trandb_sql_expr::plan::Rules;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::zone::Clock;
+use trandb_sql_types::value::{Row, Value, to_text};
+
+/// Computes the generated columns, and the hidden ones of indexes.
+pub(in crate::exec) async fn generate(rules: &Rules, row: &mut Row, exec: &mut Exec<'_>) -> Result<()> {
+    for (place, expr) in &rules.generated {
+        row[*place] = Clock::without(exec.of_row(expr, row)).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn check_partition(
+    table: &Table,
+    rules: &Rules,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    if exec.is_met(rules.partition.as_ref(), row).await? {
+        Ok(())
+    } else {
+        Err(outside_partition(table, row))
+    }
+}
+
+pub(super) fn outside_partition(table: &Table, row: &[Value]) -> SqlError {
+    SqlError::new(
+        state::CHECK_VIOLATION,
+        format!("new row for relation \"{}\" violates partition constraint", table.name),
+    )
+    .detail(format!("Failing row contains ({}).", shown(table, row)))
+    .table(&table.name)
+    .in_schema(table.schema)
+}
+
+/// Checks the `NOT NULL` and `CHECK` constraints.
+///
+/// # Errors
+/// `23502`, `23514`, and those of expressions.
+pub(in crate::exec) async fn check(
+    table: &Table,
+    rules: &Rules,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    trandb_sql_types::value::size::announce(row.iter().map(Value::weight).sum())?;
+    if row.iter().any(is_special_numeric) && !exec.database.has_extended_catalog() {
+        return Err(SqlError::unsupported("storing numeric NaN or Infinity before cluster version 6"));
+    }
+    for (column, value) in table.columns.iter().zip(row) {
+        if column.not_null && value.is_null() && !column.is_dropped {
+            let message = format!(
+                "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
+                column.name, table.name
+            );
+            return Err(SqlError::new(state::NOT_NULL_VIOLATION, message)
+                .detail(format!("Failing row contains ({}).", shown(table, row)))
+                .table(&table.name)
+                .in_schema(table.schema)
+                .column(&column.name));
+        }
+    }
+    for (name, condition) in &rules.checks {
+        if exec.of_row(condition, row).await? == Value::Bool(false) {
+            let message =
+                format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name);
+            return Err(SqlError::new(state::CHECK_VIOLATION, message)
+                .detail(format!("Failing row contains ({}).", shown(table, row)))
+                .table(&table.name)
+                .in_schema(table.schema)
+                .constraint(name));
+        }
+    }
+    Ok(())
+}
+
+fn is_special_numeric(value: &Value) -> bool {
+    match value {
+        Value::Numeric(number) => !number.is_finite(),
+        Value::Array(array) => array.elements.iter().any(is_special_numeric),
+        _ => false,
+    }
+}
+
+fn shown(table: &Table, row: &[Value]) -> String {
+    let visible = table.columns.iter().zip(row).filter(|(column, _)| column.is_visible());
+    let text = |(column, value): (&trandb_sql_catalog::catalog::Column, &Value)| {
+        if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) }
+    };
+    visible.map(text).collect::<Vec<_>>().join(", ")
+}
+
+fn key_text(table: &Table, index: &Index, row: &[Value]) -> String {
+    let columns: Vec<(&str, String)> = index
+        .columns
+        .iter()
+        .filter_map(|part| {
+            let column = table.column(part.column)?;
+            let value = &row[table.place(part.column)?];
+            Some((
+                column.name.as_str(),
+                if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) },
+            ))
+        })
+        .collect();
+    let names = columns.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    let values = columns.into_iter().map(|(_, value)| value).collect::<Vec<_>>().join(", ");
+    format!("Key ({names})=({values})")
+}
+
+pub(in crate::exec) fn duplicate(table: &Table, index: &Index, row: &[Value]) -> SqlError {
+    let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
+    SqlError::new(state::UNIQUE_VIOLATION, message)
+        .detail(format!("{} already exists.", key_text(table, index, row)))
+        .table(&table.name)
+        .in_schema(table.schema)
+        .constraint(&index.name)
+}
+
+/// What is answered where a new row has the key of another one in an index; none: that of the rows themselves.
+fn taken(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> Taken {
+    let (table, row) = (table.clone(), row.clone());
+    Box::new(move || duplicate(&table, index.map_or(&table.rows, |place| &table.indexes[place]), &row))
+}
+
+/// Adds a row to the index at this position.
+pub(super) async fn index_row(
+    table: &Arc<Table>,
+    place: usize,
+    row: &Arc<[Value]>,
+    key: &Bytes,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    insert_entries(table, place, row, entries(table, &table.indexes[place], row, key), exec).await
+}
+
+/// Removes a row from an index.
+pub(in crate::exec) async fn unindex_row(
+    table: &Table,
+    index: &Index,
+    row: &StoredRow,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    delete_entries(index, entries(table, index, &row.values, &row.key), exec).await
+}
+
+async fn insert_entries(
+    table: &Arc<Table>,
+    place: usize,
+    row: &Arc<[Value]>,
+    entries: Vec<Entry>,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let index = &table.indexes[place];
+    if index.only_deletes {
+        return Ok(());
+    }
+    for entry in entries {
+        if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
+            continue;
+        }
+        let taken = entry.is_unique().then(|| taken(table, Some(place), row));
+        exec.store.put(&index.keyspace, entry.key, Some(entry.value), taken).await?;
+    }
+    Ok(())
+}
+
+async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>) -> Result<()> {
+    for entry in entries {
+        if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
+            continue;
+        }
+        // The backfill may have written the entry after the snapshot. With the lock, that is no conflict.
+        if index.is_building && exec.store.sees_one_moment() {
+            exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await?;
+        }
+        // Until a unique index is filled, the entry may be that of another row with the same values.
+        if index.is_building
+            && entry.is_unique()
+            && exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await? != Some(entry.value)
+        {
+            continue;
+        }
+        exec.store.put(&index.keyspace, entry.key, None, None).await?;
+    }
+    Ok(())
+}
+
+/// Writes a new row. That there is such a row already may be told later: when others are written, or at the end of the statement.
+///
+/// # Errors
+/// `23505` where there is such a row.
+pub(in crate::exec) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+    let (key, value) = (row_key(table, row), row_value(table, row, &[])?);
+    // A key that was made up for the row is new.
+    if !table.has_primary_key() && table.indexes.is_empty() {
+        return exec.store.put(&table.rows.keyspace, key, Some(value), None).await;
+    }
+    let row = Arc::from(row);
+    let taken = table.has_primary_key().then(|| taken(table, None, &row));
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
+    for place in 0..table.indexes.len() {
+        index_row(table, place, &row, &key, exec).await?;
+    }
+    Ok(())
+}
+
+/// Whether two values certainly have the same encoding.
+fn is_identical(old: &Value, new: &Value) -> bool {
+    matches!(
+        old,
+        Value::Null | Value::Bool(_) | Value::Int(_) | Value::Text(_) | Value::Uuid(_) | Value::Timestamp(_)
+    ) && old == new
+}
+
+/// Writes other values over a row that is locked.
+///
+/// # Errors
+/// `23505` where another row has its new key.
+pub(in crate::exec) async fn update(
+    table: &Arc<Table>,
+    before: &StoredRow,
+    row: &[Value],
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let is_kept = |index: &Index| {
+        index
+            .needs()
+            .all(|id| table.place(id).is_some_and(|place| is_identical(&before.values[place], &row[place])))
+    };
+    let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
+    let value = row_value(table, row, &before.others)?;
+    let is_moved = key != before.key;
+    if is_moved {
+        exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+    }
+    let taken = is_moved.then(|| taken(table, None, &Arc::from(row)));
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), taken).await?;
+    for (place, index) in table.indexes.iter().enumerate() {
+        if !is_moved && is_kept(index) {
+            continue;
+        }
+        if Fault::skipping_updates_of(index).any(|fault| exec.database.is_planted(fault)) {
+            continue;
+        }
+        let mut old = entries(table, index, &before.values, &before.key);
+        let mut new = entries(table, index, row, &key);
+        remove_common(&mut old, &mut new);
+        delete_entries(index, old, exec).await?;
+        if !new.is_empty() {
+            insert_entries(table, place, &Arc::from(row), new, exec).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes a row that is locked.
+///
+/// # Errors
+/// Those of the store.
+pub(in crate::exec) async fn delete(table: &Table, before: &StoredRow, exec: &mut Exec<'_>) -> Result<()> {
+    exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+    for index in &table.indexes {
+        unindex_row(table, index, before, exec).await?;
+    }
+    Ok(())
+}

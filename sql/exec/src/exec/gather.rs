@@ -1,0 +1,73 @@
+//! What sorting, grouping and window functions share: expressions that are computed for many rows, and the order of rows.
+
+use super::{Exec, Outer};
+use std::cmp::Ordering;
+use trandb_sql_expr::plan::{Expr, SortKey};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::{Row, Value, compare};
+
+/// Compares rows by all their values.
+pub(super) fn compare_all(left: &[Value], right: &[Value]) -> Ordering {
+    let orders = left.iter().zip(right).map(|(left, right)| compare(left, right));
+    orders.into_iter().find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+}
+
+/// Expressions that are computed for many rows.
+pub(super) struct Each<'p> {
+    exprs: Vec<&'p Expr>,
+    needs_database: bool,
+}
+
+impl<'p> Each<'p> {
+    pub(super) fn new(exprs: impl IntoIterator<Item = &'p Expr>) -> Self {
+        let exprs: Vec<&Expr> = exprs.into_iter().collect();
+        let needs_database = exprs.iter().any(|expr| expr.needs_database());
+        Self { exprs, needs_database }
+    }
+
+    pub(super) fn of_keys(keys: &'p [SortKey]) -> Self {
+        Self::new(keys.iter().map(|key| &key.expr))
+    }
+
+    /// Their values for a row.
+    pub(super) async fn values(&self, row: &[Value], outer: &Outer, exec: &mut Exec<'_>) -> Result<Row> {
+        if self.needs_database {
+            for expr in &self.exprs {
+                exec.prepare(expr, row, outer).await?;
+            }
+        }
+        self.exprs.iter().map(|expr| exec.value(expr, row, outer)).collect()
+    }
+
+    /// The same into a row that was used before.
+    pub(super) async fn compute(
+        &self,
+        row: &[Value],
+        outer: &Outer,
+        exec: &mut Exec<'_>,
+        into: &mut Row,
+    ) -> Result<()> {
+        into.clear();
+        if self.needs_database {
+            into.append(&mut self.values(row, outer, exec).await?);
+            return Ok(());
+        }
+        self.exprs.iter().try_for_each(|expr| {
+            into.push(exec.value(expr, row, outer)?);
+            Ok(())
+        })
+    }
+
+    /// Whether all of them are true.
+    pub(super) async fn hold(&self, row: &[Value], outer: &Outer, exec: &mut Exec<'_>) -> Result<bool> {
+        for expr in &self.exprs {
+            if self.needs_database {
+                exec.prepare(expr, row, outer).await?;
+            }
+            if !exec.value(expr, row, outer)?.is_true() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,83 @@
+//! Joins whose right rows do not fit in memory.
+//!
+//! Both sides spill to disk, partitioned by the hash of the join keys, and each partition is joined separately. Without keys there is only
+//! one. If a partition's right rows still do not fit, they are joined in chunks, and its left rows are read again for each.
+
+use super::{JoinState, Left, Part};
+use crate::exec::spill::Kept;
+use crate::exec::{Exec, Running};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::hashing::hash;
+use trandb_sql_types::value::{Row, Value, weight};
+
+/// Parts that rows on disk are split into.
+const PARTS: usize = 32;
+
+impl<'p> JoinState<'p> {
+    /// Puts all rows of both sides on disk, those that may be partners into the same part.
+    pub(super) async fn split(
+        &mut self,
+        rights: Vec<Row>,
+        mut rest: Running<'p>,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        self.parts.resize_with(PARTS, Default::default);
+        let mut next = Some(rights);
+        while let Some(rows) = next {
+            for row in rows {
+                let part = self.part_of(&row, true, exec)?;
+                self.parts[part].right.push(&row, exec).await?;
+            }
+            next = rest.next(exec).await?;
+        }
+        let mut left = std::mem::replace(&mut self.left, Left::Disk(Kept::default()));
+        let mut next = Some(self.lefts.by_ref().collect::<Vec<_>>());
+        while let Some(rows) = next {
+            for row in rows {
+                let part = self.part_of(&row, false, exec)?;
+                self.parts[part].left.push(&row, exec).await?;
+            }
+            next = left.next(exec).await?;
+        }
+        for part in &mut self.parts {
+            part.left.close(exec).await?;
+            part.right.close(exec).await?;
+        }
+        Ok(())
+    }
+
+    fn part_of(&self, row: &[Value], is_right: bool, exec: &Exec<'_>) -> Result<usize> {
+        let key = |(left, right)| exec.value(if is_right { right } else { left }, row, &self.outer);
+        let keys = self.join.keys.iter().map(|(left, right)| key((left, right))).collect::<Result<Row>>()?;
+        // The lowest bits tell the rows of a part apart.
+        Ok((hash(&keys) >> 32) as usize % PARTS)
+    }
+
+    /// Goes on with the next part, or with more right rows of the same one, if there are any.
+    pub(super) async fn next_part(&mut self, exec: &mut Exec<'_>) -> Result<bool> {
+        let Some(mut part) = self.parts.pop() else { return Ok(false) };
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while let Some(more) = part.right.next(exec).await? {
+            let added = weight(&more);
+            exec.charge(added)?;
+            bytes += added;
+            rows.extend(more);
+            // Half of the memory is for others.
+            if !exec.has_room(added + exec.memory_max / 2) {
+                break;
+            }
+        }
+        self.right = Some(self.indexed(rows, bytes, exec)?);
+        if !part.has_begun {
+            exec.release(self.had_pair.len());
+            self.had_pair.clear();
+        }
+        self.count = 0;
+        self.left = Left::Disk(part.left.clone());
+        self.comes_again = !part.right.is_empty();
+        if self.comes_again {
+            self.parts.push(Part { has_begun: true, ..part });
+        }
+        Ok(true)
+    }
+}

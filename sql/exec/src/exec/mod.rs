@@ -1,0 +1,387 @@
+//! Running plans.
+//!
+//! Each plan becomes a [`Running`] that answers its rows in batches when it is asked. Scans, filters, projections, joins and limits hand rows on
+//! as they come; sorts, groups and the like gather all of them first, within the statement's memory. What has no room there goes to disk
+//! (`spill.rs`).
+//!
+//! Expressions are computed without waiting for anything. What they need of the database, such as subqueries, is computed before them, for
+//! each row if need be ([`Exec::prepare`]).
+
+mod advisory;
+pub mod chunks;
+mod colocated;
+pub mod compressed;
+pub mod continuous;
+pub mod dml;
+mod fetch;
+mod frame;
+mod gather;
+mod groups;
+mod join;
+mod keys;
+mod locking;
+mod lookup;
+mod nested;
+mod postings;
+mod project;
+mod pushdown;
+mod recursive;
+mod running;
+mod scan;
+mod sent;
+mod sets;
+mod sort;
+mod spatial;
+mod spill;
+mod subplan;
+mod system_scan;
+mod traverse;
+mod window;
+
+pub use fetch::key_of;
+pub(crate) use fetch::{find_unique, rows_with};
+
+pub use nested::{Host, Invocation, TriggerCall};
+pub use running::Running;
+
+use crate::exec::dml::Written;
+use crate::kv::{Database, Scratch};
+use crate::locks::Locks;
+use crate::sequences::Sequences;
+use futures_util::future::BoxFuture;
+use spill::{Gathering, Shared};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use trandb_sql_expr::eval::{Context, Slot, eval};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::plan::{Expr, Kind, Plan};
+use trandb_sql_types::effort::{Allowance, TURN, spend};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::{Row, Value, weight};
+
+/// Rows that a statement looks at before others have their turn: less than a millisecond's work.
+const ROWS_AT_ONCE: usize = 4096;
+
+/// How often a transaction is told that it goes on: it may wait at least a second for that.
+const STAY_MICROS: i64 = 500_000;
+
+/// The longest text that replaces the expression that computes it.
+const CONSTANT_BYTES_MAX: usize = 64 << 10;
+
+/// Rows around the present one, the innermost last.
+pub type Outer = Arc<[Arc<[Value]>]>;
+
+/// Rows that are handed on together.
+const BATCH: usize = 1024;
+
+/// What a statement runs with.
+pub struct Exec<'a> {
+    /// Its transaction.
+    pub store: nested::HostStore<'a>,
+    /// The cluster, for what is outside of transactions.
+    pub database: Arc<dyn Database>,
+    /// The session.
+    pub environment: &'a Environment,
+    /// Its parameters.
+    pub params: &'a [Value],
+    /// The node's sequences.
+    pub sequences: Arc<Sequences>,
+    /// Advisory locks that this session holds.
+    pub locks: Locks,
+    /// Somebody wants it to end.
+    pub is_cancelled: Arc<AtomicBool>,
+    /// Bytes that it may gather.
+    pub memory_max: usize,
+    /// Changes whose foreign keys are checked at the end of the statement. None: the statement has not begun to change rows.
+    pub written: Option<Written>,
+    memory: usize,
+    /// Rows since others last had their turn.
+    worked: usize,
+    /// Work until they have the next one.
+    turn: Allowance,
+    slots: BTreeMap<usize, Slot>,
+    sets: BTreeMap<usize, Arc<subplan::Found>>,
+    named: BTreeMap<usize, Shared>,
+    system_rows: BTreeMap<trandb_sql_catalog::catalog::ObjectId, system_scan::SystemRows>,
+    /// By where their plan is.
+    lookups: BTreeMap<usize, lookup::Known>,
+    /// The same, if somebody wants to know.
+    measured: Option<BTreeMap<usize, Measured>>,
+    /// Where rows are kept that are too many for memory, once there are some.
+    scratch: Option<Box<dyn Scratch>>,
+    /// When the transaction was told last that it goes on.
+    stayed: i64,
+}
+
+/// What a part of a plan did.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Measured {
+    /// How often it was run.
+    pub runs: u64,
+    /// Rows that it answered in all runs.
+    pub rows: u64,
+    /// Rows that it read and did not answer.
+    pub left_out: u64,
+    /// Microseconds in which it, or what is below it, worked.
+    pub time: i64,
+    /// A join has changed its method.
+    pub has_switched: bool,
+    /// Of a scan: it was joined with its parent table at the partition leaders.
+    pub is_colocated: bool,
+    /// Of a scan: the number of hash joins in its fragment.
+    pub hash_joins: usize,
+}
+
+/// By which a part of a plan is known while it stays where it is.
+pub fn place_of<T>(part: &T) -> usize {
+    std::ptr::from_ref(part) as usize
+}
+
+impl<'a> Exec<'a> {
+    /// Everything that a statement runs with.
+    #[allow(clippy::too_many_arguments, reason = "it gathers what comes from different owners")]
+    pub fn new(
+        host: &'a mut dyn Host,
+        database: Arc<dyn Database>,
+        environment: &'a Environment,
+        params: &'a [Value],
+        sequences: Arc<Sequences>,
+        locks: Locks,
+        is_cancelled: Arc<AtomicBool>,
+        memory_max: usize,
+    ) -> Self {
+        Self {
+            store: nested::HostStore(host),
+            database,
+            environment,
+            params,
+            sequences,
+            locks,
+            is_cancelled,
+            memory_max,
+            written: None,
+            memory: 0,
+            worked: 0,
+            turn: Allowance::of(TURN),
+            slots: BTreeMap::new(),
+            sets: BTreeMap::new(),
+            named: BTreeMap::new(),
+            lookups: BTreeMap::new(),
+            system_rows: BTreeMap::new(),
+            measured: None,
+            scratch: None,
+            stayed: environment.statement_time,
+        }
+    }
+
+    /// Measures each part of plans that run from now on.
+    pub fn measure(&mut self) {
+        self.measured = Some(BTreeMap::new());
+    }
+
+    /// What was measured, by [where](place_of) the parts are.
+    pub fn measured(self) -> BTreeMap<usize, Measured> {
+        self.measured.unwrap_or_default()
+    }
+
+    fn note(&mut self, part: usize, note: impl FnOnce(&mut Measured)) {
+        if let Some(measured) = &mut self.measured {
+            note(measured.entry(part).or_default());
+        }
+    }
+
+    /// Rows that a plan knows by a number.
+    pub fn name_rows(&mut self, id: usize, rows: Vec<Row>) {
+        self.named.insert(id, Shared::Here(rows.into()));
+    }
+
+    /// Runs a plan whose rows others know by a number.
+    ///
+    /// # Errors
+    /// Those of its expressions and of the database.
+    pub(crate) async fn name_rows_of(&mut self, id: usize, plan: &Plan, outer: &Outer) -> Result<()> {
+        let mut running = Running::new(plan, outer.clone());
+        let mut all = Gathering::default();
+        while let Some(rows) = running.next(self).await? {
+            let weight = weight(&rows);
+            all.add(rows.into_iter(), weight, self).await?;
+        }
+        let shared = all.share(self).await?;
+        self.named.insert(id, shared);
+        Ok(())
+    }
+
+    /// Counts what is gathered.
+    ///
+    /// # Errors
+    /// `53200` beyond the limit.
+    pub fn charge(&mut self, bytes: usize) -> Result<()> {
+        self.memory += bytes;
+        if self.memory <= self.memory_max {
+            return spend(bytes);
+        }
+        Err(self.no_room_for("The statement's working set"))
+    }
+
+    /// The error of something that is too large for the statement's memory.
+    fn no_room_for(&self, what: &str) -> SqlError {
+        let limit = self.memory_max >> 20;
+        SqlError::new(state::OUT_OF_MEMORY, "out of memory")
+            .detail(format!("{what} exceeds the memory limit of {limit} MiB per statement."))
+            .hint("Select fewer rows or columns, or raise postgres.statement_bytes_max.")
+    }
+
+    /// What was gathered is gone.
+    pub fn release(&mut self, bytes: usize) {
+        self.memory = self.memory.saturating_sub(bytes);
+    }
+
+    /// The work that may go into one batch. It keeps a batch of large rows small.
+    fn batch_room(&self) -> Allowance {
+        Allowance::of(TURN.min(self.memory_max / 8))
+    }
+
+    fn is_turn_over(&self) -> bool {
+        self.worked > ROWS_AT_ONCE || !self.turn.is_left()
+    }
+
+    /// So many rows were looked at. Now and then other statements have their turn, and one that is not wanted any more ends.
+    ///
+    /// # Errors
+    /// `57014`.
+    async fn pause(&mut self, rows: usize) -> Result<()> {
+        self.worked += rows + 1;
+        if self.is_turn_over() {
+            (self.worked, self.turn) = (0, Allowance::of(TURN));
+            let mut is_over = false;
+            std::future::poll_fn(|context| {
+                if std::mem::replace(&mut is_over, true) {
+                    return std::task::Poll::Ready(());
+                }
+                context.waker().wake_by_ref();
+                std::task::Poll::Pending
+            })
+            .await;
+            self.stay().await;
+        }
+        self.check()
+    }
+
+    /// Now and then tells the transaction and the session's locks that they are still wanted, while nothing is asked of them.
+    pub async fn stay(&mut self) {
+        let now = self.database.now();
+        if now - self.stayed >= STAY_MICROS {
+            self.stayed = now;
+            self.locks.stay().await;
+            self.store.stay().await;
+        }
+    }
+
+    /// Ends a statement that is not wanted any more.
+    ///
+    /// # Errors
+    /// `57014`.
+    pub fn check(&self) -> Result<()> {
+        match self.is_cancelled.load(Ordering::Relaxed) {
+            true => Err(SqlError::canceled()),
+            false => Ok(()),
+        }
+    }
+
+    /// Computes an expression; what it needs of the database was [prepared](Self::prepare).
+    ///
+    /// # Errors
+    /// Those of the expression.
+    pub fn value(&self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
+        let context =
+            Context { params: self.params, outer, slots: &self.slots, environment: self.environment };
+        eval(expr, row, context)
+    }
+
+    /// Computes an expression with all that it needs.
+    ///
+    /// # Errors
+    /// Those of the expression and of the database.
+    pub async fn compute(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
+        if expr.needs_database() {
+            self.prepare(expr, row, outer).await?;
+        }
+        self.value(expr, row, outer)
+    }
+
+    /// The same expression, with the parts computed that do not depend on the row. Worth it where there are many rows.
+    pub(crate) fn computed_once(&self, expr: &Expr) -> Expr {
+        let mut known = expr.clone();
+        known.replace(0, &mut |part, _| {
+            if matches!(part.kind, Kind::Const(_)) || !is_same_for_all_rows(part) {
+                return None;
+            }
+            // What fails here may never be asked for.
+            let value = self.value(part, &[], &Arc::from([])).ok()?;
+            // The result may be sent to other nodes.
+            (value.text_bytes() <= CONSTANT_BYTES_MAX).then_some(Expr { kind: Kind::Const(value), ..*part })
+        });
+        known
+    }
+
+    /// All rows of a plan.
+    ///
+    /// # Errors
+    /// Those of its expressions and of the database.
+    pub fn collect<'f>(&'f mut self, plan: &'f Plan, outer: &'f Outer) -> BoxFuture<'f, Result<Vec<Row>>> {
+        Box::pin(async move {
+            let mut running = Running::new(plan, outer.clone());
+            let mut all = Vec::new();
+            while let Some(mut rows) = running.next(self).await? {
+                self.charge(weight(&rows))?;
+                all.append(&mut rows);
+            }
+            Ok(all)
+        })
+    }
+
+    /// The first rows of a plan.
+    async fn first(&mut self, plan: &Plan, outer: &Outer, count: usize) -> Result<Vec<Row>> {
+        let mut running = Running::new(plan, outer.clone());
+        let mut all = Vec::new();
+        running.compute_no_more_than_asked();
+        while all.len() < count
+            && let Some(rows) = running.next(self).await?
+        {
+            all.extend(rows);
+        }
+        all.truncate(count);
+        Ok(all)
+    }
+}
+
+/// About how many bytes values take that were computed for a row. A column that is only named shares its memory with the row.
+fn computed_weight<'e>(exprs: impl Iterator<Item = &'e Expr>, values: &[Value]) -> usize {
+    let computed = exprs.zip(values).filter(|(expr, _)| !matches!(expr.kind, Kind::Column { .. }));
+    computed.map(|(_, value)| value.weight() - size_of::<Value>()).sum()
+}
+
+/// Whether it has one value throughout the statement. `set_config` may change a setting meanwhile.
+fn is_same_for_all_rows(expr: &Expr) -> bool {
+    !expr.any(&mut |part| match &part.kind {
+        Kind::Const(_) | Kind::Param(_) | Kind::Cast { .. } => false,
+        Kind::Call { function, .. } => function.is_volatile() || function.name == "current_setting",
+        _ => true,
+    })
+}
+
+/// The rows around a plan that runs within the present row.
+pub(crate) fn within(outer: &Outer, row: &[Value]) -> Outer {
+    outer.iter().cloned().chain([Arc::from(row)]).collect()
+}
+
+const ACCESS_METHODS: [&dyn dml::TableAccess; 2] = [&dml::RowTable, &chunks::ChunkedTable];
+
+const WRITE_OBSERVERS: &[&dyn dml::WriteObserver] = &[&continuous::Invalidation];
+
+/// The access method of a table.
+fn table_access(table: &trandb_sql_catalog::catalog::Table) -> &'static dyn dml::TableAccess {
+    let [rows, chunked] = ACCESS_METHODS;
+    if table.hypertable.is_some() { chunked } else { rows }
+}

@@ -1,0 +1,170 @@
+//! Rows that are computed: from other rows, and by functions that answer several. Both are made one batch at a time.
+
+use super::gather::Each;
+use super::{BATCH, Exec, Outer, Running};
+use trandb_sql_expr::functions::cast;
+use trandb_sql_expr::functions::rows::{Rows, one};
+use trandb_sql_expr::plan::{Expr, Kind, RowsCall, RowsSource};
+use trandb_sql_types::effort::spend;
+use trandb_sql_types::error::Result;
+use trandb_sql_types::types::Modifier;
+use trandb_sql_types::value::{Row, Value};
+
+/// Computes expressions for each row of its input.
+pub(super) struct Project<'p> {
+    pub(super) input: Running<'p>,
+    pub(super) exprs: &'p [Expr],
+    /// Rows of the input that did not fit into the last batch.
+    waiting: std::vec::IntoIter<Row>,
+    /// The rest of the rows that functions answer for the last one.
+    expanding: Option<SideBySide>,
+}
+
+impl<'p> Project<'p> {
+    pub(super) fn new(input: Running<'p>, exprs: &'p [Expr]) -> Self {
+        Self { input, exprs, waiting: Vec::new().into_iter(), expanding: None }
+    }
+
+    /// The next rows; none at the end. There may be no rows in a batch.
+    pub(super) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        if self.waiting.len() == 0 && self.expanding.is_none() {
+            let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
+            self.waiting = rows.into_iter();
+        }
+        let needs: Vec<&Expr> = self.exprs.iter().filter(|expr| expr.needs_database()).collect();
+        let answers_rows = self.exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
+        let (mut made, room) = (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_room());
+        while made.len() < BATCH && room.is_left() {
+            if let Some(expanding) = &mut self.expanding {
+                match expanding.row()? {
+                    Some(row) => made.push(row),
+                    None => self.expanding = None,
+                }
+                continue;
+            }
+            let Some(row) = self.waiting.next() else { break };
+            for expr in &needs {
+                exec.prepare(expr, &row, outer).await?;
+            }
+            if answers_rows {
+                self.expanding =
+                    Some(Box::pin(SideBySide::of_selected(self.exprs, &row, outer, exec)).await?);
+            } else {
+                made.push(
+                    self.exprs.iter().map(|expr| exec.value(expr, &row, outer)).collect::<Result<_>>()?,
+                );
+            }
+        }
+        Ok(Some(made))
+    }
+}
+
+/// The rows of several functions beside each other. A function with fewer rows than the others ends with NULL.
+pub(super) struct SideBySide(Vec<Part>);
+
+enum Part {
+    /// The same in each row.
+    Fixed(Value),
+    /// A function in the select list. Several columns make one record.
+    Selected(std::iter::Fuse<Rows>),
+    /// A function in `FROM`, with the number of its columns.
+    Table(std::iter::Fuse<Rows>, usize),
+    /// The number of the last row, for `WITH ORDINALITY`.
+    Number(i64),
+}
+
+impl SideBySide {
+    /// For a select list whose subqueries were prepared.
+    async fn of_selected(exprs: &[Expr], row: &[Value], outer: &Outer, exec: &mut Exec<'_>) -> Result<Self> {
+        let mut parts = Vec::with_capacity(exprs.len());
+        for expr in exprs {
+            parts.push(match &expr.kind {
+                Kind::Rows(call) => {
+                    let args =
+                        call.args.iter().map(|arg| exec.value(arg, row, outer)).collect::<Result<Row>>()?;
+                    Part::Selected(start(call, args, exec).await?.fuse())
+                }
+                _ => Part::Fixed(exec.value(expr, row, outer)?),
+            });
+        }
+        Ok(Self(parts))
+    }
+
+    /// For functions in `FROM`.
+    pub(super) async fn of_tables(
+        calls: &[(RowsCall, usize)],
+        with_number: bool,
+        outer: &Outer,
+        exec: &mut Exec<'_>,
+    ) -> Result<Self> {
+        let mut parts = Vec::with_capacity(calls.len());
+        for (call, width) in calls {
+            let args = Each::new(&call.args).values(&[], outer, exec).await?;
+            let rows = start(call, args, exec).await?;
+            parts.push(Part::Table(expand(rows, call, *width, exec)?.fuse(), *width));
+        }
+        parts.extend(with_number.then_some(Part::Number(0)));
+        Ok(Self(parts))
+    }
+
+    /// The next rows; none at the end.
+    pub(super) fn next(&mut self, exec: &Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let (mut batch, room) = (Vec::new(), exec.batch_room());
+        while batch.len() < BATCH
+            && room.is_left()
+            && let Some(row) = self.row()?
+        {
+            batch.push(row);
+        }
+        Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    }
+
+    fn row(&mut self) -> Result<Option<Row>> {
+        let (mut row, mut has_any) = (Row::with_capacity(self.0.len()), false);
+        let mut pull = |rows: &mut std::iter::Fuse<Rows>| -> Result<Option<Row>> {
+            let fields = rows.next().transpose()?;
+            has_any |= fields.is_some();
+            spend(fields.iter().flatten().map(Value::weight).sum()).map(|()| fields)
+        };
+        for part in &mut self.0 {
+            match part {
+                Part::Fixed(value) => row.push(value.clone()),
+                Part::Selected(rows) => match pull(rows)? {
+                    Some(fields) if fields.len() == 1 => row.extend(fields),
+                    fields => row.push(fields.map_or(Value::Null, |fields| Value::Record(fields.into()))),
+                },
+                Part::Table(rows, width) => {
+                    row.extend(pull(rows)?.unwrap_or_else(|| vec![Value::Null; *width]))
+                }
+                Part::Number(last) => {
+                    *last += 1;
+                    row.push(Value::Int(*last));
+                }
+            }
+        }
+        Ok(has_any.then_some(row))
+    }
+}
+
+async fn start(call: &RowsCall, args: Row, exec: &mut Exec<'_>) -> Result<Rows> {
+    match &call.source {
+        RowsSource::BuiltIn(function) => (function.run)(&args, exec.environment),
+        RowsSource::Routine(routine) => one(Box::pin(exec.call_set(routine, &args)).await?),
+        RowsSource::Scalar(_) => one(args),
+    }
+}
+
+/// Applies [`RowsCall::expansion`].
+fn expand(mut rows: Rows, call: &RowsCall, width: usize, exec: &Exec<'_>) -> Result<Rows> {
+    let Some((from, to)) = call.expansion else { return Ok(rows) };
+    if from != to {
+        let convert =
+            |row: Result<Row>| cast(row?.remove(0), from, to, Modifier::NONE, false, Some(exec.environment));
+        rows = one(rows.map(convert).collect::<Result<Row>>()?)?;
+    }
+    Ok(Box::new(rows.map(move |row| {
+        let mut fields = if let [Value::Record(fields)] = &row?[..] { fields.to_vec() } else { Row::new() };
+        fields.resize(width, Value::Null);
+        Ok(fields)
+    })))
+}

@@ -1,0 +1,87 @@
+//! Queries that refer to themselves. Each round makes rows of those of the last one, which may be on disk.
+
+use super::spill::Gathering;
+use super::{Exec, Outer, Running};
+use trandb_sql_expr::plan::Plan;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::hashing::{ByHash, hash};
+use trandb_sql_types::value::{Row, equal, weight};
+
+/// Rounds of a recursive query at the most.
+const ROUNDS_MAX: usize = 1_000_000;
+
+/// A query that refers to itself.
+pub(super) struct Recursive<'p> {
+    /// By which `step` knows the rows of the last round.
+    id: usize,
+    step: &'p Plan,
+    outer: Outer,
+    /// The present round.
+    running: Running<'p>,
+    rounds: usize,
+    /// The step has CTEs, through which its subqueries may read the last round.
+    has_ctes: bool,
+    /// Its rows.
+    fresh: Gathering,
+    /// What the rows of the last round take of the statement's memory.
+    last_bytes: usize,
+    /// All rows, where each may come once. They have to fit into memory.
+    seen: Option<ByHash<Vec<Row>>>,
+}
+
+impl<'p> Recursive<'p> {
+    pub(super) fn new(id: usize, (start, step): (&'p Plan, &'p Plan), all: bool, outer: Outer) -> Self {
+        Self {
+            id,
+            step,
+            running: Running::new(start, outer.clone()),
+            outer,
+            rounds: 0,
+            has_ctes: has_ctes(step),
+            fresh: Gathering::default(),
+            last_bytes: 0,
+            seen: (!all).then(ByHash::default),
+        }
+    }
+
+    /// The next rows; none at the end. There may be no rows in a batch.
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        if let Some(mut rows) = self.running.next(exec).await? {
+            if let Some(seen) = &mut self.seen {
+                rows.retain(|row| {
+                    let same = seen.entry(hash(row)).or_default();
+                    let is_new = !same.iter().any(|other| equal(other, row));
+                    if is_new {
+                        same.push(row.clone());
+                    }
+                    is_new
+                });
+                exec.charge(weight(&rows))?;
+            }
+            self.fresh.add(rows.iter().cloned(), weight(&rows), exec).await?;
+            return Ok(Some(rows));
+        }
+        let fresh = std::mem::take(&mut self.fresh);
+        if fresh.rows.is_empty() && fresh.kept.is_none() {
+            exec.release(std::mem::take(&mut self.last_bytes));
+            return Ok(None);
+        }
+        self.rounds += 1;
+        if self.rounds > ROUNDS_MAX {
+            let message = format!("a recursive query is limited to {ROUNDS_MAX} iterations");
+            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        exec.release(std::mem::replace(&mut self.last_bytes, fresh.bytes));
+        let fresh = fresh.share(exec).await?;
+        exec.named.insert(self.id, fresh);
+        if self.has_ctes {
+            exec.forget_subqueries(self.step);
+        }
+        self.running = Running::new(self.step, self.outer.clone());
+        Ok(Some(Vec::new()))
+    }
+}
+
+fn has_ctes(plan: &Plan) -> bool {
+    matches!(plan, Plan::With { .. }) || plan.parts().1.into_iter().any(|(input, _)| has_ctes(input))
+}

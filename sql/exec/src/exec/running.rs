@@ -1,0 +1,405 @@
+//! Plans that have begun to run.
+
+use super::compressed::CompressedScan;
+use super::dml::{Locking, run_part, run_query};
+use super::gather::Each;
+use super::groups::Groups;
+use super::join::JoinState;
+use super::project::{Project, SideBySide};
+use super::pushdown::{Pipeline, all_portable, portable};
+use super::recursive::Recursive;
+use super::scan::ScanState;
+use super::sets::{Distinct, Set};
+use super::sort::{Merge, Sorted, sort};
+use super::spill::{Held, Kept, Shared};
+use super::system_scan::SystemScan;
+use super::traverse::Traverse;
+use super::window::Windows;
+use super::{BATCH, Exec, Outer, place_of};
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_expr::plan::{Expr, Kind, Plan};
+use trandb_sql_expr::pushdown::{RuntimeFilter, Step};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::{Row, Value};
+
+/// A plan that has begun to run.
+pub struct Running<'p> {
+    /// Where its plan is.
+    place: usize,
+    has_begun: bool,
+    outer: Outer,
+    state: State<'p>,
+}
+
+enum State<'p> {
+    /// Its rows are still to be gathered.
+    Waiting(&'p Plan),
+    /// They are there.
+    Rows(std::vec::IntoIter<Row>),
+    /// They are there, and are counted as a part of the statement's memory.
+    Held(Held),
+    /// They are there, and others use them as well.
+    Shared(Arc<Vec<Row>>, usize),
+    /// Functions make them as they are needed.
+    Made(SideBySide),
+    /// They are on disk.
+    Kept(Kept),
+    Recursive(Box<Recursive<'p>>),
+    Traverse(Box<Traverse<'p>>),
+    System(SystemScan<'p>),
+    Scan(Box<ScanState<'p>>),
+    Compressed(Box<CompressedScan<'p>>),
+    Filter(Box<Running<'p>>, &'p Expr),
+    Project(Box<Project<'p>>),
+    Join(Box<JoinState<'p>>),
+    Groups(Box<Groups<'p>>),
+    Windows(Box<Windows<'p>>),
+    Merge(Merge<'p>),
+    Distinct(Box<Distinct<'p>>),
+    Set(Box<Set<'p>>),
+    Lock(Box<Locking<'p>>),
+    /// Hands the rows of its input on one at a time.
+    Singly(Box<Running<'p>>, std::vec::IntoIter<Row>),
+    /// The plan whose rows come next, and the one behind it.
+    Append(Box<Running<'p>>, Option<&'p Plan>),
+    Limit {
+        input: Box<Running<'p>>,
+        plan: (&'p Option<Expr>, &'p Option<Expr>),
+        left: Option<(usize, usize)>,
+    },
+}
+
+impl<'p> Running<'p> {
+    /// Begins a plan within these rows.
+    pub fn new(plan: &'p Plan, outer: Outer) -> Self {
+        let input = |plan: &'p Plan| Box::new(Self::new(plan, outer.clone()));
+        let state = match plan {
+            Plan::Scan(scan) if scan.table.compression().is_some() => {
+                State::Compressed(Box::new(CompressedScan::new(scan, outer.clone())))
+            }
+            Plan::Scan(scan) => State::Scan(Box::new(ScanState::new(scan, outer.clone()))),
+            Plan::System(table) => State::System(SystemScan::new(table)),
+            Plan::Filter { input: below, condition } => {
+                let mut input = input(below);
+                if let State::System(scan) = &mut input.state {
+                    scan.condition = Some(condition);
+                }
+                State::Filter(input, condition)
+            }
+            Plan::Project { input, exprs } => {
+                State::Project(Box::new(Project::new(Self::new(input, outer.clone()), exprs)))
+            }
+            Plan::Join(join) => State::Join(Box::new(JoinState::new(join, outer.clone()))),
+            Plan::Aggregate(grouping) => State::Groups(Box::new(Groups::new(grouping, outer.clone()))),
+            Plan::Window { input, calls } => {
+                State::Windows(Box::new(Windows::new(input, calls, outer.clone())))
+            }
+            Plan::Distinct { input, on } => {
+                State::Distinct(Box::new(Distinct::new(input, on, outer.clone())))
+            }
+            Plan::Set { operation, all, counts } => {
+                State::Set(Box::new(Set::new(*operation, *all, counts, outer.clone())))
+            }
+            Plan::Recursive { id, start, step, all } => {
+                State::Recursive(Box::new(Recursive::new(*id, (start, step), *all, outer.clone())))
+            }
+            Plan::Traverse(traversal) => State::Traverse(Box::new(Traverse::new(traversal, outer.clone()))),
+            Plan::Append { first, second } => State::Append(input(first), Some(second)),
+            Plan::Limit { input: below, count, skip } => {
+                let mut input = input(below);
+                input.compute_no_more_than_asked();
+                State::Limit { input, plan: (count, skip), left: None }
+            }
+            Plan::Lock { input, tables, condition, wait } => State::Lock(Box::new(Locking {
+                input: Self::new(input, outer.clone()),
+                tables,
+                condition: condition.as_ref(),
+                wait: *wait,
+                found: Vec::new().into_iter(),
+            })),
+            other => State::Waiting(other),
+        };
+        Self { place: place_of(plan), has_begun: false, outer, state }
+    }
+
+    /// Runs the scan that `plan` is, with keys other than its own.
+    pub(super) fn of_scan(plan: &'p Plan, scan: ScanState<'p>, outer: Outer) -> Self {
+        Self { place: place_of(plan), has_begun: false, outer, state: State::Scan(Box::new(scan)) }
+    }
+
+    /// Below a `LIMIT` or `EXISTS`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
+    pub(super) fn compute_no_more_than_asked(&mut self) {
+        let (input, exprs) = match &mut self.state {
+            State::Filter(input, condition) => (&mut **input, std::slice::from_ref(*condition)),
+            State::Project(project) => (&mut project.input, project.exprs),
+            _ => return,
+        };
+        input.compute_no_more_than_asked();
+        if exprs.iter().any(Expr::needs_database) {
+            let rows = std::mem::replace(input, Self::new(&Plan::Nothing, self.outer.clone()));
+            input.state = State::Singly(Box::new(rows), Vec::new().into_iter());
+        }
+    }
+
+    /// Adds a runtime filter on this column: later rows that fail it may be skipped. The filter is created only if a long
+    /// scan can use it.
+    pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
+        match &mut self.state {
+            State::Scan(scan) => scan.add_runtime_filter(column, make),
+            State::Join(join) => join.add_runtime_filter(column, make),
+            State::Filter(input, condition) if condition.is_movable() => {
+                input.add_runtime_filter(column, make)
+            }
+            State::Project(project) if project.exprs.iter().all(Expr::is_movable) => {
+                if let Kind::Column { level: 0, index } = project.exprs[column].kind {
+                    project.input.add_runtime_filter(index, make);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Lets the scan of a system table skip the rows that have none of these OIDs in a column.
+    pub(super) fn restrict_to_oids(&mut self, column: usize, ids: &mut dyn Iterator<Item = i64>) {
+        match &mut self.state {
+            State::System(scan) => scan.join_keys = Some((column, ids.collect())),
+            State::Filter(input, condition) if !condition.is_volatile() => {
+                input.restrict_to_oids(column, ids)
+            }
+            State::Project(project)
+                if project.exprs.iter().all(Expr::is_movable)
+                    && let Some(index) = project.exprs[column].as_column() =>
+            {
+                project.input.restrict_to_oids(index, ids)
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns a pipeline that gives the same rows, if it has returned none yet. Its joins build their hash tables for that.
+    pub(super) fn pipeline<'a>(
+        &'a mut self,
+        exec: &'a mut Exec<'_>,
+    ) -> BoxFuture<'a, Result<Option<Pipeline<'p>>>> {
+        Box::pin(async move {
+            let (input, step) = match &mut self.state {
+                State::Scan(scan) => return Ok(scan.pipeline(exec)),
+                State::Compressed(scan) => return scan.pipeline(exec).await,
+                State::Join(join) => return join.pipeline(exec).await,
+                State::Filter(input, condition) => (&mut **input, portable(condition, exec).map(Step::Keep)),
+                State::Project(project) => {
+                    (&mut project.input, all_portable(project.exprs, exec).map(Step::Make))
+                }
+                _ => return Ok(None),
+            };
+            let Some(step) = step else { return Ok(None) };
+            Ok(input.pipeline(exec).await?.map(|pipeline| pipeline.then(step)))
+        })
+    }
+
+    /// Starts again if it is only a scan. Returns whether it is.
+    pub(super) fn rewind_scan(&mut self) -> bool {
+        let State::Scan(scan) = &mut self.state else { return false };
+        scan.rewind();
+        true
+    }
+
+    /// The next rows; none at the end. A batch has at least one.
+    ///
+    /// # Errors
+    /// Those of expressions and of the database.
+    pub fn next<'a>(&'a mut self, exec: &'a mut Exec<'_>) -> BoxFuture<'a, Result<Option<Vec<Row>>>> {
+        Box::pin(async move {
+            let began = exec.measured.as_ref().map(|_| exec.database.now());
+            loop {
+                // Large futures have boxes of their own: this one is made several times for each small query.
+                let rows = match &mut self.state {
+                    State::Waiting(plan) => {
+                        let plan = *plan;
+                        self.state = Box::pin(self.gather(plan, exec)).await?;
+                        continue;
+                    }
+                    State::System(scan) => {
+                        self.state = State::Rows(Box::pin(scan.rows(&self.outer, exec)).await?.into_iter());
+                        continue;
+                    }
+                    State::Rows(rows) => {
+                        let batch: Vec<Row> = rows.take(BATCH).collect();
+                        if batch.is_empty() { None } else { Some(batch) }
+                    }
+                    State::Made(functions) => functions.next(exec)?,
+                    State::Held(held) => held.next(exec),
+                    State::Shared(rows, next) => {
+                        let end = (*next + BATCH).min(rows.len());
+                        let batch = rows[*next..end].to_vec();
+                        *next = end;
+                        if batch.is_empty() { None } else { Some(batch) }
+                    }
+                    State::Kept(kept) => kept.next(exec).await?,
+                    State::Recursive(recursive) => Box::pin(recursive.next(exec)).await?,
+                    State::Traverse(traverse) => Box::pin(traverse.next(exec)).await?,
+                    State::Scan(scan) => scan.next(exec).await?,
+                    State::Compressed(scan) => Box::pin(scan.next(exec)).await?,
+                    State::Filter(input, condition) => match input.next(exec).await? {
+                        Some(rows) => Some(filter(rows, condition, &self.outer, exec).await?),
+                        None => None,
+                    },
+                    State::Project(project) => project.next(&self.outer, exec).await?,
+                    State::Join(join) => Box::pin(join.next(exec)).await?,
+                    State::Groups(groups) => Box::pin(groups.next(exec)).await?,
+                    State::Windows(windows) => Box::pin(windows.next(exec)).await?,
+                    State::Merge(merge) => merge.next(exec).await?,
+                    State::Distinct(distinct) => distinct.next(exec).await?,
+                    State::Set(set) => set.next(exec).await?,
+                    State::Lock(locking) => Box::pin(locking.next(&self.outer, exec)).await?,
+                    State::Singly(input, rows) => {
+                        if rows.len() == 0 {
+                            *rows = input.next(exec).await?.unwrap_or_default().into_iter();
+                        }
+                        rows.next().map(|row| vec![row])
+                    }
+                    State::Append(input, next) => match (input.next(exec).await?, next.take()) {
+                        (None, Some(second)) => {
+                            **input = Running::new(second, self.outer.clone());
+                            continue;
+                        }
+                        (rows, second) => {
+                            *next = second;
+                            rows
+                        }
+                    },
+                    State::Limit { input, plan, left } => {
+                        let (mut skip, mut count) = match left {
+                            Some(left) => *left,
+                            None => limits(*plan, &self.outer, exec).await?,
+                        };
+                        let mut rows = if count == 0 { None } else { input.next(exec).await? };
+                        if let Some(rows) = &mut rows {
+                            let skipped = skip.min(rows.len());
+                            rows.drain(..skipped);
+                            rows.truncate(count);
+                            (skip, count) = (skip - skipped, count - rows.len());
+                        }
+                        *left = Some((skip, count));
+                        rows
+                    }
+                };
+                exec.pause(rows.as_ref().map_or(0, Vec::len)).await?;
+                if rows.as_ref().is_none_or(|rows| !rows.is_empty()) {
+                    if let Some(began) = began {
+                        let (took, count) = (exec.database.now() - began, rows.as_ref().map_or(0, Vec::len));
+                        let is_first = !std::mem::replace(&mut self.has_begun, true);
+                        exec.note(self.place, |part| {
+                            part.runs += u64::from(is_first);
+                            part.rows += count as u64;
+                            part.time += took;
+                        });
+                    }
+                    return Ok(rows);
+                }
+            }
+        })
+    }
+
+    /// Gathers the rows of a plan that cannot hand them on one by one.
+    async fn gather(&self, plan: &'p Plan, exec: &mut Exec<'_>) -> Result<State<'p>> {
+        let outer = &self.outer;
+        let rows = match plan {
+            Plan::Nothing => vec![Vec::new()],
+            Plan::Values(list) => {
+                let mut rows = Vec::with_capacity(list.len());
+                for exprs in list {
+                    let mut row = Vec::with_capacity(exprs.len());
+                    for expr in exprs {
+                        row.push(exec.compute(expr, &[], outer).await?);
+                    }
+                    rows.push(row);
+                }
+                rows
+            }
+            Plan::Sequence(sequence) => {
+                let position = Box::pin(exec.sequences.position(sequence, &*exec.database)).await?;
+                vec![vec![Value::Int(position.last_value), Value::Int(0), Value::Bool(position.is_called)]]
+            }
+            Plan::Rows { calls, with_number } => {
+                return SideBySide::of_tables(calls, *with_number, outer, exec).await.map(State::Made);
+            }
+            Plan::Sort { input, keys, limit, presorted } => {
+                match sort(input, keys, (*limit, *presorted), outer, exec).await? {
+                    Sorted::Here(held) => return Ok(State::Held(held)),
+                    Sorted::Merged(merge) => return Ok(State::Merge(merge)),
+                }
+            }
+            Plan::With { rows, .. } if exec.written.is_none() && !rows.changes().is_empty() => {
+                Box::pin(run_query(plan, outer, exec)).await?
+            }
+            Plan::With { id, rows, input, .. } => {
+                if rows.reaches(1) {
+                    exec.forget_subqueries(input);
+                }
+                exec.name_rows_of(*id, rows, outer).await?;
+                return Ok(Running::new(input, outer.clone()).state);
+            }
+            Plan::Named { id, .. } => {
+                return match exec.named.get(id).cloned() {
+                    Some(Shared::Here(rows)) => Ok(State::Shared(rows, 0)),
+                    Some(Shared::Disk(rows)) => Ok(State::Kept(rows)),
+                    None => Err(SqlError::internal("a CTE was not executed")),
+                };
+            }
+            Plan::Change(change) => run_part(change, exec).await?.rows,
+            Plan::Scan(_)
+            | Plan::System(_)
+            | Plan::Lock { .. }
+            | Plan::Filter { .. }
+            | Plan::Project { .. }
+            | Plan::Join(_)
+            | Plan::Aggregate(_)
+            | Plan::Window { .. }
+            | Plan::Distinct { .. }
+            | Plan::Set { .. }
+            | Plan::Append { .. }
+            | Plan::Recursive { .. }
+            | Plan::Traverse(_)
+            | Plan::Limit { .. } => {
+                unreachable!("they hand their rows on")
+            }
+        };
+        Ok(State::Rows(rows.into_iter()))
+    }
+}
+
+async fn filter(rows: Vec<Row>, condition: &Expr, outer: &Outer, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
+    let condition = Each::new([condition]);
+    let mut kept = Vec::with_capacity(rows.len());
+    for row in rows {
+        if condition.hold(&row, outer, exec).await? {
+            kept.push(row);
+        }
+        if exec.is_turn_over() {
+            exec.pause(0).await?;
+        }
+    }
+    Ok(kept)
+}
+
+async fn limits(
+    (count, skip): (&Option<Expr>, &Option<Expr>),
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<(usize, usize)> {
+    let mut numbers = [0, usize::MAX];
+    let errors = [
+        (state::INVALID_ROW_COUNT_IN_OFFSET, "OFFSET must not be negative"),
+        (state::INVALID_ROW_COUNT_IN_LIMIT, "LIMIT must not be negative"),
+    ];
+    for ((number, expr), (state, message)) in numbers.iter_mut().zip([skip, count]).zip(errors) {
+        if let Some(expr) = expr
+            && let Value::Int(wanted) = exec.compute(expr, &[], outer).await?
+        {
+            *number = usize::try_from(wanted).map_err(|_| SqlError::new(state, message))?;
+        }
+    }
+    Ok((numbers[0], numbers[1]))
+}

@@ -1,0 +1,126 @@
+//! Runs a fragment: at the partition leaders, or here if its scan must go through the transaction.
+
+use super::keys::{Keys, keys_of};
+use super::pushdown::{Groups, Pipeline};
+use super::{Exec, Outer, place_of};
+use bytes::Bytes;
+use futures_util::future::{Either, select};
+use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_expr::plan::Scan;
+use trandb_sql_expr::pushdown::{Answers, Found, PackedPage, Run, Step};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::Row;
+
+/// How often a statement that waits for the leaders checks for cancellation, in microseconds.
+const WAIT_MICROS: u64 = 50_000;
+
+/// The entries of a page that is read here.
+const PAGE: usize = 4096;
+
+/// A running fragment.
+pub(super) struct Sent<'p> {
+    scan: &'p Scan,
+    source: Source,
+    /// The statement's memory that it holds until its end.
+    bytes: usize,
+}
+
+enum Source {
+    Leaders(Box<dyn Answers>),
+    /// With the part of the range that is still to be read.
+    Here(Box<Run>, Option<Range>),
+}
+
+impl<'p> Sent<'p> {
+    /// None unless the scan's keys are one range.
+    pub(super) async fn new(
+        pipeline: Pipeline<'p>,
+        groups: Option<Groups>,
+        outer: &Outer,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<Self>> {
+        let mut keys = keys_of(&pipeline.scan.table, &pipeline.scan.access, &[], outer, exec).await?;
+        match keys.pop() {
+            Some(Keys::Range(start, end)) if keys.is_empty() => {
+                Self::of_range(pipeline, groups, (start, end), exec).await.map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    pub(super) async fn of_range(
+        pipeline: Pipeline<'p>,
+        groups: Option<Groups>,
+        (start, end): (Bytes, Option<Bytes>),
+        exec: &mut Exec<'_>,
+    ) -> Result<Self> {
+        let Pipeline { scan, bytes, .. } = pipeline;
+        let fragment = pipeline.into_fragment(groups, exec)?;
+        let range = Range {
+            keyspace: scan.access.index_of(&scan.table).keyspace.clone(),
+            start,
+            end,
+            limit: PAGE,
+            how: Reading::Snapshot,
+        };
+        let answers = exec.store.send(range.clone(), fragment.clone()).await?;
+        exec.note(place_of(scan), |scan| {
+            scan.is_colocated |= fragment.joined_keyspace().is_some() && answers.is_some();
+            scan.hash_joins = fragment.steps.iter().filter(|step| matches!(step, Step::HashJoin(_))).count();
+        });
+        let source =
+            answers.map_or_else(|| Source::Here(Box::new(Run::new(fragment)), Some(range)), Source::Leaders);
+        Ok(Self { scan, source, bytes })
+    }
+
+    /// The next rows, perhaps none as yet. None at the end.
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let found = match &mut self.source {
+            Source::Leaders(answers) => receive(&mut **answers, exec).await?,
+            Source::Here(run, unread) => run_page(run, unread, exec).await?,
+        };
+        let Some(Found { rows, count }) = found else {
+            exec.release(std::mem::take(&mut self.bytes));
+            return Ok(None);
+        };
+        exec.note(place_of(self.scan), |scan| scan.left_out += count.read - count.kept);
+        exec.check()?;
+        exec.stay().await;
+        Ok(Some(rows))
+    }
+}
+
+async fn receive(answers: &mut dyn Answers, exec: &mut Exec<'_>) -> Result<Option<Found>> {
+    loop {
+        let database = exec.database.clone();
+        let wait = Box::pin(async move { database.sleep(WAIT_MICROS).await });
+        let Either::Left((found, _)) = select(answers.next(), wait).await else {
+            exec.check()?;
+            exec.stay().await;
+            continue;
+        };
+        if let Ok(Some(Found { rows, .. })) = &found {
+            // Another task has made them. The last one stands for all: a large row ends its batch.
+            trandb_sql_types::effort::spend(
+                super::weight(&rows[rows.len().saturating_sub(1)..]) * rows.len(),
+            )?;
+        }
+        return found;
+    }
+}
+
+async fn run_page(run: &mut Run, unread: &mut Option<Range>, exec: &mut Exec<'_>) -> Result<Option<Found>> {
+    let Some(range) = unread.take() else { return Ok(None) };
+    let page = exec.store.scan(range.clone()).await?.into();
+    let parents = match run.parents_of(&page, PAGE) {
+        Some(parents) => exec.store.scan(parents).await?.into(),
+        None => PackedPage::default(),
+    };
+    let (mut rows, next) = run.take(&page, &parents)?;
+    exec.pause(PAGE).await?;
+    *unread = next.map(|start| Range { start, ..range });
+    if unread.is_none() {
+        rows.append(&mut run.groups());
+    }
+    Ok(Some(Found { rows, count: run.count() }))
+}

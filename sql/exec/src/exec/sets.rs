@@ -1,0 +1,93 @@
+//! Rows that two plans have in common, or that only the first one has; and the first one of several equal rows.
+
+use super::gather::Each;
+use super::groups::Groups;
+use super::{BATCH, Exec, Outer, Running};
+use trandb_sql_expr::plan::{Expr, Grouping, Plan, SetOperation};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::{Row, Value, equal};
+
+/// Rows that are chosen by how often two plans have them.
+pub(super) struct Set<'p> {
+    operation: SetOperation,
+    all: bool,
+    counts: Groups<'p>,
+    /// Rows with their counts.
+    rows: std::vec::IntoIter<Row>,
+    /// A row that is still to be answered so many times.
+    rest: Option<(Row, usize)>,
+}
+
+impl<'p> Set<'p> {
+    pub(super) fn new(operation: SetOperation, all: bool, counts: &'p Grouping, outer: Outer) -> Self {
+        let counts = Groups::new(counts, outer);
+        Self { operation, all, counts, rows: Vec::new().into_iter(), rest: None }
+    }
+
+    /// The next rows; none at the end.
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let (mut batch, room) = (Vec::new(), exec.batch_room());
+        while batch.len() < BATCH && (batch.is_empty() || room.is_left()) {
+            let (row, times) = match self.rest.take() {
+                Some(rest) => rest,
+                None => match self.rows.next() {
+                    Some(row) => self.chosen(row),
+                    None => match self.counts.next(exec).await? {
+                        Some(rows) => {
+                            self.rows = rows.into_iter();
+                            continue;
+                        }
+                        None => break,
+                    },
+                },
+            };
+            let now = times.min(BATCH - batch.len());
+            if now < times {
+                self.rest = Some((row.clone(), times - now));
+            }
+            batch.extend(std::iter::repeat_n(row, now));
+        }
+        Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    }
+
+    /// A row without its counts, and how often it is answered.
+    fn chosen(&self, mut row: Row) -> (Row, usize) {
+        let mut count = || row.pop().as_ref().and_then(Value::as_int).unwrap_or(0) as usize;
+        let (second, first) = (count(), count());
+        let times = match (self.operation, self.all) {
+            (SetOperation::Intersect, _) => first.min(second),
+            (SetOperation::Except, true) => first.saturating_sub(second),
+            (SetOperation::Except, false) if second > 0 => 0,
+            (SetOperation::Except, false) => first,
+        };
+        (row, if self.all { times } else { times.min(1) })
+    }
+}
+
+/// The first one of rows that have the same values and follow each other.
+pub(super) struct Distinct<'p> {
+    input: Running<'p>,
+    on: Each<'p>,
+    outer: Outer,
+    last: Option<Row>,
+}
+
+impl<'p> Distinct<'p> {
+    pub(super) fn new(input: &'p Plan, on: &'p [Expr], outer: Outer) -> Self {
+        Self { input: Running::new(input, outer.clone()), on: Each::new(on), outer, last: None }
+    }
+
+    /// The next rows; none at the end. There may be no rows in a batch.
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
+        let mut kept = Vec::new();
+        for row in rows {
+            let values = self.on.values(&row, &self.outer, exec).await?;
+            if self.last.as_ref().is_none_or(|last| !equal(last, &values)) {
+                self.last = Some(values);
+                kept.push(row);
+            }
+        }
+        Ok(Some(kept))
+    }
+}

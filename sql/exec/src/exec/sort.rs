@@ -1,0 +1,173 @@
+//! Sorting. What does not fit into memory is sorted in runs, which are kept on disk and merged.
+
+use super::gather::Each;
+use super::pushdown::send_top;
+use super::spill::{Held, Kept};
+use super::{BATCH, Exec, Outer, Running, computed_weight};
+use trandb_sql_expr::eval::order;
+use trandb_sql_expr::plan::{Plan, SortKey};
+use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::error::Result;
+
+use trandb_sql_types::value::{Row, weight};
+
+/// A row behind the values that it is sorted by.
+type Keyed = (Row, Row);
+
+/// Sorted rows.
+pub(super) enum Sorted<'p> {
+    Here(Held),
+    Merged(Merge<'p>),
+}
+
+/// Runs whose rows are still to be put together.
+pub(super) struct Merge<'p> {
+    keys: &'p [SortKey],
+    /// The one with the next row stands last.
+    runs: Vec<Run>,
+}
+
+/// Rows have the values that they are sorted by in front.
+struct Run {
+    number: usize,
+    next: Row,
+    rows: std::vec::IntoIter<Row>,
+    rest: Kept,
+}
+
+/// The next row of those that were read, or of those behind them.
+async fn pull(
+    rows: &mut std::vec::IntoIter<Row>,
+    rest: &mut Kept,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Row>> {
+    loop {
+        if let Some(row) = rows.next() {
+            return Ok(Some(row));
+        }
+        let Some(more) = rest.next(exec).await? else { return Ok(None) };
+        *rows = more.into_iter();
+    }
+}
+
+impl<'p> Merge<'p> {
+    async fn begin(keys: &'p [SortKey], runs: Vec<Kept>, exec: &mut Exec<'_>) -> Result<Self> {
+        let mut merge = Self { keys, runs: Vec::with_capacity(runs.len()) };
+        for (number, mut rest) in runs.into_iter().enumerate() {
+            let mut rows = Vec::new().into_iter();
+            if let Some(next) = pull(&mut rows, &mut rest, exec).await? {
+                merge.place(Run { number, next, rows, rest });
+            }
+        }
+        Ok(merge)
+    }
+
+    /// Puts a run where its next row belongs. Of equal rows the earlier one comes first.
+    fn place(&mut self, run: Run) {
+        let comes_later = |other: &Run| {
+            order(self.keys, &other.next, &run.next).then(other.number.cmp(&run.number)).is_gt()
+        };
+        let at = self.runs.partition_point(comes_later);
+        self.runs.insert(at, run);
+    }
+
+    /// The next rows; none at the end.
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let (mut batch, room) = (Vec::with_capacity(BATCH), exec.batch_room());
+        while batch.len() < BATCH
+            && room.is_left()
+            && let Some(mut run) = self.runs.pop()
+        {
+            batch.push(run.next.split_off(self.keys.len()));
+            if let Some(next) = pull(&mut run.rows, &mut run.rest, exec).await? {
+                run.next = next;
+                self.place(run);
+            }
+        }
+        Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    }
+}
+
+fn sort_here(keys: &[SortKey], rows: &mut [Keyed]) -> Result<()> {
+    spend(rows.len() * rows.len().max(1).ilog2() as usize * STEP)?;
+    rows.sort_by(|(left, _), (right, _)| order(keys, left, right));
+    Ok(())
+}
+
+/// Sorts what there is and keeps it on disk.
+async fn keep_run(keys: &[SortKey], rows: &mut Vec<Keyed>, exec: &mut Exec<'_>) -> Result<Kept> {
+    sort_here(keys, rows)?;
+    let mut run = Kept::default();
+    for (mut keyed, row) in rows.drain(..) {
+        keyed.extend(row);
+        run.push(&keyed, exec).await?;
+    }
+    run.close(exec).await?;
+    Ok(run)
+}
+
+pub(super) async fn sort<'p>(
+    input: &'p Plan,
+    keys: &'p [SortKey],
+    (limit, presorted): (Option<usize>, usize),
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Sorted<'p>> {
+    let by = Each::of_keys(keys);
+    let mut running = Running::new(input, outer.clone());
+    let mut sent = None;
+    if let Some(limit) = limit.filter(|_| presorted == 0) {
+        sent = send_top((input, &mut running), keys, limit, outer, exec).await?;
+    }
+    // The keys of the previous row, and those of the last row that is still within the limit.
+    let (mut previous, mut threshold, mut count): (Row, Option<Row>, usize) = Default::default();
+    let (mut all, mut runs): (Vec<Keyed>, Vec<Kept>) = Default::default();
+    let mut bytes = 0;
+    'input: while let Some(rows) = match &mut sent {
+        Some(sent) => sent.next(exec).await?,
+        None => running.next(exec).await?,
+    } {
+        for row in rows {
+            let values = by.values(&row, outer, exec).await?;
+            if presorted > 0 {
+                if limit.is_some_and(|limit| count >= limit)
+                    && order(&keys[..presorted], &previous, &values).is_ne()
+                {
+                    break 'input;
+                }
+                previous.clone_from(&values);
+                count += 1;
+            }
+            if threshold.as_ref().is_some_and(|threshold| order(keys, &values, threshold).is_ge()) {
+                continue;
+            }
+            let more = weight(std::slice::from_ref(&row))
+                + computed_weight(keys.iter().map(|key| &key.expr), &values);
+            // Half of the memory is for others.
+            if !exec.has_room(more + exec.memory_max / 2) && exec.may_keep(bytes) {
+                runs.push(keep_run(keys, &mut all, exec).await?);
+                exec.release(std::mem::take(&mut bytes));
+            }
+            exec.charge(more)?;
+            bytes += more;
+            all.push((values, row));
+        }
+        // Rows beyond those that are wanted need not be kept.
+        if let Some(limit) = limit.filter(|limit| all.len() / 2 > limit.saturating_add(256)) {
+            sort_here(keys, &mut all)?;
+            let kept = bytes / all.len() * limit;
+            all.truncate(limit);
+            threshold = all.last().map(|(values, _)| values.clone());
+            exec.release(bytes - kept);
+            bytes = kept;
+        }
+    }
+    if runs.is_empty() {
+        sort_here(keys, &mut all)?;
+        let rows = all.into_iter().map(|(_, row)| row).take(limit.unwrap_or(usize::MAX)).collect();
+        return Ok(Sorted::Here(Held::new(rows, bytes)));
+    }
+    runs.push(keep_run(keys, &mut all, exec).await?);
+    exec.release(bytes);
+    Merge::begin(keys, runs, exec).await.map(Sorted::Merged)
+}

@@ -1,0 +1,243 @@
+//! Rows that were gathered: in memory, and on disk for what is more than a statement may have there.
+
+use super::{BATCH, Exec};
+use crate::kv::Scratch;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use trandb_sql_types::effort::reserve;
+use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::value::{Row, Value, pack, unpack};
+
+/// Bytes that are written at once, at the most. Each of several lists that are read side by side has so many in memory.
+const PART_BYTES: usize = 256 << 10;
+
+/// Pages that are in memory at least, so that a few readers can stand at different places.
+const PAGES_MIN: usize = 6;
+
+/// Rows in the order in which they were written. Once they are closed, a clone reads them again.
+#[derive(Default, Clone)]
+pub(super) struct Kept {
+    parts: VecDeque<Part>,
+    /// What is not written yet.
+    open: Vec<u8>,
+    open_rows: usize,
+}
+
+/// Rows that are read together.
+#[derive(Clone, Copy)]
+struct Part {
+    /// Where they are on disk.
+    number: usize,
+    rows: usize,
+}
+
+/// Rows on disk that are read from any place on, and as often as needed.
+pub(super) struct Pages {
+    parts: Vec<Part>,
+    /// The first row of each part.
+    starts: Vec<usize>,
+    count: usize,
+    /// Parts that are in memory, the last used one first.
+    loaded: Vec<(usize, Vec<Row>)>,
+    loaded_max: usize,
+}
+
+/// Rows in memory that are handed on, and what they take of it until then.
+#[derive(Default)]
+pub(super) struct Held {
+    rows: std::vec::IntoIter<Row>,
+    bytes: usize,
+}
+
+impl Held {
+    pub(super) fn new(rows: Vec<Row>, bytes: usize) -> Self {
+        Self { rows: rows.into_iter(), bytes }
+    }
+
+    /// The next rows; none at the end.
+    pub(super) fn next(&mut self, exec: &mut Exec<'_>) -> Option<Vec<Row>> {
+        let share = self.bytes / self.rows.len().max(1);
+        let batch: Vec<Row> = self.rows.by_ref().take(BATCH).collect();
+        let gone = if self.rows.len() == 0 { self.bytes } else { share * batch.len() };
+        self.bytes -= gone;
+        exec.release(gone);
+        Some(batch).filter(|batch| !batch.is_empty())
+    }
+}
+
+/// Rows while they are gathered: in memory, or on disk as soon as there is no more room.
+#[derive(Default)]
+pub(super) struct Gathering {
+    pub(super) rows: Vec<Row>,
+    /// What they take of the statement's memory.
+    pub(super) bytes: usize,
+    /// All of them, if they are on disk.
+    pub(super) kept: Option<Kept>,
+}
+
+impl Gathering {
+    /// Takes rows that weigh so much.
+    pub(super) async fn add(
+        &mut self,
+        more: impl Iterator<Item = Row>,
+        weight: usize,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        // Half of the memory is for others.
+        let is_full = self.kept.is_none() && !exec.has_room(weight + exec.memory_max / 2);
+        if is_full && exec.may_keep(self.bytes + weight) {
+            let kept = self.kept.insert(Kept::default());
+            for row in self.rows.drain(..) {
+                kept.push(&row, exec).await?;
+            }
+            exec.release(std::mem::take(&mut self.bytes));
+        }
+        if let Some(kept) = &mut self.kept {
+            for row in more {
+                kept.push(&row, exec).await?;
+            }
+            return Ok(());
+        }
+        exec.charge(weight)?;
+        self.bytes += weight;
+        self.rows.extend(more);
+        Ok(())
+    }
+
+    /// The rows for all that read them.
+    pub(super) async fn share(self, exec: &mut Exec<'_>) -> Result<Shared> {
+        match self.kept {
+            None => Ok(Shared::Here(self.rows.into())),
+            Some(mut kept) => {
+                kept.close(exec).await?;
+                Ok(Shared::Disk(kept))
+            }
+        }
+    }
+}
+
+/// Rows that are read more than once.
+#[derive(Clone)]
+pub(super) enum Shared {
+    Here(Arc<Vec<Row>>),
+    /// Each reader has a clone.
+    Disk(Kept),
+}
+
+impl Exec<'_> {
+    /// Whether a statement may gather so many bytes more.
+    pub(super) fn has_room(&self, bytes: usize) -> bool {
+        self.memory + bytes <= self.memory_max
+    }
+
+    /// Whether somebody who has gathered so many bytes should put them on disk. Few would only make many small lists.
+    pub(super) fn may_keep(&mut self, gathered: usize) -> bool {
+        if gathered < self.memory_max / 8 {
+            return false;
+        }
+        if self.scratch.is_none() {
+            self.scratch = self.database.scratch();
+        }
+        self.scratch.is_some()
+    }
+
+    /// How many bytes are written at once: few where there is little memory.
+    fn part_bytes(&self) -> usize {
+        PART_BYTES.min(self.memory_max / 16).max(1)
+    }
+
+    fn disk(&mut self) -> Result<&mut dyn Scratch> {
+        match &mut self.scratch {
+            Some(scratch) => Ok(&mut **scratch),
+            None => Err(SqlError::internal("no temporary storage is available for spilled rows")),
+        }
+    }
+}
+
+impl Kept {
+    pub(super) async fn push(&mut self, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+        reserve(row.iter().map(Value::weight).sum())?;
+        pack(row, &mut self.open);
+        self.open_rows += 1;
+        if self.open.len() >= exec.part_bytes() { self.close(exec).await } else { Ok(()) }
+    }
+
+    /// Nothing more will be written.
+    pub(super) async fn close(&mut self, exec: &mut Exec<'_>) -> Result<()> {
+        if !self.open.is_empty() {
+            let number = exec.disk()?.keep(std::mem::take(&mut self.open)).await?;
+            self.parts.push_back(Part { number, rows: std::mem::take(&mut self.open_rows) });
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.parts.is_empty() && self.open.is_empty()
+    }
+
+    /// The next rows; none at the end.
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        match self.parts.pop_front() {
+            Some(part) => part.read(exec).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The same rows for readers at any place.
+    pub(super) async fn into_pages(mut self, exec: &mut Exec<'_>) -> Result<Pages> {
+        self.close(exec).await?;
+        let parts = Vec::from(self.parts);
+        let (mut starts, mut count) = (Vec::with_capacity(parts.len()), 0);
+        for part in &parts {
+            starts.push(count);
+            count += part.rows;
+        }
+        // Rows take a few times as much in memory as on disk.
+        let loaded_max = (exec.memory_max / 16 / exec.part_bytes()).max(PAGES_MIN);
+        Ok(Pages { parts, starts, count, loaded: Vec::new(), loaded_max })
+    }
+}
+
+impl Part {
+    async fn read(&self, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
+        let bytes = exec.disk()?.read(self.number).await?;
+        reserve(bytes.len())?;
+        let (mut rest, mut rows) = (&bytes[..], Vec::with_capacity(self.rows));
+        while !rest.is_empty() {
+            rows.push(unpack(&mut rest)?);
+        }
+        Ok(rows)
+    }
+}
+
+impl Pages {
+    pub(super) fn len(&self) -> usize {
+        self.count
+    }
+
+    fn page_of(&self, place: usize) -> usize {
+        self.starts.partition_point(|start| *start <= place).saturating_sub(1)
+    }
+
+    /// Whether all these rows can be in memory together.
+    pub(super) fn can_hold(&self, from: usize, to: usize) -> bool {
+        from >= to || self.page_of(to - 1) - self.page_of(from) + 2 < self.loaded_max
+    }
+
+    /// Some rows from a place on; none behind the last one.
+    pub(super) async fn from(&mut self, place: usize, exec: &mut Exec<'_>) -> Result<&[Row]> {
+        if place >= self.count {
+            return Ok(&[]);
+        }
+        let page = self.page_of(place);
+        match self.loaded.iter().position(|(loaded, _)| *loaded == page) {
+            Some(0) => {}
+            Some(at) => self.loaded[..=at].rotate_right(1),
+            None => {
+                self.loaded.truncate(self.loaded_max - 1);
+                self.loaded.insert(0, (page, self.parts[page].read(exec).await?));
+            }
+        }
+        Ok(&self.loaded[0].1[place - self.starts[page]..])
+    }
+}

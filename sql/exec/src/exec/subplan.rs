@@ -1,0 +1,316 @@
+//! What expressions need of the database: subqueries and sequences.
+
+use super::advisory::{take, take_for_session};
+use super::{Exec, Outer, within};
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::SequenceFunction;
+use trandb_sql_expr::eval::{Slot, quantified};
+use trandb_sql_expr::plan::{Ahead, AheadKind, Expr, Fold, Kind, LockFunction, Plan, Test};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::hashing::{HashIndex, hash};
+use trandb_sql_types::value::{Array, Comparison, Row, Value, equal};
+
+/// After so many microseconds a statement that sleeps looks whether it was cancelled.
+const SLEEP_MICROS: u64 = 50_000;
+
+/// What a subquery found that is the same for all rows.
+pub(super) struct Found {
+    rows: Vec<Row>,
+    by_hash: HashIndex,
+    has_null: bool,
+}
+
+impl Found {
+    fn new(rows: Vec<Row>) -> Self {
+        let by_hash = HashIndex::new(rows.iter().map(|row| hash(row)));
+        let has_null = rows.iter().flatten().any(Value::is_null);
+        Self { rows, by_hash, has_null }
+    }
+
+    fn has(&self, wanted: &[Value]) -> bool {
+        self.by_hash.places(wanted).any(|at| equal(&self.rows[at], wanted))
+    }
+}
+
+impl Exec<'_> {
+    /// Computes what an expression needs of the database for a row.
+    ///
+    /// # Errors
+    /// Those of subqueries, of sequences and of the database.
+    pub fn prepare<'a>(
+        &'a mut self,
+        expr: &'a Expr,
+        row: &'a [Value],
+        outer: &'a Outer,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.prepare_children(expr, row, outer).await?;
+            if let Kind::Ahead(ahead) = &expr.kind
+                && (ahead.is_correlated || !self.slots.contains_key(&ahead.slot))
+            {
+                let value = self.ahead(ahead, row, outer).await?;
+                self.slots.insert(ahead.slot, Slot(value));
+            }
+            Ok(())
+        })
+    }
+
+    /// Prepares the parts of an expression that will be computed. A subquery or `nextval` in a branch that is not taken must not run.
+    async fn prepare_children(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<()> {
+        match &expr.kind {
+            Kind::Case { branches, otherwise } if branches.iter().all(|(when, _)| when.is_repeatable()) => {
+                let mut taken = otherwise.as_deref();
+                for (when, then) in branches {
+                    if self.compute(when, row, outer).await?.is_true() {
+                        taken = Some(then);
+                        break;
+                    }
+                }
+                if let Some(taken) = taken.filter(|taken| taken.needs_database()) {
+                    self.prepare(taken, row, outer).await?;
+                }
+            }
+            Kind::Switch { operand, branches, otherwise }
+                if operand.is_repeatable() && branches.iter().all(|(value, _)| value.is_repeatable()) =>
+            {
+                let (operand, mut taken) = ([self.compute(operand, row, outer).await?], otherwise.as_deref());
+                for (candidate, result) in branches {
+                    if !operand[0].is_null() && equal(&operand, &[self.compute(candidate, row, outer).await?])
+                    {
+                        taken = Some(result);
+                        break;
+                    }
+                }
+                if let Some(taken) = taken.filter(|taken| taken.needs_database()) {
+                    self.prepare(taken, row, outer).await?;
+                }
+            }
+            Kind::And(parts) | Kind::Or(parts) | Kind::Coalesce(parts)
+                if parts.iter().all(Expr::is_repeatable) =>
+            {
+                for part in parts {
+                    let value = self.compute(part, row, outer).await?;
+                    let decides = match expr.kind {
+                        Kind::And(_) => value == Value::Bool(false),
+                        Kind::Or(_) => value.is_true(),
+                        _ => !value.is_null(),
+                    };
+                    if decides {
+                        break;
+                    }
+                }
+            }
+            _ => {
+                for child in expr.children().into_iter().filter(|child| child.needs_database()) {
+                    self.prepare(child, row, outer).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets what the subqueries in a plan have found: rows that they may read are others now.
+    pub(super) fn forget_subqueries(&mut self, plan: &Plan) {
+        let (exprs, plans) = plan.parts();
+        plans.into_iter().for_each(|(plan, _)| self.forget_subqueries(plan));
+        for expr in exprs {
+            expr.any(&mut |part| {
+                if let (Kind::Ahead(ahead), Some(plan)) = (&part.kind, part.subplan()) {
+                    self.slots.remove(&ahead.slot);
+                    self.sets.remove(&ahead.slot);
+                    self.forget_subqueries(plan);
+                }
+                false
+            });
+        }
+    }
+
+    async fn ahead(&mut self, ahead: &Ahead, row: &[Value], outer: &Outer) -> Result<Value> {
+        let before = self.memory;
+        let value = self.compute_ahead(ahead, row, outer).await?;
+        // What a subquery has gathered is gone, but for what is kept for other rows.
+        if !matches!(ahead.what, AheadKind::Quantified { .. }) {
+            self.memory = before;
+        }
+        Ok(value)
+    }
+
+    async fn compute_ahead(&mut self, ahead: &Ahead, row: &[Value], outer: &Outer) -> Result<Value> {
+        Ok(match &ahead.what {
+            AheadKind::Scalar(plan) => {
+                let mut rows = self.first(plan, &within(outer, row), 2).await?;
+                if rows.len() > 1 {
+                    let message = "more than one row returned by a subquery used as an expression";
+                    return Err(SqlError::new(state::CARDINALITY_VIOLATION, message));
+                }
+                rows.pop().and_then(|mut row| row.pop()).unwrap_or(Value::Null)
+            }
+            AheadKind::Exists(plan) => {
+                Value::Bool(!self.first(plan, &within(outer, row), 1).await?.is_empty())
+            }
+            AheadKind::Array(plan) => {
+                let rows = self.collect(plan, &within(outer, row)).await?;
+                Value::Array(Arc::new(Array::of(rows.into_iter().flatten().collect())))
+            }
+            AheadKind::Quantified { left, plan, test, all } => {
+                let found = self.subquery_rows(ahead.slot, plan, row, outer).await?;
+                let wanted =
+                    left.iter().map(|expr| self.value(expr, row, outer)).collect::<Result<Vec<_>>>()?;
+                self.holds(&wanted, &found, test, *all)?
+            }
+            AheadKind::Sequence { function, args } => {
+                let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
+                self.sequence(*function, &args).await?
+            }
+            AheadKind::Routine(call) => {
+                let args =
+                    call.args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
+                Box::pin(self.call(call, &args)).await?
+            }
+            AheadKind::Fold(fold) => Box::pin(self.fold(fold, row, outer)).await?,
+            AheadKind::Condition(exprs) => self.value(&exprs[0], row, outer)?,
+            AheadKind::Watermark(log, ty) => Box::pin(super::continuous::watermark(log, *ty, self)).await?,
+            AheadKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
+            AheadKind::Sleep { args } => {
+                let Value::Float(seconds) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
+                let mut left = (seconds.clamp(0.0, 1e9) * 1e6) as u64;
+                while left > 0 {
+                    self.check()?;
+                    self.stay().await;
+                    let now = left.min(SLEEP_MICROS);
+                    self.database.sleep(now).await;
+                    left -= now;
+                }
+                Value::text("")
+            }
+            AheadKind::Signal { signal, args } => {
+                let Value::Int(pid) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
+                Value::Bool(
+                    crate::system::signal(pid as i32, *signal, self.environment, &*self.database).await?,
+                )
+            }
+            AheadKind::Lock { function, args } => {
+                let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
+                let Some(numbers) = args.iter().map(Value::as_int).collect::<Option<_>>() else {
+                    return Ok(Value::Null);
+                };
+                let is_done = match function {
+                    LockFunction::Take(wait) => take_for_session(self, numbers, *wait).await?,
+                    LockFunction::TakeForTransaction(wait) => take(self, &numbers, *wait).await?,
+                    LockFunction::GiveBack => self.locks.give_back(&numbers).await,
+                    LockFunction::GiveAllBack => {
+                        self.locks.give_all_back().await;
+                        true
+                    }
+                };
+                if function.answers() { Value::Bool(is_done) } else { Value::text("") }
+            }
+        })
+    }
+
+    async fn fold(&mut self, fold: &Fold, row: &[Value], outer: &Outer) -> Result<Value> {
+        let mut state = self.value(&fold.args[1], row, outer)?;
+        let Value::Array(inputs) = self.value(&fold.args[0], row, outer)? else { return Ok(state) };
+        let mut awaits_first = fold.is_strict && state.is_null();
+        for input in &inputs.elements {
+            let Value::Record(args) = input else { continue };
+            if fold.is_strict && args.iter().any(Value::is_null) {
+                continue;
+            }
+            state = match args.first() {
+                Some(first) if std::mem::take(&mut awaits_first) => first.clone(),
+                _ => self.compute(&fold.step, &[&[state], &args[..]].concat(), outer).await?,
+            };
+            self.pause(0).await?;
+        }
+        Ok(state)
+    }
+
+    /// The rows of an `IN` subquery. They are cached unless it is correlated.
+    async fn subquery_rows(
+        &mut self,
+        slot: usize,
+        plan: &Plan,
+        row: &[Value],
+        outer: &Outer,
+    ) -> Result<Arc<Found>> {
+        if let Some(found) = self.sets.get(&slot) {
+            return Ok(found.clone());
+        }
+        let found = Arc::new(Found::new(self.collect(plan, &within(outer, row)).await?));
+        if !plan.reaches(1) {
+            self.sets.insert(slot, found.clone());
+        }
+        Ok(found)
+    }
+
+    /// The values of an uncorrelated `IN` subquery with one column.
+    pub(super) async fn subquery_values(&mut self, subquery: &Expr, outer: &Outer) -> Result<Vec<Value>> {
+        let (Kind::Ahead(ahead), Some(plan)) = (&subquery.kind, subquery.subplan()) else {
+            return Err(SqlError::internal("an access path has no subquery"));
+        };
+        Ok(self.subquery_rows(ahead.slot, plan, &[], outer).await?.rows.iter().flatten().cloned().collect())
+    }
+
+    /// Whether a test holds for one of the rows, or for all of them.
+    fn holds(&self, wanted: &[Value], found: &Found, test: &Test, all: bool) -> Result<Value> {
+        if found.rows.is_empty() {
+            return Ok(Value::Bool(all));
+        }
+        let is_equality = matches!((test, all), (Test::Compare(Comparison::Equal), false));
+        if is_equality && !wanted.iter().any(Value::is_null) {
+            if found.has(wanted) {
+                return Ok(Value::Bool(true));
+            }
+            if !found.has_null {
+                return Ok(Value::Bool(false));
+            }
+        }
+        let one = |values: &[Value]| match values {
+            [value] => value.clone(),
+            several => Value::Record(several.into()),
+        };
+        let rows: Vec<Value> = found.rows.iter().map(|row| one(row)).collect();
+        quantified(test, (&one(wanted), wanted.len() > 1), &rows, all, self.environment)
+    }
+
+    async fn sequence(&mut self, function: SequenceFunction, args: &[Value]) -> Result<Value> {
+        if function == SequenceFunction::Last {
+            let catalog = &self.environment.catalog;
+            let id = Value::Int(self.given().last_sequence(catalog)?.into());
+            return Box::pin(self.sequence(SequenceFunction::Current, &[id])).await;
+        }
+        if function != SequenceFunction::Current && self.environment.modes.read_only {
+            let message = "cannot change a sequence in a read-only transaction";
+            return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        let Some(Value::Int(id)) = args.first() else { return Ok(Value::Null) };
+        let id = *id as u32;
+        let sequence = self
+            .environment
+            .catalog
+            .sequence(id)
+            .cloned()
+            .ok_or_else(|| SqlError::new(state::WRONG_OBJECT_TYPE, "the relation is not a sequence"))?;
+        self.environment.authority.require_sequence(function, &sequence, &self.environment.catalog)?;
+        match function {
+            SequenceFunction::Next | SequenceFunction::Default => {
+                let number = self.sequences.next(&sequence, &*self.database).await?;
+                self.given().gave(id, number);
+                Ok(Value::Int(number))
+            }
+            SequenceFunction::Current => self.given().current(&sequence).map(Value::Int),
+            SequenceFunction::Set => {
+                let Some(Value::Int(number)) = args.get(1) else { return Ok(Value::Null) };
+                let is_called = args.get(2).is_none_or(Value::is_true);
+                self.sequences.set(&sequence, *number, is_called, &*self.database).await?;
+                if is_called {
+                    self.given().gave(id, *number);
+                }
+                Ok(Value::Int(*number))
+            }
+            SequenceFunction::Last => unreachable!("it was answered before"),
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! Window functions. Rows come sorted by partition, and one partition after the other is gathered and answered. A partition that has no room in
+//! memory is kept on disk while its functions are computed.
+
+use super::frame::{At, Column, Peers};
+use super::gather::Each;
+use super::spill::{Gathering, Held, Pages};
+use super::{BATCH, Exec, Outer, Running};
+use trandb_sql_expr::eval::order;
+use trandb_sql_expr::plan::{FrameBound, FrameUnit, Plan, SortKey, WindowCall};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::{Row, Value, equal, weight};
+
+/// The rows of a partition in their order.
+pub(super) enum Members {
+    Here(Vec<Row>),
+    Disk(Pages),
+}
+
+impl Members {
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Self::Here(rows) => rows.len(),
+            Self::Disk(pages) => pages.len(),
+        }
+    }
+
+    /// The rows that are in memory; then there are none.
+    fn take(&mut self) -> Vec<Row> {
+        if let Self::Here(rows) = self { std::mem::take(rows) } else { Vec::new() }
+    }
+
+    /// Some rows from a place on; none behind the last one.
+    pub(super) async fn from(&mut self, place: usize, exec: &mut Exec<'_>) -> Result<&[Row]> {
+        match self {
+            Self::Here(rows) => Ok(rows.get(place..).unwrap_or_default()),
+            Self::Disk(pages) => pages.from(place, exec).await,
+        }
+    }
+}
+
+/// Functions that look through the same window.
+pub(super) struct Windows<'p> {
+    input: Running<'p>,
+    outer: Outer,
+    partition: Each<'p>,
+    order: Order<'p>,
+    columns: Vec<Column<'p>>,
+    /// Whether frames are counted in groups of equal rows.
+    counts_groups: bool,
+    /// Rows that were read, and are of later partitions.
+    ahead: std::vec::IntoIter<Row>,
+    open: Option<Open>,
+    /// Rows with their results.
+    done: Held,
+}
+
+/// What the rows of a partition are ordered by.
+pub(super) struct Order<'p> {
+    pub(super) keys: &'p [SortKey],
+    by: Each<'p>,
+}
+
+/// The partition whose rows are answered.
+struct Open {
+    members: Members,
+    /// Rows that were answered.
+    done: usize,
+    /// The peers of the last row that was looked at.
+    peers: Peers,
+    /// Where each group of peers begins, if somebody wants to know.
+    groups: Vec<usize>,
+    /// What it takes of the statement's memory.
+    bytes: usize,
+}
+
+impl<'p> Windows<'p> {
+    pub(super) fn new(input: &'p Plan, calls: &'p [WindowCall], outer: Outer) -> Self {
+        let (partition, keys) = match calls {
+            [first, ..] => (&first.partition[..], &first.order[..]),
+            [] => (&[][..], &[][..]),
+        };
+        let is_offset =
+            |bound: &FrameBound| matches!(bound, FrameBound::Preceding(_) | FrameBound::Following(_));
+        let counts_groups = |call: &WindowCall| {
+            call.frame.unit == FrameUnit::Groups
+                && (is_offset(&call.frame.start) || is_offset(&call.frame.end))
+        };
+        Self {
+            input: Running::new(input, outer.clone()),
+            partition: Each::new(partition),
+            order: Order { keys, by: Each::of_keys(keys) },
+            columns: calls.iter().map(Column::new).collect(),
+            counts_groups: calls.iter().any(counts_groups),
+            ahead: Vec::new().into_iter(),
+            open: None,
+            done: Held::default(),
+            outer,
+        }
+    }
+
+    /// The next rows; none at the end.
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        loop {
+            if let Some(rows) = self.done.next(exec) {
+                return Ok(Some(rows));
+            }
+            // Small partitions are answered together.
+            let (mut rows, mut bytes, room) = (Vec::new(), 0, exec.batch_room());
+            while rows.len() < BATCH && (rows.is_empty() || room.is_left()) {
+                if self.open.is_none() {
+                    self.open = self.gather(exec).await?;
+                }
+                let Some(mut open) = self.open.take() else { break };
+                rows.append(&mut self.answer(&mut open, exec).await?);
+                if open.done < open.members.len() {
+                    self.open = Some(open);
+                } else {
+                    bytes += open.bytes;
+                }
+            }
+            if rows.is_empty() {
+                return Ok(None);
+            }
+            self.done = Held::new(rows, bytes);
+        }
+    }
+
+    /// Reads the next partition.
+    async fn gather(&mut self, exec: &mut Exec<'_>) -> Result<Option<Open>> {
+        let mut rows = Gathering::default();
+        let (mut first, mut values) = (None, Row::new());
+        loop {
+            if self.ahead.len() == 0 {
+                match self.input.next(exec).await? {
+                    Some(rows) => self.ahead = rows.into_iter(),
+                    None => break,
+                }
+            }
+            let mut count = 0;
+            for row in self.ahead.as_slice() {
+                self.partition.compute(row, &self.outer, exec, &mut values).await?;
+                if !equal(first.get_or_insert_with(|| values.clone()), &values) {
+                    break;
+                }
+                count += 1;
+            }
+            let added = weight(&self.ahead.as_slice()[..count]);
+            rows.add(self.ahead.by_ref().take(count), added, exec).await?;
+            if self.ahead.len() > 0 {
+                break;
+            }
+        }
+        if first.is_none() {
+            return Ok(None);
+        }
+        let members = match rows.kept {
+            Some(kept) => Members::Disk(kept.into_pages(exec).await?),
+            None => Members::Here(rows.rows),
+        };
+        let (peers, groups) = Default::default();
+        let mut open = Open { members, done: 0, peers, groups, bytes: rows.bytes };
+        if self.counts_groups {
+            self.find_groups(&mut open, exec).await?;
+        }
+        for column in &mut self.columns {
+            column.begin(&self.outer, exec).await?;
+        }
+        Ok(Some(open))
+    }
+
+    async fn find_groups(&self, open: &mut Open, exec: &mut Exec<'_>) -> Result<()> {
+        let mut peers = Peers::default();
+        while peers.end < open.members.len() {
+            peers = self.order.peers_behind(peers, &mut open.members, &self.outer, exec).await?;
+            exec.charge(size_of::<usize>())?;
+            open.bytes += size_of::<usize>();
+            open.groups.push(peers.first);
+        }
+        Ok(())
+    }
+
+    /// Rows of a partition with the results of all functions: all of them, or as many as are read from disk at once.
+    async fn answer(&mut self, open: &mut Open, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
+        let from_disk = match &mut open.members {
+            Members::Here(_) => None,
+            Members::Disk(pages) => {
+                let rows = pages.from(open.done, exec).await?;
+                Some(rows[..rows.len().min(BATCH)].to_vec())
+            }
+        };
+        let count = from_disk.as_ref().map_or(open.members.len(), Vec::len);
+        let mut peers = Vec::with_capacity(count);
+        while peers.len() < count {
+            let place = open.done + peers.len();
+            if place == open.peers.end {
+                open.peers =
+                    self.order.peers_behind(open.peers, &mut open.members, &self.outer, exec).await?;
+            }
+            let same = (open.peers.end - place).min(count - peers.len());
+            peers.extend(std::iter::repeat_n(open.peers, same));
+        }
+        let mut results = Vec::with_capacity(self.columns.len());
+        for column in &mut self.columns {
+            let mut values: Vec<Value> = Vec::with_capacity(count);
+            for (place, peers) in (open.done..).zip(&peers) {
+                let mut at = At { place, peers: *peers, groups: &open.groups, members: &mut open.members };
+                values.push(column.value(&mut at, &self.order, &self.outer, exec).await?);
+            }
+            results.push(values);
+        }
+        open.done += count;
+        let mut rows = from_disk.unwrap_or_else(|| open.members.take());
+        for values in results {
+            rows.iter_mut().zip(values).for_each(|(row, value)| row.push(value));
+        }
+        Ok(rows)
+    }
+}
+
+impl Order<'_> {
+    /// The rows that are equal in order and follow these.
+    async fn peers_behind(
+        &self,
+        last: Peers,
+        members: &mut Members,
+        outer: &Outer,
+        exec: &mut Exec<'_>,
+    ) -> Result<Peers> {
+        let mut peers =
+            Peers { first: last.end, end: last.end, group: last.group + usize::from(last.end > 0) };
+        if self.keys.is_empty() {
+            peers.end = members.len();
+            return Ok(peers);
+        }
+        let (mut first, mut values) = (None, Row::new());
+        loop {
+            let rows = members.from(peers.end, exec).await?;
+            if rows.is_empty() {
+                return Ok(peers);
+            }
+            for row in rows {
+                self.by.compute(row, outer, exec, &mut values).await?;
+                let first = first.get_or_insert_with(|| values.clone());
+                if order(self.keys, first, &values).is_ne() {
+                    return Ok(peers);
+                }
+                peers.end += 1;
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Reads and writes the records of the catalog.
+
+use super::Store;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{
+    AccessData, AccessRecord, BOOTSTRAP_ROLE, Catalog, FIRST_ID, Object, ObjectAccess, ObjectId, Resource,
+    Schema,
+};
+use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, Range, Reading};
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// The key of the catalog's version.
+pub const VERSION: &[u8] = b"version";
+
+/// The key prefix of objects.
+pub const OBJECTS: &[u8] = b"object/";
+
+pub fn key_of(id: ObjectId) -> Bytes {
+    [OBJECTS, &id.to_be_bytes()].concat().into()
+}
+
+/// The key on which a resource is locked. Those of names never have a value.
+pub fn lock_key(resource: &Resource) -> Bytes {
+    match resource {
+        Resource::Object(id) => key_of(*id),
+        Resource::Name(schema, name) => format!("name/{schema}/{name}").into(),
+        Resource::SchemaName(database, name) => {
+            format!("schema/{}/{name}", database.as_deref().unwrap_or_default()).into()
+        }
+    }
+}
+
+pub fn corrupt(what: impl std::fmt::Display) -> SqlError {
+    SqlError::new(state::DATA_CORRUPTED, format!("the catalog cannot be read: {what}"))
+}
+
+/// Writes an object's record, or removes it.
+///
+/// # Errors
+/// The write failed.
+pub fn write_object<'f>(
+    store: &'f mut dyn Store,
+    id: ObjectId,
+    object: Option<&'f Object>,
+) -> BoxFuture<'f, Result<()>> {
+    Box::pin(async move {
+        let record = match object {
+            None => None,
+            Some(object) => Some(Bytes::from(rmp_serde::to_vec_named(object).map_err(corrupt)?)),
+        };
+        store.write(&Arc::from(CATALOG), key_of(id), record).await
+    })
+}
+
+/// The version that the catalog has in this transaction.
+///
+/// # Errors
+/// The read failed.
+pub fn read_version(store: &mut dyn Store) -> BoxFuture<'_, Result<i64>> {
+    Box::pin(async move {
+        version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), Reading::Snapshot).await?)
+    })
+}
+
+/// The newest version. No other transaction can commit a schema change until this one ends.
+///
+/// # Errors
+/// The lock could not be acquired.
+pub fn lock_version(store: &mut dyn Store) -> BoxFuture<'_, Result<i64>> {
+    Box::pin(async move {
+        let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
+        version_of(store.lock(&Arc::from(CATALOG), &keys, lock).await?.pop().flatten())
+    })
+}
+
+fn version_of(value: Option<Bytes>) -> Result<i64> {
+    match value {
+        None => Ok(0),
+        Some(version) => std::str::from_utf8(&version)
+            .ok()
+            .and_then(|version| version.parse().ok())
+            .ok_or_else(|| corrupt("its version is not a number")),
+    }
+}
+
+/// Gives the catalog its next version. Of two transactions that do this at once, one waits for the other.
+///
+/// # Errors
+/// The lock could not be acquired, or the write failed.
+pub fn bump_version(store: &mut dyn Store) -> BoxFuture<'_, Result<i64>> {
+    Box::pin(async move {
+        let version = lock_version(store).await? + 1;
+        let value = Bytes::from(version.to_string());
+        store.write(&Arc::from(CATALOG), Bytes::from_static(VERSION), Some(value)).await?;
+        Ok(version)
+    })
+}
+
+/// Reads all records. Type definitions are shared with `earlier`, another version of the catalog.
+///
+/// # Errors
+/// `XX001` for a damaged record, or the read failed.
+pub fn load<'f>(store: &'f mut dyn Store, earlier: &'f Catalog) -> BoxFuture<'f, Result<Catalog>> {
+    Box::pin(async move {
+        let mut catalog = earlier.emptied(read_version(store).await?);
+        let mut start = Some(Bytes::from_static(OBJECTS));
+        while let Some(next) = start {
+            let range = Range {
+                keyspace: Arc::from(CATALOG),
+                start: next,
+                end: Some(Bytes::from_static(b"object0")),
+                limit: 1000,
+                how: Reading::Snapshot,
+            };
+            let page = store.scan(range).await?;
+            for (_, record) in page.entries {
+                catalog.put(rmp_serde::from_slice(&record).map_err(corrupt)?);
+            }
+            start = page.next;
+        }
+        adopt_orphans(&mut catalog);
+        Ok(catalog)
+    })
+}
+
+/// `DROP OWNED` of cluster version 6 could drop a schema without its contents. These get a schema in the built-in database, where a
+/// superuser can recover or drop them.
+fn adopt_orphans(catalog: &mut Catalog) {
+    let schemas = catalog.records().map(Object::schema);
+    let lost: BTreeSet<_> = schemas.filter(|id| *id >= FIRST_ID && catalog.object(*id).is_none()).collect();
+    for id in lost {
+        let schema = Schema { id, name: format!("lost_and_found_{id}"), database: None, is_dropped: false };
+        catalog.put(Object::Schema(Arc::new(schema)));
+        if catalog.stored_access(id).is_none() {
+            let data = AccessData::Object(ObjectAccess::owned_by(BOOTSTRAP_ROLE));
+            let access = AccessRecord { id: AccessRecord::id_for_object(id), data, is_temporary: false };
+            catalog.put(Object::Access(Arc::new(access)));
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! The services of the cluster that SQL needs, with one trait for each concern.
+
+use super::{Fault, Store};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_catalog::privileges::{Authority, RoleChange};
+use trandb_sql_catalog::store::{Activity, Begin, Notification, Placement, Put, Signal, TransactionSize};
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// The cluster.
+pub trait Database:
+    Transactions
+    + Keyspaces
+    + Counters
+    + CatalogInvalidation
+    + VersionGates
+    + AccessControl
+    + ClusterSessions
+    + Resources
+    + Runtime
+{
+}
+
+impl<T> Database for T where
+    T: Transactions
+        + Keyspaces
+        + Counters
+        + CatalogInvalidation
+        + VersionGates
+        + AccessControl
+        + ClusterSessions
+        + Resources
+        + Runtime
+{
+}
+
+/// Transactions, and bulk writes that bypass them.
+pub trait Transactions: Send + Sync {
+    /// Begins a transaction.
+    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>>;
+    /// The configured size limits of a transaction.
+    fn transaction_limits(&self) -> TransactionSize {
+        TransactionSize { operations: u64::MAX, bytes: u64::MAX }
+    }
+    /// Whether reads may have to cross the network.
+    fn is_distributed(&self) -> bool {
+        false
+    }
+    /// Whether [`Self::ingest`] can be used.
+    fn can_ingest(&self) -> bool {
+        false
+    }
+    /// Writes keys outside of any transaction, in any order. Returns the position of the first one that had to be new and was not, or their
+    /// number.
+    fn ingest(&self, _puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+        Box::pin(std::future::ready(Err(SqlError::internal("this database does not support bulk ingest"))))
+    }
+}
+
+/// The keyspaces of tables and indexes.
+pub trait Keyspaces: Send + Sync {
+    /// Creates a keyspace for a table or an index, unless it exists.
+    fn create_keyspace(&self, name: &str, placement: Placement) -> BoxFuture<'static, Result<()>>;
+    /// The placement of an existing keyspace.
+    ///
+    /// # Errors
+    /// There is no such keyspace.
+    fn placement(&self, _keyspace: &str) -> Result<Placement> {
+        Ok(Placement::default())
+    }
+    /// Lists the keyspaces that SQL has created for tables and indexes.
+    fn table_keyspaces(&self) -> BoxFuture<'_, Result<TableKeyspaces>> {
+        Box::pin(std::future::ready(Ok(TableKeyspaces::default())))
+    }
+    /// Drops a keyspace, if there is one of that name.
+    fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>>;
+}
+
+/// Non-transactional counters, for sequences and OIDs.
+pub trait Counters: Send + Sync {
+    /// Adds to a counter in the catalog's keyspace, outside of any transaction, and returns the sum. Counters start at zero.
+    fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>>;
+    /// Sets such a counter.
+    fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>>;
+    /// Reads a number that [`Self::add`] maintains.
+    fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
+        self.add(key, 0)
+    }
+    /// [`Self::add`] for a counter that may have gaps: an increment whose outcome is unknown is repeated.
+    fn allocate(&self, key: Bytes, by: i64) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(repeat_if_unknown(move || self.add(key.clone(), by)))
+    }
+}
+
+/// Keeps the nodes' cached catalogs consistent with schema changes.
+pub trait CatalogInvalidation: Send + Sync {
+    /// Changes when the node's copies of the catalog and of sequence values expire: twice a second, and with [`Self::wait_for_nodes`].
+    fn catalog_epoch(&self) -> u64;
+    /// Makes the reachable nodes check the catalog's version on every use, until [`Self::wait_for_nodes`] or for a short time.
+    fn announce_change(&self) -> BoxFuture<'static, ()>;
+    /// Expires the catalog copies of all nodes.
+    fn wait_for_nodes(&self) -> BoxFuture<'static, ()>;
+    /// Registers a commit in progress until the returned guard is dropped.
+    fn begin_commit(&self) -> Box<dyn Send>;
+    /// Expires the catalog copies of all nodes, and waits until no transaction can commit by an expired copy.
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()>;
+}
+
+/// The features that the cluster version permits.
+pub trait VersionGates: Send + Sync {
+    /// Whether all nodes understand the catalog fields of cluster version 2.
+    fn is_upgraded(&self) -> bool;
+    /// Whether all nodes understand the objects, types and functions of cluster version 6.
+    fn has_extended_catalog(&self) -> bool;
+    /// Whether all nodes understand those of cluster version 7: graphs, spatial data, time series and automatic indexes.
+    fn has_data_models(&self) -> bool;
+}
+
+/// Privileges, roles and the audit log. No method has a default, so an implementation cannot skip one by omission.
+pub trait AccessControl: Send + Sync {
+    /// The current privileges of the user whose statements these are. No other method checks them.
+    fn authority(&self) -> Arc<Authority>;
+    /// Changes users, roles or privileges, at once and outside of any transaction.
+    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>>;
+    /// Writes a statement to the audit log, with the error if it was refused.
+    fn audit(&self, statement: &str, refusal: Option<&SqlError>);
+}
+
+/// The sessions of all nodes.
+pub trait ClusterSessions: Send + Sync {
+    /// The sessions of all reachable nodes.
+    fn sessions(&self) -> BoxFuture<'_, Vec<Activity>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+    /// The session with this process ID, after sending it the signal if there is one.
+    fn session(&self, _pid: i32, _signal: Option<Signal>) -> BoxFuture<'_, Result<Option<Activity>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+    /// The [`Workload::encoded`](trandb_sql_catalog::advisor::Workload::encoded) of each other node. None for a node that does not respond.
+    fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+    /// Delivers notifications to the sessions of all reachable nodes.
+    fn notify(&self, _notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
+        Box::pin(std::future::ready(Err(SqlError::unsupported("NOTIFY"))))
+    }
+}
+
+/// This node's memory and disk space.
+pub trait Resources: Send + Sync {
+    /// Whether the node could allocate so many more bytes.
+    fn has_memory_for(&self, _bytes: u64) -> bool {
+        true
+    }
+    /// Whether this node is short of memory or disk space, so that optional work should wait.
+    fn is_under_pressure(&self) -> bool {
+        false
+    }
+    /// Disk space for spilling, if the node has any.
+    fn scratch(&self) -> Option<Box<dyn Scratch>> {
+        None
+    }
+}
+
+/// Time, randomness and planted faults, which the simulation controls.
+pub trait Runtime: Send + Sync {
+    /// Sleeps for this many microseconds.
+    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()>;
+    /// Microseconds since 2000-01-01, by this node's clock.
+    fn now(&self) -> i64;
+    /// The same by the cluster's timestamps, which one node's wrong clock does not move. It may take a request.
+    fn cluster_time(&self) -> BoxFuture<'_, Result<i64>> {
+        Box::pin(std::future::ready(Ok(self.now())))
+    }
+    /// A random number.
+    fn random(&self) -> u64;
+    /// True only in a simulation with this planted fault.
+    fn is_planted(&self, _fault: Fault) -> bool {
+        false
+    }
+    /// False only in a simulation with a planted fault: schema changes then overwrite concurrent ones.
+    fn compares_footprints(&self) -> bool {
+        true
+    }
+}
+
+/// Temporary disk space for spilling, released on drop.
+pub trait Scratch: Send + Sync {
+    /// Stores a block and returns its number.
+    fn keep(&mut self, bytes: Vec<u8>) -> BoxFuture<'_, Result<usize>>;
+    /// Reads a block.
+    fn read(&mut self, number: usize) -> BoxFuture<'_, Result<Vec<u8>>>;
+}
+
+/// The keyspaces of all tables and indexes, whether the catalog refers to them or not.
+#[derive(Debug, Default)]
+pub struct TableKeyspaces {
+    /// Their names.
+    pub names: Vec<String>,
+    /// The cluster time, in milliseconds.
+    pub now_ms: u64,
+    /// From this cluster time on, no transaction that is open now can commit.
+    pub deadline_ms: u64,
+}
+
+/// Runs a request that may take effect twice. Reported to the client, its unknown outcome would read as that of the transaction.
+///
+/// # Errors
+/// The request's, with `57P03` in place of `40003`.
+pub async fn repeat_if_unknown<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
+    const REPEATS_MAX: usize = 4;
+    let mut repeats = 0;
+    loop {
+        match request().await {
+            Err(error) if error.is_open() && repeats < REPEATS_MAX => repeats += 1,
+            Err(error) if error.is_open() => {
+                return Err(SqlError::new(state::CANNOT_CONNECT_NOW, error.fields().message.clone()));
+            }
+            result => return result,
+        }
+    }
+}

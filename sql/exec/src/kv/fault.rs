@@ -1,0 +1,36 @@
+//! Planted faults.
+
+use trandb_sql_catalog::catalog::Index;
+
+/// A bug that the simulation plants, to show that its checks find it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// An update leaves the entries of an inverted index as they are.
+    InvertedIndexIgnoresUpdates,
+    /// `AFTER` triggers do not fire for deleted rows.
+    TriggersIgnoreDeletes,
+    /// Statements on a table do not wait for its `LOCK TABLE`.
+    TableLocksIgnored,
+    /// An update leaves the entry of a spatial index as it is.
+    SpatialIndexIgnoresUpdates,
+    /// Deleting rows does not invalidate the buckets of continuous aggregates.
+    DeletesSkipInvalidation,
+    /// `UPDATE` and `DELETE` do not decompress the rows that they match.
+    WritesIgnoreCompressedRows,
+    /// A graph traversal ends one level early.
+    TraversalSkipsLastLevel,
+    /// Every node runs a due SQL job, without claiming it.
+    JobsRunUnclaimed,
+    /// Statements that read an automatic index become slower.
+    AutomaticIndexRegresses,
+}
+
+impl Fault {
+    /// The faults that make updates skip this index.
+    pub(crate) fn skipping_updates_of(index: &Index) -> impl Iterator<Item = Self> {
+        let spatial = index.options.is_spatial().then_some(Self::SpatialIndexIgnoresUpdates);
+        spatial
+            .into_iter()
+            .chain(index.options.method.is_inverted().then_some(Self::InvertedIndexIgnoresUpdates))
+    }
+}

@@ -1,0 +1,16 @@
+//! The transactional key-value database beneath SQL. `trandb-sql-service` implements these traits.
+
+pub mod catalog;
+mod database;
+mod fault;
+pub mod jobs;
+pub mod rows;
+mod transaction;
+
+pub use database::{
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, Keyspaces, Resources, Runtime,
+    Scratch, TableKeyspaces, Transactions, VersionGates, repeat_if_unknown,
+};
+pub use fault::Fault;
+pub use transaction::Store;
+pub use transaction::scan_each;

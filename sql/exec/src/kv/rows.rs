@@ -1,0 +1,39 @@
+//! Reads all rows of a table without an executor, including the compressed ones.
+
+use super::Store;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::columnar::{BATCH_ROWS_MAX, Batch, BatchKey};
+use trandb_sql_catalog::store::{Page, Range};
+use trandb_sql_catalog::stored::{row_key, row_value};
+use trandb_sql_types::error::Result;
+
+/// Marks a cursor as the key of a batch. No row key begins with it.
+const IN_BATCHES: &[u8] = &[u8::MAX];
+
+/// [`Store::scan`] for an unbounded range of a table's rows. The compressed rows follow the others, in no order.
+pub fn scan_rows<'f>(
+    store: &'f mut dyn Store,
+    table: &'f Table,
+    range: Range,
+) -> BoxFuture<'f, Result<Page>> {
+    Box::pin(async move {
+        let Some(keyspace) = table.batch_keyspace() else { return store.scan(range).await };
+        let cursor = |key: &[u8]| Bytes::from([IN_BATCHES, key].concat());
+        let Some(start) = range.start.strip_prefix(IN_BATCHES) else {
+            let page = store.scan(range).await?;
+            return Ok(Page { next: page.next.or_else(|| Some(cursor(BatchKey::FIRST))), ..page });
+        };
+
+        let (start, limit) = (range.start.slice_ref(start), 4 * range.limit.div_ceil(BATCH_ROWS_MAX));
+        let page = store.scan(Range { keyspace: keyspace.clone(), start, limit, ..range }).await?;
+        let mut entries = Vec::new();
+        for (_, batch) in &page.entries {
+            for row in Batch::parse(batch)?.select(table, 0..table.columns.len())? {
+                entries.push((row_key(table, &row), row_value(table, &row, &[])?));
+            }
+        }
+        Ok(Page { entries, next: page.next.as_deref().map(cursor) })
+    })
+}

@@ -1,0 +1,169 @@
+//! The key-value transaction in which statements run.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_sql_catalog::store::{
+    Amendment, AutomaticWrites, Lease, Lock, Page, Patience, Put, Range, Reading, Snapshot, Taken, Values,
+};
+use trandb_sql_expr::pushdown::{Answers, Fragment};
+use trandb_sql_types::error::{Result, SqlError};
+
+/// An open transaction.
+pub trait Store: Send + Sync {
+    /// Starts a statement. At `READ COMMITTED` it gets a new snapshot.
+    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>>;
+    /// Whether all statements share one snapshot, so that updating a row modified since then is a conflict.
+    fn sees_one_moment(&self) -> bool;
+    /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
+    fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        lock: Lock,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>>;
+    /// Locks keys, waiting without a timeout.
+    fn lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        lock: Lock,
+    ) -> BoxFuture<'a, Result<Values>> {
+        Box::pin(async move {
+            loop {
+                if let Some(values) = self.try_lock(keyspace, keys, lock, Patience::STEP).await? {
+                    return Ok(values);
+                }
+            }
+        })
+    }
+    /// Applies a savepoint operation or a commit-time condition.
+    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>>;
+    /// The keys of a range that the transaction has written or removed, without values.
+    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
+    /// A key's value.
+    fn get<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        how: Reading,
+    ) -> BoxFuture<'a, Result<Option<Bytes>>>;
+    /// Keys and values of a range.
+    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
+    /// The same in descending order, at the statement's snapshot. [`Page::next`] is the `end` of the next page.
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>>;
+    /// The first page of each range, at the statement's snapshot. The ranges may be read concurrently.
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        Box::pin(scan_each(self, ranges))
+    }
+    /// Runs a fragment at the leaders of a range. None if the caller must scan the range itself.
+    fn send(&mut self, _: Range, _: Arc<Fragment>) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+    /// The values of several keys.
+    fn get_all<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: Vec<Bytes>,
+        how: Reading,
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>>;
+    /// Writes keys in order, stopping at the first that must be new but exists. Returns the number written. After an error none is written.
+    fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>>;
+    /// Writes a key, or removes it.
+    fn write<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        value: Option<Bytes>,
+    ) -> BoxFuture<'a, Result<()>> {
+        let put = Put { keyspace: keyspace.clone(), key, value, is_new: false };
+        Box::pin(async move { self.write_all(vec![put]).await.map(drop) })
+    }
+    /// Buffers a write until [`Self::settle`] at the latest. With `taken`, the key must be new.
+    ///
+    /// # Errors
+    /// This write or a buffered one failed.
+    fn put<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        value: Option<Bytes>,
+        taken: Option<Taken>,
+    ) -> BoxFuture<'a, Result<()>> {
+        let put = Put { keyspace: keyspace.clone(), key, value, is_new: taken.is_some() };
+        Box::pin(async move {
+            match (self.write_all(vec![put]).await?, taken) {
+                (0, Some(taken)) => Err(taken()),
+                _ => Ok(()),
+            }
+        })
+    }
+    /// Flushes the buffered writes.
+    ///
+    /// # Errors
+    /// A buffered write failed.
+    fn settle(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+    /// Flushes them if one could be a duplicate key.
+    ///
+    /// # Errors
+    /// A buffered write failed.
+    fn settle_new(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.settle()
+    }
+    /// Flushes them at the end of a statement. A commit that follows directly may do that instead.
+    ///
+    /// # Errors
+    /// A buffered write failed.
+    fn settle_last(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.settle_new()
+    }
+    /// Closes a keyspace at commit, if all of it was read as [`Reading::Checked`]. A write that waited for the commit is then rejected,
+    /// because it would be lost.
+    fn close<'a>(&'a mut self, _: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+    /// Keeps the transaction alive while it makes no other requests.
+    fn stay(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+    /// Commits a single write, if the transaction consists of nothing else. Returns false if a key that must be new exists,
+    /// and None if the write needs a regular transaction.
+    fn write_alone(&mut self, _: Put) -> BoxFuture<'_, Result<Option<bool>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+    /// The cluster's timestamp at which a single query has read. Zero before its first read, and where there are no timestamps.
+    fn read_at(&self) -> u64 {
+        0
+    }
+    /// The transaction's snapshot. If each statement has its own, one that is at least as recent.
+    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
+        Box::pin(std::future::ready(Err(SqlError::unsupported("exporting this snapshot"))))
+    }
+    /// Limits the time in which the commit may be decided.
+    fn set_lease(&mut self, _: Lease) {}
+    /// Whether it has written to this keyspace with [`super::Transactions::ingest`].
+    fn has_ingested(&self, _keyspace: &str) -> bool {
+        false
+    }
+    /// Its work on automatic indexes. Only the transaction of a session counts that.
+    fn automatic_writes(&mut self) -> Option<&mut AutomaticWrites> {
+        None
+    }
+    /// Makes all writes durable and visible, together.
+    fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>>;
+    /// Rolls the transaction back.
+    fn abort(self: Box<Self>) -> BoxFuture<'static, ()>;
+}
+
+/// [`Store::scan_all`], one range after the other.
+pub async fn scan_each<S: Store + ?Sized>(store: &mut S, ranges: Vec<Range>) -> Result<Vec<Page>> {
+    let mut pages = Vec::with_capacity(ranges.len());
+    for range in ranges {
+        pages.push(store.scan(range).await?);
+    }
+    Ok(pages)
+}

@@ -1,0 +1,23 @@
+//! The SQL executor.
+//!
+//! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `kv` | the traits of the key-value database |
+//! | `locks` | advisory and table locks |
+//! | `row_ids` | keys for tables without a primary key |
+//! | `sequences` | sequences |
+//! | `system` | `pg_catalog` and `information_schema` |
+//! | `exec` | operators and DML |
+//! | `explain` | `EXPLAIN` |
+
+#![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
+
+pub mod exec;
+pub mod explain;
+pub mod kv;
+pub mod locks;
+mod row_ids;
+pub mod sequences;
+pub mod system;

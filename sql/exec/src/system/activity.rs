@@ -1,0 +1,217 @@
+//! `pg_stat_activity`, `pg_locks`, and who may signal whom. The sessions are on all nodes, so the executor fetches them.
+
+use super::pg::{none, table};
+use super::rows::{flag, int};
+use super::{Definition, id, optional, text};
+use crate::kv::Database;
+use trandb_sql_catalog::catalog::BUILT_IN_DATABASE_OID;
+use trandb_sql_catalog::privileges::{READ_ALL_STATS, Rights, SIGNAL_BACKEND};
+use trandb_sql_catalog::store::{Activity, LockTarget, SessionState, Signal};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::access::role_id;
+use trandb_sql_types::error::Result;
+use trandb_sql_types::types::Type::{Bool, Int2, Int4, Name, Oid, Text, Timestamptz, Xid};
+use trandb_sql_types::value::Value;
+
+const ID: u32 = 12_007;
+const LOCKS_ID: u32 = 12_704;
+
+pub(super) const TABLES: &[Definition] = &[
+    table(
+        ID,
+        "pg_stat_activity",
+        &[
+            ("datid", Oid),
+            ("datname", Name),
+            ("pid", Int4),
+            ("usesysid", Oid),
+            ("usename", Name),
+            ("application_name", Text),
+            ("client_addr", Text),
+            ("backend_start", Timestamptz),
+            ("xact_start", Timestamptz),
+            ("query_start", Timestamptz),
+            ("state_change", Timestamptz),
+            ("wait_event_type", Text),
+            ("wait_event", Text),
+            ("state", Text),
+            ("query", Text),
+            ("backend_type", Text),
+        ],
+        own_row,
+    ),
+    table(
+        LOCKS_ID,
+        "pg_locks",
+        &[
+            ("locktype", Text),
+            ("database", Oid),
+            ("relation", Oid),
+            ("page", Int4),
+            ("tuple", Int2),
+            ("virtualxid", Text),
+            ("transactionid", Xid),
+            ("classid", Oid),
+            ("objid", Oid),
+            ("objsubid", Int2),
+            ("virtualtransaction", Text),
+            ("pid", Int4),
+            ("mode", Text),
+            ("granted", Bool),
+            ("fastpath", Bool),
+            ("waitstart", Timestamptz),
+        ],
+        none,
+    ),
+];
+
+/// The rows of any system table.
+pub(crate) async fn rows_of(
+    table: &trandb_sql_catalog::catalog::SystemTable,
+    environment: &Environment,
+    database: &dyn Database,
+) -> Result<Vec<Vec<Value>>> {
+    if table.id == super::advisor::DECISIONS_ID {
+        return Ok(super::advisor::decision_rows(environment, database).await);
+    }
+    if let Some(rows) = Box::pin(super::jobs::rows(table, environment, database)).await? {
+        return Ok(rows);
+    }
+    if table.id == LOCKS_ID {
+        return Ok(database
+            .sessions()
+            .await
+            .iter()
+            .flat_map(|session| locks(session, environment))
+            .collect());
+    }
+    let sessions = if table.id == ID { database.sessions().await } else { Vec::new() };
+    Ok(if sessions.is_empty() { environment.system_rows(table) } else { rows(sessions, environment) })
+}
+
+/// For a database that keeps no list of sessions.
+fn own_row(environment: &Environment) -> Vec<Vec<Value>> {
+    let own = Activity {
+        pid: environment.connection,
+        database: environment.catalog.database_name().to_owned(),
+        user: environment.user.clone(),
+        application: environment.setting("application_name").unwrap_or_default(),
+        transaction_started: Some(environment.now),
+        query_started: Some(environment.statement_time),
+        state: SessionState::Active,
+        ..Activity::default()
+    };
+    rows(vec![own], environment)
+}
+
+fn database_id(session: &Activity, environment: &Environment) -> Value {
+    let database = environment.catalog.databases().into_iter().find(|(_, name)| *name == session.database);
+    id(database.map_or(BUILT_IN_DATABASE_OID, |(id, _)| id))
+}
+
+fn locks(session: &Activity, environment: &Environment) -> Vec<Vec<Value>> {
+    let nulls = |count| std::iter::repeat_n(Value::Null, count);
+    let row = |(target, is_granted): &(LockTarget, bool)| {
+        let (kind, relation, key, mode) = match target {
+            LockTarget::Table(table, mode) => ("relation", id(*table), nulls(3).collect(), mode.as_str()),
+            LockTarget::Row(table, mode) => ("tuple", id(*table), nulls(3).collect(), mode.as_str()),
+            LockTarget::Advisory(numbers) => {
+                let low = numbers.last().copied().unwrap_or_default();
+                let high = if let [high, _] = numbers[..] { high } else { low >> 32 };
+                (
+                    "advisory",
+                    Value::Null,
+                    vec![id(high as u32), id(low as u32), int(numbers.len() as i64)],
+                    "ExclusiveLock",
+                )
+            }
+        };
+        let state =
+            [Value::Null, int(session.pid.into()), text(mode), flag(*is_granted), flag(false), Value::Null];
+        [text(kind), database_id(session, environment), relation]
+            .into_iter()
+            .chain(nulls(4))
+            .chain(key)
+            .chain(state)
+            .collect()
+    };
+    session.locks.entries().iter().map(row).collect()
+}
+
+fn rows(sessions: Vec<Activity>, environment: &Environment) -> Vec<Vec<Value>> {
+    let rights = environment.rights();
+    let row = |session: Activity| {
+        let role = role_id(&session.user, environment).ok();
+        let mut row = vec![
+            database_id(&session, environment),
+            text(&session.database),
+            int(session.pid.into()),
+            role.map_or(Value::Null, id),
+            text(&session.user),
+            text(&session.application),
+        ];
+        if rights.is_operator || role.into_iter().chain([READ_ALL_STATS]).any(|role| rights.inherits(role)) {
+            row.extend(details(session));
+        } else {
+            row.extend(std::iter::repeat_n(Value::Null, 8));
+            row.extend([text("<insufficient privilege>"), Value::Null]);
+        }
+        row
+    };
+    sessions.into_iter().map(row).collect()
+}
+
+/// The columns that only the same user and operators see.
+fn details(session: Activity) -> [Value; 10] {
+    let time = |time: Option<i64>| time.map_or(Value::Null, Value::Timestamp);
+    let wait = match session.locks.entries().iter().find(|(_, is_granted)| !is_granted) {
+        Some((LockTarget::Advisory(..), _)) => Some(("Lock", "advisory")),
+        Some((LockTarget::Table(..), _)) => Some(("Lock", "relation")),
+        Some((LockTarget::Row(..), _)) => Some(("Lock", "tuple")),
+        None => (session.state != SessionState::Active).then_some(("Client", "ClientRead")),
+    };
+    [
+        text(session.client),
+        time(Some(session.started)),
+        time(session.transaction_started),
+        time(session.query_started),
+        time(Some(session.state_changed)),
+        optional(wait.map(|(kind, _)| kind)),
+        optional(wait.map(|(_, event)| event)),
+        text(match session.state {
+            SessionState::Idle => "idle",
+            SessionState::Active => "active",
+            SessionState::InTransaction => "idle in transaction",
+            SessionState::Aborted => "idle in transaction (aborted)",
+        }),
+        text(session.query.as_deref().unwrap_or_default()),
+        text("client backend"),
+    ]
+}
+
+/// Signals a session, and returns whether there is one with this process ID.
+///
+/// A user may signal the sessions of its own roles, an operator all but those of superusers, and a superuser all.
+pub async fn signal(
+    pid: i32,
+    signal: Signal,
+    environment: &Environment,
+    database: &dyn Database,
+) -> Result<bool> {
+    let Some(target) = database.session(pid, None).await? else { return Ok(false) };
+    let authority = &environment.authority;
+    let verb = if signal == Signal::Cancel { "cancel" } else { "terminate" };
+
+    let (rights, role) = (environment.rights(), role_id(&target.user, environment).ok());
+    if !rights.is_superuser() {
+        if authority.is_open() || role.is_some_and(|role| Rights::of(role, &rights.directory).is_superuser())
+        {
+            return Err(authority.refusal(format!("must be a superuser to {verb} a superuser's session")));
+        }
+        if !rights.is_operator && !role.into_iter().chain([SIGNAL_BACKEND]).any(|role| rights.inherits(role))
+        {
+            return Err(authority.refusal(format!("must be an operator to {verb} another user's session")));
+        }
+    }
+    Ok(database.session(pid, Some(signal)).await?.is_some())
+}

@@ -1,0 +1,184 @@
+//! `pg_attribute`, `pg_attrdef` and `pg_collation`.
+
+use super::definition::{Definition, computed};
+use super::pg::{ACL, TEXTS};
+use super::relations::{Class, classes, last_column};
+use std::borrow::Cow;
+use trandb_sql_catalog::catalog::{Catalog, Column, Identity, Object, PG_CATALOG, TypeKind};
+use trandb_sql_expr::functions::access::column_acl_value;
+use trandb_sql_expr::functions::system::{OWNER, default_of, typed_default_of};
+use trandb_sql_types::types::Type::{Bool, Int2, Int4, Int8, Name, Oid, OneChar, Text};
+use trandb_sql_types::types::{Modifier, Type};
+
+/// The collations that a column can name. All order by bytes.
+const COLLATIONS: [(u32, &str); 5] =
+    [(100, "default"), (950, "C"), (951, "POSIX"), (12_340, "ucs_basic"), (12_341, "C.utf8")];
+
+/// Returns the OID of a declared collation, or else of the type's.
+pub(super) fn collation_oid(ty: Type, declared: Option<&str>) -> u32 {
+    let known = COLLATIONS.iter().find(|(_, name)| Some(*name) == declared).unwrap_or(&COLLATIONS[0]);
+    if ty.element().unwrap_or(ty).category() == 'S' { known.0 } else { 0 }
+}
+
+/// How PostgreSQL would store long values of a type.
+pub(super) fn storage(ty: Type) -> char {
+    match ty {
+        Type::Numeric | Type::Inet | Type::Cidr => 'm',
+        _ if ty.size() > 0 => 'p',
+        _ => 'x',
+    }
+}
+
+pub(super) fn alignment(ty: Type) -> char {
+    match (ty, ty.size()) {
+        (Type::Uuid | Name, _) | (_, 1) => 'c',
+        (_, 2) => 's',
+        (_, 8..) => 'd',
+        _ => 'i',
+    }
+}
+
+fn column(id: u32, name: &str, ty: Type, modifier: Modifier) -> Cow<'static, Column> {
+    let mut column = Column { id, name: name.to_owned(), ..Column::default() };
+    column.set_type(ty, modifier);
+    Cow::Owned(column)
+}
+
+fn dropped(id: u32) -> Cow<'static, Column> {
+    Cow::Owned(Column {
+        id,
+        name: format!("........pg.dropped.{id}........"),
+        modifier: -1,
+        is_dropped: true,
+        ..Column::default()
+    })
+}
+
+/// Returns the columns of any relation. Tools expect no gaps in their numbers, so hidden columns are shown as dropped.
+fn columns_of<'a>(class: Class<'a>, catalog: &Catalog) -> Vec<Cow<'a, Column>> {
+    let declared =
+        |id, name: &str, ty: u32, modifier| column(id, name, catalog.type_of(ty).unwrap_or(Text), modifier);
+    let listed = |columns: &[(&str, Type)]| {
+        (1..).zip(columns).map(|(id, (name, ty))| column(id, name, *ty, Modifier::NONE)).collect()
+    };
+    match (class.object, class.index) {
+        (Some(Object::Table(table)), Some(index)) => {
+            let ids = index.columns.iter().map(|part| &part.column).chain(&index.options.include);
+            let parts = (1..).zip(ids.filter_map(|id| table.column(*id)));
+            parts
+                .map(|(id, part)| {
+                    column(
+                        id,
+                        if part.is_computed() { "expr" } else { &part.name },
+                        part.ty(),
+                        part.modifier(),
+                    )
+                })
+                .collect()
+        }
+        (Some(Object::Table(table)), None) => {
+            let numbered = |id| {
+                table
+                    .column(id)
+                    .filter(|column| column.is_visible())
+                    .map_or_else(|| dropped(id), Cow::Borrowed)
+            };
+            (1..=last_column(table)).map(numbered).collect()
+        }
+        (Some(Object::View(view)), _) => {
+            let columns = (1..).zip(&view.columns).map(|(id, (name, ty, modifier))| {
+                let default =
+                    view.defaults.iter().find(|(number, _)| *number == id).map(|(_, text)| text.clone());
+                Cow::Owned(Column { default, ..declared(id, name, *ty, Modifier(*modifier)).into_owned() })
+            });
+            columns.collect()
+        }
+        (Some(Object::Type(own)), _) if let TypeKind::Composite { attributes, .. } = &own.kind => {
+            let fields = (1..).zip(attributes).map(|(id, field)| {
+                field
+                    .as_ref()
+                    .map_or_else(|| dropped(id), |(name, ty)| declared(id, name, ty.type_id, ty.modifier))
+            });
+            fields.collect()
+        }
+        (Some(_), _) => listed(&[("last_value", Int8), ("log_cnt", Int8), ("is_called", Bool)]),
+        (None, _) => listed(
+            catalog.system_tables().find(|table| table.id == class.id).map_or(&[], |table| table.columns),
+        ),
+    }
+}
+
+pub(super) fn attributes<'a>(
+    relations: impl Iterator<Item = Class<'a>>,
+    catalog: &'a Catalog,
+) -> impl Iterator<Item = (Class<'a>, Cow<'a, Column>)> {
+    relations.flat_map(|class| columns_of(class, catalog).into_iter().map(move |column| (class, column)))
+}
+
+fn with_defaults(catalog: &Catalog) -> impl Iterator<Item = (Class<'_>, Cow<'_, Column>)> {
+    attributes(classes(catalog).filter(|class| class.object.is_some()), catalog)
+        .filter(|(_, column)| default_of(column).is_some())
+}
+
+/// Returns an OID for the default of a column. A relation has fewer than 2048 columns.
+pub(super) fn default_number(relation: u32, column: u32) -> u32 {
+    relation << 11 | column
+}
+
+pub(super) const TABLES: &[Definition] = &[
+    computed! {
+        1249 PG_CATALOG.pg_attribute(environment, catalog)
+        for (class, column) in attributes(classes(catalog), catalog);
+        attrelid: Oid = class.id,
+        attname: Name = column.name,
+        atttypid: Oid = if column.is_dropped { 0 } else { column.declared_type_id() },
+        attstattarget: Int4 = column.statistics_target.unwrap_or(-1),
+        attlen: Int2 = column.ty().size(),
+        attnum: Int2 = column.id,
+        attndims: Int4 = i32::from(matches!(column.ty(), Type::Array(_))),
+        attcacheoff: Int4 = -1,
+        atttypmod: Int4 = column.modifier().typmod(),
+        attbyval: Bool = (1..=8).contains(&column.ty().size()),
+        attstorage: OneChar = column.storage.unwrap_or_else(|| storage(column.ty())),
+        attalign: OneChar = alignment(column.ty()),
+        attcompression: OneChar = String::from_iter(column.compression),
+        attnotnull: Bool = column.not_null,
+        atthasdef: Bool = default_of(&column).is_some(),
+        atthasmissing: Bool = false,
+        attidentity: OneChar =
+            column.identity.map_or("", |kind| if kind == Identity::Always { "a" } else { "d" }),
+        attgenerated: OneChar = if column.generated.is_some() { "s" } else { "" },
+        attisdropped: Bool = column.is_dropped,
+        attislocal: Bool = !column.is_only_inherited,
+        attinhcount: Int4 = class.table.map_or(0, |table| catalog.column_parents(table, &column.name)),
+        attcollation: Oid = collation_oid(column.ty(), column.collation.as_deref()),
+        attacl: ACL =
+            catalog.stored_access(class.id).map(|_| column_acl_value(class.id, column.id, environment)),
+        attoptions: TEXTS = column.options,
+        attfdwoptions: TEXTS,
+        attmissingval: TEXTS,
+    },
+    computed! {
+        2604 PG_CATALOG.pg_attrdef(environment, catalog)
+        for (class, column) in with_defaults(catalog);
+        oid: Oid = default_number(class.id, column.id),
+        adrelid: Oid = class.id,
+        adnum: Int2 = column.id,
+        adbin: Text = typed_default_of(&column, environment),
+    },
+    computed! {
+        3456 PG_CATALOG.pg_collation(_, _)
+        for (id, name) in COLLATIONS;
+        oid: Oid = id,
+        collname: Name = name,
+        collnamespace: Oid = PG_CATALOG,
+        collowner: Oid = OWNER,
+        collprovider: OneChar = if name == "default" { 'd' } else { 'c' },
+        collisdeterministic: Bool = true,
+        collencoding: Int4 = -1,
+        collcollate: Text = "C",
+        collctype: Text = "C",
+        colliculocale: Text,
+        collversion: Text,
+    },
+];

@@ -1,0 +1,230 @@
+//! `pg_constraint`, and the views of `information_schema` about constraints.
+
+use super::definition::{Definition, computed};
+use super::pg::{NUMBERS, OIDS};
+use super::standard::yes;
+use trandb_sql_catalog::catalog::{Catalog, Column, Deferral, ForeignKey, Index, Table};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::access::is_accessible;
+use trandb_sql_expr::functions::definitions::{Constraint, Rule, action_names};
+use trandb_sql_expr::functions::system::constraint_of;
+use trandb_sql_planner::bind::columns_in;
+use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Text};
+
+/// The values of a constraint in `pg_constraint`.
+pub(super) trait ConstraintRow<'a> {
+    /// Returns the index that enforces it, or that a foreign key refers to.
+    fn index(self, catalog: &'a Catalog) -> Option<&'a Index>;
+    /// Returns the constraint of the partitioned table from which it was cloned.
+    fn parent(self, catalog: &Catalog) -> Option<u32>;
+    fn is_local(self, catalog: &Catalog) -> bool;
+    fn parent_count(self, catalog: &Catalog) -> usize;
+    fn is_no_inherit(self) -> bool;
+    fn columns(self, environment: &Environment) -> Vec<u32>;
+    fn expression(self) -> Option<&'a String>;
+    fn letter(self, of_key: impl FnOnce(&ForeignKey) -> char) -> char;
+}
+
+impl<'a> ConstraintRow<'a> for Constraint<'a> {
+    fn index(self, catalog: &'a Catalog) -> Option<&'a Index> {
+        match self.rule {
+            Rule::Key(_, index) => Some(index),
+            Rule::ForeignKey(_, key) => key.index_of(catalog.table(key.to)?),
+            _ => None,
+        }
+    }
+
+    fn parent(self, catalog: &Catalog) -> Option<u32> {
+        let Rule::Key(table, index) = self.rule else { return self.foreign_key()?.parent };
+        let mut indexes = catalog.table(table.partition_parent()?)?.all_indexes();
+        indexes.find(|other| Some(other.id) == index.parent && other.is_constraint).map(constraint_of)
+    }
+
+    fn is_local(self, catalog: &Catalog) -> bool {
+        if let Rule::Check(_, check) = self.rule {
+            !check.is_only_inherited
+        } else {
+            self.parent(catalog).is_none()
+        }
+    }
+
+    fn parent_count(self, catalog: &Catalog) -> usize {
+        if let Rule::Check(table, _) = self.rule {
+            catalog.check_parents(table, self.name)
+        } else {
+            self.parent(catalog).iter().len()
+        }
+    }
+
+    fn is_no_inherit(self) -> bool {
+        match self.rule {
+            Rule::Check(_, check) => check.is_no_inherit,
+            _ => self.table().is_some_and(|table| !table.is_partitioned() && !table.is_partition()),
+        }
+    }
+
+    fn columns(self, environment: &Environment) -> Vec<u32> {
+        if let Rule::Check(table, check) = self.rule {
+            columns_in(&check.expression, table, environment)
+        } else {
+            self.key_columns()
+        }
+    }
+
+    fn expression(self) -> Option<&'a String> {
+        match self.rule {
+            Rule::Check(_, check) => Some(&check.expression),
+            Rule::Domain(_, check) => Some(&check.expression),
+            _ => None,
+        }
+    }
+
+    fn letter(self, of_key: impl FnOnce(&ForeignKey) -> char) -> char {
+        self.foreign_key().map_or(' ', of_key)
+    }
+}
+
+/// Returns the constraints of the tables that the user has a privilege on.
+fn of_tables(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &Table)> {
+    let all = Constraint::all(&environment.catalog)
+        .filter(|constraint| !matches!(constraint.rule, Rule::Trigger(_)));
+    all.filter_map(|constraint| Some((constraint, constraint.table()?)))
+        .filter(|(_, table)| is_accessible(table.id, environment))
+}
+
+fn key_columns(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &Table, (usize, u32))> {
+    of_tables(environment).flat_map(|(constraint, table)| {
+        constraint.key_columns().into_iter().enumerate().map(move |column| (constraint, table, column))
+    })
+}
+
+fn position_in_target(constraint: Constraint<'_>, position: usize, catalog: &Catalog) -> Option<usize> {
+    let target = constraint.foreign_key()?.to_columns.get(position)?;
+    Some(constraint.index(catalog)?.columns.iter().position(|part| part.column == *target)? + 1)
+}
+
+/// Returns the columns that constraints rely on: for a foreign key, the referenced ones.
+fn used_columns(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &Table, &Column)> {
+    of_tables(environment).flat_map(|(constraint, table)| {
+        let target = constraint
+            .foreign_key()
+            .and_then(|key| Some((&**environment.catalog.table(key.to)?, key.to_columns.clone())));
+        let (table, ids) = target.unwrap_or_else(|| (table, constraint.columns(environment)));
+        table
+            .columns
+            .iter()
+            .filter(move |column| ids.contains(&column.id))
+            .map(move |column| (constraint, table, column))
+    })
+}
+
+fn foreign_keys(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &ForeignKey)> {
+    of_tables(environment).filter_map(|(constraint, _)| Some((constraint, constraint.foreign_key()?)))
+}
+
+fn checks(environment: &Environment) -> impl Iterator<Item = Constraint<'_>> {
+    Constraint::all(&environment.catalog).filter(|constraint| {
+        constraint.expression().is_some() && is_accessible(constraint.owner.id(), environment)
+    })
+}
+
+pub(super) const TABLES: &[Definition] = &[
+    computed! {
+        2606 PG_CATALOG.pg_constraint(environment, catalog)
+        for constraint in Constraint::all(catalog);
+        oid: Oid = constraint.id,
+        conname: Name = constraint.name,
+        connamespace: Oid = constraint.owner.schema(),
+        contype: OneChar = constraint.keyword()[..1].to_lowercase(),
+        condeferrable: Bool = constraint.deferral() != Deferral::Never,
+        condeferred: Bool = constraint.deferral() == Deferral::Always,
+        convalidated: Bool = constraint.is_valid(),
+        conrelid: Oid = constraint.table().map_or(0, |table| table.id),
+        contypid: Oid = constraint.table().map_or(constraint.owner.id(), |_| 0),
+        conindid: Oid = constraint.index(catalog).map_or(0, |index| index.id),
+        conparentid: Oid = constraint.parent(catalog).unwrap_or(0),
+        confrelid: Oid = constraint.foreign_key().map_or(0, |key| key.to),
+        confupdtype: OneChar = constraint.letter(|key| action_names(key.on_update).1),
+        confdeltype: OneChar = constraint.letter(|key| action_names(key.on_delete).1),
+        confmatchtype: OneChar = constraint.letter(|key| if key.is_match_full { 'f' } else { 's' }),
+        conislocal: Bool = constraint.is_local(catalog),
+        coninhcount: Int4 = constraint.parent_count(catalog),
+        connoinherit: Bool = constraint.is_no_inherit(),
+        conkey: NUMBERS = constraint.columns(environment),
+        confkey: NUMBERS = constraint.foreign_key().map(|key| &key.to_columns),
+        confdelsetcols: NUMBERS = constraint.foreign_key().map(|key| &key.set_columns),
+        conexclop: OIDS,
+        conbin: Text = constraint.expression(),
+    },
+    computed! {
+        13_004 INFORMATION_SCHEMA.table_constraints(environment, catalog)
+        for (constraint, table) in of_tables(environment);
+        constraint_catalog: Name = catalog.database_name(),
+        constraint_schema: Name = catalog.schema_name(table.schema),
+        constraint_name: Name = constraint.name,
+        table_catalog: Name = catalog.database_name(),
+        table_schema: Name = catalog.schema_name(table.schema),
+        table_name: Name = table.name,
+        constraint_type: Text = constraint.keyword(),
+        is_deferrable: Text = yes(constraint.deferral() != Deferral::Never),
+        initially_deferred: Text = yes(constraint.deferral() == Deferral::Always),
+        enforced: Text = "YES",
+    },
+    computed! {
+        13_005 INFORMATION_SCHEMA.key_column_usage(environment, catalog)
+        for (constraint, table, (position, column)) in key_columns(environment);
+        constraint_catalog: Name = catalog.database_name(),
+        constraint_schema: Name = catalog.schema_name(table.schema),
+        constraint_name: Name = constraint.name,
+        table_catalog: Name = catalog.database_name(),
+        table_schema: Name = catalog.schema_name(table.schema),
+        table_name: Name = table.name,
+        column_name: Name = table.column(column).map(|column| &column.name),
+        ordinal_position: Int4 = position + 1,
+        position_in_unique_constraint: Int4 = position_in_target(constraint, position, catalog),
+    },
+    computed! {
+        13_008 INFORMATION_SCHEMA.constraint_column_usage(environment, catalog)
+        for (constraint, table, column) in used_columns(environment);
+        table_catalog: Name = catalog.database_name(),
+        table_schema: Name = catalog.schema_name(table.schema),
+        table_name: Name = table.name,
+        column_name: Name = column.name,
+        constraint_catalog: Name = catalog.database_name(),
+        constraint_schema: Name = catalog.schema_name(constraint.owner.schema()),
+        constraint_name: Name = constraint.name,
+    },
+    computed! {
+        13_006 INFORMATION_SCHEMA.referential_constraints(environment, catalog)
+        for (constraint, key) in foreign_keys(environment);
+        constraint_catalog: Name = catalog.database_name(),
+        constraint_schema: Name = catalog.schema_name(constraint.owner.schema()),
+        constraint_name: Name = constraint.name,
+        unique_constraint_catalog: Name = catalog.database_name(),
+        unique_constraint_schema: Name = catalog.table(key.to).map(|to| catalog.schema_name(to.schema)),
+        unique_constraint_name: Name = constraint.index(catalog).map(|index| &index.name),
+        match_option: Text = if key.is_match_full { "FULL" } else { "NONE" },
+        update_rule: Text = action_names(key.on_update).0,
+        delete_rule: Text = action_names(key.on_delete).0,
+    },
+    computed! {
+        13_201 INFORMATION_SCHEMA.check_constraints(environment, catalog)
+        for constraint in checks(environment);
+        constraint_catalog: Name = catalog.database_name(),
+        constraint_schema: Name = catalog.schema_name(constraint.owner.schema()),
+        constraint_name: Name = constraint.name,
+        check_clause: Text = constraint.definition(false, environment).strip_prefix("CHECK "),
+    },
+    computed! {
+        13_202 INFORMATION_SCHEMA.domain_constraints(environment, catalog)
+        for constraint in checks(environment).filter(|constraint| constraint.table().is_none());
+        constraint_catalog: Name = catalog.database_name(),
+        constraint_schema: Name = catalog.schema_name(constraint.owner.schema()),
+        constraint_name: Name = constraint.name,
+        domain_catalog: Name = catalog.database_name(),
+        domain_schema: Name = catalog.schema_name(constraint.owner.schema()),
+        domain_name: Name = constraint.owner.qualified_name().map(|(_, name)| name),
+        is_deferrable: Text = "NO",
+        initially_deferred: Text = "NO",
+    },
+];

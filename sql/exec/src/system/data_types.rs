@@ -1,0 +1,218 @@
+//! `pg_type`, `pg_enum`, `pg_range` and `pg_cast`.
+
+use super::attributes::{alignment, collation_oid, storage};
+use super::definition::{Definition, computed};
+use super::indexes::operator_class;
+use super::pg::ACL;
+use trandb_sql_catalog::catalog::{Catalog, Domain, Object};
+use trandb_sql_expr::functions::access::{acl_value, owner_oid};
+use trandb_sql_expr::functions::definitions::classes::relation_of;
+use trandb_sql_expr::functions::names::ARRAY_IN;
+use trandb_sql_expr::functions::system::OWNER;
+use trandb_sql_expr::functions::{CastKind, can_cast};
+use trandb_sql_types::parse::truncated;
+use trandb_sql_types::types::Type::{Bool, Float4, Int2, Int4, Name, Oid, OneChar, Regproc, Text};
+use trandb_sql_types::types::{RangeType, Type, TypeIdentity};
+
+/// A row of `pg_type`.
+#[derive(Clone)]
+struct Entry<'a> {
+    identity: TypeIdentity,
+    /// For a domain, its base type.
+    ty: Type,
+    element: u32,
+    object: Option<&'a Object>,
+    domain: Option<&'a Domain>,
+}
+
+impl<'a> Entry<'a> {
+    fn built_in(ty: Type, catalog: &Catalog) -> Self {
+        let schema = catalog.type_schema(ty);
+        let identity = TypeIdentity {
+            id: ty.oid(),
+            array_id: ty.array().map_or(0, Type::oid),
+            schema,
+            name: ty.catalog_name(),
+        };
+        Self { identity, ty, element: 0, object: None, domain: None }
+    }
+
+    fn defined_by(object: &'a Object, catalog: &'a Catalog) -> impl Iterator<Item = Self> {
+        let own = if let Object::Type(own) = object { Some(own) } else { None };
+        let identities =
+            object.row_type_identity().into_iter().chain(own.and_then(|own| own.multirange().cloned()));
+        identities.filter_map(move |identity| {
+            Some(Self {
+                ty: catalog.type_of(identity.id)?,
+                identity,
+                element: 0,
+                object: Some(object),
+                domain: own.and_then(|own| own.domain()),
+            })
+        })
+    }
+
+    fn array(&self) -> Option<Self> {
+        let TypeIdentity { id, array_id, schema, ref name } = self.identity;
+        let identity = TypeIdentity {
+            id: array_id,
+            array_id: 0,
+            schema,
+            name: truncated(&format!("_{name}")).to_owned(),
+        };
+        (array_id != 0).then(|| Self {
+            identity,
+            ty: self.ty.array().unwrap_or(self.ty),
+            element: id,
+            object: self.object,
+            domain: None,
+        })
+    }
+
+    /// The type of its elements. Some built-in types have one without being true arrays.
+    fn subscripted(&self) -> u32 {
+        match self.ty {
+            _ if self.element != 0 || self.domain.is_some() => self.element,
+            Type::Int2Vector => Int2.oid(),
+            Type::OidVector => Oid.oid(),
+            Name => OneChar.oid(),
+            Type::Point => Type::Float8.oid(),
+            _ => 0,
+        }
+    }
+
+    fn kind(&self) -> char {
+        match self.ty {
+            _ if self.domain.is_some() => 'd',
+            Type::Enum(_) => 'e',
+            Type::Composite(_) => 'c',
+            Type::Range(_) => 'r',
+            Type::Multirange(_) => 'm',
+            ty if matches!(ty.category(), 'P' | 'X') => 'p',
+            _ => 'b',
+        }
+    }
+
+    /// Returns the name of its input or output function. Drivers choose their codecs by these.
+    fn function(&self, suffix: &str) -> String {
+        let name = self.ty.catalog_name();
+        match self.ty {
+            _ if self.domain.is_some() && suffix == "recv" => "domain_recv".to_owned(),
+            Type::Array(_) | Type::Enum(_) | Type::Composite(_) | Type::Range(_) | Type::Multirange(_) => {
+                operator_class(self.ty).1.replace("ops", suffix)
+            }
+            Type::Bytea | Type::Tsvector | Type::Tsquery | Type::Tid | Type::Xid | Type::Xid8 => {
+                name + suffix
+            }
+            ty if ty != Type::Numeric && "ABNSZ".contains(ty.category()) => name + suffix,
+            _ => format!("{name}_{suffix}"),
+        }
+    }
+
+    fn default(&self) -> Option<&String> {
+        self.domain?.default.as_ref()
+    }
+}
+
+fn entries(catalog: &Catalog) -> impl Iterator<Item = Entry<'_>> {
+    let defined = catalog.objects().flat_map(|object| Entry::defined_by(object, catalog));
+    catalog.built_in_types().map(|ty| Entry::built_in(ty, catalog)).chain(defined).flat_map(|entry| {
+        let array = entry.array();
+        std::iter::once(entry).chain(array)
+    })
+}
+
+/// Returns the type, the position, the sort order and the text of each label. The order is that of the stored numbers, unless these
+/// are too close for a `real`.
+fn labels(catalog: &Catalog) -> impl Iterator<Item = (u32, u32, f32, &String)> {
+    let order = |number: &i64| *number as f32 / 2_f32.powi(32);
+    catalog.user_types().flat_map(move |own| {
+        let are_distinct = own.labels.keys().map(order).is_sorted_by(|left, right| left < right);
+        (1_u32..).zip(&own.labels).map(move |(position, (number, label))| {
+            (own.id, position, if are_distinct { order(number) } else { position as f32 }, label)
+        })
+    })
+}
+
+fn ranges(catalog: &Catalog) -> impl Iterator<Item = &'static RangeType> {
+    entries(catalog).filter(|entry| entry.kind() == 'r').filter_map(|entry| entry.ty.range_type())
+}
+
+/// Returns the casts other than those through the text format.
+fn casts(catalog: &Catalog) -> impl Iterator<Item = (Type, Type, char)> {
+    let types = || catalog.built_in_types().filter(|ty| !ty.is_pseudo() && *ty != Type::Unknown);
+    let pairs = types().flat_map(move |from| types().map(move |to| (from, to)));
+    pairs.filter(|(from, to)| from != to && from.is_text() == to.is_text()).filter_map(|(from, to)| {
+        let context = match can_cast(from, to)? {
+            CastKind::Implicit => 'i',
+            CastKind::Assignment => 'a',
+            CastKind::Explicit => 'e',
+        };
+        Some((from, to, context))
+    })
+}
+
+pub(super) const TABLES: &[Definition] = &[
+    computed! {
+        1247 PG_CATALOG.pg_type(environment, catalog)
+        for entry in entries(catalog);
+        oid: Oid = entry.identity.id,
+        typname: Name = entry.identity.name,
+        typnamespace: Oid = entry.identity.schema,
+        typowner: Oid = entry.object.map_or(OWNER, |object| owner_oid(object.id(), environment)),
+        typlen: Int2 = entry.ty.size(),
+        typbyval: Bool = (1..=8).contains(&entry.ty.size()),
+        typtype: OneChar = entry.kind(),
+        typcategory: OneChar = entry.ty.category(),
+        typispreferred: Bool = entry.object.is_none() && entry.ty.is_preferred(),
+        typisdefined: Bool = true,
+        typdelim: OneChar = entry.ty.delimiter(),
+        typrelid: Oid = entry.object.filter(|_| entry.kind() == 'c').map_or(0, relation_of),
+        typelem: Oid = entry.subscripted(),
+        typarray: Oid = entry.identity.array_id,
+        typnotnull: Bool = entry.domain.is_some_and(|domain| domain.not_null),
+        typbasetype: Oid = entry.domain.map_or(0, |domain| domain.base.oid()),
+        typtypmod: Int4 = entry.domain.map_or(-1, |domain| domain.base.modifier.typmod()),
+        typndims: Int4 = i32::from(entry.domain.is_some() && entry.ty.element().is_some()),
+        typcollation: Oid = collation_oid(entry.ty, None),
+        typdefault: Text = entry.default().map(|text| environment.shown_expression(text, None)),
+        typinput: Regproc = if entry.element == 0 { 0 } else { ARRAY_IN.1 },
+        typoutput: Text = entry.function("out"),
+        typalign: OneChar = alignment(entry.ty),
+        typstorage: OneChar = storage(entry.ty),
+        typacl: ACL =
+            entry.object.filter(|own| own.id() == entry.identity.id).map(|own| acl_value(own.id(), environment)),
+        typdefaultbin: Text = entry.default(),
+        typreceive: Text = entry.function("recv"),
+        typsend: Text = entry.function("send"),
+    },
+    computed! {
+        3501 PG_CATALOG.pg_enum(_, catalog)
+        for (ty, position, order, label) in labels(catalog);
+        oid: Oid = ty + position,
+        enumtypid: Oid = ty,
+        enumsortorder: Float4 = f64::from(order),
+        enumlabel: Name = label,
+    },
+    computed! {
+        3541 PG_CATALOG.pg_range(_, catalog)
+        for range in ranges(catalog);
+        rngtypid: Oid = range.identity.id,
+        rngsubtype: Oid = range.modifier.type_oid(range.subtype),
+        rngmultitypid: Oid = range.multirange.id,
+        rngcollation: Oid = collation_oid(range.subtype, None),
+        rngsubopc: Oid = operator_class(range.subtype).0,
+        rngcanonical: Regproc = 0,
+        rngsubdiff: Regproc = 0,
+    },
+    computed! {
+        2605 PG_CATALOG.pg_cast(_, catalog)
+        for (id, (from, to, context)) in (10_000_u32..).zip(casts(catalog));
+        oid: Oid = id,
+        castsource: Oid = from.oid(),
+        casttarget: Oid = to.oid(),
+        castfunc: Oid = 0,
+        castcontext: OneChar = context,
+        castmethod: OneChar = 'f',
+    },
+];

@@ -1,0 +1,94 @@
+//! `pg_database` and `pg_db_role_setting`.
+
+use super::pg::{TEXTS, table};
+use super::roles::settings;
+use super::rows::{flag, int};
+use super::{Definition, id, text};
+use trandb_sql_catalog::catalog::{BUILT_IN_DATABASE_OID, DatabaseAccess, ObjectId, PUBLIC};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::access::shown_acl;
+use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Text};
+use trandb_sql_types::value::{Row, Value};
+
+const UTF8: i64 = 6;
+const DEFAULT_TABLESPACE: ObjectId = 1663;
+
+/// The OID, name and record of each database.
+pub(super) fn each_database(
+    environment: &Environment,
+) -> impl Iterator<Item = (ObjectId, String, DatabaseAccess)> {
+    std::iter::once((PUBLIC, trandb_sql_types::DATABASE.to_owned()))
+        .chain(environment.catalog.databases())
+        .map(|(key, name)| {
+            let mut database = environment.catalog.database_access(key);
+            database.map_roles(|role| environment.directory().current_id(role));
+            (if key == PUBLIC { BUILT_IN_DATABASE_OID } else { key }, name, database)
+        })
+}
+
+fn databases(environment: &Environment) -> Vec<Row> {
+    let row = |(number, name, database): (ObjectId, String, DatabaseAccess)| {
+        vec![
+            id(number),
+            text(name),
+            id(database.access.owner),
+            int(UTF8),
+            text("c"),
+            flag(false),
+            flag(!database.refuses_connections),
+            int(database.connection_limit.map_or(-1, i64::from)),
+            id(DEFAULT_TABLESPACE),
+            text(database.locale.0.as_deref().unwrap_or("C")),
+            text(database.locale.1.as_deref().unwrap_or("C.UTF-8")),
+            Value::Null,
+            Value::Null,
+            shown_acl(database.access.acl.as_ref(), environment),
+            id(0),
+            id(0),
+        ]
+    };
+    each_database(environment).map(row).collect()
+}
+
+fn stored_settings(environment: &Environment) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (number, _, database) in each_database(environment) {
+        rows.extend(database.settings.iter().map(|(role, own)| vec![id(number), id(*role), settings(own)]));
+    }
+    for entry in environment.directory().entries().filter(|entry| !entry.role.settings.is_empty()) {
+        rows.push(vec![id(0), id(entry.id), settings(&entry.role.settings)]);
+    }
+    rows
+}
+
+pub(super) const TABLES: &[Definition] = &[
+    table(
+        1262,
+        "pg_database",
+        &[
+            ("oid", Oid),
+            ("datname", Name),
+            ("datdba", Oid),
+            ("encoding", Int4),
+            ("datlocprovider", OneChar),
+            ("datistemplate", Bool),
+            ("datallowconn", Bool),
+            ("datconnlimit", Int4),
+            ("dattablespace", Oid),
+            ("datcollate", Text),
+            ("datctype", Text),
+            ("daticulocale", Text),
+            ("datcollversion", Text),
+            ("datacl", TEXTS),
+            ("datfrozenxid", Oid),
+            ("datminmxid", Oid),
+        ],
+        databases,
+    ),
+    table(
+        2964,
+        "pg_db_role_setting",
+        &[("setdatabase", Oid), ("setrole", Oid), ("setconfig", TEXTS)],
+        stored_settings,
+    ),
+];

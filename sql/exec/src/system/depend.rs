@@ -1,0 +1,304 @@
+//! `pg_depend` and `pg_rewrite`. `pg_dump` orders objects by their dependencies.
+
+use super::attributes::default_number;
+use super::constraints::ConstraintRow;
+use super::definition::{Definition, computed};
+use std::collections::BTreeSet;
+use trandb_sql_catalog::catalog::extensions::PLPGSQL;
+use trandb_sql_catalog::catalog::{
+    Dependency, Dependent, FIRST_ID, Index, Object, ObjectId, TIMESCALEDB_INFORMATION, Table, UserType,
+};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::definitions::classes::{
+    CLASS, CONSTRAINT, DEFAULT, EXTENSION, POLICY, RULE, SCHEMA, TRIGGER, TYPE, class_of, relation_of,
+};
+use trandb_sql_expr::functions::definitions::{Constraint, Rule};
+use trandb_sql_expr::functions::system::{constraint_of, default_of};
+use trandb_sql_types::types::Type::{self, Bool, Int4, Name, Oid, OneChar, Text};
+
+/// Numbers of constraints that belong to indexes begin here.
+const FIRST_OF_INDEX: ObjectId = 1 << 31;
+
+/// An object: the table that holds it, its number there, and the column if it is one.
+type Place = (u32, ObjectId, u32);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+enum Kind {
+    /// Dropping the other object needs `CASCADE`.
+    Normal = b'n',
+    /// This object is dropped with the other one.
+    Automatic = b'a',
+    /// This object is a part of the other one.
+    Internal = b'i',
+    /// This object was cloned from the other one for a partition.
+    Partition = b'P',
+    /// This object belongs to an extension.
+    Extension = b'e',
+}
+
+struct Dependencies<'a> {
+    environment: &'a Environment,
+    all: BTreeSet<(Place, Place, Kind)>,
+    /// Those of the current object's stored definitions.
+    recorded: Vec<Dependency>,
+}
+
+/// The number of the rule by which PostgreSQL knows a view's query.
+fn rule_of(view: ObjectId) -> ObjectId {
+    view | FIRST_OF_INDEX
+}
+
+impl Dependencies<'_> {
+    fn add(&mut self, from: Place, to: Place, kind: Kind) {
+        self.all.insert((from, to, kind));
+    }
+
+    /// Adds the dependencies of a stored definition. A relation is listed as a whole only if none of its columns is.
+    fn add_recorded(&mut self, from: Place, dependent: Dependent, of_columns: &[Kind]) {
+        let mut recorded = self.recorded.clone();
+        recorded.retain(|dependency| dependency.dependent == dependent);
+        for &Dependency { object, column, .. } in &recorded {
+            let class = match self.environment.catalog.object(object) {
+                Some(other) => class_of(other),
+                None if object >= FIRST_OF_INDEX => CONSTRAINT,
+                // PostgreSQL's own objects are always there.
+                None => continue,
+            };
+            match column {
+                Some(column) => {
+                    of_columns.iter().for_each(|kind| self.add(from, (class, object, column), *kind))
+                }
+                None if recorded.iter().any(|other| other.object == object && other.column.is_some()) => {}
+                None => self.add(from, (class, object, 0), Kind::Normal),
+            }
+        }
+    }
+
+    /// Built-in objects always exist, so no dependency on them is listed.
+    fn add_type(&mut self, from: Place, ty: u32) {
+        if ty >= FIRST_ID {
+            self.add(from, (TYPE, ty, 0), Kind::Normal);
+        }
+    }
+
+    fn add_object(&mut self, from: Place, id: ObjectId) {
+        if let Some(object) = self.environment.catalog.object(id) {
+            self.add(from, (class_of(object), id, 0), Kind::Normal);
+        }
+    }
+
+    fn default(&mut self, relation: ObjectId, column: u32, kind: Kind) {
+        let default = (DEFAULT, default_number(relation, column), 0);
+        self.add(default, (CLASS, relation, column), kind);
+        self.add_recorded(default, Dependent::Default(column), &[]);
+        self.add_recorded(default, Dependent::Generated(column), &[Kind::Normal]);
+    }
+
+    fn index(&mut self, table: &Table, index: &Index) {
+        let mut place = (CLASS, index.id, 0);
+        if let Some(parent) = index.parent {
+            self.add(place, (CLASS, parent, 0), Kind::Partition);
+        }
+        if index.is_constraint {
+            let constraint = (CONSTRAINT, constraint_of(index), 0);
+            self.add(place, constraint, Kind::Internal);
+            place = constraint;
+        }
+        for column in index.needs() {
+            let computed = table.column(column).filter(|column| column.is_computed());
+            self.add(place, (CLASS, table.id, if computed.is_some() { 0 } else { column }), Kind::Automatic);
+            self.add_recorded(
+                place,
+                Dependent::Generated(computed.map_or(0, |column| column.id)),
+                &[Kind::Automatic],
+            );
+        }
+    }
+
+    fn constraint(&mut self, constraint: Constraint<'_>) {
+        let (catalog, owner) = (&self.environment.catalog, constraint.owner.id());
+        let (place, dependent) = ((CONSTRAINT, constraint.id, 0), Dependent::Check(constraint.id));
+        if let Some(parent) = constraint.parent(catalog) {
+            self.add(place, (CONSTRAINT, parent, 0), Kind::Partition);
+        }
+        match constraint.rule {
+            Rule::Key(..) => {}
+            Rule::Trigger(trigger) => self.add(place, (TRIGGER, trigger.id, 0), Kind::Internal),
+            Rule::Domain(..) => {
+                self.add(place, (TYPE, owner, 0), Kind::Automatic);
+                self.add_recorded(place, dependent, &[]);
+            }
+            Rule::Check(..) => {
+                if !self
+                    .recorded
+                    .iter()
+                    .any(|dependency| dependency.dependent == dependent && dependency.column.is_some())
+                {
+                    self.add(place, (CLASS, owner, 0), Kind::Automatic);
+                }
+                self.add_recorded(place, dependent, &[Kind::Automatic, Kind::Normal]);
+            }
+            Rule::ForeignKey(_, key) => {
+                key.columns
+                    .iter()
+                    .for_each(|column| self.add(place, (CLASS, owner, *column), Kind::Automatic));
+                key.to_columns
+                    .iter()
+                    .for_each(|column| self.add(place, (CLASS, key.to, *column), Kind::Normal));
+                if let Some(index) = constraint.index(catalog) {
+                    self.add(place, (CLASS, index.id, 0), Kind::Normal);
+                }
+            }
+        }
+    }
+
+    fn table(&mut self, table: &Table) {
+        let place = (CLASS, table.id, 0);
+        for column in table.visible_columns().filter(|column| default_of(column).is_some()) {
+            self.default(
+                table.id,
+                column.id,
+                if column.generated.is_some() { Kind::Internal } else { Kind::Automatic },
+            );
+        }
+        table.all_indexes().for_each(|index| self.index(table, index));
+        for parent in &table.parents {
+            self.add(
+                place,
+                (CLASS, *parent, 0),
+                if table.is_partition() { Kind::Automatic } else { Kind::Normal },
+            );
+        }
+        for column in table.partition_columns() {
+            self.add_recorded(place, Dependent::Generated(*column), &[]);
+        }
+        for policy in &table.security.policies {
+            self.add((POLICY, policy.id, 0), place, Kind::Automatic);
+            self.add_recorded((POLICY, policy.id, 0), Dependent::Policy(policy.id), &[Kind::Normal]);
+        }
+        self.add_type(place, table.of_type.unwrap_or(0));
+    }
+
+    fn user_type(&mut self, own: &UserType) {
+        let place = (TYPE, own.id, 0);
+        self.add_recorded(place, Dependent::Default(0), &[]);
+        if let Some(multirange) = own.multirange() {
+            self.add((TYPE, multirange.id, 0), place, Kind::Internal);
+            self.add((TYPE, multirange.array_id, 0), (TYPE, multirange.id, 0), Kind::Internal);
+        }
+    }
+
+    /// Adds the types that an object defines, and those of its columns.
+    fn types(&mut self, object: &Object) {
+        let [id, array_id, ..] = object.defined_types()[..] else { return };
+        let (place, relation) = ((TYPE, id, 0), relation_of(object));
+        self.add((TYPE, array_id, 0), place, Kind::Internal);
+        if id != object.id() {
+            self.add(place, (CLASS, relation, 0), Kind::Internal);
+        } else if id != relation {
+            self.add((CLASS, relation, 0), place, Kind::Internal);
+        }
+        for (number, _, ty) in object.type_members() {
+            self.add_type(if number == 0 { place } else { (CLASS, relation, number) }, ty.oid());
+        }
+    }
+
+    fn object(&mut self, object: &Object) {
+        self.recorded = trandb_sql_planner::bind::dependencies(object, self.environment).into_owned();
+        let place = (class_of(object), object.id(), 0);
+        if let Some((schema, _)) = object.qualified_name().filter(|(schema, _)| *schema >= FIRST_ID) {
+            self.add(place, (SCHEMA, schema, 0), Kind::Normal);
+        }
+        self.types(object);
+        Constraint::of(object).into_iter().for_each(|constraint| self.constraint(constraint));
+        for trigger in object.triggers() {
+            let from = (TRIGGER, trigger.id, 0);
+            self.add(from, place, Kind::Automatic);
+            self.add_object(from, trigger.function);
+            self.add_recorded(from, Dependent::Trigger(trigger.id), &[Kind::Normal]);
+            if let Some(parent) = trigger.parent {
+                self.add(from, (TRIGGER, parent, 0), Kind::Partition);
+            }
+        }
+        if object.is_graph() {
+            self.add_recorded(place, Dependent::Query, &[Kind::Normal]);
+        } else if object.query().is_some() {
+            let rule = (RULE, rule_of(object.id()), 0);
+            self.add(rule, place, Kind::Internal);
+            self.add_recorded(rule, Dependent::Query, &[Kind::Normal]);
+        }
+
+        match object {
+            Object::Table(table) => self.table(table),
+            Object::View(view) => {
+                view.defaults.iter().for_each(|(column, _)| self.default(view.id, *column, Kind::Automatic))
+            }
+            Object::Sequence(sequence) if let Some((table, column)) = sequence.owner => {
+                let identity =
+                    self.environment.catalog.table(table).and_then(|table| table.column(column)?.identity);
+                self.add(place, (CLASS, table, column), identity.map_or(Kind::Automatic, |_| Kind::Internal));
+            }
+            Object::Type(own) => self.user_type(own),
+            Object::Function(routine) => {
+                routine.type_ids().for_each(|ty| self.add_type(place, ty));
+                self.add_recorded(place, Dependent::Query, &[Kind::Normal]);
+                self.add_recorded(place, Dependent::Default(0), &[]);
+                routine.needs.iter().for_each(|id| self.add_object(place, *id));
+            }
+            _ => {}
+        }
+    }
+
+    fn extensions(&mut self) {
+        for object in super::graphs::undumpable(&self.environment.catalog) {
+            self.add((class_of(object), object.id(), 0), (EXTENSION, PLPGSQL.id, 0), Kind::Extension);
+        }
+        for (extension, installed) in self.environment.catalog.extensions() {
+            let place = (EXTENSION, extension.id, 0);
+            self.add_object(place, installed.schema);
+            for ty in Type::all().filter(|ty| ty.extension() == Some(extension.name)) {
+                self.add((TYPE, ty.oid(), 0), place, Kind::Extension);
+            }
+            for table in super::all().filter(|table| table.extension() == Some(extension.name)) {
+                self.add((CLASS, table.id, 0), place, Kind::Extension);
+                if table.schema == TIMESCALEDB_INFORMATION {
+                    self.add((SCHEMA, table.schema, 0), place, Kind::Extension);
+                }
+            }
+        }
+    }
+}
+
+fn dependencies(environment: &Environment) -> BTreeSet<(Place, Place, Kind)> {
+    let mut found = Dependencies { environment, all: BTreeSet::new(), recorded: Vec::new() };
+    environment.catalog.objects().for_each(|object| found.object(object));
+    found.extensions();
+    found.all
+}
+
+pub(super) const TABLES: &[Definition] = &[
+    computed! {
+        2608 PG_CATALOG.pg_depend(environment, _)
+        for (from, to, kind) in dependencies(environment);
+        classid: Oid = from.0,
+        objid: Oid = from.1,
+        objsubid: Int4 = from.2,
+        refclassid: Oid = to.0,
+        refobjid: Oid = to.1,
+        refobjsubid: Int4 = to.2,
+        deptype: OneChar = char::from(kind as u8),
+    },
+    computed! {
+        2618 PG_CATALOG.pg_rewrite(_, catalog)
+        for view in catalog.objects().filter(|object| object.query().is_some() && !object.is_graph());
+        oid: Oid = rule_of(view.id()),
+        rulename: Name = "_RETURN",
+        ev_class: Oid = view.id(),
+        ev_type: OneChar = '1',
+        ev_enabled: OneChar = 'O',
+        is_instead: Bool = true,
+        ev_qual: Text,
+        ev_action: Text = view.query(),
+    },
+];

@@ -1,0 +1,159 @@
+//! `pg_index`, `pg_indexes`, `pg_am` and `pg_opclass`.
+
+use super::attributes::collation_oid;
+use super::definition::{Definition, computed};
+use super::rows::{HEAP, vector};
+use std::collections::BTreeMap;
+use trandb_sql_catalog::catalog::{
+    Catalog, Column, Deferral, Index, IndexMethod, IndexOptions, PG_CATALOG, ReplicaIdentity, Table,
+};
+use trandb_sql_expr::functions::definitions::{index_definition, is_primary, is_unique};
+use trandb_sql_expr::functions::system::OWNER;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::types::Type::{Bool, Int2, Int2Vector, Name, Oid, OidVector, OneChar, Regproc, Text};
+use trandb_sql_types::value::Value;
+
+/// Returns the OID and the name of the B-tree operator class of a type. It has the OID of the type that it takes.
+pub fn operator_class(ty: Type) -> (u32, String) {
+    let input = match ty {
+        Type::Varchar => Text,
+        Type::Cidr => Type::Inet,
+        Type::Array(_) => Type::AnyArray,
+        Type::Enum(_) => Type::AnyEnum,
+        Type::Range(_) => Type::AnyRange,
+        Type::Multirange(_) => Type::AnyMultirange,
+        Type::Composite(_) => Type::Record,
+        other => other,
+    };
+    (input.oid(), format!("{}_ops", input.catalog_name().trim_start_matches("any")))
+}
+
+/// A row of `pg_opclass`.
+struct KeyClass {
+    id: u32,
+    name: String,
+    method: IndexMethod,
+    input: u32,
+    is_default: bool,
+}
+
+fn key_class(ty: Type, options: &IndexOptions, position: usize) -> KeyClass {
+    let ((input, name), method, class) = (operator_class(ty), options.method, options.class(position));
+    KeyClass {
+        id: (method as u32) << 24 | (class as u32) << 16 | input,
+        name: class.name(method).map_or(name, str::to_owned),
+        method,
+        input,
+        is_default: options.shown_class(position).is_none(),
+    }
+}
+
+fn keys<'a>(table: &'a Table, index: &'a Index) -> impl Iterator<Item = &'a Column> {
+    index.columns.iter().filter_map(|part| table.column(part.column))
+}
+
+fn key_classes<'a>(table: &'a Table, index: &'a Index) -> impl Iterator<Item = KeyClass> {
+    keys(table, index).enumerate().map(|(position, column)| key_class(column.ty(), &index.options, position))
+}
+
+/// Returns the B-tree classes of all types, and the other classes that indexes use.
+fn all_classes(catalog: &Catalog) -> impl Iterator<Item = KeyClass> {
+    let ordered = catalog
+        .built_in_types()
+        .filter(|ty| !ty.is_pseudo() && ty.check_ordering().is_ok())
+        .chain([Type::AnyArray, Type::AnyEnum, Type::Record]);
+    let used = each_index(catalog).flat_map(|(table, index)| key_classes(table, index));
+    let all = ordered.map(|ty| key_class(ty, &IndexOptions::default(), 0)).chain(used);
+    all.map(|class| (class.id, class)).collect::<BTreeMap<_, _>>().into_values()
+}
+
+pub(super) fn each_index(catalog: &Catalog) -> impl Iterator<Item = (&Table, &Index)> {
+    catalog.tables().flat_map(|table| table.all_indexes().map(move |index| (&**table, index)))
+}
+
+fn column_numbers(table: &Table, index: &Index) -> Value {
+    let numbers = keys(table, index).map(|column| if column.is_computed() { 0 } else { column.id });
+    vector(numbers.chain(index.options.include.iter().copied()).map(i64::from))
+}
+
+fn collations(table: &Table, index: &Index) -> Value {
+    vector(keys(table, index).map(|column| collation_oid(column.ty(), column.collation.as_deref()).into()))
+}
+
+fn directions(index: &Index) -> Value {
+    vector(
+        index
+            .columns
+            .iter()
+            .map(|part| i64::from(part.descending) + 2 * i64::from(part.descending != part.moves_nulls)),
+    )
+}
+
+fn expressions(table: &Table, index: &Index) -> Option<String> {
+    let texts = keys(table, index)
+        .filter(|column| column.is_computed())
+        .filter_map(|column| column.generated.clone());
+    texts.reduce(|all, next| format!("{all}, {next}"))
+}
+
+fn methods() -> impl Iterator<Item = (u32, &'static str)> {
+    std::iter::once((HEAP, "heap")).chain(IndexMethod::ALL.map(|method| (method.oid(), method.name())))
+}
+
+pub(super) const TABLES: &[Definition] = &[
+    computed! {
+        2610 PG_CATALOG.pg_index(_, catalog)
+        for (table, index) in each_index(catalog);
+        indexrelid: Oid = index.id,
+        indrelid: Oid = table.id,
+        indnatts: Int2 = index.columns.len() + index.options.include.len(),
+        indnkeyatts: Int2 = index.columns.len(),
+        indisunique: Bool = is_unique(index),
+        indnullsnotdistinct: Bool = index.options.nulls_not_distinct,
+        indisprimary: Bool = is_primary(table, index),
+        indisexclusion: Bool = false,
+        indimmediate: Bool = index.deferral == Deferral::Never,
+        indisclustered: Bool = table.clustered_on == Some(index.id),
+        indisvalid: Bool = !index.is_building && catalog.is_index_valid(table, index),
+        indcheckxmin: Bool = false,
+        indisready: Bool = !index.is_building,
+        indislive: Bool = true,
+        indisreplident: Bool = table.replica_identity == ReplicaIdentity::Index(index.id),
+        indkey: Int2Vector = column_numbers(table, index),
+        indcollation: OidVector = collations(table, index),
+        indclass: OidVector = vector(key_classes(table, index).map(|class| class.id.into())),
+        indoption: Int2Vector = directions(index),
+        indexprs: Text = expressions(table, index),
+        indpred: Text = index.only_if.and_then(|id| table.column(id)?.generated.as_ref()),
+    },
+    computed! {
+        12_005 PG_CATALOG.pg_indexes(environment, catalog)
+        for (table, index) in each_index(catalog);
+        schemaname: Name = catalog.schema_name(table.schema),
+        tablename: Name = table.name,
+        indexname: Name = index.name,
+        tablespace: Name,
+        indexdef: Text = index_definition(table, index, false, environment),
+    },
+    computed! {
+        2601 PG_CATALOG.pg_am(_, _)
+        for (id, name) in methods();
+        oid: Oid = id,
+        amname: Name = name,
+        amhandler: Regproc = 0,
+        amtype: OneChar = if id == HEAP { 't' } else { 'i' },
+    },
+    computed! {
+        2616 PG_CATALOG.pg_opclass(_, catalog)
+        for class in all_classes(catalog);
+        oid: Oid = class.id,
+        opcmethod: Oid = class.method.oid(),
+        opcname: Name = class.name,
+        opcnamespace: Oid = PG_CATALOG,
+        opcowner: Oid = OWNER,
+        opcfamily: Oid = 0,
+        opcintype: Oid = class.input,
+        opcdefault: Bool = class.is_default,
+        opckeytype: Oid = 0,
+    },
+];

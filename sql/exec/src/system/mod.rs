@@ -1,0 +1,150 @@
+//! `pg_catalog` and `information_schema`. Their rows are computed from the catalog when a query reads them.
+
+mod absent;
+mod activity;
+mod advisor;
+mod aggregates;
+mod attributes;
+mod code;
+mod constraints;
+mod continuous;
+mod data_types;
+mod databases;
+mod definition;
+mod depend;
+mod extensions;
+mod graphs;
+pub(crate) mod hypertables;
+mod indexes;
+pub mod jobs;
+mod partition;
+mod pg;
+mod policies;
+mod privileges;
+mod relations;
+mod roles;
+mod routines;
+mod rows;
+mod shared_dependencies;
+mod spatial;
+mod standard;
+mod statements;
+mod statistics;
+mod triggers;
+mod views;
+
+pub(crate) use activity::rows_of;
+pub use activity::signal;
+pub use indexes::operator_class;
+
+use definition::Definition;
+use std::sync::LazyLock;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Routine, SystemTable, Table, UserType};
+use trandb_sql_expr::functions::{Environment, Introspection};
+use trandb_sql_planner::bind::{Stored, check_domain, shown_expression, shown_query};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::{Row, Value};
+
+fn all() -> impl Iterator<Item = &'static SystemTable> {
+    definitions().map(|definition| &definition.table)
+}
+
+fn definitions() -> impl Iterator<Item = &'static Definition> {
+    [
+        relations::TABLES,
+        attributes::TABLES,
+        indexes::TABLES,
+        constraints::TABLES,
+        data_types::TABLES,
+        aggregates::TABLES,
+        partition::TABLES,
+        privileges::TABLES,
+        policies::TABLES,
+        databases::TABLES,
+        pg::TABLES,
+        depend::TABLES,
+        shared_dependencies::TABLES,
+        standard::TABLES,
+        graphs::TABLES,
+        absent::TABLES,
+        activity::TABLES,
+        advisor::TABLES,
+        roles::TABLES,
+        code::TABLES,
+        statements::TABLES,
+        statistics::TABLES,
+        views::TABLES,
+        hypertables::TABLES,
+        spatial::TABLES,
+        jobs::TABLES,
+        continuous::TABLES,
+    ]
+    .into_iter()
+    .flatten()
+}
+
+/// Returns a catalog that has only the system tables.
+pub fn empty_catalog() -> Catalog {
+    static TABLES: LazyLock<Vec<&SystemTable>> = LazyLock::new(|| all().collect());
+    Catalog::new(&TABLES)
+}
+
+/// Describes the catalog to the layers beneath the binder.
+#[derive(Debug)]
+pub struct Describer;
+
+impl Introspection for Describer {
+    fn shown_query(&self, text: &str, environment: &Environment) -> String {
+        extensions::qualified(&shown_query(text, environment), environment)
+    }
+
+    fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String {
+        extensions::qualified(&shown_expression(text, table, environment), environment)
+    }
+
+    fn shown_trigger_condition(&self, text: &str, table: &Table, environment: &Environment) -> String {
+        extensions::qualified(&Stored::Trigger(table).shown(text, environment), environment)
+    }
+
+    fn shown_body(&self, routine: &Routine, environment: &Environment) -> String {
+        extensions::qualified(&Stored::Body(routine).shown(&routine.body, environment), environment)
+    }
+
+    fn check_domain(&self, domain: &UserType, value: &Value, environment: &Environment) -> Result<()> {
+        check_domain(domain, value, environment)
+    }
+
+    fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row> {
+        definitions()
+            .find(|definition| definition.table == *table)
+            .map(|definition| (definition.rows)(environment))
+            .unwrap_or_default()
+    }
+}
+
+fn text(text: impl Into<String>) -> Value {
+    Value::text(text.into())
+}
+
+fn optional(value: Option<impl Into<String>>) -> Value {
+    value.map_or(Value::Null, text)
+}
+
+fn id(id: ObjectId) -> Value {
+    Value::Int(id.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn tables_and_schemas_have_distinct_oids_and_names() {
+        let mut ids: BTreeSet<_> = empty_catalog().schemas().into_iter().map(|(id, _)| id).collect();
+        let mut names = BTreeSet::new();
+        for table in all() {
+            assert!(ids.insert(table.id) && names.insert(table.name), "{}", table.name);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! `pg_inherits` and `pg_partitioned_table`.
+
+use super::pg::table;
+use super::{Definition, id, operator_class, optional, text};
+use trandb_sql_catalog::catalog::{Column, Table};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::types::Type::{self, Bool, Int2, Int2Vector, Int4, Oid, OidVector, OneChar, Text};
+use trandb_sql_types::value::{Row, Value, from_text};
+
+const DEFAULT_COLLATION: u32 = 100;
+
+pub(super) const TABLES: &[Definition] = &[
+    table(
+        2611,
+        "pg_inherits",
+        &[("inhrelid", Oid), ("inhparent", Oid), ("inhseqno", Int4), ("inhdetachpending", Bool)],
+        inherits,
+    ),
+    table(
+        3350,
+        "pg_partitioned_table",
+        &[
+            ("partrelid", Oid),
+            ("partstrat", OneChar),
+            ("partnatts", Int2),
+            ("partdefid", Oid),
+            ("partattrs", Int2Vector),
+            ("partclass", OidVector),
+            ("partcollation", OidVector),
+            ("partexprs", Text),
+        ],
+        |environment| {
+            environment.catalog.tables().filter_map(|table| partitioned(table, environment)).collect()
+        },
+    ),
+];
+
+fn inherits(environment: &Environment) -> Vec<Row> {
+    let row = |child, parent, number| vec![id(child), id(parent), Value::Int(number), Value::Bool(false)];
+    let mut rows = Vec::new();
+    for table in environment.catalog.tables() {
+        rows.extend(table.parents.iter().zip(1..).map(|(parent, number)| row(table.id, *parent, number)));
+        rows.extend(table.all_indexes().filter_map(|index| Some(row(index.id, index.parent?, 1))));
+    }
+    rows
+}
+
+fn partitioned(table: &Table, environment: &Environment) -> Option<Row> {
+    let key = table.partition_key.as_ref()?;
+    let columns = || key.columns.iter().filter_map(|id| table.column(*id));
+    let vector = |ty: Type, number: fn(&Column) -> u32| {
+        from_text(&columns().map(|column| number(column).to_string()).collect::<Vec<_>>().join(" "), ty).ok()
+    };
+    Some(vec![
+        id(table.id),
+        text(&key.strategy.name()[..1]),
+        Value::Int(key.columns.len() as i64),
+        id(environment.catalog.partitions(table).ok()?.default_partition().map_or(0, |default| default.id)),
+        vector(Int2Vector, |column| if column.is_visible() { column.id } else { 0 })?,
+        vector(OidVector, |column| operator_class(column.ty()).0)?,
+        vector(OidVector, |column| if column.ty().is_text() { DEFAULT_COLLATION } else { 0 })?,
+        optional(
+            columns()
+                .filter_map(|column| column.generated.clone())
+                .reduce(|all, next| format!("{all}, {next}")),
+        ),
+    ])
+}

@@ -1,0 +1,290 @@
+//! `pg_class`, `pg_namespace`, and the views that list relations.
+
+use super::definition::{Definition, computed};
+use super::pg::{ACL, TEXTS};
+use super::rows::HEAP;
+use std::collections::BTreeSet;
+use trandb_sql_catalog::catalog::{
+    Catalog, Index, Object, PG_CATALOG, ReplicaIdentity, Sequence, TEMPORARY, TIMESCALEDB_INFORMATION, Table,
+    TableStatistics, TypeKind, View,
+};
+use trandb_sql_expr::functions::access::{acl_value, owner_name_of, owner_oid};
+use trandb_sql_expr::functions::definitions::classes::{SCHEMA, relation_of};
+use trandb_sql_expr::functions::partition::bound_text;
+use trandb_sql_types::types::Type::{Bool, Float4, Int2, Int4, Int8, Name, Oid, OneChar, Regtype, Text};
+
+/// A row of `pg_class`.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Class<'a> {
+    pub(super) id: u32,
+    pub(super) name: &'a str,
+    pub(super) schema: u32,
+    pub(super) kind: char,
+    /// The record that defines it: for an index, its table. None for a system table.
+    pub(super) object: Option<&'a Object>,
+    pub(super) table: Option<&'a Table>,
+    pub(super) index: Option<&'a Index>,
+    columns: usize,
+}
+
+fn of_object(object: &Object) -> Vec<Class<'_>> {
+    let class =
+        Class { id: relation_of(object), schema: object.schema(), object: Some(object), ..Class::default() };
+    match object {
+        Object::Table(table) => {
+            let (kind, index_kind) = if table.is_partitioned() {
+                ('p', 'I')
+            } else {
+                (if table.holds.is_some() { 'm' } else { 'r' }, 'i')
+            };
+            let indexes = table.all_indexes().map(|index| {
+                let columns = index.columns.len() + index.options.include.len();
+                Class {
+                    id: index.id,
+                    name: &index.name,
+                    kind: index_kind,
+                    index: Some(index),
+                    columns,
+                    ..class
+                }
+            });
+            let columns = last_column(table) as usize;
+            std::iter::once(Class { name: &table.name, kind, table: Some(table), columns, ..class })
+                .chain(indexes)
+                .collect()
+        }
+        Object::View(view) => {
+            vec![Class {
+                name: &view.name,
+                kind: if object.is_graph() { 'g' } else { 'v' },
+                columns: view.columns.len(),
+                ..class
+            }]
+        }
+        Object::Sequence(sequence) => vec![Class { name: &sequence.name, kind: 'S', columns: 3, ..class }],
+        Object::Type(own) if let TypeKind::Composite { attributes, .. } = &own.kind => {
+            vec![Class { name: &own.name, kind: 'c', columns: attributes.len(), ..class }]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the number of the last column that `pg_attribute` lists.
+pub(super) fn last_column(table: &Table) -> u32 {
+    table.columns.iter().filter(|column| !column.is_hidden).map(|column| column.id).max().unwrap_or(0)
+}
+
+pub(super) fn classes(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
+    let system = catalog.system_tables().map(|table| {
+        let kind = if table.schema == PG_CATALOG { 'r' } else { 'v' };
+        Class {
+            id: table.id,
+            name: table.name,
+            schema: table.schema,
+            kind,
+            columns: table.columns.len(),
+            ..Class::default()
+        }
+    });
+    system.chain(catalog.objects().flat_map(of_object))
+}
+
+pub(super) fn views(catalog: &Catalog) -> impl Iterator<Item = &View> {
+    catalog
+        .objects()
+        .filter(|object| !object.is_graph())
+        .filter_map(|object| if let Object::View(view) = object { Some(&**view) } else { None })
+}
+
+pub(super) fn sequences(catalog: &Catalog) -> impl Iterator<Item = &Sequence> {
+    catalog
+        .objects()
+        .filter_map(|object| if let Object::Sequence(sequence) = object { Some(&**sequence) } else { None })
+}
+
+/// Pairs each relation with whether it has triggers. PostgreSQL checks a foreign key by triggers on both tables.
+fn with_triggers(catalog: &Catalog) -> impl Iterator<Item = (Class<'_>, bool)> {
+    let keys =
+        catalog.tables().flat_map(|table| table.foreign_keys.iter().flat_map(|key| [table.id, key.to]));
+    let triggered: BTreeSet<u32> = keys.chain(catalog.triggers().map(|(object, _)| object.id())).collect();
+    classes(catalog).map(move |class| (class, triggered.contains(&class.id)))
+}
+
+impl<'a> Class<'a> {
+    pub(super) fn record_id(self) -> u32 {
+        self.object.map_or(self.id, Object::id)
+    }
+
+    fn is(self, test: impl FnOnce(&Table) -> bool) -> bool {
+        self.table.is_some_and(test)
+    }
+
+    fn row_type(self) -> u32 {
+        self.object
+            .filter(|_| self.index.is_none())
+            .and_then(|object| object.defined_types().first().copied())
+            .unwrap_or(0)
+    }
+
+    fn method(self) -> u32 {
+        self.index
+            .map_or(if matches!(self.kind, 'r' | 'm') { HEAP } else { 0 }, |index| index.options.method.oid())
+    }
+
+    /// It changes when the rows are rewritten into a new keyspace.
+    fn file_node(self) -> u32 {
+        let keyspace = self.index.or(self.table.map(|table| &table.rows)).map(|index| &*index.keyspace);
+        let number =
+            keyspace.and_then(|name| name.rsplit(|sign: char| !sign.is_ascii_digit()).next()?.parse().ok());
+        if matches!(self.kind, 'v' | 'g' | 'c' | 'p' | 'I') { 0 } else { number.unwrap_or(self.id) }
+    }
+
+    fn persistence(self) -> char {
+        match self.object {
+            _ if self.schema == TEMPORARY => 't',
+            Some(Object::Table(table)) if table.is_unlogged => 'u',
+            Some(Object::Sequence(sequence)) if sequence.is_unlogged => 'u',
+            _ => 'p',
+        }
+    }
+
+    fn replica_identity(self) -> char {
+        match self.table.map(|table| &table.replica_identity) {
+            Some(ReplicaIdentity::Default) => 'd',
+            Some(ReplicaIdentity::Full) => 'f',
+            Some(ReplicaIdentity::Index(_)) => 'i',
+            Some(ReplicaIdentity::Nothing) | None => 'n',
+        }
+    }
+
+    fn options(self) -> Option<&'a Vec<(String, String)>> {
+        match (self.index, self.object?) {
+            (Some(index), _) => Some(&index.options.parameters),
+            (_, Object::View(view)) => Some(&view.options),
+            _ => Some(&self.table?.options),
+        }
+    }
+
+    fn statistics(self) -> Option<&'a TableStatistics> {
+        self.table?.statistics.as_deref()
+    }
+}
+
+pub(super) const TABLES: &[Definition] = &[
+    computed! {
+        1259 PG_CATALOG.pg_class(environment, catalog)
+        for (class, has_triggers) in with_triggers(catalog);
+        oid: Oid = class.id,
+        relname: Name = class.name,
+        relnamespace: Oid = class.schema,
+        reltype: Oid = class.row_type(),
+        reloftype: Oid = class.table.and_then(|table| table.of_type).unwrap_or(0),
+        relowner: Oid = owner_oid(class.record_id(), environment),
+        relam: Oid = class.method(),
+        relfilenode: Oid = class.file_node(),
+        reltablespace: Oid = 0,
+        relpages: Int4 = class.statistics().map_or(0, |known| known.pages() as i64),
+        reltuples: Float4 = class.statistics().map_or(-1.0, |known| known.rows as f64),
+        relallvisible: Int4 = 0,
+        reltoastrelid: Oid = 0,
+        relhasindex: Bool = class.is(|table| table.all_indexes().next().is_some()),
+        relisshared: Bool = false,
+        relpersistence: OneChar = class.persistence(),
+        relkind: OneChar = class.kind,
+        relnatts: Int2 = class.columns,
+        relchecks: Int2 = class.table.map_or(0, |table| table.checks.len()),
+        relhasrules: Bool = matches!(class.kind, 'v' | 'm'),
+        relhastriggers: Bool = has_triggers,
+        relhassubclass: Bool = class.kind != 'i' && catalog.has_children(class.record_id()),
+        relrowsecurity: Bool = class.is(|table| table.security.is_enabled),
+        relforcerowsecurity: Bool = class.is(|table| table.security.is_forced),
+        relispopulated: Bool = !class.is(|table| table.holds.as_ref().is_some_and(|held| !held.is_there)),
+        relreplident: OneChar = class.replica_identity(),
+        relispartition: Bool =
+            class.index.map_or(class.is(Table::is_partition), |index| index.parent.is_some()),
+        relrewrite: Oid = 0,
+        relfrozenxid: Oid = 0,
+        relminmxid: Oid = 0,
+        relacl: ACL = catalog.object(class.id).map(|_| acl_value(class.id, environment)),
+        reloptions: TEXTS = class.options(),
+        relpartbound: Text = class.table.and_then(|table| bound_text(table, catalog)),
+    },
+    computed! {
+        2615 PG_CATALOG.pg_namespace(environment, catalog)
+        for (id, name) in catalog.schemas();
+        oid: Oid = id,
+        nspname: Name = name,
+        nspowner: Oid = owner_oid(id, environment),
+        nspacl: ACL = acl_value(id, environment),
+    },
+    computed! {
+        3394 PG_CATALOG.pg_init_privs(environment, catalog)
+        for (id, class, column, acl) in std::iter::once(PG_CATALOG)
+            .chain(catalog.has_extension("timescaledb").then_some(TIMESCALEDB_INFORMATION))
+            .map(|schema| (schema, SCHEMA, 0, acl_value(schema, environment)))
+            .chain(super::graphs::undumpable_privileges(environment));
+        objoid: Oid = id,
+        classoid: Oid = class,
+        objsubid: Int4 = column,
+        privtype: OneChar = 'i',
+        initprivs: ACL = acl,
+    },
+    computed! {
+        2224 PG_CATALOG.pg_sequence(_, catalog)
+        for sequence in sequences(catalog);
+        seqrelid: Oid = sequence.id,
+        seqtypid: Oid = sequence.type_id,
+        seqstart: Int8 = sequence.start,
+        seqincrement: Int8 = sequence.increment,
+        seqmax: Int8 = sequence.max,
+        seqmin: Int8 = sequence.min,
+        seqcache: Int8 = sequence.cache,
+        seqcycle: Bool = sequence.cycles,
+    },
+    computed! {
+        12_030 PG_CATALOG.pg_sequences(environment, catalog)
+        for sequence in sequences(catalog);
+        schemaname: Name = catalog.schema_name(sequence.schema),
+        sequencename: Name = sequence.name,
+        sequenceowner: Name = owner_name_of(sequence.id, environment),
+        data_type: Regtype = sequence.type_id,
+        start_value: Int8 = sequence.start,
+        min_value: Int8 = sequence.min,
+        max_value: Int8 = sequence.max,
+        increment_by: Int8 = sequence.increment,
+        cycle: Bool = sequence.cycles,
+        cache_size: Int8 = sequence.cache,
+        last_value: Int8,
+    },
+    computed! {
+        12_003 PG_CATALOG.pg_tables(environment, catalog)
+        for (class, has_triggers) in with_triggers(catalog).filter(|(class, _)| class.is(|table| table.holds.is_none()));
+        schemaname: Name = catalog.schema_name(class.schema),
+        tablename: Name = class.name,
+        tableowner: Name = owner_name_of(class.id, environment),
+        tablespace: Name,
+        hasindexes: Bool = class.is(|table| table.all_indexes().next().is_some()),
+        hasrules: Bool = false,
+        hastriggers: Bool = has_triggers,
+        rowsecurity: Bool = class.is(|table| table.security.is_enabled),
+    },
+    computed! {
+        12_006 PG_CATALOG.pg_matviews(environment, catalog)
+        for (table, held) in catalog.tables().filter_map(|table| Some((table, table.holds.as_ref()?)));
+        schemaname: Name = catalog.schema_name(table.schema),
+        matviewname: Name = table.name,
+        matviewowner: Name = owner_name_of(table.id, environment),
+        tablespace: Name,
+        hasindexes: Bool = table.all_indexes().next().is_some(),
+        ispopulated: Bool = held.is_there,
+        definition: Text = environment.shown_query(&held.query),
+    },
+    computed! {
+        12_004 PG_CATALOG.pg_views(environment, catalog)
+        for view in views(catalog);
+        schemaname: Name = catalog.schema_name(view.schema),
+        viewname: Name = view.name,
+        viewowner: Name = owner_name_of(view.id, environment),
+        definition: Text = environment.shown_query(&view.query),
+    },
+];

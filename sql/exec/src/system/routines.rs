@@ -1,0 +1,128 @@
+//! The rows of `pg_proc` and `pg_language`.
+
+use super::rows::{flag, int, vector};
+use super::{id, text};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::routines::{Language, Mode};
+use trandb_sql_catalog::catalog::{BuiltInTrigger, PG_CATALOG, Routine, Volatility};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::access::{acl_value, owner_oid};
+use trandb_sql_expr::functions::routines::standard_body;
+use trandb_sql_expr::functions::system::OWNER;
+use trandb_sql_planner::bind::routines::variadic_element;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::{Array, Row, Value};
+
+/// The OIDs of the languages.
+const INTERNAL: u32 = 12;
+const SQL: u32 = 14;
+pub(super) const PLPGSQL: u32 = 13_540;
+
+pub(super) fn languages(_: &Environment) -> Vec<Row> {
+    let row = |(oid, name)| {
+        vec![
+            id(oid),
+            text(name),
+            id(OWNER),
+            flag(oid == PLPGSQL),
+            flag(oid != INTERNAL),
+            id(0),
+            id(0),
+            id(0),
+            Value::Null,
+        ]
+    };
+    [(INTERNAL, "internal"), (SQL, "sql"), (PLPGSQL, "plpgsql")].map(row).into()
+}
+
+fn array_if(is_shown: bool, elements: impl Iterator<Item = Value>) -> Value {
+    if is_shown { Value::Array(Arc::new(Array::of(elements.collect()))) } else { Value::Null }
+}
+
+fn mode_code(mode: Mode) -> Value {
+    text(match mode {
+        Mode::In => "i",
+        Mode::Out => "o",
+        Mode::InOut => "b",
+        Mode::Variadic => "v",
+        Mode::Table => "t",
+    })
+}
+
+fn row(routine: &Routine, environment: &Environment) -> Row {
+    let (all, standard_body) = (routine.all_parameters(), standard_body(routine, environment));
+    let has_modes = all.iter().any(|parameter| parameter.mode != Mode::In);
+    let defaults: Vec<&str> = all.iter().filter_map(|parameter| parameter.default.as_deref()).collect();
+    let variadic = all
+        .iter()
+        .find(|parameter| parameter.mode == Mode::Variadic)
+        .and_then(|last| environment.catalog.type_of(last.ty));
+    vec![
+        id(routine.id),
+        text(routine.name.clone()),
+        id(routine.schema),
+        id(owner_oid(routine.id, environment)),
+        id(match routine.language {
+            _ if routine.aggregate.is_some() || routine.schema == PG_CATALOG => INTERNAL,
+            Language::PlPgSql => PLPGSQL,
+            _ => SQL,
+        }),
+        Value::Float(routine.cost.unwrap_or(100.0)),
+        Value::Float(routine.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 })),
+        id(variadic.and_then(variadic_element).map_or(0, Type::oid)),
+        id(0),
+        text(&routine.kind_name()[..1]),
+        flag(routine.is_security_definer),
+        flag(routine.is_leakproof),
+        flag(routine.is_strict),
+        flag(routine.returns_set),
+        text(match routine.volatility {
+            Volatility::Immutable => "i",
+            Volatility::Stable => "s",
+            Volatility::Volatile => "v",
+        }),
+        text(String::from_iter(routine.parallel.chars().next())),
+        int(routine.parameters.len() as i64),
+        int(defaults.len() as i64),
+        id(routine.returns),
+        vector(routine.parameters.iter().map(|(_, ty)| i64::from(*ty))),
+        array_if(has_modes, all.iter().map(|parameter| id(parameter.ty))),
+        array_if(has_modes, all.iter().map(|parameter| mode_code(parameter.mode))),
+        array_if(
+            all.iter().any(|parameter| !parameter.name.is_empty()),
+            all.iter().map(|parameter| text(&*parameter.name)),
+        ),
+        if defaults.is_empty() { Value::Null } else { text(defaults.join(", ")) },
+        Value::Null,
+        text(if standard_body.is_some() { "" } else { &routine.body }),
+        Value::Null,
+        standard_body.map_or(Value::Null, text),
+        array_if(
+            !routine.settings.is_empty(),
+            routine.settings.iter().map(|(name, value)| text(format!("{name}={value}"))),
+        ),
+        acl_value(routine.id, environment),
+    ]
+}
+
+pub(super) fn routines(environment: &Environment) -> Vec<Row> {
+    let catalog = &environment.catalog;
+    let built_in = BuiltInTrigger::ALL.map(|BuiltInTrigger { id, name }| {
+        let (name, body, parallel) = (name.to_owned(), name.to_owned(), "safe".to_owned());
+        Arc::new(Routine {
+            id,
+            schema: PG_CATALOG,
+            name,
+            body,
+            parallel,
+            returns: Type::Trigger.oid(),
+            ..Routine::default()
+        })
+    });
+    catalog
+        .objects()
+        .filter_map(|object| catalog.routine(object.id()))
+        .chain(&built_in)
+        .map(|routine| row(routine, environment))
+        .collect()
+}

@@ -1,0 +1,72 @@
+//! `pg_stats`: what `ANALYZE` has found out. It holds values, so it shows only columns that the user may read in all rows.
+
+use super::pg::{TEXTS, table};
+use super::{Definition, text};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, ColumnStatistics, Table};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::types::Type::{Bool, Float4, Int4, Name, Text};
+use trandb_sql_types::value::{Array, Value};
+
+fn row(catalog: &Catalog, table: &Table, rows: u64, column: &ColumnStatistics) -> Option<Vec<Value>> {
+    let name = &table.column(column.column).filter(|column| column.is_visible())?.name;
+    let list = |values: Vec<Value>| match values.is_empty() {
+        true => Value::Null,
+        false => Value::Array(Arc::new(Array::of(values))),
+    };
+    // A column whose number of values grows with the table says so by a negative share.
+    let share = column.distinct / rows.max(1) as f64;
+    let distinct = if share > 0.1 { -share.min(1.0) } else { column.distinct.round() };
+    let texts = |values: Vec<Value>| match list(values) {
+        Value::Array(array) => text(trandb_sql_types::value::to_text(&Value::Array(array), TEXTS)),
+        other => other,
+    };
+    Some(vec![
+        text(catalog.schema_name(table.schema)),
+        text(&*table.name),
+        text(&**name),
+        Value::Bool(false),
+        Value::Float(column.nulls),
+        Value::Int(column.width.into()),
+        Value::Float(distinct),
+        texts(column.common.iter().map(|(value, _)| text(&**value)).collect()),
+        list(column.common.iter().map(|(_, share)| Value::Float(*share)).collect()),
+        texts(column.bounds.iter().map(|value| text(&**value)).collect()),
+        Value::Null,
+    ])
+}
+
+fn rows(environment: &Environment) -> Vec<Vec<Value>> {
+    let catalog = &environment.catalog;
+    let rights = &environment.rights();
+    let known = catalog.tables().filter_map(|table| Some((table, table.statistics.as_ref()?)));
+    known
+        .flat_map(|(table, found)| {
+            let readable = found
+                .columns
+                .iter()
+                .filter(move |column| rights.sees_values(table, &[column.column], catalog));
+            readable.filter_map(move |column| row(catalog, table, found.rows, column))
+        })
+        .collect()
+}
+
+pub(super) const TABLES: &[Definition] = &[table(
+    12_020,
+    "pg_stats",
+    &[
+        ("schemaname", Name),
+        ("tablename", Name),
+        ("attname", Name),
+        ("inherited", Bool),
+        ("null_frac", Float4),
+        ("avg_width", Int4),
+        ("n_distinct", Float4),
+        ("most_common_vals", Text),
+        ("most_common_freqs", Type::Array(&Float4)),
+        ("histogram_bounds", Text),
+        ("correlation", Float4),
+    ],
+    rows,
+)];

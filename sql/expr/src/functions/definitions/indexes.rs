@@ -1,0 +1,95 @@
+//! The definitions of indexes.
+
+use crate::functions::Environment;
+use crate::functions::names::{name_in, relation_name};
+use crate::functions::text::{quote_name, quote_text};
+use trandb_sql_catalog::catalog::{Index, OperatorClass, Table};
+use trandb_sql_types::parse::ast::Expr;
+use trandb_sql_types::parse::stored_expression;
+
+pub(super) fn when(condition: bool, text: &str) -> &str {
+    if condition { text } else { "" }
+}
+
+/// Returns `{before}(a, b)`, or nothing for no items.
+pub(super) fn clause(before: &str, items: impl IntoIterator<Item = String>) -> String {
+    let items: Vec<String> = items.into_iter().collect();
+    if items.is_empty() { String::new() } else { format!("{before}({})", items.join(", ")) }
+}
+
+pub(super) fn column_clause(before: &str, table: &Table, ids: &[u32]) -> String {
+    clause(before, ids.iter().filter_map(|id| table.column(*id)).map(|column| quote_name(&column.name)))
+}
+
+/// Returns a condition, with its top operator in parentheses unless it is to be pretty.
+pub(super) fn condition(stored: &str, table: &Table, is_pretty: bool, environment: &Environment) -> String {
+    let shown = environment.shown_expression(stored, Some(table));
+    match stored_expression(&shown).as_ref().map(Expr::without_parens) {
+        Ok(expr) if is_pretty || matches!(expr, Expr::Call(_) | Expr::Column(_) | Expr::Literal(..)) => {
+            expr.to_string()
+        }
+        Ok(expr) => format!("({expr})"),
+        Err(_) => format!("({shown})"),
+    }
+}
+
+/// Returns a key column or its expression.
+pub(super) fn key_text(table: &Table, id: u32, environment: &Environment) -> Option<String> {
+    let column = table.column(id)?;
+    let Some(stored) = column.generated.as_ref().filter(|_| column.is_computed()) else {
+        return Some(quote_name(&column.name));
+    };
+    let is_call = stored_expression(stored).is_ok_and(|expr| matches!(expr.without_parens(), Expr::Call(_)));
+    let text = condition(stored, table, true, environment);
+    Some(if is_call { text } else { format!("({text})") })
+}
+
+/// Whether an index enforces uniqueness, at once or at the end of the transaction.
+pub fn is_unique(index: &Index) -> bool {
+    index.is_unique || index.deferral != trandb_sql_catalog::catalog::Deferral::Never
+}
+
+pub fn index_definition(table: &Table, index: &Index, is_pretty: bool, environment: &Environment) -> String {
+    let (catalog, options) = (&environment.catalog, &index.options);
+    let keys = index.columns.iter().enumerate().filter_map(|(position, part)| {
+        let class = options.shown_class(position).map(|name| match options.class(position) {
+            OperatorClass::Trigram => {
+                format!(" {}", name_in(catalog.extension_schema("pg_trgm"), name, catalog, &environment.path))
+            }
+            OperatorClass::GeometryNd => {
+                format!(" {}", name_in(catalog.extension_schema("postgis"), name, catalog, &environment.path))
+            }
+            _ => format!(" {name}"),
+        });
+        let order = match (part.descending, part.moves_nulls) {
+            (false, false) => "",
+            (false, true) => " NULLS FIRST",
+            (true, false) => " DESC",
+            (true, true) => " DESC NULLS LAST",
+        };
+        Some(key_text(table, part.column, environment)? + &class.unwrap_or_default() + order)
+    });
+    let relation = relation_name(table.id, catalog, if is_pretty { &environment.path[..] } else { &[] })
+        .unwrap_or_default();
+    let predicate = index.only_if.and_then(|id| table.column(id)?.generated.as_ref());
+    [
+        format!("CREATE {}INDEX {}", when(is_unique(index), "UNIQUE "), quote_name(&index.name)),
+        format!(" ON {}{relation} USING {}", when(table.is_partitioned(), "ONLY "), options.method.name()),
+        clause(" ", keys),
+        column_clause(" INCLUDE ", table, &options.include),
+        when(options.nulls_not_distinct, " NULLS NOT DISTINCT").to_owned(),
+        clause(
+            " WITH ",
+            options.parameters.iter().map(|(name, value)| {
+                format!(
+                    "{name}={}",
+                    if quote_name(value) == *value { value.clone() } else { quote_text(value) }
+                )
+            }),
+        ),
+        predicate.map_or_else(String::new, |stored| {
+            format!(" WHERE {}", condition(stored, table, is_pretty, environment))
+        }),
+    ]
+    .concat()
+}

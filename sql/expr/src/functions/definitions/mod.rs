@@ -1,0 +1,95 @@
+//! Objects of the catalog as the statements that make them, for `psql` and `pg_dump`.
+
+pub mod classes;
+mod comments;
+mod constraints;
+mod describe;
+mod indexes;
+mod partitions;
+
+pub use comments::{comments, shared_comments};
+pub use constraints::{Constraint, Rule, action_names, is_primary};
+pub use indexes::{index_definition, is_unique};
+
+use super::names::{find_index, number_of, object};
+use super::system::{nothing, optional};
+use super::triggers::trigger_definition;
+use super::{Environment, Function, f, int_at, text_at};
+use trandb_sql_catalog::catalog::Object;
+use trandb_sql_types::error::Result;
+use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, Regclass, Text};
+use trandb_sql_types::value::Value;
+
+fn is_pretty(args: &[Value]) -> bool {
+    args.last().is_some_and(Value::is_true)
+}
+
+fn expression(args: &[Value], environment: &Environment) -> Result<Value> {
+    // A partition bound is no expression.
+    if text_at(args, 0) == "DEFAULT" || text_at(args, 0).starts_with("FOR VALUES ") {
+        return Ok(args[0].clone());
+    }
+    let table = match object(int_at(args, 1), environment) {
+        Some(Object::Table(table)) => Some(&**table),
+        _ => None,
+    };
+    Ok(Value::text(environment.shown_expression(text_at(args, 0), table)))
+}
+
+fn view_named(args: &[Value], environment: &Environment) -> Result<Value> {
+    view(&[Value::Int(number_of(text_at(args, 0), Regclass, Some(environment))?)], environment)
+}
+
+fn view(args: &[Value], environment: &Environment) -> Result<Value> {
+    let query = object(int_at(args, 0), environment).and_then(Object::query);
+    optional(query.map(|query| format!("{};", environment.shown_query(query))))
+}
+
+fn constraint(args: &[Value], environment: &Environment) -> Result<Value> {
+    let found = Constraint::find(int_at(args, 0) as u32, &environment.catalog);
+    optional(found.map(|constraint| constraint.definition(is_pretty(args), environment)))
+}
+
+fn index(args: &[Value], environment: &Environment) -> Result<Value> {
+    let Some((table, index)) = find_index(int_at(args, 0) as u32, &environment.catalog) else {
+        return Ok(Value::Null);
+    };
+    let mut columns = index.columns.iter().map(|part| &part.column).chain(&index.options.include);
+    optional(match usize::try_from(int_at(args, 1) - 1) {
+        Err(_) => Some(index_definition(table, index, is_pretty(args), environment)),
+        Ok(position) => {
+            columns.nth(position).and_then(|column| indexes::key_text(table, *column, environment))
+        }
+    })
+}
+
+fn trigger(args: &[Value], environment: &Environment) -> Result<Value> {
+    optional(trigger_definition(int_at(args, 0), is_pretty(args), environment))
+}
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    f("pg_get_expr", &[Text, Oid], Text, expression),
+    f("pg_get_expr", &[Text, Oid, Bool], Text, expression),
+    f("pg_get_constraintdef", &[Oid], Text, constraint),
+    f("pg_get_constraintdef", &[Oid, Bool], Text, constraint),
+    f("pg_get_indexdef", &[Oid], Text, index),
+    f("pg_get_indexdef", &[Oid, Int4, Bool], Text, index),
+    f("pg_get_viewdef", &[Text], Text, view_named),
+    f("pg_get_viewdef", &[Text, Bool], Text, view_named),
+    f("pg_get_viewdef", &[Oid], Text, view),
+    f("pg_get_viewdef", &[Oid, Bool], Text, view),
+    f("pg_get_viewdef", &[Oid, Int4], Text, view),
+    f("pg_get_triggerdef", &[Oid], Text, trigger),
+    f("pg_get_triggerdef", &[Oid, Bool], Text, trigger),
+    f("obj_description", &[Oid, Name], Text, comments::description),
+    f("obj_description", &[Oid], Text, comments::description),
+    f("col_description", &[Oid, Int4], Text, comments::description),
+    f("shobj_description", &[Oid, Name], Text, comments::shared_description),
+    f("pg_describe_object", &[Oid, Oid, Int4], Text, describe::describe),
+    f("pg_get_partition_constraintdef", &[Oid], Text, partitions::constraint),
+    // Of objects that cannot be created.
+    f("pg_get_statisticsobjdef", &[Oid], Text, nothing),
+    f("pg_get_statisticsobjdef_columns", &[Oid], Text, nothing),
+    f("pg_get_ruledef", &[Oid], Text, nothing),
+    f("pg_get_ruledef", &[Oid, Bool], Text, nothing),
+];

@@ -1,0 +1,234 @@
+//! The state of a session, as functions see it.
+
+use super::routines::CallSignature;
+use super::variables::Frame;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use trandb_sql_catalog::catalog::{Catalog, Routine, SystemTable, Table, UserType};
+use trandb_sql_catalog::deferred::Deferred;
+use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_catalog::statistics::{Builds, Statements};
+use trandb_sql_catalog::store::Begin;
+use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::value::{Row, Value};
+
+/// Descriptions of the catalog that need the binder, which is a later layer.
+pub trait Introspection: std::fmt::Debug + Sync {
+    /// Returns a stored query as a session would write it.
+    fn shown_query(&self, text: &str, environment: &Environment) -> String;
+
+    /// The same for a stored expression.
+    fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String;
+
+    /// The same for the condition of a trigger on a table.
+    fn shown_trigger_condition(&self, text: &str, table: &Table, environment: &Environment) -> String;
+
+    /// The same for the SQL-standard body of a routine.
+    fn shown_body(&self, routine: &Routine, environment: &Environment) -> String;
+
+    /// Computes the rows of a system table.
+    fn rows(&self, table: &SystemTable, environment: &Environment) -> Vec<Row>;
+
+    /// Checks a value against the constraints of a domain.
+    ///
+    /// # Errors
+    /// `23502` and `23514`.
+    fn check_domain(&self, domain: &UserType, value: &Value, environment: &Environment) -> Result<()>;
+}
+
+/// Runs user-defined functions without a transaction.
+pub trait DetachedSession: Send {
+    fn call(
+        &mut self,
+        routine: &Arc<Routine>,
+        types: &Arc<CallSignature>,
+        args: &[Value],
+        caller: &Environment,
+    ) -> Result<Value>;
+}
+
+impl std::fmt::Debug for dyn DetachedSession {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("DetachedSession")
+    }
+}
+
+/// The node's clock.
+pub trait Clock: Send + Sync {
+    /// Microseconds since 2000-01-01.
+    fn now(&self) -> i64;
+}
+
+impl std::fmt::Debug for dyn Clock {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Clock")
+    }
+}
+
+type OpenDetached = fn(&Environment) -> Box<dyn DetachedSession>;
+
+/// The state of a statement's calls of user-defined functions.
+#[derive(Debug, Default)]
+pub struct Calls {
+    /// The built-in routines that the session runs.
+    pub natives: &'static [Arc<Routine>],
+    open_detached: Option<OpenDetached>,
+    detached: Mutex<Option<Box<dyn DetachedSession>>>,
+    /// The session's settings after the last call.
+    settings: Mutex<Option<Arc<BTreeMap<String, String>>>>,
+}
+
+impl Calls {
+    pub fn new(open_detached: OpenDetached, natives: &'static [Arc<Routine>]) -> Self {
+        Self { natives, open_detached: Some(open_detached), ..Self::default() }
+    }
+}
+
+/// The session state that functions can read.
+#[derive(Debug)]
+pub struct Environment {
+    /// The catalog.
+    pub catalog: Arc<Catalog>,
+    /// The session's user.
+    pub user: String,
+    /// That user's privileges.
+    pub authority: Arc<Authority>,
+    /// The search path.
+    pub path: Arc<[String]>,
+    /// When the transaction began.
+    pub now: i64,
+    /// The transaction's modes.
+    pub modes: Begin,
+    /// When the statement began.
+    pub statement_time: i64,
+    /// None where a plan fragment runs.
+    pub clock: Option<Arc<dyn Clock>>,
+    /// The connection's number.
+    pub connection: i32,
+    /// The session's hypothetical indexes.
+    pub hypothetical: trandb_sql_catalog::advisor::Hypotheticals,
+    /// Settings by name.
+    pub settings: Arc<BTreeMap<String, String>>,
+    /// The state of the random number generator.
+    pub random: AtomicU64,
+    /// Pending `set_config` calls: the name, the new value, and whether it is local to the transaction.
+    pub wishes: Mutex<Vec<(String, Option<String>, bool)>>,
+    /// Pending `pg_notify` calls: channel and payload.
+    pub told: Mutex<Vec<(String, String)>>,
+    /// The number of row IDs that the statement has generated.
+    pub rows_made: Arc<AtomicU64>,
+    /// The function in which the statement runs.
+    pub frame: Frame,
+    /// The functions that it calls.
+    pub calls: Calls,
+    /// Deferred foreign key checks.
+    pub deferred: Arc<Deferred>,
+    /// This node's statement statistics.
+    pub statements: Arc<Statements>,
+    /// Indexes that this node is building.
+    pub builds: Arc<Builds>,
+    /// None where a plan fragment runs, which needs no catalog.
+    pub introspection: Option<&'static dyn Introspection>,
+}
+
+impl Environment {
+    /// An environment for plan fragments, which know only the start times of the transaction and the statement.
+    pub fn of_times((now, statement_time): (i64, i64)) -> Self {
+        Self {
+            catalog: Arc::default(),
+            user: String::new(),
+            authority: Authority::internal(),
+            path: Arc::default(),
+            now,
+            modes: Begin::default(),
+            statement_time,
+            clock: None,
+            connection: 0,
+            hypothetical: trandb_sql_catalog::advisor::Hypotheticals::default(),
+            settings: Arc::default(),
+            random: AtomicU64::default(),
+            wishes: Mutex::default(),
+            told: Mutex::default(),
+            rows_made: Arc::default(),
+            frame: Frame::default(),
+            calls: Calls::default(),
+            deferred: Arc::default(),
+            statements: Arc::default(),
+            builds: Arc::default(),
+            introspection: None,
+        }
+    }
+
+    /// Returns a setting, including changes by this statement.
+    pub fn setting(&self, name: &str) -> Option<String> {
+        let name = name.to_lowercase();
+        if let Some(mode) = self.modes.setting(&name) {
+            return Some(mode.to_owned());
+        }
+        let wishes = self.wishes.lock().unwrap_or_else(PoisonError::into_inner);
+        let wish = wishes.iter().rfind(|(wanted, ..)| wanted.to_lowercase() == name);
+        let newer = self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner);
+        wish.and_then(|(_, value, _)| value.clone())
+            .or_else(|| newer.as_ref().unwrap_or(&self.settings).get(&name).cloned())
+    }
+
+    /// Makes [`Self::setting`] show the changes of a function that the statement has called.
+    pub fn follow_settings(&self, settings: &Arc<BTreeMap<String, String>>) {
+        *self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner) = Some(settings.clone());
+    }
+
+    /// Calls a user-defined function without an executor. It fails if it uses the database.
+    pub(crate) fn call_detached(
+        &self,
+        routine: &Arc<Routine>,
+        types: &Arc<CallSignature>,
+        args: &[Value],
+    ) -> Result<Value> {
+        let open = self
+            .calls
+            .open_detached
+            .ok_or_else(|| SqlError::unsupported("a user-defined function outside of a session"))?;
+        let mut session = self.calls.detached.lock().unwrap_or_else(PoisonError::into_inner);
+        session.get_or_insert_with(|| open(self)).call(routine, types, args, self)
+    }
+
+    /// Returns a stored query as the session would write it.
+    pub fn shown_query(&self, text: &str) -> String {
+        self.introspection.map_or_else(|| text.to_owned(), |layer| layer.shown_query(text, self))
+    }
+
+    /// The same for an expression, over the rows of a table if there is one.
+    pub fn shown_expression(&self, text: &str, table: Option<&Table>) -> String {
+        self.introspection.map_or_else(|| text.to_owned(), |layer| layer.shown_expression(text, table, self))
+    }
+
+    /// Returns the rows of a system table that this node knows by itself.
+    pub fn system_rows(&self, table: &SystemTable) -> Vec<Row> {
+        self.introspection.map(|layer| layer.rows(table, self)).unwrap_or_default()
+    }
+
+    /// The current time.
+    pub(crate) fn clock(&self) -> i64 {
+        self.clock.as_ref().map_or(self.statement_time, |clock| clock.now())
+    }
+
+    /// A random number.
+    pub fn random(&self) -> u64 {
+        // SplitMix64.
+        const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
+        let next = self.random.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);
+        let mixed = (next ^ next >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ mixed >> 31
+    }
+
+    /// Generates an increasing ID for a row of a table without a primary key.
+    pub fn row_id(&self) -> [u8; 16] {
+        let number = self.rows_made.fetch_add(1, Ordering::Relaxed) as u32;
+        let parts = u128::from(self.statement_time as u64) << 64
+            | u128::from(number) << 32
+            | u128::from(self.random() as u32);
+        parts.to_be_bytes()
+    }
+}

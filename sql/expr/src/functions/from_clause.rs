@@ -1,0 +1,37 @@
+//! Internal functions that the binder adds to the relations in `FROM`.
+
+use super::{ANY, Environment, Function, f, text_at, variadic, volatile};
+use md5::{Digest, Md5};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type::{Bool, Float8, Int8, Text};
+use trandb_sql_types::value::{Value, pack};
+
+/// Whether a row is in a `TABLESAMPLE`. The arguments are the percentage and, for `REPEATABLE`, the seed and the row's key.
+fn is_sampled(args: &[Value], environment: &Environment) -> Result<Value> {
+    let Value::Float(percentage @ 0.0..=100.0) = args[0] else {
+        return Err(SqlError::new("2202H", "sample percentage must be between 0 and 100"));
+    };
+    let draw = match &args[1..] {
+        [] => environment.random() as u32,
+        [Value::Null, ..] => {
+            return Err(SqlError::new("2202G", "TABLESAMPLE REPEATABLE parameter cannot be null"));
+        }
+        seeded => {
+            let mut bytes = Vec::new();
+            pack(seeded, &mut bytes);
+            Md5::digest(bytes)[..4].iter().fold(0, |draw, byte| draw << 8 | u32::from(*byte))
+        }
+    };
+    Ok(Value::Bool(f64::from(draw) < percentage / 100.0 * 2_f64.powi(32)))
+}
+
+fn unpopulated(args: &[Value], _: &Environment) -> Result<Value> {
+    let message = format!("materialized view \"{}\" has not been populated", text_at(args, 0));
+    Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        .hint("Use the REFRESH MATERIALIZED VIEW command."))
+}
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    volatile(variadic("::tablesample", &[Float8, ANY], Bool, is_sampled)),
+    volatile(f("::unpopulated", &[Text], Int8, unpopulated)),
+];

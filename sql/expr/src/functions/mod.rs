@@ -1,0 +1,251 @@
+//! Functions and operators, each a row of a table: to add one, add a row beside related ones.
+//!
+//! | file | what |
+//! |---|---|
+//! | `resolve`, `overload`, `legacy` | overload resolution; polymorphic types; the functions of cluster version 5 |
+//! | `registry` | the list of all tables, and the registration of extensions |
+//! | `cast` | casts, type modifiers and domains |
+//! | `arithmetic`, `math`, `digits` | numbers, and their formatting |
+//! | `text`, `format`, `like`, `pattern`, `regex`, `citext` | strings and patterns |
+//! | `bytes`, `hashes`, `bits`, `network`, `point`, `enums`, `time` | other scalar types |
+//! | `array`, `array_shape`, `array_strings`, `records`, `range` | containers |
+//! | `json`, `trigram`, `tsvector_trigger` | documents and search |
+//! | `geometry` | the formats and accessors of PostGIS |
+//! | `environment`, `system`, `names`, `definitions`, `access`, `routines` | the session and the catalog |
+//! | `rows` | set-returning functions |
+
+pub mod access;
+mod arithmetic;
+mod array;
+mod array_shape;
+mod array_strings;
+mod bits;
+mod bytes;
+mod cast;
+mod citext;
+pub mod definitions;
+mod digits;
+mod enums;
+pub mod environment;
+mod format;
+mod from_clause;
+mod geometry;
+mod hashes;
+pub mod json;
+mod legacy;
+mod like;
+mod math;
+pub mod names;
+mod network;
+pub mod overload;
+pub mod partition;
+mod pattern;
+mod point;
+pub(crate) mod range;
+mod records;
+pub mod regex;
+mod registry;
+mod resolve;
+pub mod routines;
+pub mod rows;
+pub mod system;
+pub mod text;
+pub mod time;
+pub mod to_json;
+pub mod triggers;
+pub mod trigram;
+mod tsvector_trigger;
+pub mod variables;
+mod wire;
+
+pub(crate) use cast::Cast;
+pub use cast::{CastKind, can_cast, cast, fit};
+pub use cast::{common_type, has_constrained_members, with_object_names};
+pub use environment::{Environment, Introspection};
+pub use legacy::{is_legacy_name, is_version_7_name};
+pub(crate) use like::LikePattern;
+use registry::named;
+pub use registry::{Extensions, register};
+pub use registry::{all, rows_named};
+pub use resolve::resolve;
+pub use rows::RowsFunction;
+pub use tsvector_trigger::update_trigger;
+pub(crate) use wire::deserialize;
+
+use trandb_sql_catalog::catalog::Volatility;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+use trandb_sql_types::value::scalars::CallTypes;
+
+/// Any type, as an argument.
+pub const ANY: Type = Type::Unknown;
+
+/// Any array, as an argument.
+pub const ANY_ARRAY: Type = Type::Array(&Type::Unknown);
+
+/// The type of a result.
+#[derive(Debug, Clone, Copy)]
+pub enum Returns {
+    /// Always this one.
+    Is(Type),
+    /// That of an argument.
+    Same(usize),
+    /// That of the elements of an argument.
+    Element(usize),
+}
+
+/// What computes a function.
+pub type Run = fn(&[Value], &Environment) -> Result<Value>;
+
+/// A function or an operator.
+pub struct Function {
+    /// Its name, or its sign.
+    pub name: &'static str,
+    /// The types of its arguments.
+    pub args: &'static [Type],
+    /// The last argument can be given any number of times.
+    pub variadic: bool,
+    /// The type of its result.
+    pub returns: Returns,
+    /// It answers NULL where an argument is NULL, without being asked.
+    pub strict: bool,
+    /// It is never pushed down.
+    is_local: bool,
+    /// It gets [`CallTypes`] as an additional, last argument.
+    pub is_typed: bool,
+    volatility: Volatility,
+    /// What computes it.
+    pub run: Run,
+}
+
+impl std::fmt::Debug for Function {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+impl PartialEq for Function {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+    }
+}
+
+/// A function that answers NULL where an argument is NULL.
+pub const fn f(name: &'static str, args: &'static [Type], returns: Type, run: Run) -> Function {
+    Function {
+        name,
+        args,
+        variadic: false,
+        returns: Returns::Is(returns),
+        strict: true,
+        is_local: false,
+        is_typed: false,
+        volatility: Volatility::Immutable,
+        run,
+    }
+}
+
+/// See [`Function::is_local`].
+pub const fn local(function: Function) -> Function {
+    Function { is_local: true, ..function }
+}
+
+/// See [`Function::is_typed`].
+pub(crate) const fn typed(function: Function) -> Function {
+    Function { is_typed: true, ..function }
+}
+
+/// Separates the arguments of a [`typed`] function from the types of its call.
+pub(crate) fn call_types(args: &[Value]) -> (&[Value], &CallTypes) {
+    let split = args.split_last().and_then(|(types, args)| Some((args, types.as_scalar()?)));
+    split.expect("the binder appends the types")
+}
+
+/// See [`Volatility::Stable`].
+pub const fn stable(function: Function) -> Function {
+    Function { volatility: Volatility::Stable, ..function }
+}
+
+/// See [`Volatility::Volatile`].
+pub(crate) const fn volatile(function: Function) -> Function {
+    Function { volatility: Volatility::Volatile, ..function }
+}
+
+/// A function that is told of NULL.
+pub const fn lax(name: &'static str, args: &'static [Type], returns: Type, run: Run) -> Function {
+    Function { strict: false, ..f(name, args, returns, run) }
+}
+
+/// One whose last argument can be given any number of times.
+pub(crate) const fn variadic(name: &'static str, args: &'static [Type], returns: Type, run: Run) -> Function {
+    Function { variadic: true, ..lax(name, args, returns, run) }
+}
+
+/// One whose result has the type of an argument.
+pub(crate) const fn same(name: &'static str, args: &'static [Type], returns: Returns, run: Run) -> Function {
+    Function { returns, ..lax(name, args, ANY, run) }
+}
+
+/// The function of that name whose arguments have these types, by their numbers.
+pub(crate) fn known_by(name: &str, args: &[u32]) -> Option<&'static Function> {
+    named(name).find(|function| function.args.iter().map(|ty| ty.oid()).eq(args.iter().copied()))
+}
+
+/// Whether there is a function of that name.
+pub fn exists(name: &str) -> bool {
+    named(name).next().is_some()
+}
+
+impl Function {
+    /// Whether it goes by its arguments and the time alone, so that other nodes can compute it.
+    pub fn is_portable(&'static self) -> bool {
+        !self.is_local && !self.is_volatile() && !self.reads_session()
+    }
+
+    fn reads_session(&self) -> bool {
+        let tables = [system::FUNCTIONS, definitions::FUNCTIONS, access::FUNCTIONS];
+        tables.iter().any(|functions| {
+            functions.iter().any(|function| function.name == self.name && function.args == self.args)
+        })
+    }
+
+    /// Whether its result depends only on its arguments.
+    pub fn is_immutable(&self) -> bool {
+        let is_pure = matches!(self.name, "num_nulls" | "num_nonnulls" | "pg_size_pretty");
+        self.volatility == Volatility::Immutable && (is_pure || !self.reads_session())
+    }
+
+    /// Whether it may format an argument as text.
+    pub(crate) fn formats_argument(&self, at: usize) -> bool {
+        matches!(self.arg(at), Some(ANY | ANY_ARRAY | Type::Any | Type::AnyElement | Type::AnyArray))
+            && matches!(self.returns, Returns::Is(Type::Text | Type::Json | Type::Jsonb))
+    }
+
+    /// Whether a call has an effect, or may answer differently each time within one statement.
+    pub fn is_volatile(&self) -> bool {
+        self.volatility == Volatility::Volatile
+    }
+}
+
+/// The text at that place.
+pub fn text_at(args: &[Value], at: usize) -> &str {
+    args.get(at).and_then(Value::as_text).unwrap_or_default()
+}
+
+/// The whole number at that place.
+pub fn int_at(args: &[Value], at: usize) -> i64 {
+    args.get(at).and_then(Value::as_int).unwrap_or_default()
+}
+
+/// The floating-point number at that place.
+pub fn float_at(args: &[Value], at: usize) -> f64 {
+    match args.get(at) {
+        Some(Value::Float(number)) => *number,
+        _ => 0.0,
+    }
+}
+
+pub fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new(state::INVALID_PARAMETER_VALUE, message)
+}

@@ -1,0 +1,285 @@
+//! Objects by name and by number: `'orders'::regclass` and its kin.
+
+use super::Environment;
+use super::text::quote_name;
+use trandb_sql_catalog::catalog::{
+    Catalog, Index, Name, OBJECT_ID_END, Object, ObjectId, PG_CATALOG, TEMPORARY, Table, TypeKind,
+};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::truncated;
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::text_search;
+
+/// The function that reads arrays, with its number.
+pub const ARRAY_IN: (&str, i64) = ("array_in", 750);
+
+/// Its signature, as `regprocedure` shows it.
+const ARRAY_IN_SIGNATURE: &str = "array_in(cstring,oid,integer)";
+
+/// Takes a name apart as a statement would: lower case unless it is quoted.
+///
+/// # Errors
+/// `42602` for what is no name.
+pub fn parse_name(text: &str) -> Result<Name> {
+    let mut parts = vec![String::new()];
+    let mut characters = text.trim().chars().peekable();
+    let mut is_quoted = false;
+    while let Some(character) = characters.next() {
+        let last = parts.last_mut().unwrap_or_else(|| unreachable!("there is always a part"));
+        match character {
+            '"' if is_quoted && characters.next_if_eq(&'"').is_some() => last.push('"'),
+            '"' => is_quoted = !is_quoted,
+            '.' if !is_quoted => parts.push(String::new()),
+            other if is_quoted => last.push(other),
+            other => last.extend(other.to_lowercase()),
+        }
+    }
+    let invalid = || SqlError::new("42602", format!("invalid name syntax: \"{text}\""));
+    let name = parts.pop().filter(|name| !name.is_empty() && !is_quoted).ok_or_else(invalid)?;
+    Ok(Name { schema: parts.pop(), name })
+}
+
+/// The number of the object that a text names, or says.
+pub fn number_of(text: &str, ty: Type, environment: Option<&Environment>) -> Result<i64> {
+    if let Ok(number) = text.trim().parse::<u32>() {
+        return Ok(number.into());
+    }
+    if text == "-" {
+        return Ok(0);
+    }
+    match ty {
+        Type::Regconfig => return text_search::configuration_oid(text).map(i64::from),
+        Type::Regdictionary => return text_search::dictionary_oid(text).map(i64::from),
+        _ => {}
+    }
+    let environment =
+        environment.ok_or_else(|| SqlError::internal("a name was looked up without a catalog"))?;
+    let catalog = &environment.catalog;
+    let missing =
+        |what: &str| SqlError::new(state::UNDEFINED_OBJECT, format!("{what} \"{text}\" does not exist"));
+    match ty {
+        Type::Regclass => {
+            let mut name = parse_name(text)?;
+            if truncated(&name.name) != name.name && !catalog.long_names().contains(&*name.name) {
+                name.name = truncated(&name.name).to_owned();
+            }
+            let index = || {
+                let schemas = catalog.schemas_of(&name, &environment.path);
+                schemas.into_iter().find_map(|schema| other_class(schema, &name.name, catalog))
+            };
+            match catalog.find_relation(&name, &environment.path)? {
+                Some(relation) => Ok(relation.id().into()),
+                None => index().map(i64::from).ok_or_else(|| {
+                    SqlError::new(state::UNDEFINED_TABLE, format!("relation \"{text}\" does not exist"))
+                }),
+            }
+        }
+        Type::Regtype => type_number(text, environment).map(i64::from).ok_or_else(|| missing("type")),
+        Type::Regnamespace => {
+            catalog.schema(&parse_name(text)?.name).map(i64::from).ok_or_else(|| missing("schema"))
+        }
+        Type::Regrole => super::access::role_id(&parse_name(text)?.name, environment).map(i64::from),
+        // By it drivers tell arrays from other types.
+        Type::Regprocedure if parse_name(&text.replace(' ', ""))?.name == ARRAY_IN_SIGNATURE => {
+            Ok(ARRAY_IN.1)
+        }
+        Type::Regproc if parse_name(text)?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
+        Type::Regprocedure if let Some(id) = routine_with_signature(text, environment) => Ok(id.into()),
+        Type::Regproc if let [routine] = catalog.routines(&parse_name(text)?, &environment.path)[..] => {
+            Ok(routine.id.into())
+        }
+        _ => Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))),
+    }
+}
+
+/// Finds a type by a text such as `varchar(3)[]`.
+fn type_number(text: &str, environment: &Environment) -> Option<u32> {
+    let (catalog, path) = (&environment.catalog, &environment.path);
+    let Ok(written) = trandb_sql_types::parse::type_name(text) else {
+        return catalog.type_oid_named(&parse_name(text).ok()?, path);
+    };
+    let name = match (written.keyword(), &written.modifiers[..]) {
+        (Some("float"), [..=24]) => "real",
+        (Some("float"), _) => "float8",
+        (None, _) if written.name.name() == "char" => "\"char\"",
+        (Some("dec"), _) => "numeric",
+        _ => written.name.name(),
+    };
+    let name = if written.is_array { format!("{name}[]") } else { name.to_owned() };
+    catalog.type_oid_named(&Name { schema: written.name.qualifier().map(str::to_owned), name }, path)
+}
+
+/// Finds an index or a composite type, which `pg_class` lists beside the relations.
+fn other_class(schema: ObjectId, name: &str, catalog: &Catalog) -> Option<ObjectId> {
+    match catalog.named(schema, name) {
+        Some(Object::Type(own)) if let TypeKind::Composite { relation, .. } = own.kind => Some(relation),
+        _ => catalog.index_named(schema, name).map(|(_, index)| index.id),
+    }
+}
+
+/// Finds a user-defined function by a text such as `add(integer, integer)`.
+fn routine_with_signature(text: &str, environment: &Environment) -> Option<ObjectId> {
+    let (name, list) = text.trim().strip_suffix(')')?.rsplit_once('(')?;
+    let written = list.split(',').filter(|ty| !ty.trim().is_empty());
+    let types: Vec<i64> = written
+        .map(|ty| number_of(ty.trim(), Type::Regtype, Some(environment)).ok())
+        .collect::<Option<_>>()?;
+    let mut candidates = environment.catalog.routines(&parse_name(name).ok()?, &environment.path).into_iter();
+    candidates
+        .find(|routine| routine.parameters.iter().map(|(_, ty)| i64::from(*ty)).eq(types.iter().copied()))
+        .map(|routine| routine.id)
+}
+
+/// The name of the object of that number, with its schema where that is not looked through.
+pub fn name_of(number: i64, ty: Type, environment: Option<&Environment>) -> String {
+    let plain = || if number == 0 { "-".to_owned() } else { number.to_string() };
+    match ty {
+        Type::Regconfig => return text_search::configuration_name(number as u32).unwrap_or_else(plain),
+        Type::Regdictionary => return text_search::dictionary_name(number as u32).unwrap_or_else(plain),
+        _ => {}
+    }
+    let (Some(environment), Ok(id)) = (environment, u32::try_from(number)) else { return plain() };
+    let (catalog, path) = (&environment.catalog, &environment.path[..]);
+    match ty {
+        Type::Regclass => relation_name(id, catalog, path).unwrap_or_else(plain),
+        Type::Regtype => catalog
+            .declared_type(id)
+            .map_or_else(plain, |(ty, modifier)| type_name(ty, modifier, catalog, path)),
+
+        Type::Regnamespace => match catalog.schema_name(id) {
+            name if name.is_empty() => plain(),
+            name => quote_name(&name),
+        },
+        Type::Regrole => super::access::role_name(number, environment),
+        Type::Regprocedure if number == ARRAY_IN.1 => ARRAY_IN_SIGNATURE.to_owned(),
+        Type::Regproc if let Some(routine) = catalog.routine(id) => {
+            name_in(routine.schema, &routine.name, catalog, path)
+        }
+        Type::Regprocedure if let Some(routine) = catalog.routine(id) => {
+            let types = routine
+                .parameters
+                .iter()
+                .map(|(_, ty)| name_of((*ty).into(), Type::Regtype, Some(environment)));
+            format!(
+                "{}({})",
+                name_in(routine.schema, &routine.name, catalog, path),
+                types.collect::<Vec<_>>().join(",")
+            )
+        }
+        _ if number == ARRAY_IN.1 => ARRAY_IN.0.to_owned(),
+        _ => plain(),
+    }
+}
+
+/// A name in a schema, for somebody who looks through the schemas of `path`.
+pub fn name_in(schema: ObjectId, name: &str, catalog: &Catalog, path: &[String]) -> String {
+    let is_implicit = matches!(schema, PG_CATALOG | TEMPORARY);
+    let schema = catalog.schema_name(schema);
+    let is_seen = is_implicit || path.contains(&schema);
+    if is_seen { quote_name(name) } else { format!("{}.{}", quote_name(&schema), quote_name(name)) }
+}
+
+/// Returns all objects, first those that probably contain the index or constraint with this OID: most are created with their table.
+pub(super) fn likely_owners(part: ObjectId, catalog: &Catalog) -> impl Iterator<Item = &Object> {
+    const NEAR: ObjectId = 32;
+    let id = part % OBJECT_ID_END;
+    (id.saturating_sub(NEAR)..id)
+        .rev()
+        .filter_map(|id| catalog.object(id))
+        .filter(|object| !catalog.schema_name(object.schema()).is_empty())
+        .chain(catalog.objects())
+}
+
+pub(super) fn find_index(id: ObjectId, catalog: &Catalog) -> Option<(&Table, &Index)> {
+    likely_owners(id, catalog).find_map(|object| match object {
+        Object::Table(table) => Some((&**table, table.all_indexes().find(|index| index.id == id)?)),
+        _ => None,
+    })
+}
+
+/// The name of a table, a view, a sequence or an index.
+pub fn relation_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option<String> {
+    let of_index = || find_index(id, catalog).map(|(table, index)| (table.schema, index.name.clone()));
+    let of_system = || {
+        let table = catalog.system_tables().find(|table| table.id == id)?;
+        Some((table.schema, table.name.to_owned()))
+    };
+    let named = match catalog.object(id) {
+        Some(object) => object.qualified_name(),
+        None => of_system().or_else(of_index),
+    };
+    let of_type = || {
+        let own = catalog
+            .user_types()
+            .find(|own| matches!(own.kind, TypeKind::Composite { relation, .. } if relation == id))?;
+        Some((own.schema, own.name.clone()))
+    };
+    let (schema, name) = named.or_else(of_type)?;
+    // The relations of an extension come last in a lookup.
+    if schema == PG_CATALOG
+        && catalog
+            .relation(&Name { schema: None, name: name.clone() }, path)
+            .is_ok_and(|found| found.id() != id)
+    {
+        return Some(format!("pg_catalog.{name}"));
+    }
+    let searched = catalog.schemas_of(&Name { schema: None, name: name.clone() }, path);
+    let is_hidden = searched
+        .into_iter()
+        .take_while(|earlier| *earlier != schema)
+        .any(|earlier| catalog.named(earlier, &name).is_some());
+    Some(name_in(schema, &name, catalog, if is_hidden { &[] } else { path }))
+}
+
+/// The name of a type, as a statement can write it.
+pub fn type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
+    let domain = modifier.domain().and_then(|oid| catalog.user_type(oid));
+    let element = if let Type::Array(element) = ty { *element } else { ty };
+    let (id, schema, name) = match (domain, element.identity()) {
+        (Some(own), _) => (own.id, own.schema, &*own.name),
+        (_, Some(own)) if own.schema != PG_CATALOG => (own.id, own.schema, &*own.name),
+        _ if element == Type::Citext => (element.oid(), catalog.extension_schema("citext"), "citext"),
+        _ if element.is_spatial() => return spatial_type_name(ty, modifier, catalog, path),
+        _ => return modifier.describe(ty),
+    };
+    let is_found = catalog.type_oid_named(&Name { schema: None, name: name.to_owned() }, path) == Some(id);
+    name_in(schema, name, catalog, if is_found { path } else { &[] })
+        + if modifier.type_oid(ty) == id { "" } else { "[]" }
+}
+
+/// If a type of the user hides it even in its extension's schema, a spatial type is reached through `pg_catalog`.
+fn spatial_type_name(ty: Type, modifier: Modifier, catalog: &Catalog, path: &[String]) -> String {
+    let (schema, name) = (catalog.schema_name(catalog.type_schema(ty)), modifier.describe(ty));
+    let is_found = |schema| catalog.type_named(&Name { schema, name: ty.to_string() }, path) == Some(ty);
+    if path.contains(&schema) && is_found(None) {
+        name
+    } else {
+        format!("{}.{name}", quote_name(if is_found(Some(schema.clone())) { &schema } else { "pg_catalog" }))
+    }
+}
+
+/// The object of that number, if it can stand in `FROM`.
+pub(super) fn object(number: i64, environment: &Environment) -> Option<&Object> {
+    environment.catalog.object(u32::try_from(number).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_taken_apart() {
+        for (text, schema, name) in [
+            ("Orders", None, "orders"),
+            ("\"A.b\".\"c\"\"d\"", Some("A.b"), "c\"d"),
+            ("public.t", Some("public"), "t"),
+        ] {
+            assert_eq!(
+                parse_name(text),
+                Ok(Name { schema: schema.map(str::to_owned), name: name.to_owned() })
+            );
+        }
+        assert!(parse_name("\"a").is_err());
+        assert!(parse_name("").is_err());
+    }
+}

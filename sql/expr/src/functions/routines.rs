@@ -1,0 +1,238 @@
+//! The signatures and definitions of user-defined functions.
+
+use super::names::type_name;
+use super::overload::Polymorphic;
+use super::text::quote_name;
+use super::variables::Declared;
+use super::{Environment, Function, f, int_at, local, stable};
+use trandb_sql_catalog::catalog::routines::{Language, Mode, Parameter};
+use trandb_sql_catalog::catalog::{Catalog, Routine, Volatility};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Modifier;
+use trandb_sql_types::types::Type::{self, Bool, Int4, Oid, Text};
+use trandb_sql_types::value::Value;
+
+/// The actual types of a call.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CallSignature {
+    /// Of the input and output parameters.
+    pub parameters: Vec<Declared>,
+    /// Of the result, or of each element of a set.
+    pub returns: Declared,
+}
+
+pub fn declared_type(oid: u32, catalog: &Catalog) -> Result<Declared> {
+    let missing = || SqlError::new(state::UNDEFINED_OBJECT, format!("type with OID {oid} does not exist"));
+    catalog.declared_type(oid).ok_or_else(missing)
+}
+
+impl CallSignature {
+    /// For arguments of these types, one for each input parameter.
+    pub fn new(routine: &Routine, args: &[Type], catalog: &Catalog) -> Result<Self> {
+        let mut signature =
+            Self::resolve(routine, &Polymorphic::bind(&routine.parameter_types(catalog), args)?, catalog)?;
+        let parameters = routine.all_parameters().into_iter().zip(&mut signature.parameters);
+        for ((_, (ty, _)), arg) in parameters.filter(|(parameter, _)| parameter.mode.is_input()).zip(args) {
+            if *ty == Type::Record && arg.is_record() {
+                *ty = *arg;
+            }
+        }
+        Ok(signature)
+    }
+
+    fn resolve(routine: &Routine, polymorphic: &Polymorphic, catalog: &Catalog) -> Result<Self> {
+        let actual = |oid| {
+            let (ty, modifier) = declared_type(oid, catalog)?;
+            polymorphic.concrete(ty).map(|ty| (ty, modifier))
+        };
+        let (mut parameters, mut outputs) = (Vec::new(), Vec::new());
+        for Parameter { name, ty, mode, .. } in routine.all_parameters() {
+            let (ty, modifier) = actual(ty)?;
+            parameters.push((ty, modifier));
+            if mode.is_output() {
+                outputs.push((
+                    if name.is_empty() { format!("column{}", outputs.len() + 1) } else { name },
+                    ty,
+                    modifier,
+                ));
+            }
+        }
+        let returns = if routine.returns_row_of_outputs() {
+            (Type::record(outputs), Modifier::NONE)
+        } else {
+            actual(routine.returns)?
+        };
+        Ok(Self { parameters, returns })
+    }
+}
+
+fn describe(
+    args: &[Value],
+    environment: &Environment,
+    text: impl Fn(&Routine, &Environment) -> Option<String>,
+) -> Result<Value> {
+    let routine = u32::try_from(int_at(args, 0)).ok().and_then(|id| environment.catalog.routine(id));
+    Ok(routine.and_then(|routine| text(routine, environment)).map_or(Value::Null, Value::text))
+}
+
+fn name_of_type(oid: u32, environment: &Environment) -> String {
+    let (ty, modifier) = environment.catalog.declared_type(oid).unwrap_or((Type::Unknown, Modifier::NONE));
+    type_name(ty, modifier, &environment.catalog, &environment.path)
+}
+
+/// A function's name with its input types, as in the context of an error.
+pub fn identity(routine: &Routine, environment: &Environment) -> String {
+    let types: Vec<String> =
+        routine.parameters.iter().map(|(_, ty)| name_of_type(*ty, environment)).collect();
+    format!("{}({})", quote_name(&routine.name), types.join(","))
+}
+
+fn name_and_type(parameter: &Parameter, environment: &Environment) -> String {
+    let ty = name_of_type(parameter.ty, environment);
+    if parameter.name.is_empty() { ty } else { format!("{} {ty}", quote_name(&parameter.name)) }
+}
+
+fn default_of(parameter: &Parameter, environment: &Environment) -> Option<String> {
+    let text = environment.shown_expression(parameter.default.as_ref()?, None);
+    let is_string = text.starts_with('\'') && trandb_sql_types::parse::token::significant(&text).count() == 1;
+    let is_concrete = environment
+        .catalog
+        .type_of(parameter.ty)
+        .is_some_and(|ty| !ty.is_pseudo() && !matches!(ty, Type::Char | Type::Bit));
+    Some(if is_concrete && (is_string || text == "NULL") {
+        format!("{text}::{}", name_of_type(parameter.ty, environment))
+    } else {
+        text
+    })
+}
+
+fn parameter_list(routine: &Routine, with_defaults: bool, environment: &Environment) -> String {
+    let shown = |parameter: &Parameter| {
+        let mode = match parameter.mode {
+            Mode::In if routine.is_procedure => "IN ",
+            Mode::In => "",
+            Mode::Out => "OUT ",
+            Mode::InOut => "INOUT ",
+            Mode::Variadic => "VARIADIC ",
+            Mode::Table => return None,
+        };
+        let default = default_of(parameter, environment)
+            .filter(|_| with_defaults)
+            .map(|text| format!(" DEFAULT {text}"));
+        Some(format!("{mode}{}{}", name_and_type(parameter, environment), default.unwrap_or_default()))
+    };
+    routine.all_parameters().iter().filter_map(shown).collect::<Vec<_>>().join(", ")
+}
+
+fn result(routine: &Routine, environment: &Environment) -> Option<String> {
+    let columns = routine.outputs().filter(|output| output.mode == Mode::Table);
+    let columns: Vec<String> = columns.map(|column| name_and_type(column, environment)).collect();
+    if !columns.is_empty() {
+        return Some(format!("TABLE({})", columns.join(", ")));
+    }
+    let set = if routine.returns_set { "SETOF " } else { "" };
+    (!routine.is_procedure).then(|| format!("{set}{}", name_of_type(routine.returns, environment)))
+}
+
+/// The body of a routine, if it is not a string.
+pub fn standard_body(routine: &Routine, environment: &Environment) -> Option<String> {
+    let body = || {
+        environment
+            .introspection
+            .map_or_else(|| routine.body.clone(), |layer| layer.shown_body(routine, environment))
+    };
+    match routine.language {
+        Language::SqlReturn => Some(format!("RETURN {}", body())),
+        Language::SqlAtomic => Some(format!("BEGIN ATOMIC\n{}END", body())),
+        Language::Sql | Language::PlPgSql => None,
+    }
+}
+
+fn options(routine: &Routine) -> String {
+    let flags = [
+        (routine.volatility == Volatility::Immutable, " IMMUTABLE"),
+        (routine.volatility == Volatility::Stable, " STABLE"),
+        (routine.parallel == "safe", " PARALLEL SAFE"),
+        (routine.parallel == "restricted", " PARALLEL RESTRICTED"),
+        (routine.is_strict, " STRICT"),
+        (routine.is_security_definer, " SECURITY DEFINER"),
+        (routine.is_leakproof, " LEAKPROOF"),
+    ];
+    let mut options: String = flags.into_iter().filter_map(|(is_set, text)| is_set.then_some(text)).collect();
+    options.extend(routine.cost.map(|cost| format!(" COST {cost}")));
+    options.extend(routine.rows.map(|rows| format!(" ROWS {rows}")));
+    if !options.is_empty() {
+        options.push('\n');
+    }
+
+    let quoted = |value: &str| format!("'{}'", value.replace('\'', "''"));
+    options.extend(routine.settings.iter().map(|(name, value)| {
+        let value = match &**name {
+            "search_path" => value
+                .split(',')
+                .map(|schema| quoted(schema.trim().trim_matches('"')))
+                .collect::<Vec<_>>()
+                .join(", "),
+            _ => quoted(value),
+        };
+        format!(" SET {} TO {value}\n", quote_name(name))
+    }));
+    options
+}
+
+fn create_statement(routine: &Routine, environment: &Environment) -> Option<String> {
+    let mut tag = format!("${}", routine.kind_name());
+    while routine.body.contains(&tag) {
+        tag.push('x');
+    }
+    Some(format!(
+        "CREATE OR REPLACE {} {}.{}({})\n{} LANGUAGE {}\n{}{}\n",
+        routine.kind_name().to_uppercase(),
+        quote_name(&environment.catalog.schema_name(routine.schema)),
+        quote_name(&routine.name),
+        parameter_list(routine, true, environment),
+        result(routine, environment).map(|result| format!(" RETURNS {result}\n")).unwrap_or_default(),
+        routine.language_name(),
+        options(routine),
+        standard_body(routine, environment).unwrap_or_else(|| format!("AS {tag}${}{tag}$", routine.body)),
+    ))
+}
+
+fn is_visible(args: &[Value], environment: &Environment) -> Result<Value> {
+    let Environment { catalog, path, .. } = environment;
+    let routine = u32::try_from(int_at(args, 0)).ok().and_then(|id| catalog.routine(id));
+    Ok(Value::Bool(routine.is_none_or(|routine| {
+        let name = trandb_sql_catalog::catalog::Name { schema: None, name: routine.name.clone() };
+        catalog.routines(&name, path).iter().any(|visible| visible.id == routine.id)
+    })))
+}
+
+/// A number for the transaction: its start time in microseconds, and ten bits of its session's process ID.
+fn transaction_id(_: &[Value], environment: &Environment) -> Result<Value> {
+    Ok(Value::Int(environment.now << 10 | i64::from(environment.connection).rem_euclid(1021)))
+}
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    f("pg_function_is_visible", &[Oid], Bool, is_visible),
+    f("pg_get_functiondef", &[Oid], Text, |args, environment| describe(args, environment, create_statement)),
+    f("pg_get_function_result", &[Oid], Text, |args, environment| describe(args, environment, result)),
+    f("pg_get_function_sqlbody", &[Oid], Text, |args, environment| {
+        describe(args, environment, standard_body)
+    }),
+    f("pg_get_function_arguments", &[Oid], Text, |args, environment| {
+        describe(args, environment, |routine, _| Some(parameter_list(routine, true, environment)))
+    }),
+    f("pg_get_function_identity_arguments", &[Oid], Text, |args, environment| {
+        describe(args, environment, |routine, _| Some(parameter_list(routine, false, environment)))
+    }),
+    f("pg_get_function_arg_default", &[Oid, Int4], Text, |args, environment| {
+        describe(args, environment, |routine, _| {
+            default_of(routine.declared.get(usize::try_from(int_at(args, 1) - 1).ok()?)?, environment)
+        })
+    }),
+    local(stable(f("txid_current", &[], Type::Int8, transaction_id))),
+    local(stable(f("pg_current_xact_id", &[], Type::Xid8, transaction_id))),
+    stable(f("pg_trigger_depth", &[], Int4, |_, environment| {
+        Ok(Value::Int(environment.frame.trigger_depth))
+    })),
+];

@@ -1,0 +1,300 @@
+//! The session and the catalog, as PostgreSQL's tools ask about them.
+
+use super::names::{name_of, number_of, object, parse_name, type_name};
+use super::text::quote_name;
+use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic, volatile};
+use std::sync::{Arc, PoisonError};
+use trandb_sql_catalog::catalog::{Column, Index, Object, TEMPORARY};
+use trandb_sql_catalog::store::check_notification;
+use trandb_sql_types::error::Result;
+use trandb_sql_types::types::Modifier;
+use trandb_sql_types::types::Type::{self, Bool, Int4, Int8, Name, Oid, Regclass, Regtype, Text};
+use trandb_sql_types::value::{Array, OutputStyle, Value, natural_type};
+
+/// The number of the role that owns everything, as far as clients ask.
+pub const OWNER: u32 = 10;
+
+/// The OID of the database that always exists.
+pub(crate) const DATABASE_ID: u32 = 16_000;
+
+/// What `version()` says.
+pub(crate) const VERSION: &str = concat!("PostgreSQL 15.18 (TranDB ", env!("CARGO_PKG_VERSION"), ")");
+
+pub(super) fn optional(text: Option<String>) -> Result<Value> {
+    Ok(text.map_or(Value::Null, Value::text))
+}
+
+/// A setting as `SHOW` displays it. Times are stored in milliseconds, and shown in the largest unit that divides them.
+pub fn shown_setting(name: &str, value: &str) -> String {
+    const TIMES: [&str; 5] = [
+        "trandb.auto_index_unused_after",
+        "idle_in_transaction_session_timeout",
+        "lock_timeout",
+        "log_min_duration_statement",
+        "statement_timeout",
+    ];
+    const UNITS: [(u64, &str); 5] =
+        [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s"), (1, "ms")];
+
+    let is_time = TIMES.iter().any(|time| time.eq_ignore_ascii_case(name));
+    let ms = value.parse::<u64>().ok().filter(|ms| is_time && *ms > 0);
+    let with_unit = ms.and_then(|ms| {
+        let (size, unit) = UNITS.into_iter().find(|(size, _)| ms.is_multiple_of(*size))?;
+        Some(format!("{}{unit}", ms / size))
+    });
+    with_unit.unwrap_or_else(|| value.to_owned())
+}
+
+/// The number of an index's constraint: its own one is the index's.
+pub fn constraint_of(index: &Index) -> u32 {
+    index.id | 1 << 31
+}
+
+/// The default of a column as a statement would write it. The numbers of an identity column are none.
+pub fn default_of(column: &Column) -> Option<String> {
+    let default = column.default.as_ref().filter(|_| column.identity.is_none());
+    column.generated.as_ref().or(default).cloned()
+}
+
+/// [`default_of`], but a string literal is followed by its type. ORMs recognize a constant default by that.
+pub fn typed_default_of(column: &Column, environment: &Environment) -> Option<String> {
+    let (default, ty) = (default_of(column)?, column.ty());
+    if let Some(digits) =
+        default.strip_prefix("\"bit\" 'b").filter(|rest| rest.trim_start_matches(['0', '1']) == "'")
+    {
+        return Some(format!("'{digits}::\"bit\""));
+    }
+    let inner = default.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
+    if ty.is_number() || ty == Bool || inner.is_none_or(|inner| inner.replace("''", "").contains('\'')) {
+        return Some(default);
+    }
+    Some(match ty {
+        // A cast to `character` would keep one character.
+        Type::Char => format!("{default}::bpchar"),
+        Type::Bit => format!("{default}::\"bit\""),
+        Type::Array(Type::Char) => format!("{default}::bpchar[]"),
+        _ => format!("{default}::{}", type_name(ty, Modifier::NONE, &environment.catalog, &[])),
+    })
+}
+
+fn type_called(args: &[Value], environment: &Environment) -> Option<String> {
+    let modifier = args
+        .get(1)
+        .and_then(Value::as_int)
+        .map_or(Modifier::NONE, |modifier| Modifier(modifier.max(-1) as i32));
+    let ty = environment.catalog.declared_type(args[0].as_int()? as u32);
+    let name = |(ty, domain): (Type, Modifier)| match ty {
+        _ if domain.domain().is_some() => type_name(ty, domain, &environment.catalog, &environment.path),
+        Type::Bit if args.get(1) == Some(&Value::Int(-1)) => "\"bit\"".to_owned(),
+        // As the type of a column, `character` would have one character.
+        Type::Char if args.get(1) == Some(&Value::Int(-1)) => "bpchar".to_owned(),
+        ty => type_name(ty, modifier, &environment.catalog, &environment.path),
+    };
+    Some(ty.map_or_else(|| if int_at(args, 0) == 0 { "-" } else { "???" }.to_owned(), name))
+}
+
+fn is_visible(args: &[Value], ty: Type, environment: &Environment) -> Result<Value> {
+    let name = name_of(int_at(args, 0), ty, Some(environment));
+    Ok(if name.parse::<u32>().is_ok() {
+        Value::Null
+    } else {
+        Value::Bool(parse_name(&name)?.schema.is_none())
+    })
+}
+
+fn find(args: &[Value], ty: Type, environment: &Environment) -> Result<Value> {
+    Ok(number_of(text_at(args, 0), ty, Some(environment)).map_or(Value::Null, Value::Int))
+}
+
+fn schemas(environment: &Environment, with_implicit: bool) -> Result<Value> {
+    let known =
+        environment.path.iter().filter(|schema| environment.catalog.schema(schema).is_some()).cloned();
+    let implicit = with_implicit.then(|| "pg_catalog".to_owned());
+    Ok(Value::Array(Arc::new(Array::of(implicit.into_iter().chain(known).map(Value::text).collect()))))
+}
+
+pub(super) fn yes(_: &[Value], _: &Environment) -> Result<Value> {
+    Ok(Value::Bool(true))
+}
+
+/// Bytes of the values in a table or an index, in a table's indexes, or in both. It is an estimate from the last `ANALYZE`.
+fn size(args: &[Value], environment: &Environment, of_itself: bool, of_indexes: bool) -> Result<Value> {
+    let is_asked = |id: u32| i64::from(id) == int_at(args, 0);
+    let mut bytes = 0;
+    for table in environment.catalog.tables() {
+        let Some(known) = &table.statistics else { continue };
+        let counts = |index: &&Index| of_itself && is_asked(index.id) || of_indexes && is_asked(table.id);
+        for column in &known.columns {
+            let entries = table
+                .indexes
+                .iter()
+                .filter(counts)
+                .flat_map(|index| index.columns.iter().chain(&table.rows.columns));
+            let copies = entries.filter(|part| part.column == column.column).count()
+                + usize::from(of_itself && is_asked(table.id));
+            bytes += known.rows as i64 * i64::from(column.width) * copies as i64;
+        }
+    }
+    Ok(Value::Int(bytes))
+}
+
+fn pretty_size(args: &[Value], _: &Environment) -> Result<Value> {
+    let bytes = if let Value::Numeric(number) = &args[0] { number.to_i64() } else { args[0].as_int() };
+    let bytes = bytes.ok_or_else(|| super::invalid("size out of range"))?;
+    let (mut size, mut unit) = (i128::from(bytes), 0);
+    while size.abs() >= 10 * 1024 && unit < 5 {
+        size = (size + 512 * size.signum()) / 1024;
+        unit += 1;
+    }
+    Ok(Value::text(format!("{size} {}", ["bytes", "kB", "MB", "GB", "TB", "PB"][unit])))
+}
+
+pub(super) fn nothing(_: &[Value], _: &Environment) -> Result<Value> {
+    Ok(Value::Null)
+}
+
+const NAMES: Type = Type::Array(&Name);
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    f("version", &[], Text, |_, _| Ok(Value::text(VERSION))),
+    f("current_database", &[], Name, |_, environment| Ok(Value::text(environment.catalog.database_name()))),
+    f("current_catalog", &[], Name, |_, environment| Ok(Value::text(environment.catalog.database_name()))),
+    f("current_schema", &[], Name, |_, environment| {
+        Ok(environment
+            .path
+            .iter()
+            .find(|schema| environment.catalog.schema(schema).is_some())
+            .map_or(Value::Null, |schema| Value::text(schema.clone())))
+    }),
+    f("current_schemas", &[Bool], NAMES, |args, environment| schemas(environment, args[0].is_true())),
+    f("pg_my_temp_schema", &[], Oid, |_, environment| {
+        Ok(Value::Int(if environment.catalog.objects().any(Object::is_temporary) {
+            TEMPORARY.into()
+        } else {
+            0
+        }))
+    }),
+    // A session sees only its own temporary objects.
+    f("pg_is_other_temp_schema", &[Oid], Bool, |_, _| Ok(Value::Bool(false))),
+    f("pg_backend_pid", &[], Int4, |_, environment| Ok(Value::Int(environment.connection.into()))),
+    f("pg_is_in_recovery", &[], Bool, |_, _| Ok(Value::Bool(false))),
+    f("pg_postmaster_start_time", &[], Type::Timestamptz, |_, environment| {
+        Ok(Value::Timestamp(environment.now))
+    }),
+    f("inet_server_addr", &[], Text, nothing),
+    f("inet_server_port", &[], Int4, nothing),
+    f("inet_client_addr", &[], Text, nothing),
+    f("inet_client_port", &[], Int4, nothing),
+    f("current_setting", &[Text], Text, |args, environment| {
+        let name = text_at(args, 0).to_lowercase();
+        let value = environment.setting(&name).map(|value| Value::text(shown_setting(&name, &value)));
+        value.ok_or_else(|| {
+            trandb_sql_types::error::SqlError::new(
+                "42704",
+                format!("unrecognized configuration parameter \"{name}\""),
+            )
+        })
+    }),
+    f("current_setting", &[Text, Bool], Text, |args, environment| {
+        let name = text_at(args, 0);
+        optional(environment.setting(name).map(|value| shown_setting(name, &value)))
+    }),
+    volatile(lax("set_config", &[Text, Text, Bool], Text, |args, environment| {
+        let value = args.get(1).filter(|value| !value.is_null()).map(|_| text_at(args, 1).to_owned());
+        let wish = (text_at(args, 0).to_owned(), value, args.get(2).is_some_and(Value::is_true));
+        environment.wishes.lock().unwrap_or_else(PoisonError::into_inner).push(wish);
+        Ok(args[1].clone())
+    })),
+    volatile(lax("pg_notify", &[Text, Text], Type::Void, |args, environment| {
+        let (channel, payload) = (text_at(args, 0), text_at(args, 1));
+        let mut told = environment.told.lock().unwrap_or_else(PoisonError::into_inner);
+        check_notification(channel, payload, told.len())?;
+        told.push((channel.to_owned(), payload.to_owned()));
+        Ok(Value::text(""))
+    })),
+    f("::text", &[ANY, Oid], Text, |args, environment| {
+        let ty = environment.catalog.type_of(int_at(args, 1) as u32).unwrap_or(Text);
+        Ok(Value::text(OutputStyle::of_settings(&environment.settings).text(&args[0], ty)))
+    }),
+    f("getdatabaseencoding", &[], Name, |_, _| Ok(Value::text("UTF8"))),
+    lax("pg_typeof", &[ANY], Regtype, |args, _| Ok(Value::Int(natural_type(&args[0]).oid().into()))),
+    lax("format_type", &[Oid, Int4], Text, |args, environment| optional(type_called(args, environment))),
+    f("pg_table_is_visible", &[Oid], Bool, |args, environment| is_visible(args, Regclass, environment)),
+    f("pg_type_is_visible", &[Oid], Bool, |args, environment| is_visible(args, Regtype, environment)),
+    f("pg_collation_is_visible", &[Oid], Bool, yes),
+    f("pg_conversion_is_visible", &[Oid], Bool, yes),
+    f("pg_opclass_is_visible", &[Oid], Bool, yes),
+    f("pg_operator_is_visible", &[Oid], Bool, yes),
+    f("pg_opfamily_is_visible", &[Oid], Bool, yes),
+    f("pg_statistics_obj_is_visible", &[Oid], Bool, yes),
+    f("pg_ts_config_is_visible", &[Oid], Bool, yes),
+    f("pg_ts_dict_is_visible", &[Oid], Bool, yes),
+    f("pg_ts_parser_is_visible", &[Oid], Bool, yes),
+    f("pg_ts_template_is_visible", &[Oid], Bool, yes),
+    f("pg_tablespace_location", &[Oid], Text, nothing),
+    f("pg_tablespace_size", &[Oid], Int8, nothing),
+    f("pg_get_serial_sequence", &[Text, Text], Text, |args, environment| {
+        let table = number_of(text_at(args, 0), Regclass, Some(environment))?;
+        let Some(Object::Table(table)) = object(table, environment) else { return Ok(Value::Null) };
+        let column = table.column_named(text_at(args, 1));
+        let owned = environment.catalog.objects().find_map(|object| match object {
+            Object::Sequence(sequence)
+                if column.is_some_and(|column| sequence.owner == Some((table.id, column.id))) =>
+            {
+                Some(sequence)
+            }
+            _ => None,
+        });
+        let name = |sequence: &Arc<trandb_sql_catalog::catalog::Sequence>| {
+            format!(
+                "{}.{}",
+                quote_name(&environment.catalog.schema_name(sequence.schema)),
+                quote_name(&sequence.name)
+            )
+        };
+        optional(owned.map(name))
+    }),
+    f("to_regclass", &[Text], Regclass, |args, environment| find(args, Regclass, environment)),
+    f("to_regtype", &[Text], Regtype, |args, environment| find(args, Regtype, environment)),
+    f("to_regproc", &[Text], Type::Regproc, |args, environment| find(args, Type::Regproc, environment)),
+    f("to_regprocedure", &[Text], Type::Regprocedure, |args, environment| {
+        find(args, Type::Regprocedure, environment)
+    }),
+    f("to_regnamespace", &[Text], Type::Regnamespace, |args, environment| {
+        find(args, Type::Regnamespace, environment)
+    }),
+    f("to_regrole", &[Text], Type::Regrole, |args, environment| find(args, Type::Regrole, environment)),
+    f("pg_encoding_to_char", &[Int4], Name, |_, _| Ok(Value::text("UTF8"))),
+    f("pg_client_encoding", &[], Name, |_, environment| optional(environment.setting("client_encoding"))),
+    f("pg_char_to_encoding", &[Name], Int4, |args, _| {
+        Ok(Value::Int(if text_at(args, 0).eq_ignore_ascii_case("UTF8") { 6 } else { -1 }))
+    }),
+    f("pg_stat_get_numscans", &[Oid], Int8, nothing),
+    f("pg_relation_size", &[Regclass], Int8, |args, environment| size(args, environment, true, false)),
+    f("pg_table_size", &[Regclass], Int8, |args, environment| size(args, environment, true, false)),
+    f("pg_indexes_size", &[Regclass], Int8, |args, environment| size(args, environment, false, true)),
+    f("pg_total_relation_size", &[Regclass], Int8, |args, environment| size(args, environment, true, true)),
+    f("pg_database_size", &[Name], Int8, nothing),
+    f("pg_database_size", &[Oid], Int8, nothing),
+    f("pg_size_pretty", &[Int8], Text, pretty_size),
+    f("pg_size_pretty", &[Type::Numeric], Text, pretty_size),
+    variadic("num_nulls", &[ANY], Int4, |args, _| {
+        Ok(Value::Int(args.iter().filter(|arg| arg.is_null()).count() as i64))
+    }),
+    variadic("num_nonnulls", &[ANY], Int4, |args, _| {
+        Ok(Value::Int(args.iter().filter(|arg| !arg.is_null()).count() as i64))
+    }),
+    f("pg_relation_is_publishable", &[Regclass], Bool, |_, _| Ok(Value::Bool(false))),
+    f("pg_advisory_lock", &[Int8], Type::Void, |_, _| {
+        Err(trandb_sql_types::error::SqlError::unsupported("an advisory lock"))
+    }),
+    volatile(f("row_id", &[], Type::Uuid, |_, environment| Ok(Value::Uuid(Arc::new(environment.row_id()))))),
+    volatile(f("gen_random_uuid", &[], Type::Uuid, |_, environment| {
+        let mut bytes = [0; 16];
+        bytes[..8].copy_from_slice(&environment.random().to_be_bytes());
+        bytes[8..].copy_from_slice(&environment.random().to_be_bytes());
+        bytes[6] = bytes[6] & 0x0f | 0x40;
+        bytes[8] = bytes[8] & 0x3f | 0x80;
+        Ok(Value::Uuid(Arc::new(bytes)))
+    })),
+];

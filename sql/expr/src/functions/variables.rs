@@ -1,0 +1,56 @@
+//! The variables of a running function, as the binder sees them.
+
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::Routine;
+use trandb_sql_types::parse::plpgsql::{Conflict, Name};
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::{Row, Value};
+
+/// A type with its length or domain.
+pub type Declared = (Type, Modifier);
+
+/// The names that a statement in a function may use. A variable is the statement's parameter with the number of its slot.
+#[derive(Debug, Clone)]
+pub struct Variables {
+    /// The innermost first.
+    pub names: Vec<(Name, Declared)>,
+    pub conflict: Conflict,
+    /// The values of all slots, for a statement that takes no parameters.
+    pub constants: Option<Vec<Value>>,
+}
+
+/// The rows that the statement which fired a trigger has changed.
+#[derive(Debug)]
+pub struct TransitionTables {
+    pub row_type: Type,
+    pub tables: Vec<(String, Arc<Vec<Row>>)>,
+}
+
+impl TransitionTables {
+    /// The number by which plans refer to a table's rows. The binder counts up from zero, and DML down from the maximum.
+    pub fn id(position: usize) -> usize {
+        usize::MAX / 2 + position
+    }
+}
+
+/// The function in which a statement runs.
+#[derive(Debug, Default, Clone)]
+pub struct Frame {
+    /// The number of running functions.
+    pub depth: usize,
+    pub trigger_depth: i64,
+    pub variables: Option<Arc<Variables>>,
+    pub transitions: Option<Arc<TransitionTables>>,
+    /// For `WHERE CURRENT OF`: the table that the cursor scans, and the key of its current row.
+    pub cursor_row: Option<(Option<trandb_sql_catalog::catalog::ObjectId>, Value)>,
+}
+
+/// The names and numbers by which a SQL function refers to its inputs.
+pub fn parameter_names(routine: &Routine) -> Vec<Name> {
+    let inputs =
+        routine.all_parameters().into_iter().enumerate().filter(|(_, parameter)| parameter.mode.is_input());
+    let names = inputs
+        .zip(1..)
+        .flat_map(|((slot, input), number)| [(slot, input.name), (slot, format!("${number}"))]);
+    names.map(|(slot, name)| Name { label: Some(routine.name.clone()), name, slot }).collect()
+}

@@ -1,0 +1,336 @@
+//! Plans of `INSERT`, `UPDATE`, `DELETE` and `MERGE`.
+
+use super::{Expr, Plan};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{ObjectId, Table, TriggerEvent};
+use trandb_sql_catalog::store::LockMode;
+use trandb_sql_types::error::SqlError;
+
+/// A statement that changes rows.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Change {
+    /// The target. For a view with `INSTEAD OF` triggers, a table with the view's OID, columns and triggers.
+    pub table: Arc<Table>,
+    pub target: TargetKind,
+    /// The operation on the table.
+    pub kind: ChangeKind,
+    /// What must hold of its rows.
+    pub rules: Arc<Rules>,
+    /// The conditions of policies and of `WITH CHECK OPTION`.
+    pub checks: Vec<RowCheck>,
+    /// See [`has_overlap`].
+    pub has_overlap: bool,
+    /// What is answered of each row: the row as it is now, or was, with those that it was found with behind it.
+    pub returning: Option<Vec<Expr>>,
+}
+
+/// The relations whose rows a statement changes or locks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TargetKind {
+    Table,
+    /// A table with its descendants. Each row ends with the OID of its own table, and a record of its key there.
+    Tree,
+    /// A view with an `INSTEAD OF` trigger.
+    View,
+}
+
+impl TargetKind {
+    /// The number of columns in the target's rows.
+    pub fn width(self, table: &Table) -> usize {
+        table.columns.len() + if self == Self::Tree { 2 } else { 0 }
+    }
+}
+
+/// A table of `FOR UPDATE` or `FOR SHARE`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LockedTable {
+    pub table: Arc<Table>,
+    pub target: TargetKind,
+    /// The position of its first column.
+    pub place: usize,
+    pub mode: LockMode,
+}
+
+/// A condition that must be true of a row of the target.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RowCheck {
+    pub row: CheckedRow,
+    pub condition: Expr,
+    pub error: SqlError,
+}
+
+/// The rows that a [`RowCheck`] applies to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckedRow {
+    /// The new row of this operation, before the constraints.
+    New(TriggerEvent),
+    /// The row that `ON CONFLICT` or `MERGE` is about to update or delete.
+    Existing(TriggerEvent),
+    /// Any new row, once it is written.
+    Written,
+}
+
+/// Whether a statement reads or writes a table after another of its parts has begun to change it. It must not see these changes.
+/// `plan` is the query, or the source of the `main` change.
+pub fn has_overlap(plan: &Plan, main: Option<&Change>) -> bool {
+    let mut changes = plan.changes();
+    let is_read_later = |change: &&Change| {
+        change.is_read_by(plan)
+            || main.is_some_and(|main| main.exprs().iter().any(|expr| change.is_read_in(expr)))
+    };
+    if changes.iter().any(is_read_later) {
+        return true;
+    }
+    changes.extend(main);
+    let is_written_twice =
+        |change: &Change| changes.iter().filter(|other| change.may_write(&other.table)).count() > 1;
+    changes.iter().any(|change| change.reads_while_writing() || is_written_twice(change))
+}
+
+impl Change {
+    fn may_write(&self, table: &Table) -> bool {
+        table.id == self.table.id || self.target == TargetKind::Tree && !table.parents.is_empty()
+    }
+
+    /// Whether a plan may scan the target, other than for this change.
+    pub fn is_read_by(&self, plan: &Plan) -> bool {
+        let (exprs, inputs) = match plan {
+            Plan::Scan(scan) if self.may_write(&scan.table) => return true,
+            Plan::Change(other) if std::ptr::eq(&**other, self) => return false,
+            Plan::Change(other) => (other.exprs(), vec![(other.source(), 0)]),
+            _ => plan.parts(),
+        };
+        exprs.iter().any(|expr| self.is_read_in(expr))
+            || inputs.iter().any(|(input, _)| self.is_read_by(input))
+    }
+
+    fn is_read_in(&self, expr: &Expr) -> bool {
+        expr.any(&mut |part| part.subplan().is_some_and(|plan| self.is_read_by(plan)))
+    }
+
+    /// Whether a subquery reads the target between the writes of two rows.
+    fn reads_while_writing(&self) -> bool {
+        let late = match self.kind {
+            ChangeKind::Insert { .. } => self.exprs(),
+            _ => self
+                .returning
+                .iter()
+                .flatten()
+                .chain(self.checks.iter().map(|check| &check.condition))
+                .collect(),
+        };
+        late.iter().any(|expr| self.is_read_in(expr))
+    }
+
+    /// Whether it has an action of this kind.
+    pub fn performs(&self, event: TriggerEvent) -> bool {
+        let has_clause = |is: fn(&MergeAction) -> bool| matches!(&self.kind, ChangeKind::Merge { clauses, .. } if clauses.iter().any(|clause| is(&clause.action)));
+        match (event, &self.kind) {
+            (TriggerEvent::Insert, ChangeKind::Insert { .. })
+            | (TriggerEvent::Update, ChangeKind::Update { .. })
+            | (TriggerEvent::Delete, ChangeKind::Delete { .. }) => true,
+            (TriggerEvent::Insert, _) => has_clause(|action| matches!(action, MergeAction::Insert(_))),
+            (TriggerEvent::Delete, _) => has_clause(|action| matches!(action, MergeAction::Delete)),
+            (TriggerEvent::Update, _) => !self.updated_places().is_empty(),
+            (TriggerEvent::Truncate, _) => false,
+        }
+    }
+
+    /// The positions of the columns in its `SET` clauses.
+    pub fn updated_places(&self) -> Vec<usize> {
+        let lists: Vec<&Assignments> = match &self.kind {
+            ChangeKind::Insert { conflict, .. } => {
+                conflict.iter().flat_map(|conflict| &conflict.update).collect()
+            }
+            ChangeKind::Update { assignments, .. } => vec![assignments],
+            ChangeKind::Delete { .. } => Vec::new(),
+            ChangeKind::Merge { clauses, .. } => clauses
+                .iter()
+                .filter_map(
+                    |clause| if let MergeAction::Update(list) = &clause.action { Some(list) } else { None },
+                )
+                .collect(),
+        };
+        lists.into_iter().flatten().flat_map(|(places, _)| places).copied().collect()
+    }
+
+    /// Where its rows come from.
+    pub fn source(&self) -> &Plan {
+        match &self.kind {
+            ChangeKind::Insert { source: found, .. }
+            | ChangeKind::Update { found, .. }
+            | ChangeKind::Merge { found, .. }
+            | ChangeKind::Delete { found, .. } => found,
+        }
+    }
+
+    /// The same, to be changed.
+    pub fn source_mut(&mut self) -> &mut Plan {
+        match &mut self.kind {
+            ChangeKind::Insert { source: found, .. }
+            | ChangeKind::Update { found, .. }
+            | ChangeKind::Merge { found, .. }
+            | ChangeKind::Delete { found, .. } => found,
+        }
+    }
+
+    /// What it computes beside its source.
+    pub fn exprs(&self) -> Vec<&Expr> {
+        let mut all: Vec<&Expr> = self.returning.iter().flatten().collect();
+        all.extend(self.checks.iter().map(|check| &check.condition));
+        match &self.kind {
+            ChangeKind::Insert { defaults, conflict, .. } => {
+                all.extend(defaults.iter().map(|(_, expr)| expr));
+                let conflict = conflict.iter();
+                all.extend(conflict.flat_map(|conflict| {
+                    let update = conflict.update.iter().flatten().map(|(_, expr)| expr);
+                    update.chain(&conflict.condition)
+                }));
+            }
+            ChangeKind::Update { condition, assignments, .. } => {
+                all.extend(condition);
+                all.extend(assignments.iter().map(|(_, expr)| expr));
+            }
+            ChangeKind::Delete { condition, .. } => all.extend(condition),
+            ChangeKind::Merge { condition, clauses, .. } => {
+                all.push(condition);
+                for MergeClause { condition, action, .. } in clauses {
+                    all.extend(condition);
+                    match action {
+                        MergeAction::Update(exprs) => all.extend(exprs.iter().map(|(_, expr)| expr)),
+                        MergeAction::Insert(exprs) => all.extend(exprs.iter().map(|(_, expr)| expr)),
+                        MergeAction::Nothing | MergeAction::Delete => {}
+                    }
+                }
+            }
+        }
+        all
+    }
+
+    /// [`Self::exprs`], to be changed.
+    pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+        fn values<T>(pairs: &mut [(T, Expr)]) -> impl Iterator<Item = &mut Expr> {
+            pairs.iter_mut().map(|(_, expr)| expr)
+        }
+        let mut all: Vec<&mut Expr> = self.returning.iter_mut().flatten().collect();
+        all.extend(self.checks.iter_mut().map(|check| &mut check.condition));
+        match &mut self.kind {
+            ChangeKind::Insert { defaults, conflict, .. } => {
+                all.extend(values(defaults));
+                if let Some(Conflict { update, condition, .. }) = conflict {
+                    all.extend(update.iter_mut().flat_map(|update| values(update)).chain(condition));
+                }
+            }
+            ChangeKind::Update { condition, assignments, .. } => {
+                all.extend(condition.iter_mut().chain(values(assignments)));
+            }
+            ChangeKind::Delete { condition, .. } => all.extend(condition),
+            ChangeKind::Merge { condition, clauses, .. } => {
+                all.push(condition);
+                for MergeClause { condition, action, .. } in clauses {
+                    all.extend(condition);
+                    match action {
+                        MergeAction::Update(exprs) => all.extend(values(exprs)),
+                        MergeAction::Insert(exprs) => all.extend(values(exprs)),
+                        MergeAction::Nothing | MergeAction::Delete => {}
+                    }
+                }
+            }
+        }
+        all
+    }
+}
+
+/// New values by the places of their columns. Where there are several places, the expression answers a record with a value for each.
+pub type Assignments = Vec<(Vec<usize>, Expr)>;
+
+/// What happens to a table.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ChangeKind {
+    /// New rows.
+    Insert {
+        /// Where values come from.
+        source: Plan,
+        /// The place of each of them in the row.
+        places: Vec<usize>,
+        /// Values of the other columns.
+        defaults: Vec<(usize, Expr)>,
+        /// What to do where there is such a row.
+        conflict: Option<Conflict>,
+    },
+    /// Other values.
+    Update {
+        /// The rows, with what they are found with behind them.
+        found: Plan,
+        /// What must hold of them.
+        condition: Option<Expr>,
+        /// The new values.
+        assignments: Assignments,
+    },
+    /// For each row of a source one of several things.
+    Merge {
+        /// The rows, or NULLs where there is none, with those of the source behind them.
+        found: Plan,
+        /// What must hold of both.
+        condition: Expr,
+        /// What to do: the first of these that fits.
+        clauses: Vec<MergeClause>,
+    },
+    /// Rows go.
+    Delete {
+        /// The rows, with what they are found with behind them.
+        found: Plan,
+        /// What must hold of them.
+        condition: Option<Expr>,
+    },
+}
+
+/// A `WHEN` of a `MERGE`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct MergeClause {
+    /// It is about rows of the source that have a row in the table, and not about the others.
+    pub is_matched: bool,
+    /// What must hold besides.
+    pub condition: Option<Expr>,
+    /// What happens then.
+    pub action: MergeAction,
+}
+
+/// What happens with a row of the source.
+#[derive(Debug, Clone, PartialEq)]
+pub enum MergeAction {
+    /// Nothing.
+    Nothing,
+    /// The table's row gets new values.
+    Update(Assignments),
+    /// The table's row goes.
+    Delete,
+    /// A new row with these values, by their places.
+    Insert(Vec<(usize, Expr)>),
+}
+
+/// What to do where a new row has the key of another one.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Conflict {
+    /// The OIDs of the arbiter indexes. Empty for all unique indexes.
+    pub indexes: Vec<ObjectId>,
+    /// New values for the other row; none: nothing happens. Expressions see that row and then the new one.
+    pub update: Option<Assignments>,
+    /// The other row is changed only if this holds.
+    pub condition: Option<Expr>,
+}
+
+/// What holds of the rows of a table, beside that some columns are not NULL.
+#[derive(Debug, Default, Clone, PartialEq)]
+pub struct Rules {
+    /// Columns that are made of others.
+    pub generated: Vec<(usize, Expr)>,
+    /// Names and conditions of checks.
+    pub checks: Vec<(String, Expr)>,
+    /// No foreign key refers to the table. Unless this is known, each execution searches the catalog.
+    pub is_unreferenced: bool,
+    /// The partition constraint.
+    pub partition: Option<Expr>,
+    /// The `WHEN` condition of each trigger that has one, over the old row and then the new one.
+    pub trigger_conditions: Vec<(ObjectId, Expr)>,
+}

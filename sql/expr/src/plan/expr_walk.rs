@@ -1,0 +1,376 @@
+//! Looking at expressions, and changing them, with all that is in them.
+
+use super::{AheadKind, Expr, Fold, Kind, Plan, RoutineCall, SortKey};
+use trandb_sql_catalog::catalog::Volatility;
+
+use std::sync::Arc;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+
+impl Expr {
+    /// The expressions that it is made of directly, at its own level. Subqueries are not among them.
+    pub fn children(&self) -> Vec<&Expr> {
+        let mut all = Vec::new();
+        self.for_each_child(&mut |child| all.push(child));
+        all
+    }
+
+    /// Visits [`Self::children`].
+    pub fn for_each_child<'a>(&'a self, visit: &mut dyn FnMut(&'a Expr)) {
+        match &self.kind {
+            Kind::Const(_) | Kind::Param(_) | Kind::Column { .. } => {}
+            Kind::Call { args: exprs, .. }
+            | Kind::Spread { args: exprs, .. }
+            | Kind::And(exprs)
+            | Kind::Or(exprs)
+            | Kind::Coalesce(exprs)
+            | Kind::Extreme { exprs, .. }
+            | Kind::Array(exprs)
+            | Kind::Row(exprs) => exprs.iter().for_each(visit),
+            Kind::Cast { expr, .. } | Kind::Not(expr) | Kind::IsNull(expr) | Kind::Is(expr, _) => visit(expr),
+            Kind::Compare { left, right, .. }
+            | Kind::Same(left, right)
+            | Kind::NullIf(left, right)
+            | Kind::Quantified { left, right, .. } => {
+                visit(left);
+                visit(right);
+            }
+            Kind::In { expr, list } | Kind::Subscript { array: expr, numbers: list } => {
+                visit(expr);
+                list.iter().for_each(visit);
+            }
+            Kind::Case { branches, otherwise } => {
+                let all = branches.iter().flat_map(|(condition, value)| [condition, value]);
+                all.chain(otherwise.as_deref()).for_each(visit);
+            }
+            Kind::Switch { operand, branches, otherwise } => {
+                visit(operand);
+                branches
+                    .iter()
+                    .flat_map(|(value, result)| [value, result])
+                    .chain(otherwise.as_deref())
+                    .for_each(visit);
+            }
+            Kind::Slice { array, bounds } => {
+                visit(array);
+                bounds.iter().flatten().for_each(|bound| visit(bound));
+            }
+            Kind::Ahead(ahead) => match &ahead.what {
+                AheadKind::Quantified { left: exprs, .. }
+                | AheadKind::Sequence { args: exprs, .. }
+                | AheadKind::Sleep { args: exprs }
+                | AheadKind::Condition(exprs)
+                | AheadKind::Fold(Fold { args: exprs, .. })
+                | AheadKind::Routine(RoutineCall { args: exprs, .. })
+                | AheadKind::Signal { args: exprs, .. }
+                | AheadKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
+                AheadKind::Scalar(_)
+                | AheadKind::Exists(_)
+                | AheadKind::Array(_)
+                | AheadKind::Watermark(..)
+                | AheadKind::Snapshot => {}
+            },
+            Kind::Aggregate(aggregate) => {
+                let order = aggregate.order.iter().map(|key| &key.expr);
+                aggregate.args.iter().chain(aggregate.filter.as_deref()).chain(order).for_each(visit);
+            }
+            Kind::Window(window) => window.exprs().into_iter().for_each(visit),
+            Kind::Rows(call) => call.args.iter().for_each(visit),
+        }
+    }
+
+    /// [`Self::subplan`], to be changed.
+    pub fn subplan_mut(&mut self) -> Option<&mut Plan> {
+        self.subplan()?;
+        let Kind::Ahead(ahead) = &mut self.kind else { return None };
+        match &mut Arc::make_mut(ahead).what {
+            AheadKind::Scalar(plan)
+            | AheadKind::Exists(plan)
+            | AheadKind::Array(plan)
+            | AheadKind::Quantified { plan, .. } => Some(plan),
+            _ => None,
+        }
+    }
+
+    /// The plan of a subquery that stands in it directly.
+    pub fn subplan(&self) -> Option<&Plan> {
+        let Kind::Ahead(ahead) = &self.kind else { return None };
+        match &ahead.what {
+            AheadKind::Scalar(plan)
+            | AheadKind::Exists(plan)
+            | AheadKind::Array(plan)
+            | AheadKind::Quantified { plan, .. } => Some(plan),
+            AheadKind::Sequence { .. }
+            | AheadKind::Sleep { .. }
+            | AheadKind::Condition(_)
+            | AheadKind::Fold(_)
+            | AheadKind::Routine(_)
+            | AheadKind::Watermark(..)
+            | AheadKind::Snapshot
+            | AheadKind::Signal { .. }
+            | AheadKind::Lock { .. } => None,
+        }
+    }
+
+    /// The position of the column of the current row that it is.
+    pub fn as_column(&self) -> Option<usize> {
+        if let Kind::Column { level: 0, index } = self.kind { Some(index) } else { None }
+    }
+
+    pub fn as_const(&self) -> Option<&Value> {
+        if let Kind::Const(value) = &self.kind { Some(value) } else { None }
+    }
+
+    /// Whether it contains a subquery or another call that waits for the database.
+    pub fn needs_database(&self) -> bool {
+        self.any(&mut Self::waits)
+    }
+
+    /// Whether its outermost node does.
+    pub(super) fn waits(&self) -> bool {
+        match &self.kind {
+            Kind::Rows(call) => call.is_routine(),
+            kind => matches!(kind, Kind::Ahead(_)),
+        }
+    }
+
+    /// Whether it has an effect, or may have another value each time for the same row.
+    pub fn is_volatile(&self) -> bool {
+        self.any(&mut |expr| match &expr.kind {
+            Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => {
+                call.routine.volatility == Volatility::Volatile
+            }
+            Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Watermark(..)) => false,
+            Kind::Rows(call) => call.is_volatile(),
+            Kind::Ahead(_) => expr.subplan().is_none_or(Plan::is_volatile),
+            Kind::Call { function, .. } => function.is_volatile(),
+            _ => false,
+        })
+    }
+
+    /// Whether it gives the same result each time once its [`Kind::Ahead`] parts are computed, and has no further effect.
+    pub fn is_repeatable(&self) -> bool {
+        let mut is_repeatable = !matches!(&self.kind, Kind::Call { function, .. } if function.is_volatile());
+        if !matches!(self.kind, Kind::Ahead(_)) {
+            self.for_each_child(&mut |child| is_repeatable = is_repeatable && child.is_repeatable());
+        }
+        is_repeatable
+    }
+
+    /// Whether it may be evaluated elsewhere or repeatedly: it is not volatile and needs no other rows.
+    pub fn is_movable(&self) -> bool {
+        !self.any(&mut |expr| match &expr.kind {
+            Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) => true,
+            Kind::Call { function, .. } => function.is_volatile(),
+            _ => false,
+        })
+    }
+
+    /// Whether `is` is true of it or of anything in it, subqueries left out.
+    pub fn any(&self, is: &mut dyn FnMut(&Expr) -> bool) -> bool {
+        let mut found = is(self);
+        if !found {
+            self.for_each_child(&mut |child| found = found || child.any(is));
+        }
+        found
+    }
+
+    /// Tells `visit` all columns that it needs of the query that is `level` around it, subqueries included.
+    pub fn columns(&self, level: usize, visit: &mut dyn FnMut(usize)) {
+        if let Kind::Column { level: at, index } = self.kind
+            && at == level
+        {
+            visit(index);
+        }
+        self.for_each_child(&mut |child| child.columns(level, visit));
+        if let Some(plan) = self.subplan() {
+            plan.columns(level + 1, visit);
+        }
+    }
+
+    /// See [`Plan::cte_references`].
+    pub fn cte_references(&self, cte: usize) -> usize {
+        let mut count = 0;
+        self.any(&mut |part| {
+            count += part.subplan().map_or(0, |plan| plan.cte_references(cte));
+            false
+        });
+        count
+    }
+
+    /// Whether it has the same value for the same row in every session, as an index requires.
+    pub fn is_immutable(&self) -> bool {
+        let has_zone = |expr: &Expr| {
+            expr.ty.has_time_zone() || expr.ty.is_record() && expr.any(&mut |part| part.ty.has_time_zone())
+        };
+        !self.any(&mut |expr| match &expr.kind {
+            Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => {
+                call.routine.volatility != Volatility::Immutable
+            }
+            Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
+            Kind::Call { function, args } | Kind::Spread { function, args } => {
+                // PostgreSQL refuses this one too, but it is the same in every time zone.
+                let is_epoch = matches!(function.name, "extract" | "date_part")
+                    && args[0].as_const().and_then(Value::as_text) == Some("epoch");
+                !function.is_immutable() && !is_epoch
+                    || args.iter().enumerate().any(|(at, arg)| function.formats_argument(at) && has_zone(arg))
+            }
+            Kind::Cast { expr: inner, .. } if expr.ty == Type::Timetz => inner.ty != Type::Timetz,
+            Kind::Cast { expr: inner, .. } => has_zone(inner) != expr.ty.has_time_zone(),
+
+            _ => false,
+        })
+    }
+
+    /// How many queries out an aggregate belongs: to the nearest one whose columns it uses. None for other expressions.
+    pub fn aggregate_level(&self) -> Option<usize> {
+        let Kind::Aggregate(_) = self.kind else { return None };
+        let uses = |level: &usize| {
+            let mut uses = false;
+            self.columns(*level, &mut |_| uses = true);
+            uses
+        };
+        Some((0..).take_while(|&level| self.reaches(level)).find(uses).unwrap_or(0))
+    }
+
+    /// Whether it contains an aggregate of the query that is `level` around it, subqueries included.
+    pub fn has_aggregate(&self, level: usize) -> bool {
+        self.any(&mut |expr| {
+            expr.aggregate_level() == Some(level)
+                || expr.subplan().is_some_and(|plan| plan.has_aggregate(level + 1))
+        })
+    }
+
+    /// Whether it needs anything of a query that is `level` or more around it.
+    pub fn reaches(&self, level: usize) -> bool {
+        self.any(&mut |expr| match expr.kind {
+            Kind::Column { level: at, .. } => at >= level,
+            _ => expr.subplan().is_some_and(|plan| plan.reaches(level + 1)),
+        })
+    }
+
+    /// Replaces each expression in it for which `with` has another one, the outermost first. `with` is told how many subqueries
+    /// are around the expression.
+    pub fn replace(&mut self, depth: usize, with: &mut dyn FnMut(&Expr, usize) -> Option<Expr>) {
+        if let Some(other) = with(self, depth) {
+            *self = other;
+            return;
+        }
+        self.for_each_child_mut(&mut |child| child.replace(depth, with));
+        if let Some(plan) = self.subplan_mut() {
+            plan.replace(depth + 1, with);
+        }
+    }
+
+    /// [`Self::for_each_child`], to change them.
+    pub fn for_each_child_mut(&mut self, mut each: &mut dyn FnMut(&mut Expr)) {
+        match &mut self.kind {
+            Kind::Const(_) | Kind::Param(_) | Kind::Column { .. } => {}
+            Kind::Call { args: exprs, .. }
+            | Kind::Spread { args: exprs, .. }
+            | Kind::And(exprs)
+            | Kind::Or(exprs)
+            | Kind::Coalesce(exprs)
+            | Kind::Extreme { exprs, .. }
+            | Kind::Array(exprs)
+            | Kind::Row(exprs) => exprs.iter_mut().for_each(each),
+            Kind::Cast { expr, .. } | Kind::Not(expr) | Kind::IsNull(expr) | Kind::Is(expr, _) => each(expr),
+            Kind::Compare { left, right, .. }
+            | Kind::Same(left, right)
+            | Kind::NullIf(left, right)
+            | Kind::Quantified { left, right, .. } => {
+                each(left);
+                each(right);
+            }
+            Kind::In { expr, list } => {
+                each(expr);
+                list.iter_mut().for_each(each);
+            }
+            Kind::Case { branches, otherwise } => {
+                for (condition, value) in branches {
+                    each(condition);
+                    each(value);
+                }
+                otherwise.iter_mut().for_each(|expr| each(expr));
+            }
+            Kind::Subscript { array, numbers } => {
+                each(array);
+                numbers.iter_mut().for_each(each);
+            }
+            Kind::Switch { operand, branches, otherwise } => {
+                each(operand);
+                branches
+                    .iter_mut()
+                    .flat_map(|(value, result)| [value, result])
+                    .chain(otherwise.as_deref_mut())
+                    .for_each(each);
+            }
+            Kind::Slice { array, bounds } => {
+                each(array);
+                bounds.iter_mut().flatten().for_each(|bound| each(bound));
+            }
+            Kind::Ahead(ahead) => match &mut Arc::make_mut(ahead).what {
+                AheadKind::Scalar(_)
+                | AheadKind::Exists(_)
+                | AheadKind::Array(_)
+                | AheadKind::Watermark(..)
+                | AheadKind::Snapshot => {}
+                AheadKind::Quantified { left: args, .. }
+                | AheadKind::Sequence { args, .. }
+                | AheadKind::Sleep { args }
+                | AheadKind::Condition(args)
+                | AheadKind::Fold(Fold { args, .. })
+                | AheadKind::Routine(RoutineCall { args, .. })
+                | AheadKind::Signal { args, .. }
+                | AheadKind::Lock { args, .. } => args.iter_mut().for_each(each),
+            },
+            Kind::Aggregate(aggregate) => {
+                aggregate.args.iter_mut().for_each(&mut each);
+                aggregate.filter.iter_mut().for_each(|expr| each(expr));
+                aggregate.order.iter_mut().for_each(|key| each(&mut key.expr));
+            }
+            Kind::Window(window) => window.exprs_mut().into_iter().for_each(each),
+            Kind::Rows(call) => call.args.iter_mut().for_each(each),
+        }
+    }
+
+    /// The same for a row in which its columns stand elsewhere.
+    #[must_use]
+    pub fn moved(&self, to: &dyn Fn(usize) -> usize) -> Self {
+        let mut moved = self.clone();
+        moved.replace(0, &mut |expr, depth| match expr.kind {
+            Kind::Column { level, index } if level == depth => {
+                Some(Expr { kind: Kind::Column { level, index: to(index) }, ..expr.clone() })
+            }
+            _ => None,
+        });
+        moved
+    }
+
+    /// If it is a column of level `from` or beyond: that column, `by` levels further out.
+    pub fn shifted(&self, from: usize, by: isize) -> Option<Self> {
+        let Kind::Column { level, index } = self.kind else { return None };
+        let kind = Kind::Column { level: level.saturating_add_signed(by), index };
+        (level >= from).then_some(Self { kind, ..*self })
+    }
+
+    /// See [`Plan::shift_levels`].
+    pub fn shift_levels(&mut self, from: usize, by: isize) {
+        self.replace(0, &mut |expr, depth| expr.shifted(depth + from, by));
+    }
+
+    /// The same one query further in: what was of the present row is of the one around it.
+    #[must_use]
+    pub fn deeper(&self) -> Self {
+        let mut deeper = self.clone();
+        deeper.shift_levels(0, 1);
+        deeper
+    }
+}
+
+impl SortKey {
+    /// A key in the usual order.
+    pub fn ascending(expr: Expr) -> Self {
+        Self { expr, descending: false, nulls_first: false }
+    }
+}

@@ -1,0 +1,314 @@
+//! Plans, as data. The binder creates a logical plan, and the optimizer rewrites it and fills in the physical choices: access paths
+//! and join methods. Every plan can be executed, with or without those.
+//!
+//! An expression refers to a column by its position in the node's input. Names are known to the binder alone.
+
+mod advisory;
+mod aggregate;
+mod change;
+mod expr;
+mod expr_walk;
+mod join;
+mod nested;
+mod rows;
+mod scan;
+mod spatial;
+mod traverse;
+mod walk;
+mod window;
+
+pub use advisory::LockFunction;
+pub use aggregate::no_such_function;
+pub use aggregate::{Aggregate, AggregateKind, Fold, Ranking, Statistic};
+pub use change::*;
+pub use expr::{Ahead, AheadKind, Expr, Kind, SortKey, Test};
+pub use join::Join;
+pub use join::{JoinKind, Lookup};
+pub use nested::RoutineCall;
+pub use rows::{RowsCall, RowsSource};
+
+pub use scan::Scan;
+pub use scan::{Access, Bound, Direction, KeyValues, Search};
+pub use spatial::{Nearest, SpatialAccess, SpatialCondition, SpatialJoinKey, SpatialPredicate};
+pub use traverse::Traversal;
+pub use traverse::{Branch, Endpoint, Link, Walks};
+pub use window::{Frame, FrameBound, FrameUnit, WindowCall, WindowFunction};
+
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Sequence, SystemTable};
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::Value;
+
+/// The expected size and cost of a plan. The unit of cost is one row of a sequential scan.
+#[derive(Debug, Default, Clone, Copy, PartialEq)]
+pub struct Estimate {
+    pub rows: f64,
+    /// The cost until the first row.
+    pub startup: f64,
+    /// The cost of all rows.
+    pub total: f64,
+}
+
+/// How rows are found and made.
+#[derive(Debug, Clone, PartialEq)]
+#[allow(clippy::large_enum_variant, reason = "plans are few, and most of their parts are scans")]
+pub enum Plan {
+    /// One row without columns.
+    Nothing,
+    /// These rows.
+    Values(Vec<Vec<Expr>>),
+    /// Rows of a table, with all its columns at their places.
+    Scan(Scan),
+    /// Rows of a table about tables.
+    System(&'static SystemTable),
+    /// A sequence's state.
+    Sequence(Arc<Sequence>),
+    /// What functions answer, side by side.
+    Rows {
+        /// The functions, each with the number of its columns.
+        calls: Vec<(RowsCall, usize)>,
+        /// With the row's number behind them.
+        with_number: bool,
+    },
+    /// Rows for which something holds.
+    Filter {
+        /// Where they come from.
+        input: Box<Plan>,
+        /// What must hold.
+        condition: Expr,
+    },
+    /// Other columns, made of those that come in.
+    Project {
+        /// Where rows come from.
+        input: Box<Plan>,
+        /// The new columns. Functions that answer rows may stand here by themselves.
+        exprs: Vec<Expr>,
+    },
+    /// Pairs of rows.
+    Join(Box<Join>),
+    /// One row for each group.
+    Aggregate(Box<Grouping>),
+    /// The same rows with the results of window functions behind them.
+    Window {
+        /// Where they come from: sorted by what partitions are made by, and then as the functions want it.
+        input: Box<Plan>,
+        /// The functions. They have the same partitions and the same order. What they look at are columns and constants.
+        calls: Vec<WindowCall>,
+    },
+    /// Rows in order.
+    Sort {
+        /// Where they come from.
+        input: Box<Plan>,
+        /// Their order.
+        keys: Vec<SortKey>,
+        /// A `Limit` above it consumes no more than this number of rows.
+        limit: Option<usize>,
+        /// The input is already sorted by this number of leading keys.
+        presorted: usize,
+    },
+    /// Some of the rows.
+    Limit {
+        /// Where they come from.
+        input: Box<Plan>,
+        /// How many.
+        count: Option<Expr>,
+        /// After how many.
+        skip: Option<Expr>,
+    },
+    /// The first of several rows with the same values.
+    Distinct {
+        /// Where they come from. Rows with the same values follow each other.
+        input: Box<Plan>,
+        /// The values.
+        on: Vec<Expr>,
+    },
+    /// All rows of one plan, then all rows of another one.
+    Append {
+        /// The first plan.
+        first: Box<Plan>,
+        /// The second plan.
+        second: Box<Plan>,
+    },
+    /// Rows that are chosen by how often two plans have them.
+    Set {
+        /// Which of them.
+        operation: SetOperation,
+        /// Equal rows stay apart.
+        all: bool,
+        /// Has each row once. Its last two columns say how often the first plan has the row, and how often the second one.
+        counts: Box<Grouping>,
+    },
+    /// Rows that are made once and used wherever [`Plan::Named`] stands in `input`.
+    With {
+        /// By which they are known.
+        id: usize,
+        /// How they are made.
+        rows: Box<Plan>,
+        /// What uses them.
+        input: Box<Plan>,
+        /// Declared `MATERIALIZED`, so never inlined.
+        is_materialized: bool,
+    },
+    /// Rows that are made elsewhere.
+    Named {
+        /// By which they are known.
+        id: usize,
+        /// The number of their columns.
+        width: usize,
+    },
+    /// Rows of `start`, and then those that `step` makes of the last ones, until there are none.
+    Recursive {
+        /// By which `step` knows the last rows.
+        id: usize,
+        /// The first rows.
+        start: Box<Plan>,
+        /// Makes more of them.
+        step: Box<Plan>,
+        /// Equal rows stay apart.
+        all: bool,
+    },
+    /// The walks of a quantified edge pattern.
+    Traverse(Box<Traversal>),
+    /// What a statement answers that changes rows.
+    Change(Box<Change>),
+    /// The same rows, after taking their locks: as they are then.
+    Lock {
+        /// Where they come from.
+        input: Box<Plan>,
+        /// The tables, each with the place of its first column and the mode of its locks.
+        tables: Vec<LockedTable>,
+        /// What must hold of a row that has changed meanwhile.
+        condition: Option<Expr>,
+        /// What to do where somebody else has the lock.
+        wait: LockWait,
+    },
+}
+
+/// What to do where somebody else holds a lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LockWait {
+    /// Wait.
+    Wait,
+    /// Fail.
+    Fail,
+    /// Leave the row out.
+    Skip,
+}
+
+impl Plan {
+    /// The number of its output columns.
+    pub fn width(&self) -> usize {
+        match self {
+            Self::Nothing => 0,
+            Self::Values(rows) => rows.first().map_or(0, Vec::len),
+            Self::Scan(scan) => scan.width(),
+            // The last one is `tableoid`.
+            Self::System(table) => table.columns.len() + 1,
+            Self::Sequence(_) => 3,
+            Self::Rows { calls, with_number } => {
+                calls.iter().map(|(_, width)| width).sum::<usize>() + usize::from(*with_number)
+            }
+            Self::Project { exprs, .. } => exprs.len(),
+            Self::Join(join) => join.width(),
+            Self::Traverse(traversal) => traversal.width(),
+            Self::Aggregate(grouping) => grouping.groups.len() + grouping.aggregates.len(),
+            Self::Set { counts, .. } => counts.groups.len(),
+            Self::Window { input, calls } => input.width() + calls.len(),
+            Self::Named { width, .. } => *width,
+            Self::Change(change) => change.returning.as_ref().map_or(0, Vec::len),
+            Self::Filter { input, .. }
+            | Self::Sort { input, .. }
+            | Self::Limit { input, .. }
+            | Self::Distinct { input, .. }
+            | Self::With { input, .. }
+            | Self::Lock { input, .. }
+            | Self::Append { second: input, .. }
+            | Self::Recursive { start: input, .. } => input.width(),
+        }
+    }
+
+    /// Moves the plan out, so that a replacement can be built from it.
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::Nothing)
+    }
+
+    /// Adds a filter, unless there are no predicates.
+    pub fn filter(self, predicates: Vec<Expr>) -> Self {
+        match Expr::all(predicates) {
+            Some(condition) => Self::Filter { input: Box::new(self), condition },
+            None => self,
+        }
+    }
+
+    /// Adds a projection, unless it would change nothing.
+    pub fn project(self, exprs: Vec<Expr>) -> Self {
+        let is_identity = exprs.iter().enumerate().all(|(at, expr)| expr.as_column() == Some(at));
+        if is_identity && exprs.len() == self.width() {
+            return self;
+        }
+        Self::Project { input: Box::new(self), exprs }
+    }
+
+    /// Adds a sort, unless there are no keys.
+    pub fn sort(self, keys: Vec<SortKey>) -> Self {
+        if keys.is_empty() {
+            self
+        } else {
+            Self::Sort { input: Box::new(self), keys, limit: None, presorted: 0 }
+        }
+    }
+
+    pub fn limit(self, count: usize) -> Self {
+        let count = Expr::value(Value::Int(count.try_into().unwrap_or(i64::MAX)), Type::Int8);
+        Self::Limit { input: Box::new(self), count: Some(count), skip: None }
+    }
+}
+
+/// Expressions that pass columns through a projection. They need no type: their consumers know it.
+pub fn pass_through(columns: impl IntoIterator<Item = usize>) -> Vec<Expr> {
+    columns.into_iter().map(|index| Expr::column(index, Type::Unknown, Modifier::NONE)).collect()
+}
+
+/// Whether a projection calls a set-returning function, and so changes the number of rows.
+pub fn returns_sets(exprs: &[Expr]) -> bool {
+    exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)))
+}
+
+/// One row for each group.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Grouping {
+    /// Where rows come from.
+    pub input: Plan,
+    /// What groups are made by: the first columns.
+    pub groups: Vec<Expr>,
+    /// Which of them make a group, for each of the grouping sets; the others are NULL. None: all of them do.
+    pub sets: Option<Vec<Vec<usize>>>,
+    /// The other columns.
+    pub aggregates: Vec<Aggregate>,
+}
+
+/// Which rows of two plans are chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SetOperation {
+    /// Those that are in both.
+    Intersect,
+    /// Those that are only in the first.
+    Except,
+}
+
+impl Estimate {
+    /// The cost of the first rows. It is pessimistic, because the rows that pass a filter are seldom spread evenly.
+    pub fn cost_of_first(self, rows: Option<f64>) -> f64 {
+        let fraction = rows.map_or(1.0, |rows| (2.0 * rows / self.rows.max(1.0)).min(1.0));
+        self.startup + (self.total - self.startup) * fraction
+    }
+
+    pub fn streaming(self, rows: f64, cost_per_row: f64) -> Self {
+        Self { rows, total: self.total + self.rows * cost_per_row, ..self }
+    }
+
+    pub fn blocking(self, rows: f64, cost_per_row: f64) -> Self {
+        let total = self.total + self.rows * cost_per_row;
+        Self { rows, startup: total, total }
+    }
+}

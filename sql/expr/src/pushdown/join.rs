@@ -1,0 +1,75 @@
+//! Co-located joins. A child table whose key begins with its parent's primary key has its rows in the same partitions, in the same order.
+//! So a leader merges a page of children with the page of parents that begins at the first child.
+
+use super::{PackedPage, Step};
+use crate::plan::Expr;
+use serde::{Deserialize, Serialize};
+use trandb_sql_catalog::store::SEPARATOR;
+use trandb_sql_catalog::stored::{Entry, RowReader};
+use trandb_sql_types::value::{Row, Value};
+
+/// The side of a join that has at most one row for each row of the fragment's scan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Parent {
+    pub keyspace: String,
+    pub reader: RowReader,
+    /// Filters and projections of its rows before the join.
+    pub steps: Vec<Step>,
+    /// The number of columns after these steps.
+    pub width: usize,
+    /// Its columns precede the child's.
+    pub is_left: bool,
+    /// A child without a match is returned with NULLs.
+    pub is_optional: bool,
+    /// A further condition on the joined row.
+    pub on: Option<Expr>,
+}
+
+/// Returns the key that a child's parent has.
+pub(super) fn parent_key(child: &[u8]) -> &[u8] {
+    child.split_inclusive(|byte| *byte == SEPARATOR).next().unwrap_or_default()
+}
+
+/// Returns the leading children whose parents are on the page if they exist.
+pub(super) fn covered<'a>(children: &'a [Entry<'a>], parents: &PackedPage) -> &'a [Entry<'a>] {
+    let is_covered =
+        |(key, _): &Entry<'_>| parents.next.as_ref().is_none_or(|next| parent_key(key) < &next[..]);
+    &children[..children.partition_point(is_covered)]
+}
+
+impl Parent {
+    /// Writes the joined row. Without a parent, its columns are NULL.
+    pub(super) fn combine(&self, child: &[Value], parent: Option<&[Value]>, joined: &mut Row) {
+        joined.clear();
+        for is_parent in [self.is_left, !self.is_left] {
+            match (is_parent, parent) {
+                (false, _) => joined.extend_from_slice(child),
+                (true, Some(parent)) => joined.extend_from_slice(parent),
+                (true, None) => joined.resize(joined.len() + self.width, Value::Null),
+            }
+        }
+    }
+}
+
+/// The position of a merge in a page of parents.
+pub(super) struct Cursor<'a> {
+    /// The memory of the page.
+    pub(super) page: &'a bytes::Bytes,
+    /// The entries that do not precede the last child's parent.
+    pub(super) rest: &'a [Entry<'a>],
+    /// The first of them, once decoded. The inner `None` means that the parent's steps rejected it.
+    pub(super) decoded: Option<Option<Row>>,
+}
+
+impl<'a> Cursor<'a> {
+    /// Advances to a child's parent, and returns its entry if it exists.
+    pub(super) fn seek(&mut self, child: &[u8]) -> Option<&'a Entry<'a>> {
+        let key = parent_key(child);
+        while let [(first, _), rest @ ..] = self.rest
+            && *first < key
+        {
+            (self.rest, self.decoded) = (rest, None);
+        }
+        self.rest.first().filter(|(first, _)| *first == key)
+    }
+}

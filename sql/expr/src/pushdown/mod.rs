@@ -1,0 +1,145 @@
+//! Pushdown: plan fragments that run at the partition leaders, so that fewer rows travel and nodes share the work.
+//!
+//! A fragment filters, projects, joins and partially aggregates the rows of a scan. It is self-contained: an expression that needs the
+//! database or the catalog is not pushed down.
+
+mod hash_join;
+mod join;
+mod page;
+mod run;
+mod runtime_filter;
+mod top;
+mod vectorized;
+
+pub use hash_join::{HashJoin, HashTable};
+pub use join::Parent;
+pub use page::PackedPage;
+pub use run::Run;
+pub use runtime_filter::RuntimeFilter;
+
+use crate::plan::{Aggregate, Expr, SortKey};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use trandb_sql_catalog::stored::RowReader;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::zone::Zone;
+use trandb_sql_types::value::{DateOrder, Row, pack, unpack};
+
+/// See the [module](self).
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Fragment {
+    pub reader: RowReader,
+    pub steps: Vec<Step>,
+    /// What groups are made by, and their aggregates.
+    pub groups: Option<(Vec<Expr>, Vec<Aggregate>)>,
+    pub zone: Zone,
+    #[serde(default)]
+    pub date_order: DateOrder,
+    /// When the transaction began, and when the statement did.
+    pub times: (i64, i64),
+}
+
+/// What is done with each row.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Step {
+    /// It is left out unless this holds.
+    Keep(Expr),
+    /// It becomes a row of these.
+    Make(Vec<Expr>),
+    /// It is left out unless its value in this column passes.
+    #[serde(rename = "Sieve")]
+    RuntimeFilter(usize, RuntimeFilter),
+    /// It is left out once this many others sort before it. This is the last step.
+    Top(Vec<SortKey>, usize),
+    /// It is joined with its parent row, at most once in a fragment. A node that cannot decode this step leaves the fragment to its sender.
+    Join(Box<Parent>),
+    /// It is joined with a row of a hash table.
+    HashJoin(Box<HashJoin>),
+}
+
+/// How many rows there were, and how many of them were kept.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Count {
+    /// All that were read.
+    pub read: u64,
+    /// Those for which all conditions held.
+    pub kept: u64,
+}
+
+impl std::ops::AddAssign for Count {
+    fn add_assign(&mut self, other: Self) {
+        self.read += other.read;
+        self.kept += other.kept;
+    }
+}
+
+/// Rows that a fragment returns.
+#[derive(Debug, Default, Clone, PartialEq)]
+pub struct Found {
+    /// They, or groups with what their aggregates have gathered.
+    pub rows: Vec<Row>,
+    /// What was counted for them.
+    pub count: Count,
+}
+
+/// The results of a fragment, from all partitions.
+pub trait Answers: Send + Sync {
+    /// The next rows; none at the end.
+    fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>>;
+}
+
+fn broken(why: impl ToString) -> SqlError {
+    SqlError::new(state::INTERNAL_ERROR, format!("cannot decode a plan fragment: {}", why.to_string()))
+}
+
+impl Fragment {
+    /// Whether it filters or aggregates rows, instead of returning all of them.
+    pub fn reduces_rows(&self) -> bool {
+        self.groups.is_some() || self.steps.iter().any(|step| !matches!(step, Step::Make(_)))
+    }
+
+    pub fn parent(&self) -> Option<&Parent> {
+        self.steps.iter().find_map(|step| if let Step::Join(parent) = step { Some(&**parent) } else { None })
+    }
+
+    /// The second keyspace that a join reads. It must be placed by the first key column, like the scanned one.
+    pub fn joined_keyspace(&self) -> Option<&str> {
+        self.parent().map(|parent| &*parent.keyspace)
+    }
+
+    /// For another node.
+    ///
+    /// # Errors
+    /// None that are known of.
+    pub fn to_bytes(&self) -> Result<Bytes> {
+        rmp_serde::to_vec(self).map(Bytes::from).map_err(broken)
+    }
+
+    /// From another node.
+    ///
+    /// # Errors
+    /// `XX000` if it has anything in it that this node does not know.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
+        rmp_serde::from_slice(bytes).map_err(broken)
+    }
+}
+
+/// Rows for another node.
+pub fn rows_to_bytes(rows: &[Row]) -> Bytes {
+    let mut packed = Vec::new();
+    rows.iter().for_each(|row| pack(row, &mut packed));
+    packed.into()
+}
+
+/// Rows from another node.
+///
+/// # Errors
+/// `XX001`.
+pub fn rows_from_bytes(mut bytes: &[u8]) -> Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    while !bytes.is_empty() {
+        rows.push(unpack(&mut bytes)?);
+    }
+    Ok(rows)
+}

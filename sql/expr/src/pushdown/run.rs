@@ -1,0 +1,365 @@
+//! Runs a fragment on stored rows: in vectors where its expressions allow that, and row by row for the rest.
+
+use super::join::{Cursor, covered, parent_key};
+use super::top::Top;
+use super::vectorized::{self, Residual};
+use super::{Count, Fragment, HashJoin, PackedPage, Parent, Step};
+use crate::eval::{Accumulator, Context, Slot, eval};
+use crate::functions::Environment;
+use crate::plan::{Aggregate, Expr};
+use crate::vector::{self, Batch};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use trandb_sql_catalog::store::{Range, Reading};
+use trandb_sql_types::effort::{Allowance, TURN, reserve, spend};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::hashing::{ByHash, hash};
+use trandb_sql_types::value::zone::within;
+use trandb_sql_types::value::{Row, Value, equal};
+
+/// The number of groups at which partial results are returned early.
+const GROUPS_MAX: usize = 16_384;
+
+/// The same for the bytes of their keys and arguments.
+const GROUP_BYTES_MAX: usize = 4 << 20;
+
+struct Group {
+    key: Row,
+    aggregates: Vec<Accumulator>,
+    /// Another group with the same hash.
+    next: Option<usize>,
+}
+
+/// The state of a running fragment.
+pub struct Run {
+    fragment: Arc<Fragment>,
+    environment: Arc<Environment>,
+    groups: Vec<Group>,
+    by_hash: ByHash<usize>,
+    bytes: usize,
+    top: Top,
+    count: Count,
+}
+
+impl Run {
+    /// Starts a fragment.
+    pub fn new(fragment: Arc<Fragment>) -> Self {
+        let environment = Arc::new(Environment::of_times(fragment.times));
+        Self {
+            fragment,
+            environment,
+            groups: Vec::new(),
+            by_hash: ByHash::default(),
+            bytes: 0,
+            top: Top::default(),
+            count: Count::default(),
+        }
+    }
+
+    /// For a join, returns the range of the same partition from which [`Self::take`] needs a page for these entries.
+    pub fn parents_of(&self, page: &PackedPage, limit: usize) -> Option<Range> {
+        let keyspace = self.fragment.joined_keyspace()?.into();
+        let ((first, _), (last, _)) = (page.entries().next()?, page.entries().next_back()?);
+        let (start, end) = (Bytes::copy_from_slice(parent_key(first)), [parent_key(last), &[0]].concat());
+        Some(Range { keyspace, start, end: Some(end.into()), limit, how: Reading::Snapshot })
+    }
+
+    /// Consumes as much of a page as one turn and the page of parents allow. Returns the result rows that are ready, and the key from
+    /// which the scan continues.
+    ///
+    /// # Errors
+    /// An expression failed, or a stored row is damaged.
+    pub fn take(&mut self, page: &PackedPage, parents: &PackedPage) -> Result<(Vec<Row>, Option<Bytes>)> {
+        let _clock = trandb_sql_types::value::zone::Clock::set(self.fragment.times.0);
+        let (fragment, environment) = (self.fragment.clone(), self.environment.clone());
+        let [all, parent_entries] = [page, parents].map(|page| page.entries().collect::<Vec<_>>());
+        let (mut entries, mut cursor) =
+            (&all[..], Cursor { page: &parents.bytes, rest: &parent_entries, decoded: None });
+        fragment.date_order.within(|| {
+            within(&fragment.zone, || {
+                let (mut ready, turn) = (Vec::new(), Allowance::of(TURN));
+                while turn.is_left()
+                    && let children @ [_, ..] = covered(entries, parents)
+                {
+                    let batch = Batch::new(&fragment.reader, children, &environment);
+                    let consumed =
+                        self.take_batch(&fragment, (batch, &page.bytes), &mut cursor, &mut ready)?;
+                    self.count.read += consumed as u64;
+                    entries = &entries[consumed..];
+                }
+                Ok((
+                    ready,
+                    entries.first().map(|(key, _)| Bytes::copy_from_slice(key)).or_else(|| page.next.clone()),
+                ))
+            })
+        })
+    }
+
+    /// Returns the partial groups, or the top rows, of all input since the last call.
+    pub fn groups(&mut self) -> Vec<Row> {
+        if let Some(Step::Top(keys, limit)) = self.fragment.steps.last() {
+            return self.top.take(keys, *limit);
+        }
+        self.by_hash.clear();
+        self.bytes = 0;
+        let group = |Group { mut key, aggregates, .. }: Group| {
+            key.extend(aggregates.into_iter().map(Accumulator::into_part));
+            key
+        };
+        self.groups.drain(..).map(group).collect()
+    }
+
+    /// Returns the row counts since the last call.
+    pub fn count(&mut self) -> Count {
+        std::mem::take(&mut self.count)
+    }
+
+    /// Returns the number of entries consumed, which is less than the batch if row-wise evaluation takes a whole turn.
+    fn take_batch<'a>(
+        &mut self,
+        fragment: &'a Fragment,
+        (mut batch, page): (Batch<'a>, &Bytes),
+        parents: &mut Cursor<'a>,
+        ready: &mut Vec<Row>,
+    ) -> Result<usize> {
+        let entries = batch.entries();
+        spend(entries.iter().map(|(key, value)| key.len() + value.len()).sum())?;
+        if let Some((first, _)) = entries.first() {
+            parents.seek(first);
+        }
+        let residual = vectorized::apply(&fragment.steps, &mut batch, parents.rest);
+
+        let mut passed = Vec::new();
+        match (&residual.predicates[..], &fragment.steps[residual.passed..], &fragment.groups) {
+            ([], [], Some((keys, aggregates)))
+                if let Some(groups) = vector::aggregate(&mut batch, keys, aggregates) =>
+            {
+                self.count.kept += batch.selection().len() as u64;
+                for (number, key) in groups.keys.iter().enumerate() {
+                    let position = self.find_group(key, aggregates);
+                    for (states, accumulator) in
+                        groups.states.iter().zip(&mut self.groups[position].aggregates)
+                    {
+                        let (count, value) = &states[number];
+                        self.bytes += value.text_bytes();
+                        accumulator.merge(*count, value, &Value::Null)?;
+                    }
+                }
+                self.flush_if_full(ready)?;
+                return Ok(entries.len());
+            }
+            ([], [Step::Top(keys, _)], None)
+                if let (Some(key), Some(threshold)) = (keys.first(), self.top.threshold()) =>
+            {
+                passed = batch.selection().to_vec();
+                batch.filter_sort_key(key, threshold);
+            }
+            _ => {}
+        }
+
+        // Most rows are filtered out or aggregated, so they all use the same memory.
+        let (mut row, mut spare, turn) = (Row::new(), Row::new(), Allowance::of(TURN));
+        let (mut consumed, kept_before, join) = (entries.len(), self.count.kept, fragment.parent());
+        for &position in batch.selection() {
+            if !turn.is_left() {
+                consumed = position;
+                break;
+            }
+            let entry @ (key, _) = entries[position];
+            let parent = match join {
+                Some(join) => self.find_parent(join, parents, key, &mut spare)?,
+                None => None,
+            };
+            if parent.is_none() && join.is_some_and(|join| !join.is_optional) {
+                continue;
+            }
+            fragment.reader.read_into(entry, page, &mut row)?;
+            if self.apply((&fragment.steps, &residual), &mut row, parent, &mut spare)? {
+                self.count.kept += 1;
+                self.emit(fragment, &mut row, &mut spare, ready)?;
+            }
+        }
+        // Rows below the top-N threshold have passed the predicates too.
+        self.count.kept =
+            self.count.kept.max(kept_before + passed.partition_point(|position| *position < consumed) as u64);
+        Ok(consumed)
+    }
+
+    /// Returns a child's parent row after its steps. It is decoded once for all its children.
+    fn find_parent<'c>(
+        &self,
+        join: &Parent,
+        cursor: &'c mut Cursor<'_>,
+        child: &[u8],
+        spare: &mut Row,
+    ) -> Result<Option<&'c [Value]>> {
+        let Some(&entry) = cursor.seek(child) else { return Ok(None) };
+        if cursor.decoded.is_none() {
+            let mut row = Row::new();
+            join.reader.read_into(entry, cursor.page, &mut row)?;
+            let steps = (&join.steps[..], &Residual::default());
+            cursor.decoded = Some(self.apply(steps, &mut row, None, spare)?.then_some(row));
+        }
+        Ok(cursor.decoded.as_ref().and_then(Option::as_deref))
+    }
+
+    /// Applies steps to a row, without the filters that it has passed. Returns false if it is filtered out.
+    fn apply(
+        &self,
+        (steps, residual): (&[Step], &Residual<'_>),
+        row: &mut Row,
+        parent: Option<&[Value]>,
+        spare: &mut Row,
+    ) -> Result<bool> {
+        let context = context(&self.environment);
+        for (position, step) in steps.iter().enumerate() {
+            match step {
+                Step::Keep(_) | Step::RuntimeFilter(..) if position < residual.passed => {
+                    for (_, predicate) in residual.predicates.iter().filter(|(step, _)| *step == position) {
+                        if !eval(predicate, row, context)?.is_true() {
+                            return Ok(false);
+                        }
+                    }
+                }
+                Step::Keep(predicate) if eval(predicate, row, context)?.is_true() => {}
+                Step::RuntimeFilter(column, filter)
+                    if row
+                        .get(*column)
+                        .and_then(Value::as_int)
+                        .is_none_or(|number| filter.passes(number)) => {}
+                Step::Keep(_) | Step::RuntimeFilter(..) => return Ok(false),
+                Step::Top(..) => {}
+                Step::Join(join) => {
+                    join.combine(row, parent, spare);
+                    if let (Some(on), Some(_)) = (&join.on, parent)
+                        && !eval(on, spare, context)?.is_true()
+                    {
+                        if !join.is_optional {
+                            return Ok(false);
+                        }
+                        join.combine(row, None, spare);
+                    }
+                    std::mem::swap(row, spare);
+                }
+                Step::HashJoin(join) if probe(join, row, context, spare)? => {}
+                Step::HashJoin(_) => return Ok(false),
+                Step::Make(exprs) => {
+                    eval_into(exprs, row, context, spare)?;
+                    std::mem::swap(row, spare);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Passes a row to the aggregates, the top-N heap or the output.
+    fn emit(
+        &mut self,
+        fragment: &Fragment,
+        row: &mut Row,
+        spare: &mut Row,
+        ready: &mut Vec<Row>,
+    ) -> Result<()> {
+        match (&fragment.groups, fragment.steps.last()) {
+            (Some((keys, aggregates)), _) => {
+                self.accumulate(keys, aggregates, row, spare)?;
+                self.flush_if_full(ready)?;
+            }
+            (None, Some(Step::Top(keys, limit))) => {
+                eval_into(keys.iter().map(|key| &key.expr), row, context(&self.environment), spare)?;
+                ready.append(&mut self.top.add(keys, *limit, spare, row)?);
+            }
+            (None, _) => {
+                reserve(row.iter().map(Value::weight).sum())?;
+                ready.push(std::mem::take(row));
+            }
+        }
+        Ok(())
+    }
+
+    fn accumulate(
+        &mut self,
+        keys: &[Expr],
+        aggregates: &[Aggregate],
+        row: &[Value],
+        spare: &mut Row,
+    ) -> Result<()> {
+        eval_into(keys, row, context(&self.environment), spare)?;
+        let position = self.find_group(spare, aggregates);
+        let (context, args) = (context(&self.environment), spare);
+        for (aggregate, accumulator) in aggregates.iter().zip(&mut self.groups[position].aggregates) {
+            if let Some(filter) = &aggregate.filter
+                && !eval(filter, row, context)?.is_true()
+            {
+                continue;
+            }
+            eval_into(&aggregate.args, row, context, args)?;
+            self.bytes += args.iter().map(|arg| arg.weight() - size_of::<Value>()).sum::<usize>();
+            accumulator.add(args)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the position of a group, creating it if necessary.
+    fn find_group(&mut self, key: &[Value], aggregates: &[Aggregate]) -> usize {
+        let hash = hash(key);
+        let mut position = self.by_hash.get(&hash).copied();
+        while let Some(candidate) = position
+            && !equal(&self.groups[candidate].key, key)
+        {
+            position = self.groups[candidate].next;
+        }
+        position.unwrap_or_else(|| {
+            let next = self.by_hash.insert(hash, self.groups.len());
+            self.bytes += key.iter().map(Value::weight).sum::<usize>();
+            let aggregates = aggregates.iter().map(Accumulator::of).collect();
+            self.groups.push(Group { key: key.to_vec(), aggregates, next });
+            self.groups.len() - 1
+        })
+    }
+
+    fn flush_if_full(&mut self, ready: &mut Vec<Row>) -> Result<()> {
+        if self.groups.len() >= GROUPS_MAX || self.bytes >= GROUP_BYTES_MAX {
+            reserve(self.bytes)?;
+            ready.append(&mut self.groups());
+        }
+        Ok(())
+    }
+}
+
+/// Appends a row's match. Returns false if the join does not return the row.
+fn probe(join: &HashJoin, row: &mut Row, context: Context<'_>, key: &mut Row) -> Result<bool> {
+    eval_into(&join.keys, row, context, key)?;
+    let (width, mut is_matched) = (row.len(), false);
+    if let Some(position) = join.table.matches(key).next() {
+        row.extend_from_slice(&join.table.rows[position]);
+        is_matched =
+            join.on.as_ref().map_or(Ok(true), |on| eval(on, row, context).map(|holds| holds.is_true()))?;
+    }
+    if !is_matched || !join.kind.returns_right() {
+        row.truncate(width);
+    }
+    if join.kind.returns_right() {
+        row.resize(width + join.width, Value::Null);
+    }
+    Ok(join.returns_matched().is_none_or(|wanted| wanted == is_matched))
+}
+
+fn context(environment: &Environment) -> Context<'_> {
+    static NO_SLOTS: BTreeMap<usize, Slot> = BTreeMap::new();
+    Context { params: &[], outer: &[], slots: &NO_SLOTS, environment }
+}
+
+fn eval_into<'a>(
+    exprs: impl IntoIterator<Item = &'a Expr>,
+    row: &[Value],
+    context: Context<'_>,
+    values: &mut Row,
+) -> Result<()> {
+    values.clear();
+    for expr in exprs {
+        values.push(eval(expr, row, context)?);
+    }
+    Ok(())
+}

@@ -1,0 +1,74 @@
+//! Typed literals, and the output style of casts to text.
+
+use super::{Binder, unknown};
+use trandb_sql_expr::functions::CastKind;
+use trandb_sql_expr::plan::Expr;
+use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::parse::ast::{TypeName, TypedLiteral};
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::{OutputStyle, Value};
+
+/// Whether the meaning of a literal of this type can depend on settings or on the current time.
+pub(super) fn depends_on_session(ty: Type) -> bool {
+    match ty {
+        Type::Date | Type::Time | Type::Timetz | Type::Timestamp | Type::Timestamptz | Type::Interval => true,
+        Type::Array(element) => depends_on_session(*element),
+        Type::Range(range) | Type::Multirange(range) => depends_on_session(range.subtype),
+        _ => ty.attributes().is_some_and(|all| all.iter().any(|attribute| depends_on_session(attribute.ty))),
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn typed_literal(&self, written: &TypedLiteral) -> Result<Expr> {
+        // A unit such as `WEEK` or `DAYS`, which PostgreSQL does not have, is part of the text.
+        let is_field = |unit: &&String| {
+            matches!(unit.split(' ').next(), Some("year" | "month" | "day" | "hour" | "minute" | "second"))
+        };
+        let interval_fields = written.unit.as_ref().filter(is_field).cloned();
+        let (ty, modifier) = match self.data_type(&TypeName { interval_fields, ..written.ty.clone() })? {
+            // Only columns and casts have a length of one by default.
+            (ty @ (Type::Char | Type::Bit), modifier)
+                if written.ty.modifiers.is_empty() && modifier.domain().is_none() =>
+            {
+                (ty, Modifier::NONE)
+            }
+            other => other,
+        };
+        self.mention_type(&written.ty);
+        let literal = match (
+            written.unit.as_ref().filter(|unit| !is_field(unit)),
+            written.text.trim().parse::<f64>(),
+        ) {
+            (None, _) => unknown(&written.text),
+            (Some(unit), Ok(number)) => {
+                unknown(&format!("{} {unit}", if unit == "seconds" { number } else { number.trunc() }))
+            }
+            (Some(_), Err(_)) => return Err(SqlError::unsupported(format!("the interval {written}"))),
+        };
+        if written.unit.iter().all(|unit| is_field(&unit)) {
+            self.mention_literal(written.span, &literal);
+        }
+        self.coerce(literal, ty, modifier, CastKind::Explicit)
+    }
+
+    /// Converts a literal. In a stored definition it means the same in all sessions, except while it is being normalized.
+    pub(super) fn reading_literal<T>(&self, convert: impl FnOnce() -> T) -> T {
+        if self.is_stored.get() && self.record.borrow().is_none() {
+            OutputStyle::with_defaults(convert)
+        } else {
+            convert()
+        }
+    }
+
+    /// Formats the operand of a cast to text in the session's style. Stored definitions mean the same in all sessions.
+    pub(super) fn in_output_style(&self, value: Expr, to: Type) -> Result<Expr> {
+        if !to.is_text()
+            || self.is_stored.get()
+            || !OutputStyle::of_settings(&self.environment.settings).affects(value.ty)
+        {
+            return Ok(value);
+        }
+        let ty = Expr::value(Value::Int(value.ty.oid().into()), Type::Oid);
+        self.call_bound("::text", vec![value, ty])
+    }
+}

@@ -1,0 +1,219 @@
+//! From a statement's text to a plan: names are resolved, types are found, and what is not supported is refused by name.
+//!
+//! | file | what |
+//! |---|---|
+//! | `expr.rs`, `operators.rs`, `column_refs.rs`, `coerce.rs` | expressions |
+//! | `calls.rs`, `aggregates.rs`, `window.rs`, `table_functions.rs` | calls |
+//! | `query.rs`, `select.rs`, `sets.rs`, `cte.rs`, `from.rs`, `relation.rs`, `group.rs` | queries |
+//! | `time_series.rs`, `gapfill.rs`, `continuous.rs` | time buckets, gap filling and continuous aggregates |
+//! | `change/` | statements that change rows |
+//! | `records.rs` | row types |
+//! | `routines/` | calls and bodies of user-defined functions |
+//! | `scope.rs` | what names stand for |
+//! | `privileges.rs` | the privileges that a statement needs |
+//! | `stored.rs` | texts that the catalog keeps |
+//! | `references.rs`, `dependencies.rs` | the objects and columns that these texts use |
+
+mod aggregates;
+mod assign_into;
+mod bounds;
+mod calls;
+mod change;
+mod coerce;
+mod column_name;
+mod column_refs;
+pub mod continuous;
+mod cte;
+pub mod dependencies;
+mod domains;
+mod expr;
+mod from;
+mod gapfill;
+pub mod graph;
+mod group;
+mod json;
+mod limit;
+mod literals;
+mod lock;
+mod named_arguments;
+mod operator_functions;
+mod operators;
+mod partition;
+mod policies;
+mod privileges;
+mod query;
+mod records;
+mod references;
+mod relation;
+pub mod routines;
+mod scope;
+mod search_cycle;
+mod select;
+mod sets;
+mod stored;
+mod subscripts;
+mod system_columns;
+mod table_functions;
+mod time_series;
+mod type_name;
+mod user_aggregates;
+mod window;
+mod window_plan;
+
+pub use change::*;
+pub use dependencies::{
+    columns_in, dependencies, derive_dependencies, map_definitions, migrate_dependencies,
+};
+pub use domains::{check_domain, domain_condition};
+pub(crate) use partition::partition_constraint;
+pub use partition::{partition_constraint_in, partition_key};
+pub use query::settle;
+pub use references::{ColumnId, FromItem, References};
+
+pub use scope::{Field, NamedQuery, Scope};
+pub use stored::{Stored, edited, is_valid, with_absolute_times, with_new_names};
+pub use stored::{kept_default, kept_query, shown_expression, shown_query};
+pub use type_name::{check_collation, is_bytewise};
+pub use window::Windows;
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use trandb_sql_catalog::catalog::Name;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::plan::{Expr, Plan};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{QualifiedName, Span};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+
+/// Queries within queries, and views within views, at the most.
+const DEPTH_MAX: usize = 64;
+
+/// Resolves the names of one statement.
+pub struct Binder<'a> {
+    /// What is known of the session.
+    pub environment: &'a Environment,
+    /// Types of the statement's parameters, as far as they are known.
+    pub params: RefCell<Vec<Type>>,
+    next: Cell<usize>,
+    depth: Cell<usize>,
+    /// The three counts that `bounds.rs` limits.
+    operators: Cell<usize>,
+    tables: Cell<usize>,
+    copies: Cell<usize>,
+    /// What the `WITH` in front of the statement names.
+    named: RefCell<Rc<Vec<NamedQuery>>>,
+
+    /// Where the text names objects, if somebody wants to know.
+    record: RefCell<Option<stored::Record>>,
+    security: privileges::Security,
+    /// The text is a stored definition, whose types must resolve under any search path.
+    is_stored: Cell<bool>,
+    /// The statement calls a function of gap filling.
+    has_gapfill: Cell<bool>,
+    /// It reads only the stored rows of continuous aggregates, as a refresh does.
+    is_materialized_only: bool,
+    /// The function whose body is being bound.
+    pub body: routines::Body<'a>,
+}
+
+/// A query's plan and columns.
+#[derive(Debug, Clone)]
+pub struct Query {
+    /// How its rows are made.
+    pub plan: Plan,
+    /// Its columns.
+    pub fields: Vec<Field>,
+}
+
+/// Returns the offset of a part of a statement, unless that part was not parsed.
+fn offset(span: Span) -> Option<usize> {
+    (span.end > 0).then(|| span.range().start)
+}
+
+/// Returns a name as messages show it, without quotes.
+pub fn dotted(name: &QualifiedName) -> String {
+    name.qualifiers.iter().chain([&name.last]).map(|part| &*part.name).collect::<Vec<_>>().join(".")
+}
+
+/// A name with or without a schema.
+///
+/// # Errors
+/// `0A000` for another database.
+pub fn object_name(name: &QualifiedName) -> Result<Name> {
+    match &name.qualifiers[..] {
+        [] | [_] => {}
+        [database, _] if database.name == trandb_sql_types::DATABASE => {}
+        _ => {
+            let message = format!("cross-database references are not implemented: \"{}\"", dotted(name));
+            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
+    Ok(Name { schema: name.qualifier().map(str::to_owned), name: name.name().to_owned() })
+}
+
+impl<'a> Binder<'a> {
+    /// For a statement whose parameters have these types, as far as its client says.
+    pub fn new(environment: &'a Environment, params: Vec<Type>) -> Self {
+        Self {
+            environment,
+            params: RefCell::new(params),
+            next: Cell::new(0),
+            depth: Cell::new(0),
+            operators: Cell::new(0),
+            tables: Cell::new(0),
+            copies: Cell::new(0),
+            named: RefCell::default(),
+
+            record: RefCell::default(),
+            security: privileges::Security::default(),
+            is_stored: Cell::new(false),
+            has_gapfill: Cell::new(false),
+            is_materialized_only: false,
+            body: routines::Body::default(),
+        }
+    }
+
+    /// For a definition that the catalog stores.
+    fn stored(environment: &'a Environment) -> Self {
+        Self { is_stored: Cell::new(true), ..Self::new(environment, Vec::new()) }
+    }
+
+    /// A number that nothing else of the statement has.
+    pub fn number(&self) -> usize {
+        self.next.replace(self.next.get() + 1)
+    }
+
+    /// What can be named before there are any tables.
+    fn base<'s>(&self) -> Scope<'s> {
+        Scope { named: self.named.borrow().clone(), ..Scope::default() }
+    }
+
+    /// Does something one query further in.
+    fn nested<T>(&self, run: impl FnOnce() -> Result<T>) -> Result<T> {
+        if self.depth.get() == DEPTH_MAX {
+            let message = format!("queries are nested more than {DEPTH_MAX} deep");
+            return Err(SqlError::new(state::STATEMENT_TOO_COMPLEX, message));
+        }
+        self.depth.set(self.depth.get() + 1);
+        let result = run();
+        self.depth.set(self.depth.get() - 1);
+        result
+    }
+
+    /// Gives a parameter its type.
+    fn set_param(&self, number: usize, ty: Type) {
+        let mut params = self.params.borrow_mut();
+        if params.len() <= number {
+            params.resize(number + 1, Type::Unknown);
+        }
+        if params[number] == Type::Unknown {
+            params[number] = ty;
+        }
+    }
+}
+
+/// A literal whose type is still to be found.
+fn unknown(text: &str) -> Expr {
+    Expr::value(Value::text(text), Type::Unknown)
+}

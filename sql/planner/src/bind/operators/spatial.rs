@@ -1,0 +1,152 @@
+//! Resolves the names of the extension `postgis`.
+
+use crate::bind::Binder;
+use trandb_sql_catalog::catalog::extensions::{POSTGIS, extension_of};
+use trandb_sql_catalog::catalog::{Name, ObjectId, PG_CATALOG};
+use trandb_sql_expr::functions::names::{name_in, type_name};
+use trandb_sql_expr::functions::text::quote_name;
+use trandb_sql_expr::functions::{Environment, Function, exists, resolve};
+use trandb_sql_expr::plan::Expr;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{Span, TypeName};
+use trandb_sql_types::types::{Modifier, Type};
+
+fn is_spatial(function: &Function) -> bool {
+    function.args.iter().any(|ty| ty.is_spatial()) || extension_of(function.name) == Some(POSTGIS.name)
+}
+
+/// The error for a call that is outside of the implemented subset.
+fn refusal(name: &str, args: &[Type]) -> Option<SqlError> {
+    let planar: Vec<Type> =
+        args.iter().map(|ty| if *ty == Type::Geography { Type::Geometry } else { *ty }).collect();
+    let is_operator = matches!(
+        name,
+        "&&&" | "&<" | "&>" | "&<|" | "|&>" | "<<" | ">>" | "<<|" | "|>>" | "<#>" | "<<->>" | "|=|"
+    );
+    if resolve(name, &planar).is_ok_and(is_spatial) {
+        Some(SqlError::unsupported(format!("{name} on geography")).hint("Cast the argument to geometry."))
+    } else if is_operator && planar.contains(&Type::Geometry) {
+        Some(SqlError::unsupported(format!("the spatial operator {name}")))
+    } else if name.starts_with("st_") && exists(name) && args.iter().any(|ty| ty.is_spatial()) {
+        let types: Vec<String> = args.iter().map(ToString::to_string).collect();
+        Some(SqlError::unsupported(format!("function {name}({})", types.join(", "))))
+    } else {
+        is_unsupported(name).then(|| SqlError::unsupported(format!("function {name}")))
+    }
+}
+
+impl Binder<'_> {
+    fn has_postgis(&self) -> bool {
+        self.environment.catalog.has_extension(POSTGIS.name)
+    }
+
+    /// A stored definition was checked when it was created. It must also bind where its table was restored without the extension.
+    fn is_checked(&self) -> bool {
+        self.is_stored.get() && self.record.borrow().is_none()
+    }
+
+    pub(in crate::bind) fn stored_spatial_type(&self, name: &Name) -> Option<Type> {
+        let is_built_in = self.is_checked() && name.schema.as_deref() == Some("pg_catalog");
+        is_built_in.then(|| Type::named(&name.name))?.filter(|ty| ty.is_spatial())
+    }
+
+    /// Resolves a built-in function. A spatial one needs its extension.
+    pub(super) fn visible_function(&self, name: &str, args: &[Type]) -> Result<&'static Function> {
+        match resolve(name, args) {
+            Ok(function) if is_spatial(function) && !self.is_checked() && !self.has_postgis() => {
+                Err(Function::undefined(name, args)
+                    .detail("Spatial functions and operators need CREATE EXTENSION postgis."))
+            }
+            Err(_) if self.environment.catalog.is_unsupported_function(name) => {
+                Err(SqlError::unsupported(format!("function {name}")))
+            }
+            Err(error) if self.has_postgis() => Err(refusal(name, args).unwrap_or(error)),
+            resolved => resolved,
+        }
+    }
+
+    /// A stored definition qualifies a spatial type, so that no later type or table of the user can take its place.
+    pub(in crate::bind) fn mention_spatial_type(&self, written: &TypeName) {
+        let Environment { catalog, path, .. } = self.environment;
+        if self.record.borrow().is_some()
+            && let Ok((ty, Modifier::NONE)) = self.data_type(&TypeName::named(written.name.clone()))
+            && ty.is_spatial()
+        {
+            self.mention_extension(
+                written.name.span(),
+                format!("pg_catalog.{ty}"),
+                type_name(ty, Modifier::NONE, catalog, path),
+            );
+        }
+    }
+
+    /// Like [`Self::mention_spatial_type`], for a relation of any extension.
+    pub(in crate::bind) fn mention_extension_relation(&self, span: Span, id: ObjectId) {
+        let catalog = &self.environment.catalog;
+        if self.record.borrow().is_some()
+            && let Some(table) =
+                catalog.system_tables().find(|table| table.id == id && table.schema == PG_CATALOG)
+            && let Some(extension) = table.extension()
+        {
+            let (home, stored) = (catalog.extension_schema(extension), format!("pg_catalog.{}", table.name));
+            let is_hidden = catalog.is_taken(home, table.name);
+            let shown = if is_hidden { stored.clone() } else { name_in(home, table.name, catalog, &[]) };
+            self.mention_extension(span, stored, shown);
+        }
+    }
+
+    /// Binds an operator with its schema and position. A spatial one is shown with its schema if PostgreSQL would not find it otherwise.
+    pub(in crate::bind) fn written_binary(
+        &self,
+        operator: &str,
+        (schema, span): (Option<&str>, Span),
+        left: Expr,
+        right: Expr,
+    ) -> Result<Expr> {
+        let Environment { catalog, path, .. } = self.environment;
+        if let Some(schema) = schema.filter(|schema| *schema != "public" && !catalog.has_extension_in(schema))
+        {
+            return Err(SqlError::new(
+                state::UNDEFINED_FUNCTION,
+                format!("operator does not exist: {schema}.{operator}"),
+            ));
+        }
+        let is_spatial = || {
+            operator != "||" && [left.ty, right.ty].iter().any(|ty| ty.is_spatial() && ty.element().is_none())
+        };
+        if self.record.borrow().is_some() && (schema.is_some() || is_spatial()) {
+            let qualified = |schema: &str| format!("OPERATOR({}.{operator})", quote_name(schema));
+            // A written schema may be renamed later, and it affects the precedence.
+            let stored = schema.map_or_else(|| operator.to_owned(), |_| qualified("pg_catalog"));
+            let home = catalog.schema_name(catalog.extension_schema(POSTGIS.name));
+            let shown = if is_spatial() && !path.contains(&home) { qualified(&home) } else { stored.clone() };
+            self.mention_extension(span, stored, shown);
+        }
+        self.binary(operator, left, right)
+    }
+
+    /// Casts between `geometry` and `text`, `bytea` or a box are implicit both ways. An operator means the spatial one.
+    pub(super) fn spatial_operands(&self, operator: &str, left: Expr, right: Expr) -> Result<(Expr, Expr)> {
+        let types = [left.ty, right.ty];
+        let converts =
+            |ty: &Type| matches!(ty, Type::Geometry | Type::Box2d | Type::Box3d | Type::Text | Type::Bytea);
+        if types.iter().any(|ty| ty.is_spatial()) && types.iter().all(converts) && operator != "||" {
+            return Ok((self.implicit(left, Type::Geometry)?, self.implicit(right, Type::Geometry)?));
+        }
+        Ok((left, right))
+    }
+}
+
+/// Whether a function name belongs to PostGIS and is not implemented.
+fn is_unsupported(name: &str) -> bool {
+    const PREFIXES: &[&str] = &["st_", "_st_", "postgis_"];
+    const OTHERS: &[&str] = &[
+        "addgeometrycolumn",
+        "dropgeometrycolumn",
+        "dropgeometrytable",
+        "find_srid",
+        "populate_geometry_columns",
+        "updategeometrysrid",
+    ];
+    (PREFIXES.iter().any(|prefix| name.starts_with(prefix)) || OTHERS.contains(&name)) && !exists(name)
+}

@@ -1,0 +1,116 @@
+//! The privileges that a query needs. A cached plan is valid only for the [`Authority`] that it was bound for.
+
+use super::{Binder, Query};
+use std::cell::RefCell;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Name, ObjectId, PolicyCommand, Relation, SequenceFunction, View};
+use trandb_sql_catalog::privileges::{Authority, Privileges};
+use trandb_sql_expr::plan::{AheadKind, Expr, Kind};
+use trandb_sql_types::error::Result;
+
+/// The stored definitions that the binder is expanding.
+#[derive(Default)]
+pub(super) struct Security {
+    /// Within a view, the role whose privileges and policies apply to its relations.
+    in_view: RefCell<Option<Arc<Authority>>>,
+    /// The tables whose policies are being bound.
+    pub(super) in_policies: RefCell<Vec<ObjectId>>,
+}
+
+impl Binder<'_> {
+    /// The role that accesses relations here. None if nothing needs a check.
+    pub(super) fn accessor(&self) -> Option<Arc<Authority>> {
+        let (own, in_view) = (&self.environment.authority, self.security.in_view.borrow());
+        let accessor = in_view.as_ref().unwrap_or(own);
+        (own.runs_queries() && !accessor.is_superuser()).then(|| accessor.clone())
+    }
+
+    /// Requires at least one of these privileges on a relation.
+    pub(super) fn require(&self, id: ObjectId, any_of: Privileges) -> Result<()> {
+        self.accessor().map_or(Ok(()), |role| role.require(id, any_of, &self.environment.catalog))
+    }
+
+    /// Requires a privilege on a relation, or on all of these columns. No columns stand for any one.
+    pub fn require_columns(&self, id: ObjectId, privilege: Privileges, columns: &[u32]) -> Result<()> {
+        self.accessor()
+            .map_or(Ok(()), |role| role.require_columns(id, privilege, columns, &self.environment.catalog))
+    }
+
+    /// Whether the text comes from the catalog, so that its names were resolved when it was stored.
+    pub(super) fn is_in_view_or_policy(&self) -> bool {
+        self.security.in_view.borrow().is_some() || !self.security.in_policies.borrow().is_empty()
+    }
+
+    /// Requires `USAGE` on the schema of a qualified name. The search path holds only usable schemas.
+    pub fn require_schema(&self, name: &Name) -> Result<()> {
+        let (authority, catalog) = (&self.environment.authority, &self.environment.catalog);
+        let schema = name
+            .schema
+            .as_ref()
+            .filter(|_| !authority.is_superuser() && !self.is_stored.get() && !self.is_in_view_or_policy());
+        match schema.and_then(|schema| catalog.schema(schema)) {
+            Some(schema) if authority.is_signed_in() => authority.require(schema, Privileges::USAGE, catalog),
+            _ => Ok(()),
+        }
+    }
+
+    /// Restricts a relation in `FROM` to the rows and columns that may be read.
+    pub(super) fn secured(&self, relation: &Relation, mut query: Query) -> Result<Query> {
+        let (id, catalog) = (relation.id(), &self.environment.catalog);
+        if !matches!(relation, Relation::System(_))
+            && let Err(denied) = self.require(id, Privileges::SELECT)
+        {
+            self.require_columns(id, Privileges::SELECT, &[])?;
+            let rights = self.accessor().map(|role| role.rights(catalog));
+            let is_readable = |(_, column)| {
+                rights.iter().all(|rights| rights.has_columns(id, Privileges::SELECT, &[column], catalog))
+            };
+            for field in query.fields.iter_mut().filter(|field| !field.source.is_some_and(is_readable)) {
+                field.denied = Some(denied.clone());
+            }
+        }
+
+        match relation {
+            Relation::Table(table) => {
+                let policies = self.policies(table, PolicyCommand::Select, false)?;
+                if !policies.is_empty() {
+                    query.plan = self
+                        .barrier(query.plan, policies.into_iter().map(|(_, condition)| condition).collect());
+                }
+            }
+            Relation::View(view) if view.option("security_barrier") == Some("true") => {
+                query.plan = self.barrier(query.plan, Vec::new())
+            }
+            _ => {}
+        }
+        Ok(query)
+    }
+
+    /// Binds a view's query with its owner's privileges, or with the current user's if it has `security_invoker`.
+    pub(super) fn as_owner_of<T>(&self, view: &View, bind: impl FnOnce() -> T) -> T {
+        let authority = &self.environment.authority;
+        let accessor = match view.option("security_invoker") == Some("true") || !authority.runs_queries() {
+            true => authority.clone(),
+            false => authority.as_owner_of(view.id, &self.environment.catalog),
+        };
+        let outside = self.security.in_view.replace(Some(accessor));
+        let bound = bind();
+        self.security.in_view.replace(outside);
+        bound
+    }
+}
+
+/// Marks the `nextval` call that is the default of a `serial` or identity column.
+pub(super) fn mark_default(default: &mut Expr) {
+    match &mut default.kind {
+        Kind::Cast { expr, .. } => mark_default(expr),
+        Kind::Ahead(ahead) => {
+            if let AheadKind::Sequence { function: function @ SequenceFunction::Next, .. } =
+                &mut Arc::make_mut(ahead).what
+            {
+                *function = SequenceFunction::Default;
+            }
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,150 @@
+//! Queries: `WITH`, sets of them, and what is sorted and counted at their end. `select.rs` has what stands in between.
+
+pub(super) use super::cte::with_ctes;
+use super::{Binder, Field, NamedQuery, Query, Scope, scope};
+use trandb_sql_expr::plan::{Expr, Plan};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{self, Literal, QueryBody, SortBy};
+use trandb_sql_types::types::{Modifier, Type};
+
+use scope::Scope as Names;
+use std::rc::Rc;
+
+/// Gives columns whose type nobody has said the type `text`.
+pub fn settle(mut query: Query) -> Query {
+    query.fields.iter_mut().filter(|field| field.ty == Type::Unknown).for_each(|field| field.ty = Type::Text);
+    query
+}
+
+impl Binder<'_> {
+    /// A query; `parent` is what it can name of the one around it.
+    ///
+    /// # Errors
+    /// Those of names, types and what is not supported.
+    pub fn query(&self, query: &ast::Query, parent: Option<&Scope<'_>>) -> Result<Query> {
+        let named = parent.map_or_else(|| self.named.borrow().clone(), |parent| parent.named.clone());
+        self.query_in(query, parent, &named)
+    }
+
+    /// A query that stands for itself.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn whole_query(&self, query: &ast::Query) -> Result<Query> {
+        self.query(query, None).map(settle)
+    }
+
+    pub(super) fn subquery(&self, query: &ast::Query, scope: &Scope<'_>) -> Result<Query> {
+        self.nested(|| self.query(query, Some(scope))).map(settle)
+    }
+
+    pub(super) fn query_in(
+        &self,
+        query: &ast::Query,
+        parent: Option<&Scope<'_>>,
+        named: &Rc<Vec<NamedQuery>>,
+    ) -> Result<Query> {
+        let mut scope = Names { parent, named: named.clone(), ..Names::default() };
+        let with = self.with(query.with.as_ref(), &mut scope)?;
+        let order = &query.order_by;
+        let limit = self.limit(query, &scope)?;
+        let mut result = match &query.body {
+            QueryBody::Select(select) => self.select(select, order, &query.locks, &scope)?,
+            body => {
+                if !query.locks.is_empty() {
+                    return Err(SqlError::unsupported("FOR UPDATE on anything but a plain SELECT"));
+                }
+                let combined = self.set_expr(body, &scope)?;
+                self.sort_outputs(combined, order, &scope)?
+            }
+        };
+        result.plan = self.limited(result.plan, limit, query.with_ties)?;
+        result.plan = with_ctes(with, result.plan, &[]);
+        Ok(result)
+    }
+
+    pub(super) fn set_expr(&self, body: &QueryBody, scope: &Names<'_>) -> Result<Query> {
+        match body {
+            QueryBody::Select(select) => self.select(select, &[], &[], scope),
+            QueryBody::Paren(query) => self.nested(|| self.query_in(query, scope.parent, &scope.named)),
+            QueryBody::Values(values) => self.values(values, scope),
+            QueryBody::SetOperation { operator, all, left, right } => {
+                let (left, right) =
+                    self.operands(|| Ok((self.set_expr(left, scope)?, self.set_expr(right, scope)?)))?;
+                self.combine(*operator, *all, left, right)
+            }
+        }
+    }
+
+    fn values(&self, values: &[Vec<ast::Expr>], scope: &Names<'_>) -> Result<Query> {
+        let values = values.iter().map(|row| self.expr_list(row, scope)).collect::<Result<Vec<_>>>()?;
+        let count = values.len();
+        let width = values.first().map_or(0, Vec::len);
+        super::bounds::check_columns(width)?;
+
+        let mut columns: Vec<Vec<Expr>> = vec![Vec::with_capacity(values.len()); width];
+        for row in values {
+            if row.len() != width {
+                return Err(SqlError::new(state::SYNTAX_ERROR, "VALUES lists must all be the same length"));
+            }
+            super::select::refuse_aggregates(&row, "VALUES")?;
+            for (column, expr) in columns.iter_mut().zip(row) {
+                column.push(expr);
+            }
+        }
+        let mut fields = Vec::with_capacity(width);
+        let mut rows = vec![Vec::with_capacity(width); count];
+        for (number, column) in columns.into_iter().enumerate() {
+            // Literals alone stay open: an `INSERT` gives them the types of its columns.
+            let is_open = column.iter().all(|expr| expr.ty == Type::Unknown);
+            let (column, ty) = if is_open { (column, Type::Unknown) } else { self.unify(column, "VALUES")? };
+            fields.push(Field::new(format!("column{}", number + 1), ty, Modifier::NONE));
+            rows.iter_mut().zip(column).for_each(|(row, expr)| row.push(expr));
+        }
+        Ok(Query { plan: Plan::Values(rows), fields })
+    }
+
+    /// Sorts what has no other columns than those that it answers.
+    fn sort_outputs(&self, query: Query, order: &[SortBy], scope: &Names<'_>) -> Result<Query> {
+        if order.is_empty() {
+            return Ok(query);
+        }
+        let names = Names { fields: query.fields.clone(), ..scope.clone() };
+        let outputs: Vec<Expr> = query
+            .fields
+            .iter()
+            .enumerate()
+            .map(|(at, field)| Expr::column(at, field.ty, field.modifier))
+            .collect();
+        let mut keys = Vec::new();
+        for key in order {
+            let expr = match self.output_named(&key.expr, &query.fields)? {
+                Some(at) => outputs[at].clone(),
+                None => self.expr(&key.expr, &names)?,
+            };
+            keys.push(self.sort_key(key, expr)?);
+        }
+        Ok(Query { plan: query.plan.sort(keys), fields: query.fields })
+    }
+
+    /// The output that a number or a name in `ORDER BY` or `GROUP BY` stands for.
+    pub(super) fn output_named(&self, expr: &ast::Expr, fields: &[Field]) -> Result<Option<usize>> {
+        match expr {
+            ast::Expr::Literal(Literal::Number(digits), _) => {
+                let number =
+                    digits.parse::<usize>().ok().filter(|number| (1..=fields.len()).contains(number));
+                number.map(|number| Some(number - 1)).ok_or_else(|| {
+                    SqlError::new(
+                        state::INVALID_COLUMN_REFERENCE,
+                        format!("position {digits} is not in select list"),
+                    )
+                })
+            }
+            _ if let Some(name) = expr.as_name() => {
+                let mut found = fields.iter().enumerate().filter(|(_, field)| field.name == name);
+                Ok(found.next().map(|(at, _)| at))
+            }
+            _ => Ok(None),
+        }
+    }
+}

@@ -1,0 +1,325 @@
+//! Chooses among the overloads of a user-defined function or procedure.
+
+use super::arguments::Candidate;
+use crate::bind::{Binder, Field, Scope, dotted, object_name};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::routines::Mode;
+use trandb_sql_catalog::catalog::{Catalog, Routine, Volatility};
+use trandb_sql_expr::functions::overload::{Polymorphic, choose};
+use trandb_sql_expr::functions::routines::CallSignature;
+use trandb_sql_expr::functions::{CastKind, Environment, is_legacy_name, resolve};
+use trandb_sql_expr::plan::{AheadKind, Expr, Kind, RoutineCall, RowsCall, RowsSource};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast;
+use trandb_sql_types::types::Type;
+
+fn shown(call: &ast::Call, args: &[Expr]) -> String {
+    let names = std::iter::repeat_n(String::new(), args.len() - call.arg_names.len())
+        .chain(call.arg_names.iter().map(|name| format!("{} => ", name.name)));
+    let types: Vec<String> = names.zip(args).map(|(name, arg)| format!("{name}{}", arg.ty)).collect();
+    format!("{}({})", dotted(&call.name), types.join(", "))
+}
+
+fn undefined(kind: &str, call: &ast::Call, args: &[Expr]) -> SqlError {
+    SqlError::new(state::UNDEFINED_FUNCTION, format!("{kind} {} does not exist", shown(call, args)))
+}
+
+pub fn is_stable_call(expr: &Expr) -> bool {
+    matches!(&expr.kind, Kind::Ahead(ahead) if matches!(&ahead.what, AheadKind::Routine(call) if call.routine.volatility == Volatility::Stable))
+}
+
+fn may_be_built_in(call: &ast::Call, catalog: &Catalog) -> bool {
+    call.name.qualifier().is_none_or(|schema| {
+        crate::bind::calls::SCHEMAS.contains(&schema) || catalog.has_extension_in(schema)
+    })
+}
+
+impl<'a> Binder<'a> {
+    /// The user-defined routines that have the name of a call.
+    fn user_routines(&self, call: &ast::Call) -> Result<Vec<&'a Arc<Routine>>> {
+        let Environment { catalog, path, .. } = self.environment;
+        // A stored definition has the schema of each user-defined function, so the caller's search path cannot add one.
+        if !catalog.has_routines() || self.is_in_view_or_policy() && call.name.qualifier().is_none() {
+            return Ok(Vec::new());
+        }
+        Ok(catalog.routines(&object_name(&call.name)?, path))
+    }
+
+    fn candidates(
+        &self,
+        routines: Vec<&'a Arc<Routine>>,
+        call: &ast::Call,
+        count: usize,
+    ) -> Result<Vec<Candidate<'a>>> {
+        for (at, name) in call.arg_names.iter().enumerate() {
+            if call.arg_names[..at].iter().any(|other| other.name == name.name) {
+                return Err(SqlError::new(
+                    state::SYNTAX_ERROR,
+                    format!("argument name \"{}\" used more than once", name.name),
+                ));
+            }
+        }
+        let catalog = &self.environment.catalog;
+        Ok(routines.into_iter().filter_map(|routine| Candidate::new(routine, call, count, catalog)).collect())
+    }
+
+    /// A user-defined routine that fits a call hides the native ones.
+    fn best_candidate(&self, call: &ast::Call, args: &[Expr]) -> Result<Option<Candidate<'a>>> {
+        if let Some(own) = self.best_of(self.user_routines(call)?, call, args)? {
+            return Ok(Some(own));
+        }
+        let native = self.best_of(self.natives(call), call, args)?;
+        Ok(native.filter(|_| may_be_built_in(call, &self.environment.catalog)))
+    }
+
+    /// Returns the routine that fits a call best, unless a built-in function fits as well.
+    fn best_of(
+        &self,
+        routines: Vec<&'a Arc<Routine>>,
+        call: &ast::Call,
+        args: &[Expr],
+    ) -> Result<Option<Candidate<'a>>> {
+        let mut candidates = self.candidates(routines, call, args.len())?;
+        if candidates.is_empty() {
+            return Ok(None);
+        }
+        let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
+        let mut best =
+            choose(&candidates.iter().map(|candidate| candidate.types.clone()).collect::<Vec<_>>(), &types);
+        let Some(first) = best.first().map(|at| &candidates[*at]) else { return Ok(None) };
+        if self.prefers_built_in(call, first, &types) {
+            return Ok(None);
+        }
+
+        // Among equal base types: the exact domains, then the earlier schema, then the one that is not variadic.
+        if best.iter().all(|at| candidates[*at].types == first.types) {
+            let rank = |at: &usize| {
+                let Candidate { routine, parameters, positions, collects, .. } = &candidates[*at];
+                let exact = positions
+                    .iter()
+                    .zip(args)
+                    .filter(|(at, arg)| parameters[**at].ty == arg.modifier.type_oid(arg.ty));
+                (exact.count(), routine.schema == first.routine.schema, !collects)
+            };
+            let highest = best.iter().map(rank).max();
+            best.retain(|at| Some(rank(at)) == highest);
+        }
+        match best[..] {
+            [at] => Ok(Some(candidates.swap_remove(at))),
+            _ => Err(SqlError::new(
+                state::AMBIGUOUS_FUNCTION,
+                format!("{} {} is not unique", first.routine.kind_name(), shown(call, args)),
+            )),
+        }
+    }
+
+    /// A built-in function of a later release never hides a user's.
+    fn prefers_built_in(&self, call: &ast::Call, candidate: &Candidate<'_>, types: &[Type]) -> bool {
+        let (Environment { catalog, path, .. }, name) = (self.environment, call.name.name());
+        let Some(built_in) = resolve(name, types)
+            .ok()
+            .filter(|_| call.name.qualifier().is_none() && call.arg_names.is_empty())
+        else {
+            return false;
+        };
+        if !is_legacy_name(name) {
+            return self.is_stored.get() && self.record.borrow().is_none();
+        }
+        // A stored definition keeps the function that it was created with.
+        if self.is_stored.get() {
+            return true;
+        }
+        let position = |schema: &str| path.iter().position(|listed| listed == schema);
+        match choose(
+            &[
+                built_in.types(types).map(|(parameters, _)| parameters).unwrap_or_default(),
+                candidate.types.clone(),
+            ],
+            types,
+        )[..]
+        {
+            [only] => only == 0,
+            _ => position("pg_catalog")
+                .is_none_or(|last| Some(last) < position(&catalog.schema_name(candidate.routine.schema))),
+        }
+    }
+
+    /// The user-defined function of a call, if it is one.
+    pub(in crate::bind) fn resolve_routine(
+        &self,
+        call: &ast::Call,
+        args: &[Expr],
+    ) -> Result<Option<&'a Arc<Routine>>> {
+        Ok(self.best_candidate(call, args)?.map(|candidate| candidate.routine))
+    }
+
+    /// One expression for each input parameter.
+    fn arrange(&self, candidate: &Candidate<'_>, args: &[Expr]) -> Result<Vec<Expr>> {
+        let Candidate { parameters, positions, types, collects, .. } = candidate;
+        let mut arranged = Vec::new();
+        for (position, parameter) in
+            parameters.iter().enumerate().filter(|(_, parameter)| parameter.mode.is_input())
+        {
+            arranged.push(match positions.iter().position(|at| *at == position) {
+                Some(first) if *collects && parameter.mode == Mode::Variadic => {
+                    let element =
+                        Polymorphic::bind(types, &args.iter().map(|arg| arg.ty).collect::<Vec<_>>())?
+                            .concrete(types[first])?;
+                    self.array(
+                        args[first..]
+                            .iter()
+                            .map(|arg| self.implicit(arg.clone(), element))
+                            .collect::<Result<_>>()?,
+                    )?
+                }
+                Some(at) => args[at].clone(),
+                None => {
+                    let default = trandb_sql_types::parse::stored_expression(
+                        parameter.default.as_deref().unwrap_or_default(),
+                    )?;
+                    self.nested(|| self.elsewhere(|| self.expr(&default, &Scope::default())))?
+                }
+            });
+        }
+        Ok(arranged)
+    }
+
+    /// Calls a routine with one argument for each input parameter.
+    pub fn call_of(&self, routine: &Arc<Routine>, args: Vec<Expr>) -> Result<RoutineCall> {
+        let mut types = CallSignature::new(
+            routine,
+            &args.iter().map(|arg| arg.ty).collect::<Vec<_>>(),
+            &self.environment.catalog,
+        )?;
+        if routine.is_native() {
+            self.body.calls_native.set(true);
+            for ((ty, _), arg) in
+                types.parameters.iter_mut().zip(&args).filter(|((ty, _), _)| *ty == Type::Any)
+            {
+                *ty = if arg.ty == Type::Unknown { Type::Text } else { arg.ty };
+            }
+        }
+        let inputs = routine
+            .all_parameters()
+            .into_iter()
+            .zip(&types.parameters)
+            .filter(|(parameter, _)| parameter.mode.is_input());
+        let args = inputs
+            .zip(args)
+            .map(|((_, (ty, modifier)), arg)| self.coerce(arg, *ty, *modifier, CastKind::Assignment));
+        if routine.volatility == Volatility::Stable {
+            self.body.calls_stable.set(true);
+        }
+        Ok(RoutineCall {
+            routine: routine.clone(),
+            args: args.collect::<Result<_>>()?,
+            types: Arc::new(types),
+        })
+    }
+
+    fn bound_call(&self, candidate: &Candidate<'_>, call: &ast::Call, args: &[Expr]) -> Result<RoutineCall> {
+        let routine = candidate.routine;
+        if call.is_star
+            || call.is_distinct
+            || call.filter.is_some()
+            || call.over.is_some()
+            || !call.order_by.is_empty()
+        {
+            return Err(SqlError::new(
+                state::WRONG_OBJECT_TYPE,
+                format!("{} is not an aggregate or window function", routine.name),
+            ));
+        }
+        if routine.aggregate.is_some() {
+            return Err(SqlError::new(
+                state::WRONG_OBJECT_TYPE,
+                format!("the aggregate {} cannot be called here", routine.name),
+            ));
+        }
+        self.require_schema(&object_name(&call.name)?)?;
+        if !routine.is_native() {
+            self.mention_function(&call.name, routine.id);
+        }
+        self.call_of(routine, self.arrange(candidate, args)?)
+    }
+
+    /// Binds the call of a user-defined function. None if it is a built-in one. `columns` is a column definition list.
+    pub(in crate::bind) fn user_call(
+        &self,
+        call: &ast::Call,
+        args: &[Expr],
+        columns: Option<&[Field]>,
+    ) -> Result<Option<Expr>> {
+        let Some(candidate) = self.best_candidate(call, args)? else {
+            let Environment { catalog, path, .. } = self.environment;
+            let names_parameters = !call.arg_names.is_empty()
+                && !trandb_sql_expr::functions::exists(call.name.name())
+                && (!catalog.routines(&object_name(&call.name)?, path).is_empty()
+                    || !self.natives(call).is_empty());
+            return if may_be_built_in(call, catalog) && !names_parameters {
+                Ok(None)
+            } else {
+                Err(undefined("function", call, args))
+            };
+        };
+        if candidate.routine.is_procedure {
+            let message = format!("{} is a procedure", shown(call, args));
+            return Err(
+                SqlError::new(state::WRONG_OBJECT_TYPE, message).hint("To call a procedure, use CALL.")
+            );
+        }
+
+        let mut bound = self.bound_call(&candidate, call, args)?;
+        if let Some(columns) = columns {
+            if bound.types.returns.0 != Type::Record {
+                let message = "a column definition list is only allowed for functions returning \"record\"";
+                return Err(SqlError::new(state::SYNTAX_ERROR, message));
+            }
+            Arc::make_mut(&mut bound.types).returns.0 =
+                Type::record(columns.iter().map(|column| (column.name.clone(), column.ty, column.modifier)));
+        }
+        let (ty, modifier) = bound.types.returns;
+        if !bound.routine.returns_set {
+            return Ok(Some(self.ahead(AheadKind::Routine(bound), ty, modifier)));
+        }
+        let args = std::mem::take(&mut bound.args);
+        Ok(Some(Expr {
+            kind: Kind::Rows(Box::new(RowsCall::new(RowsSource::Routine(bound), args))),
+            ty,
+            modifier,
+        }))
+    }
+
+    /// Binds `CALL`. Also returns the argument of each output parameter, unless it is left out.
+    pub fn procedure_call(&self, call: &ast::Call) -> Result<(RoutineCall, Vec<Option<usize>>)> {
+        let args =
+            call.args.iter().map(|arg| self.expr(arg, &Scope::default())).collect::<Result<Vec<_>>>()?;
+        crate::bind::select::refuse_aggregates(&args, "CALL arguments")?;
+        if args
+            .iter()
+            .any(|arg| arg.any(&mut |part| part.subplan().is_some() || matches!(part.kind, Kind::Rows(_))))
+        {
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                "cannot use subquery or set-returning function in CALL argument",
+            ));
+        }
+        let candidate = match self.best_candidate(call, &args)? {
+            Some(candidate) if candidate.routine.is_procedure => candidate,
+            None if !trandb_sql_expr::functions::exists(call.name.name()) => {
+                return Err(undefined("procedure", call, &args));
+            }
+            _ => {
+                let message = format!("{} is not a procedure", shown(call, &args));
+                return Err(
+                    SqlError::new(state::WRONG_OBJECT_TYPE, message).hint("To call a function, use SELECT.")
+                );
+            }
+        };
+        let outputs =
+            candidate.parameters.iter().enumerate().filter(|(_, parameter)| parameter.mode.is_output());
+        let outputs =
+            outputs.map(|(position, _)| candidate.positions.iter().position(|at| *at == position)).collect();
+        Ok((self.bound_call(&candidate, call, &args)?, outputs))
+    }
+}

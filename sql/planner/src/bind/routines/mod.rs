@@ -1,0 +1,32 @@
+//! Binds calls of user-defined functions, and the variables in their bodies.
+
+mod arguments;
+mod body;
+mod calls;
+mod cursors;
+mod natives;
+mod signatures;
+mod variables;
+
+pub use arguments::variadic_element;
+pub use body::read_body;
+pub use calls::is_stable_call;
+pub use cursors::add_row_key;
+pub use signatures::mode_of;
+pub use variables::{fields_of, missing_field};
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use trandb_sql_expr::functions::variables::Variables;
+
+/// The binder's state for functions.
+#[derive(Default)]
+pub struct Body<'a> {
+    variables: Option<Cow<'a, Variables>>,
+    /// The statement calls a function that reads at the statement's snapshot.
+    pub calls_stable: Cell<bool>,
+    /// It calls a built-in routine that the session runs.
+    pub calls_native: Cell<bool>,
+    /// The cursor's name in the outermost statement's `WHERE CURRENT OF`.
+    pub cursor: Cell<Option<trandb_sql_types::parse::ast::Span>>,
+}

@@ -1,0 +1,176 @@
+//! What the names in a query can stand for.
+
+use super::window::Windows;
+use std::rc::Rc;
+use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::{Modifier, ObjectId, Type};
+
+/// The column of each table of the catalog that holds the number of that table.
+pub(super) const TABLE_NUMBER: &str = "tableoid";
+
+/// A column that a query makes, or that its parts can name.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Field {
+    /// The table, or its alias.
+    pub table: Option<String>,
+    /// The column.
+    pub name: String,
+    /// Its type.
+    pub ty: Type,
+    /// Its type's modifier.
+    pub modifier: Modifier,
+    /// The catalog's number of the table that it comes from, and its number there.
+    pub source: Option<(u32, u32)>,
+    /// It can be named with its table only, and `*` leaves it out: another one stands for both sides of a `USING`.
+    pub is_merged: bool,
+    /// `*` leaves it out, and nobody can name it, except for the column `tableoid`.
+    pub is_hidden: bool,
+    /// It is on the nullable side of an outer join.
+    pub is_null_extended: bool,
+    /// The kind of item in `FROM` that it belongs to.
+    pub origin: Origin,
+    /// It can be named although it is hidden.
+    pub is_nameable: bool,
+    /// It is a copy of the column this many places further on, as `USING` makes one.
+    pub original_offset: usize,
+    /// It is the result of a scalar function, which the name of its table stands for too.
+    pub is_whole_row: bool,
+    /// The table or view that it comes from directly.
+    pub row_type: Option<ObjectId>,
+    /// The error of reading it, if the user lacks the privilege.
+    pub denied: Option<SqlError>,
+}
+
+/// What `FOR UPDATE` has to know of an item in `FROM`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// A table. All its columns follow each other.
+    Table,
+    /// A view, a subquery or a table of the catalog: its rows cannot be locked from outside.
+    Derived,
+    /// Something without locks, such as a function or a query of `WITH`.
+    Other,
+}
+
+impl Field {
+    /// A column of that name.
+    pub fn new(name: impl Into<String>, ty: Type, modifier: Modifier) -> Self {
+        Self {
+            table: None,
+            name: name.into(),
+            ty,
+            modifier,
+            source: None,
+            is_merged: false,
+            is_hidden: false,
+            is_null_extended: false,
+            origin: Origin::Other,
+            is_nameable: false,
+            original_offset: 0,
+            is_whole_row: false,
+            row_type: None,
+            denied: None,
+        }
+    }
+
+    pub(super) fn check_readable(&self) -> Result<()> {
+        self.denied.clone().map_or(Ok(()), Err)
+    }
+}
+
+/// A query with a name, from `WITH`.
+#[derive(Debug, Clone)]
+pub struct NamedQuery {
+    /// Its name.
+    pub name: String,
+    /// By which plans know its rows.
+    pub id: usize,
+    /// Its columns.
+    pub fields: Vec<Field>,
+}
+
+/// All that can be named at some place in a query.
+#[derive(Debug, Clone, Default)]
+pub struct Scope<'a> {
+    /// Columns of the row.
+    pub fields: Vec<Field>,
+    /// What is named in the query around it.
+    pub parent: Option<&'a Scope<'a>>,
+    /// Queries with names, the nearest last.
+    pub named: Rc<Vec<NamedQuery>>,
+    /// Windows with names.
+    pub windows: Rc<Windows>,
+}
+
+impl<'a> Scope<'a> {
+    /// Of a subquery, or of the outermost query.
+    pub fn below(parent: Option<&'a Scope<'a>>) -> Self {
+        let named = parent.map(|parent| parent.named.clone()).unwrap_or_default();
+        Self { parent, named, ..Self::default() }
+    }
+
+    /// The column that a name stands for.
+    ///
+    /// # Errors
+    /// `42703` and `42P01` if there is none, `42702` if there are several.
+    pub fn column(&self, table: Option<&str>, name: &str) -> Result<Expr> {
+        let mut scope = Some(self);
+        let mut level = 0;
+        while let Some(here) = scope {
+            let is_meant = |field: &Field| {
+                (!field.is_hidden || field.is_nameable || name == TABLE_NUMBER)
+                    && field.name == name
+                    && match table {
+                        Some(table) => field.table.as_deref() == Some(table),
+                        None => !field.is_merged,
+                    }
+            };
+            let mut found = here.fields.iter().enumerate().filter(|(_, field)| is_meant(field));
+            if let Some((index, field)) = found.next() {
+                if found.next().is_some() {
+                    let message = format!("column reference \"{name}\" is ambiguous");
+                    return Err(SqlError::new(state::AMBIGUOUS_COLUMN, message));
+                }
+                field.check_readable()?;
+                return Ok(Expr {
+                    kind: Kind::Column { level, index: index + field.original_offset },
+                    ty: field.ty,
+                    modifier: field.modifier,
+                });
+            }
+            scope = here.parent;
+            level += 1;
+        }
+        Err(match table {
+            Some(table) if !self.has_table(table) => SqlError::new(
+                state::UNDEFINED_TABLE,
+                format!("missing FROM-clause entry for table \"{table}\""),
+            ),
+            Some(table) => {
+                SqlError::new(state::UNDEFINED_COLUMN, format!("column {table}.{name} does not exist"))
+            }
+            None => SqlError::new(state::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")),
+        })
+    }
+
+    fn has_table(&self, table: &str) -> bool {
+        self.with_table(table).is_some()
+    }
+
+    /// The nearest scope that has a table of that name, and its level.
+    pub(super) fn with_table(&self, table: &str) -> Option<(usize, &Self)> {
+        let mut scopes = std::iter::successors(Some(self), |scope| scope.parent).enumerate();
+        scopes.find(|(_, scope)| scope.fields.iter().any(|field| field.table.as_deref() == Some(table)))
+    }
+
+    /// The query of that name.
+    pub fn named_query(&self, name: &str) -> Option<&NamedQuery> {
+        self.named.iter().rev().find(|query| query.name == name)
+    }
+}
+
+/// References to all of these columns.
+pub(super) fn columns(fields: &[Field]) -> Vec<Expr> {
+    fields.iter().enumerate().map(|(at, field)| Expr::column(at, field.ty, field.modifier)).collect()
+}

@@ -1,0 +1,310 @@
+//! `SELECT`.
+
+use super::column_name::name_of;
+
+use super::lock::{join_conditions, refuse_combined_rows};
+use super::{Binder, Field, Query, scope};
+use scope::Scope as Names;
+use std::rc::Rc;
+use trandb_sql_expr::plan::{Expr, Grouping, Kind, Plan, SortKey, pass_through};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{self, Distinct, LockingClause, SelectItem, SortBy};
+use trandb_sql_types::types::{Modifier, Type};
+
+/// What is selected, and where rows come from, before they are sorted.
+struct Selected {
+    input: Plan,
+    /// Columns of `input`.
+    scope_fields: Vec<Field>,
+    outputs: Vec<Expr>,
+    fields: Vec<Field>,
+}
+
+impl Binder<'_> {
+    pub(super) fn select(
+        &self,
+        select: &ast::Select,
+        order: &[SortBy],
+        locks: &[LockingClause],
+        scope: &Names<'_>,
+    ) -> Result<Query> {
+        if select.from.is_empty()
+            && select.items.iter().any(|item| matches!(item, SelectItem::Star { table: None, .. }))
+        {
+            return Err(SqlError::new(state::SYNTAX_ERROR, "SELECT * with no tables specified is not valid"));
+        }
+        let from = self.from(&select.from, scope)?;
+        let windows = Rc::new(super::window::windows(&select.windows)?);
+        let names = Names { fields: from.fields, windows, ..scope.clone() };
+        let mut conditions = Vec::new();
+        if let Some(selection) = &select.condition {
+            conditions = self.boolean(self.expr(selection, &names)?, "WHERE")?.conjuncts();
+            refuse_aggregates(&conditions, "WHERE")?;
+        }
+        let rechecked =
+            (!locks.is_empty()).then(|| [join_conditions(&from.plan), conditions.clone()].concat());
+        let input = from.plan.filter(conditions);
+        let (outputs, fields) = self.outputs(&select.items, &names)?;
+        let mut selected = Selected { input, scope_fields: names.fields.clone(), outputs, fields };
+        // What is sorted by, and what stands in `DISTINCT ON`, may need other columns than those selected.
+        let mut keys = Vec::new();
+        let mut origins: Vec<Option<usize>> = (0..selected.outputs.len()).map(Some).collect();
+        for key in order {
+            let output = self.output_named(&key.expr, &selected.fields)?;
+            origins.push(output);
+            let expr = match output {
+                Some(at) => self.copy(&selected.outputs[at])?,
+                None => self.expr(&key.expr, &names)?,
+            };
+            keys.push(self.sort_key(key, expr)?);
+        }
+        let mut on = Vec::new();
+        if let Distinct::On(exprs) = &select.distinct {
+            for expr in exprs {
+                let output = self.output_named(expr, &selected.fields)?;
+                origins.push(output);
+                on.push(match output {
+                    Some(at) => self.copy(&selected.outputs[at])?,
+                    None => self.settled(self.expr(expr, &names)?)?,
+                });
+            }
+        }
+        let having = select
+            .having
+            .as_ref()
+            .map(|having| self.boolean(self.expr(having, &names)?, "HAVING"))
+            .transpose()?;
+        if having.as_ref().is_some_and(|having| having.any(&mut |part| matches!(part.kind, Kind::Window(_))))
+        {
+            return Err(SqlError::new(state::WINDOWING_ERROR, "window functions are not allowed in HAVING"));
+        }
+        let groups = self.group_exprs(select, &selected.outputs, &selected.fields, &names)?;
+        let others = keys.iter_mut().map(|key| &mut key.expr).chain(&mut on);
+        let mut all: Vec<&mut Expr> = selected.outputs.iter_mut().chain(others).collect();
+        let mut grouped =
+            self.group(&mut selected.input, groups, having, &mut all, &origins, &selected.scope_fields)?;
+        if self.has_gapfill.get() {
+            grouped = self.fill_gaps(&mut selected.input, &mut all, grouped)?;
+        }
+        if let Some(conditions) = rechecked {
+            let is_distinct = select.distinct != Distinct::All;
+            refuse_combined_rows(grouped.is_some() || is_distinct, &all)?;
+            selected.input = self.lock(selected.input, keys, Expr::all(conditions), locks, &names.fields)?;
+            return finish(selected, Vec::new(), on, false);
+        }
+        let mut width = grouped.unwrap_or(selected.scope_fields.len());
+        width = super::window_plan::plan_windows(&mut selected.input, &mut all, width)?;
+        let (outputs, others) = all.split_at(selected.fields.len());
+        let expands_last =
+            outputs.iter().any(|expr| has_set(expr)) && !others.iter().any(|expr| has_set(expr));
+        if expands_last && !order.is_empty() && matches!(select.distinct, Distinct::On(_)) {
+            return expand_after_distinct(selected, keys, on);
+        }
+        lift_rows(&mut selected.input, &mut all, width);
+        let is_distinct = select.distinct == Distinct::Rows;
+        finish(selected, keys, on, is_distinct)
+    }
+
+    /// Binds a select list, with `*` expanded.
+    pub fn outputs(&self, projection: &[SelectItem], names: &Names<'_>) -> Result<(Vec<Expr>, Vec<Field>)> {
+        let mut all: (Vec<Expr>, Vec<Field>) = Default::default();
+        for item in projection {
+            match item {
+                SelectItem::Expr { expr, .. } if let Some(columns) = self.expansion(expr, names)? => {
+                    all.extend(columns)
+                }
+                SelectItem::Expr { expr, alias } => {
+                    let bound = self.expr(expr, names)?;
+                    let name = alias.as_ref().map_or_else(|| name_of(expr), |alias| alias.name.clone());
+                    let field = Field {
+                        source: source_of(&bound, names),
+                        ..Field::new(name, bound.ty, bound.modifier)
+                    };
+                    all.extend([(bound, field)]);
+                }
+                SelectItem::Star { table: None, span } => {
+                    all.extend(self.star(None, 0, names)?);
+                    self.mention_columns(*span, || {
+                        names.fields.iter().filter(|field| is_in_star(field, None))
+                    });
+                }
+                SelectItem::Star { table: Some(table), span } => {
+                    all.extend(
+                        self.expansion(&ast::Expr::WholeRow(table.clone()), names)?.unwrap_or_default(),
+                    );
+                    if let Some((_, owner)) = names.with_table(table.name()) {
+                        self.mention_columns(*span, || {
+                            owner.fields.iter().filter(|field| is_in_star(field, Some(table.name())))
+                        });
+                    }
+                }
+            }
+            super::bounds::check_columns(all.0.len())?;
+        }
+        Ok(all)
+    }
+
+    /// Expands `*` or `table.*` in the scope at a level.
+    pub(super) fn star(
+        &self,
+        table: Option<&str>,
+        level: usize,
+        scope: &Names<'_>,
+    ) -> Result<Vec<(Expr, Field)>> {
+        let column = |(index, field): (usize, &Field)| {
+            field.check_readable()?;
+            self.refer_to_column(level, field);
+            let Field { ty, modifier, source, .. } = *field;
+            Ok((
+                Expr { kind: Kind::Column { level, index: index + field.original_offset }, ty, modifier },
+                Field { source, ..Field::new(&field.name, ty, modifier) },
+            ))
+        };
+        scope.fields.iter().enumerate().filter(|(_, field)| is_in_star(field, table)).map(column).collect()
+    }
+}
+
+/// Sorts, and keeps what was selected.
+fn finish(selected: Selected, keys: Vec<SortKey>, on: Vec<Expr>, is_distinct: bool) -> Result<Query> {
+    let Selected { input, outputs, fields, .. } = selected;
+    if !is_distinct && on.is_empty() && !keys.is_empty() && !outputs.iter().all(Expr::is_movable) {
+        return Ok(Query { plan: project_after_sort(input, outputs, keys), fields });
+    }
+    let width = outputs.len();
+    let mut exprs = outputs;
+    let mut place = |expr: Expr| {
+        // Literals that are selected may have no type yet.
+        let is_same = |other: &Expr| *other == expr || other.ty == Type::Unknown && other.kind == expr.kind;
+        let at = exprs.iter().position(is_same).unwrap_or(exprs.len());
+        let column = Expr::column(at, expr.ty, expr.modifier);
+        if at == exprs.len() {
+            exprs.push(expr);
+        }
+        column
+    };
+    let mut keys: Vec<SortKey> =
+        keys.into_iter().map(|key| SortKey { expr: place(key.expr), ..key }).collect();
+    let on: Vec<Expr> = on.into_iter().map(place).collect();
+    if is_distinct && exprs.len() > width {
+        let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
+        return Err(SqlError::new(state::INVALID_COLUMN_REFERENCE, message));
+    }
+    for number in 0..on.len() {
+        if keys.get(number).is_some_and(|key| !on.contains(&key.expr)) {
+            let message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
+            return Err(SqlError::new(state::INVALID_COLUMN_REFERENCE, message));
+        }
+    }
+    // Rows with the same values have to follow each other.
+    let missing = on.iter().filter(|expr| !keys.iter().any(|key| key.expr == **expr));
+    let missing: Vec<SortKey> = missing.cloned().map(SortKey::ascending).collect();
+    let behind = keys.iter().take_while(|key| on.contains(&key.expr)).count();
+    keys.splice(behind..behind, missing);
+    let total = exprs.len();
+    let mut plan = Plan::Project { input: Box::new(input), exprs };
+    if is_distinct && !fields.is_empty() {
+        let column = |(at, field): (usize, &Field)| Expr::column(at, field.ty, field.modifier);
+        let groups = fields.iter().enumerate().map(column).collect();
+        plan =
+            Plan::Aggregate(Box::new(Grouping { input: plan, groups, sets: None, aggregates: Vec::new() }));
+    }
+    plan = plan.sort(keys);
+    if !on.is_empty() {
+        plan = Plan::Distinct { input: Box::new(plan), on };
+    }
+    if total > width {
+        let exprs =
+            fields.iter().enumerate().map(|(at, field)| Expr::column(at, field.ty, field.modifier)).collect();
+        plan = Plan::Project { input: Box::new(plan), exprs };
+    }
+    Ok(Query { plan, fields })
+}
+
+/// Sorts first, so that volatile functions and subqueries run in the order of the result, and only for the rows within a `LIMIT`. Those
+/// that are sort keys run once, before the sort.
+fn project_after_sort(input: Plan, mut outputs: Vec<Expr>, mut keys: Vec<SortKey>) -> Plan {
+    let mut before = pass_through(0..input.width());
+    for key in keys.iter_mut().filter(|key| !key.expr.is_movable()) {
+        let column = Expr::column(before.len(), key.expr.ty, key.expr.modifier);
+        outputs.iter_mut().filter(|output| **output == key.expr).for_each(|output| *output = column.clone());
+        before.push(std::mem::replace(&mut key.expr, column));
+    }
+    input.project(before).sort(keys).project(outputs)
+}
+
+/// Gives set-returning functions a projection below the rest: one for each level of nesting, the innermost first.
+pub(super) fn lift_rows(input: &mut Plan, exprs: &mut [&mut Expr], mut width: usize) {
+    while exprs.iter().any(|expr| has_set(expr)) {
+        let mut calls: Vec<Expr> = Vec::new();
+        for expr in exprs.iter_mut() {
+            expr.replace(0, &mut |expr, depth| {
+                if depth > 0 || !matches!(&expr.kind, Kind::Rows(call) if !call.args.iter().any(has_set)) {
+                    return None;
+                }
+                let at = calls.iter().position(|call| call == expr).unwrap_or(calls.len());
+                if at == calls.len() {
+                    calls.push(expr.clone());
+                }
+                Some(Expr::column(width + at, expr.ty, expr.modifier))
+            });
+        }
+        *input = input.take().project([pass_through(0..width), calls].concat());
+        width = input.width();
+    }
+}
+
+fn has_set(expr: &Expr) -> bool {
+    expr.any(&mut |part| matches!(part.kind, Kind::Rows(_)))
+}
+
+/// With `ORDER BY`, set-returning functions that are no keys run after `DISTINCT ON`.
+fn expand_after_distinct(mut selected: Selected, keys: Vec<SortKey>, on: Vec<Expr>) -> Result<Query> {
+    let width = selected.input.width();
+    let mut outputs = std::mem::replace(&mut selected.outputs, pass_through(0..width));
+    let fields =
+        std::mem::replace(&mut selected.fields, vec![Field::new("", Type::Unknown, Modifier::NONE); width]);
+    let mut plan = finish(selected, keys, on, false)?.plan;
+    lift_rows(&mut plan, &mut Vec::from_iter(&mut outputs), width);
+    Ok(Query { plan: plan.project(outputs), fields })
+}
+
+fn is_in_star(field: &Field, table: Option<&str>) -> bool {
+    !field.is_hidden && if table.is_some() { field.table.as_deref() == table } else { !field.is_merged }
+}
+
+fn source_of(expr: &Expr, names: &Names<'_>) -> Option<(u32, u32)> {
+    match expr.kind {
+        Kind::Column { level: 0, index } => names.fields[index].source,
+        _ => None,
+    }
+}
+
+pub(crate) fn refuse_aggregates(exprs: &[Expr], place: &str) -> Result<()> {
+    for expr in exprs {
+        refuse_combining(expr, place)?;
+        if expr.any(&mut |expr| matches!(expr.kind, Kind::Rows(_))) {
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                format!("set-returning functions are not allowed in {place}"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses aggregates and window functions.
+pub(super) fn refuse_combining(expr: &Expr, place: &str) -> Result<()> {
+    if expr.has_aggregate(0) {
+        return Err(SqlError::new(
+            state::GROUPING_ERROR,
+            format!("aggregate functions are not allowed in {place}"),
+        ));
+    }
+    if expr.any(&mut |expr| matches!(expr.kind, Kind::Window(_))) {
+        return Err(SqlError::new(
+            state::WINDOWING_ERROR,
+            format!("window functions are not allowed in {place}"),
+        ));
+    }
+    Ok(())
+}

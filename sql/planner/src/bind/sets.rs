@@ -1,0 +1,98 @@
+//! `UNION`, `INTERSECT` and `EXCEPT`. Equal rows are found as groups are: by all columns.
+
+use super::scope::columns;
+use super::{Binder, Field, Query};
+use trandb_sql_expr::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind, Plan, SetOperation};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::SetOperator;
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::Value;
+
+impl Binder<'_> {
+    pub(super) fn combine(
+        &self,
+        operator: SetOperator,
+        all: bool,
+        left: Query,
+        right: Query,
+    ) -> Result<Query> {
+        let (what, operation) = match operator {
+            SetOperator::Union => ("UNION", None),
+            SetOperator::Intersect => ("INTERSECT", Some(SetOperation::Intersect)),
+            SetOperator::Except => ("EXCEPT", Some(SetOperation::Except)),
+        };
+        if left.fields.len() != right.fields.len() {
+            return Err(SqlError::new(
+                state::SYNTAX_ERROR,
+                format!("each {what} query must have the same number of columns"),
+            ));
+        }
+        let (mut lefts, mut rights, mut fields) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, (left, right)) in left.fields.iter().zip(&right.fields).enumerate() {
+            let column = |field: &Field| Expr::column(index, field.ty, field.modifier);
+            let (mut pair, ty) = self.unify(vec![column(left), column(right)], what)?;
+            rights.extend(pair.pop());
+            lefts.extend(pair.pop());
+            let modifier =
+                if left.modifier == right.modifier && left.ty == ty { left.modifier } else { Modifier::NONE };
+            fields.push(Field::new(left.name.clone(), ty, modifier));
+        }
+        let groups: Vec<Expr> = columns(&fields);
+        let plan = match operation {
+            None => union(all, cast(left.plan, lefts), cast(right.plan, rights), groups),
+            Some(operation) => {
+                let input = append(marked(left.plan, lefts, true), marked(right.plan, rights, false));
+                let mark = Expr::column(groups.len(), Type::Bool, Modifier::NONE);
+                let is_second = Expr::new(Kind::Not(Box::new(mark.clone())), Type::Bool);
+                let aggregates = vec![count_where(mark), count_where(is_second)];
+                Plan::Set {
+                    operation,
+                    all,
+                    counts: Box::new(Grouping { input, groups, sets: None, aggregates }),
+                }
+            }
+        };
+        Ok(Query { plan, fields })
+    }
+}
+
+fn cast(plan: Plan, exprs: Vec<Expr>) -> Plan {
+    match exprs.iter().all(|expr| matches!(expr.kind, Kind::Column { .. })) {
+        true => plan,
+        false => Plan::Project { input: Box::new(plan), exprs },
+    }
+}
+
+/// The rows of a plan, with a mark behind them that tells which plan they are from.
+fn marked(plan: Plan, mut exprs: Vec<Expr>, is_first: bool) -> Plan {
+    exprs.push(Expr::value(Value::Bool(is_first), Type::Bool));
+    Plan::Project { input: Box::new(plan), exprs }
+}
+
+fn append(first: Plan, second: Plan) -> Plan {
+    Plan::Append { first: Box::new(first), second: Box::new(second) }
+}
+
+fn union(all: bool, first: Plan, second: Plan, groups: Vec<Expr>) -> Plan {
+    let input = append(first, second);
+    if all {
+        return input;
+    }
+    if groups.is_empty() {
+        // Rows without columns are all equal.
+        let count = Some(Expr::value(Value::Int(1), Type::Int8));
+        return Plan::Limit { input: Box::new(input), count, skip: None };
+    }
+    Plan::Aggregate(Box::new(Grouping { input, groups, sets: None, aggregates: Vec::new() }))
+}
+
+fn count_where(condition: Expr) -> Aggregate {
+    Aggregate {
+        kind: AggregateKind::CountRows,
+        args: Vec::new(),
+        distinct: false,
+        filter: Some(Box::new(condition)),
+        order: Vec::new(),
+        ty: Type::Int8,
+    }
+}

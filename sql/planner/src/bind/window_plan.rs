@@ -1,0 +1,119 @@
+//! Window functions are taken out of expressions and get plans of their own: one for each window, over rows that are sorted for it.
+
+use trandb_sql_expr::plan::{
+    Expr, FrameBound, Kind, Plan, SortKey, WindowCall, WindowFunction, pass_through,
+};
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// Functions that look through the same window.
+struct Window {
+    /// The sort keys: those of the partitions first, then those of the order.
+    keys: Vec<SortKey>,
+    /// The functions, with their places among all of the query.
+    calls: Vec<(usize, WindowCall)>,
+}
+
+/// Puts plans for window functions over `input`, if there are any, and has `exprs` refer to their columns. Answers how many columns there are.
+pub(super) fn plan_windows(input: &mut Plan, exprs: &mut [&mut Expr], width: usize) -> Result<usize> {
+    let calls = calls_in(exprs)?;
+    if calls.is_empty() {
+        return Ok(width);
+    }
+    super::bounds::check_columns(calls.len())?;
+    let mut computed = Vec::new();
+    let mut windows: Vec<Window> = Vec::new();
+    for (number, call) in calls.iter().enumerate() {
+        let mut own = call.clone();
+        let same = windows.iter_mut().find(|window| {
+            let first = &calls[window.calls[0].0];
+            first.partition == call.partition && first.order == call.order
+        });
+        if let Some(window) = same {
+            let (_, first) = &window.calls[0];
+            (own.partition, own.order) = (first.partition.clone(), first.order.clone());
+            compute_before(&mut own, &mut computed, width);
+            window.calls.push((number, own));
+            continue;
+        }
+        compute_before(&mut own, &mut computed, width);
+        let keys = own.partition.iter().cloned().map(SortKey::ascending).chain(own.order.clone()).collect();
+        windows.push(Window { keys, calls: vec![(number, own)] });
+    }
+    let mut total = width + computed.len();
+    let mut plan = input.take().project([pass_through(0..width), computed].concat());
+    // Rows that are sorted for one window may be in order for another one that asks for less.
+    windows.sort_by_key(|window| std::cmp::Reverse(window.keys.len()));
+    let mut places = vec![0; calls.len()];
+    let mut sorted: Vec<SortKey> = Vec::new();
+    for Window { keys, calls } in windows {
+        if !sorted.starts_with(&keys) {
+            plan = plan.sort(keys.clone());
+            sorted = keys;
+        }
+        for (number, _) in &calls {
+            places[*number] = total;
+            total += 1;
+        }
+        let calls = calls.into_iter().map(|(_, call)| call).collect();
+        plan = Plan::Window { input: Box::new(plan), calls };
+    }
+    *input = plan;
+    for expr in exprs.iter_mut() {
+        expr.replace(0, &mut |expr, depth| {
+            let Kind::Window(call) = &expr.kind else { return None };
+            let number = calls.iter().position(|other| depth == 0 && *other == **call)?;
+            Some(Expr::column(places[number], expr.ty, expr.modifier))
+        });
+    }
+    Ok(total)
+}
+
+/// All different calls.
+fn calls_in(exprs: &mut [&mut Expr]) -> Result<Vec<WindowCall>> {
+    let mut calls: Vec<WindowCall> = Vec::new();
+    let mut is_nested = false;
+    for expr in exprs {
+        expr.any(&mut |expr| {
+            if let Kind::Window(call) = &expr.kind {
+                let is_window = |expr: &Expr| matches!(expr.kind, Kind::Window(_));
+                is_nested |= expr.children().iter().any(|child| child.any(&mut |expr| is_window(expr)));
+                if super::bounds::check_columns(calls.len()).is_ok() && !calls.contains(call) {
+                    calls.push((**call).clone());
+                }
+            }
+            false
+        });
+    }
+    match is_nested {
+        true => Err(SqlError::new(state::WINDOWING_ERROR, "window function calls cannot be nested")),
+        false => Ok(calls),
+    }
+}
+
+/// Has a call look at columns and constants alone: what it looks at otherwise becomes a column behind the others. So it is computed once for
+/// each row, however often the row is sorted and looked at.
+fn compute_before(call: &mut WindowCall, computed: &mut Vec<Expr>, width: usize) {
+    let WindowCall { function, args, partition, order, frame } = call;
+    let mut exprs: Vec<&mut Expr> = args.iter_mut().chain(partition).collect();
+    exprs.extend(order.iter_mut().map(|key| &mut key.expr));
+    if let WindowFunction::Aggregate { filter: Some(filter), .. } = function {
+        exprs.push(filter);
+    }
+    for bound in [&mut frame.start, &mut frame.end] {
+        if let FrameBound::Edge(edge) = bound {
+            exprs.push(edge);
+        }
+    }
+    for expr in exprs {
+        let known = computed.iter().position(|other| *other == *expr && expr.is_movable());
+        let at = match (&expr.kind, known) {
+            (Kind::Column { .. } | Kind::Const(_) | Kind::Param(_), _) => continue,
+            (_, Some(at)) => at,
+            (_, None) => {
+                computed.push(expr.clone());
+                computed.len() - 1
+            }
+        };
+        *expr = Expr::column(width + at, expr.ty, expr.modifier);
+    }
+}

@@ -1,0 +1,126 @@
+//! Builds an automatic index through the states of `session::building`, in slices between which the build can pause or move to another node.
+
+use crate::Session;
+use crate::building::change_index;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use trandb_sql_catalog::advisor::SECOND;
+use trandb_sql_catalog::catalog::auto_index::{Decision, State};
+use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, Table};
+use trandb_sql_ddl::{ROWS_AT_ONCE, fill_next};
+use trandb_sql_types::error::Result;
+
+/// How long one step fills an index.
+const SLICE: i64 = 15 * SECOND;
+
+/// The key of the next row to index, by the index's keyspace. Another node starts again from the first row.
+#[derive(Default)]
+pub(crate) struct Backfills(Mutex<BTreeMap<Arc<str>, Bytes>>);
+
+impl Backfills {
+    fn positions(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Bytes>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Also forgets the builds whose index is gone.
+    fn resume(&self, index: &Index, catalog: &Catalog) -> Bytes {
+        let mut positions = self.positions();
+        positions.retain(|keyspace, _| catalog.all_keyspaces().any(|known| known == &**keyspace));
+        positions.get(&index.keyspace).cloned().unwrap_or_default()
+    }
+}
+
+impl Session {
+    /// Advances a build as far as it can.
+    pub(super) async fn build_automatic(&mut self, mut table: Arc<Table>, decision: &Decision) -> Result<()> {
+        loop {
+            let next = match table.automatic_index(&decision.key) {
+                None => self.add_automatic(&table, decision).await?,
+                Some(index) if index.is_building => self.advance_automatic(&table, index, decision).await?,
+                Some(_) => None,
+            };
+            let Some(next) = next else { return Ok(()) };
+            table = next;
+        }
+    }
+
+    async fn add_automatic(&mut self, table: &Table, decision: &Decision) -> Result<Option<Arc<Table>>> {
+        self.begin(None, None, true, None).await?;
+        let (shared, environment) = (self.shared.clone(), self.current_environment());
+        let catalog = Catalog::clone(&environment.catalog);
+        let index =
+            self.schema(&shared, &environment, catalog)?.allocate_automatic_index(table, &decision.key).await;
+        self.roll_back().await;
+
+        let index = index?;
+        let add = |table: &mut Table| {
+            table.indexes.push(index.clone());
+            table.record_decision(decision.clone());
+        };
+        let added = self.edit_automatic(table, decision, &add).await?;
+        if added.is_none() {
+            shared.database.drop_keyspace(&index.keyspace).await?;
+        }
+        Ok(added)
+    }
+
+    /// Enters the next state, once all writers are in the current one.
+    async fn advance_automatic(
+        &self,
+        table: &Table,
+        index: &Index,
+        decision: &Decision,
+    ) -> Result<Option<Arc<Table>>> {
+        self.shared.database.wait_for_commits().await;
+        if index.only_deletes {
+            let add_entries =
+                |table: &mut Table| change_index(table, index.id, |index| index.only_deletes = false);
+            return self.edit_automatic(table, decision, &add_entries).await;
+        }
+        if !self.fill_slice(table.id, index).await? {
+            return Ok(None);
+        }
+
+        let now = self.shared.database.now();
+        let publish = |table: &mut Table| {
+            change_index(table, index.id, |index| index.is_building = false);
+            table.record_decision(Decision {
+                state: State::Verifying,
+                since: now,
+                used_at: now,
+                ..decision.clone()
+            });
+        };
+        self.edit_automatic(table, decision, &publish).await
+    }
+
+    /// Returns whether all rows have their entries.
+    async fn fill_slice(&self, table: ObjectId, index: &Index) -> Result<bool> {
+        let (database, backfills) = (&*self.shared.database, &self.shared.of_node.backfills);
+        let mut start = backfills.resume(index, &*self.shared.catalog(true).await?);
+        let (deadline, mut rows) = (database.now() + SLICE, ROWS_AT_ONCE);
+        while database.now() < deadline && !database.is_under_pressure() {
+            self.go_on().await?;
+            let environment = self.environment(self.committed_catalog(false).await?);
+            let is_wanted =
+                |table: &&Arc<Table>| table.indexes.contains(index) && !table.is_paused(database.now());
+            let Some(table) = environment.catalog.table(table).filter(is_wanted) else { break };
+
+            // The key has no expressions, so those of other indexes need not run, and no row is written.
+            let mut plain = Table::clone(table);
+            plain.columns.iter_mut().for_each(|column| column.generated = None);
+            match fill_next(database, &plain, index, (start.clone(), rows), &environment, None).await {
+                Ok(None) => return Ok(true),
+                Ok(Some(next)) => {
+                    backfills.positions().insert(index.keyspace.clone(), next.clone());
+                    (start, rows) = (next, ROWS_AT_ONCE.min(2 * rows));
+                }
+                // A client has locked one of the rows, or the outcome is unknown.
+                Err(error) if error.is_retryable() || error.is_open() => rows = rows.div_ceil(4),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
+    }
+}

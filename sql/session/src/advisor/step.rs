@@ -1,0 +1,156 @@
+//! The advisor's periodic step: collects the inputs of its decisions, and applies them to the catalog.
+
+use super::settings::settings_of;
+use super::watch::first_marker;
+use crate::Session;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_sql_catalog::advisor::{Action, Mode, SECOND, Situation};
+use trandb_sql_catalog::catalog::auto_index::{Decision, Reason, State};
+use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
+use trandb_sql_catalog::index::markers;
+use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode, Once};
+use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::catalog::{VERSION, bump_version, lock_key, write_object};
+use trandb_sql_types::error::Result;
+
+/// The time between two steps.
+const INTERVAL: i64 = 3 * SECOND;
+
+/// How often a change of a table is tried while a schema change holds a lock, and the pause in between. Then it is left to the next step.
+const ATTEMPTS_MAX: usize = 10;
+const ATTEMPT_PAUSE_MICROS: u64 = 30_000;
+
+/// A change of a table's automatic indexes and decisions.
+type Edit<'a> = &'a (dyn Fn(&mut Table) + Send + Sync);
+
+impl Session {
+    /// The microseconds between steps. None if there is nothing to do, as in a database that was never set to `on`.
+    pub(crate) fn advisor_interval(&self, catalog: &Catalog) -> Option<i64> {
+        self.shared.of_node.statements.workload.tick(self.shared.database.now());
+        let has_indexes = || catalog.tables().any(|table| table.automatic_indexes().next().is_some());
+        (self.shared.database.has_data_models() && (Mode::of(catalog) == Mode::On || has_indexes()))
+            .then_some(INTERVAL)
+    }
+
+    /// Reviews the automatic indexes of the session's database, or else works on the next one. No transaction may be open.
+    ///
+    /// # Errors
+    /// Those of the database. The next step continues from the state in the catalog.
+    pub fn advisor_step(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let database = self.shared.database.clone();
+            let peers = database.peer_workloads().await;
+            let report = self
+                .shared
+                .of_node
+                .statements
+                .workload
+                .report(database.is_under_pressure())
+                .with_peers(peers);
+            let catalog = self.committed_catalog(true).await?;
+            let incomplete = self.incomplete_indexes(&catalog).await?;
+
+            let (settings, now) = (settings_of(&catalog), database.now());
+            for (table, action) in
+                (Situation { catalog: &catalog, report: &report, settings, incomplete: &incomplete, now })
+                    .actions()
+            {
+                let Some(table) = catalog.table(table) else { continue };
+                match action {
+                    Action::Build(decision) => {
+                        Box::pin(self.build_automatic(table.clone(), &decision)).await?
+                    }
+                    Action::Record(decision) => self.record_decision(table, &decision).await?,
+                }
+            }
+            Ok(())
+        })
+    }
+
+    async fn incomplete_indexes(&self, catalog: &Catalog) -> Result<BTreeMap<ObjectId, Reason>> {
+        let (indexes, mut incomplete) =
+            (Vec::from_iter(catalog.tables().flat_map(|table| table.automatic_indexes())), BTreeMap::new());
+        for index in indexes {
+            let mut store = self
+                .shared
+                .database
+                .begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() })
+                .await?;
+            let found = first_marker(&mut *store, index).await;
+            store.abort().await;
+            incomplete.extend(found?.map(|marker| (index.id, markers::reason(&marker))));
+        }
+        Ok(incomplete)
+    }
+
+    async fn record_decision(&self, table: &Table, decision: &Decision) -> Result<()> {
+        let record = |table: &mut Table| {
+            if matches!(decision.state, State::Removed(_)) {
+                table.forget_automatic_indexes(|key| *key == decision.key);
+            }
+            table.record_decision(decision.clone());
+        };
+        self.edit_automatic(table, decision, &record).await.map(drop)
+    }
+
+    /// Changes a table, unless the decision's index, its columns or the rows' keyspace differ from those of `seen`. Returns the new record.
+    ///
+    /// It never waits for a lock, so no schema change queues behind it or loses a deadlock to it.
+    pub(super) async fn edit_automatic(
+        &self,
+        seen: &Table,
+        Decision { key, .. }: &Decision,
+        edit: Edit<'_>,
+    ) -> Result<Option<Arc<Table>>> {
+        let database = &self.shared.database;
+        let is_unchanged = |table: &Table| {
+            (table.automatic_index(key), table.index_decision(key))
+                == (seen.automatic_index(key), seen.index_decision(key))
+                && (&table.rows.keyspace, table.hypertable.is_some())
+                    == (&seen.rows.keyspace, seen.hypertable.is_some())
+                && key.iter().all(|part| table.column(part.column).is_some())
+        };
+        for _ in 0..ATTEMPTS_MAX {
+            self.go_on().await?;
+            let catalog = self.shared.catalog(true).await?;
+            let Some(old) = catalog.table(seen.id).filter(|table| is_unchanged(table)) else { break };
+            let mut new = old.clone();
+            edit(Arc::make_mut(&mut new));
+
+            let mut store = database.begin(Begin::default()).await?;
+            let written = write_table(&mut *store, catalog.version, old, &new).await;
+            if matches!(written, Ok(true)) {
+                store.commit().await?;
+                database.wait_for_nodes().await;
+                self.shared.catalog(true).await?;
+                return Ok(Some(new));
+            }
+            store.abort().await;
+            written?;
+            database.sleep(ATTEMPT_PAUSE_MICROS).await;
+        }
+        Ok(None)
+    }
+}
+
+/// Writes a table's record. False if a lock is taken, or the catalog no longer has this version.
+///
+/// A removed index gets its marker in the same transaction. Its keyspace is left to the search for orphans, which outwaits all transactions.
+async fn write_table(store: &mut dyn Store, version: i64, old: &Table, new: &Arc<Table>) -> Result<bool> {
+    let keys = [lock_key(&Resource::Object(old.id)), Bytes::from_static(VERSION)];
+    let locked =
+        store.try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO).await?;
+    if locked.is_none() || bump_version(store).await? != version + 1 {
+        return Ok(false);
+    }
+    for index in &old.indexes {
+        if new.indexes.iter().all(|other| other.id != index.id) {
+            store.write(&index.keyspace, markers::REMOVED.into(), Some(Bytes::new())).await?;
+        }
+    }
+    write_object(store, new.id, Some(&Object::Table(new.clone()))).await.map(|()| true)
+}

@@ -1,0 +1,59 @@
+//! Authorizes `ANALYZE` and the details of errors.
+
+use super::Session;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::Table;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::error::SqlError;
+
+impl Session {
+    /// As in PostgreSQL, a table that the user may not analyze is skipped with a warning.
+    pub(super) fn analyzable(
+        &mut self,
+        tables: Vec<Arc<Table>>,
+        environment: &Environment,
+    ) -> Vec<Arc<Table>> {
+        let rights = environment.authority.rights(&environment.catalog);
+        let is_allowed = |table: &Arc<Table>| {
+            rights.writes_everywhere()
+                || rights.owns_database()
+                || rights.owns(table.id, &environment.catalog)
+        };
+        let (allowed, skipped): (Vec<_>, Vec<_>) = tables.into_iter().partition(is_allowed);
+        for table in skipped {
+            self.notices
+                .push(("WARNING", format!("skipping \"{}\": permission denied to analyze", table.name)));
+        }
+        allowed
+    }
+
+    /// Removes the values from a constraint violation unless the user may read all of the tables that they come from.
+    pub(super) fn redacted(&self, error: SqlError) -> SqlError {
+        let fields = error.fields();
+        let shows_row = error.state().starts_with("23") || error.state().starts_with("44");
+        if !shows_row || self.authority().is_superuser() {
+            return error;
+        }
+
+        let catalog = self.cached_catalog();
+        let rights = self.authority().rights(&catalog);
+        let mut involved = Vec::new();
+        for table in catalog.tables().filter(|table| Some(&table.name) == fields.table.as_ref()) {
+            let keys = table.foreign_keys.iter().filter(|key| Some(&key.name) == fields.constraint.as_ref());
+            // The values of a missing parent are the child's own. Those of a referenced one are the parent's.
+            let is_referenced = fields.message.starts_with("update or delete");
+            involved.extend(
+                keys.filter(|_| is_referenced).filter_map(|key| catalog.table(key.to)).chain([table]),
+            );
+        }
+        let may_read = |table: &&Arc<Table>| {
+            let columns: Vec<u32> =
+                catalog.column_names(table.id).into_iter().map(|(number, _)| number).collect();
+            rights.sees_values(table, &columns, &catalog)
+        };
+        if involved.is_empty() {
+            involved.extend(catalog.tables());
+        }
+        if involved.iter().all(may_read) { error } else { error.without_detail() }
+    }
+}

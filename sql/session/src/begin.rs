@@ -1,0 +1,116 @@
+//! Begins transactions.
+
+use super::channels::Wanted;
+use super::ingest::Ingesting;
+use super::{Open, Session};
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::Catalog;
+use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
+use trandb_sql_ddl::Keyspaces;
+use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::catalog::load;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+impl Session {
+    pub(super) async fn begin(
+        &mut self,
+        isolation: Option<Isolation>,
+        read_only: Option<bool>,
+        is_implicit: bool,
+        once: Option<Once>,
+    ) -> Result<()> {
+        let known = self.settings.known();
+        let at = known.as_of.map(|as_of| ReadAt::Time(as_of.at(self.shared.database.now())));
+        let begin = Begin {
+            isolation: isolation.unwrap_or(known.isolation),
+            read_only: at.is_some() || read_only.unwrap_or(known.is_read_only),
+            is_deferrable: !is_implicit
+                && self
+                    .settings
+                    .all()
+                    .get("default_transaction_deferrable")
+                    .is_some_and(|value| value == "on"),
+            at,
+            once,
+        };
+        self.open_transaction(begin, is_implicit).await
+    }
+
+    /// Replaces the open transaction, which has not run a query yet.
+    pub(super) async fn restart(&mut self, begin: Begin) -> Result<()> {
+        if self.transaction().store.locks.has_tables() {
+            return Err(SqlError::new(
+                state::ACTIVE_SQL_TRANSACTION,
+                "the transaction's modes must be set before LOCK TABLE",
+            ));
+        }
+        let before = self.open.take();
+        if let Err(error) =
+            self.open_transaction(begin, before.as_ref().is_some_and(|open| open.is_implicit)).await
+        {
+            self.open = before;
+            return Err(error);
+        }
+        if let (Some(open), Some(before)) = (&mut self.open, before) {
+            (open.settings, open.kept_settings) = (before.settings, before.kept_settings);
+            open.wanted = before.wanted;
+            Store::abort(before.store).await;
+        }
+        Ok(())
+    }
+
+    async fn open_transaction(&mut self, begin: Begin, is_implicit: bool) -> Result<()> {
+        let mut catalog = self.catalog(false).await?;
+        let mut store = self.shared.database.begin(begin).await?;
+        if begin.at.is_some() {
+            // An index that was made later has no entries of then.
+            catalog = Arc::new(
+                Box::pin(load(&mut *store, &catalog))
+                    .await?
+                    .with_temporary_of(&catalog)
+                    .with_access_of(&catalog),
+            );
+        }
+        if begin.once.is_none() || !self.temporary.is_empty() {
+            store = self.temporary.store(store, self.shared.statement_bytes_max);
+        }
+        if begin.once.is_none() && self.shared.database.can_ingest() {
+            store = Box::new(Ingesting::new(store, self.shared.database.clone()));
+        }
+        self.adopt(store, begin, catalog, is_implicit);
+        Ok(())
+    }
+
+    /// Makes a new transaction the session's.
+    pub(super) fn adopt(
+        &mut self,
+        store: Box<dyn Store>,
+        begin: Begin,
+        catalog: Arc<Catalog>,
+        is_implicit: bool,
+    ) {
+        self.open = Some(Open {
+            store: self.recorded(store),
+            begin,
+            validates_reads: begin.isolation == Isolation::Serializable
+                && !begin.read_only
+                && begin.once.is_none(),
+            is_implicit,
+            has_run: false,
+            now: self.shared.database.now(),
+            first_catalog: None,
+            written_by: catalog.clone(),
+            catalog,
+            has_new_catalog: begin.at.is_some(),
+            changed: Arc::default(),
+            keyspaces: Keyspaces::default(),
+            unfilled: Vec::new(),
+            own: Vec::new(),
+            savepoints: Vec::new(),
+            wanted: Wanted::default(),
+            deferred: Arc::default(),
+            settings: self.settings.clone(),
+            kept_settings: self.settings.clone(),
+        });
+    }
+}

@@ -1,0 +1,326 @@
+//! Building indexes of tables that others write to.
+//!
+//! ```text
+//! look for duplicates ─▶ commit: all nodes remove entries ─▶ all add entries, too ─▶ fill it, page by page ─▶ queries read it
+//! ```
+//!
+//! The session that made the index fills it, and holds a lock meanwhile. If its node dies, the lock's lease ends, and another node fills the index
+//! from the start. The lock only saves work: two builders write the same entries.
+//!
+//! **Caveat:** a node takes over only after a statement of one of its clients.
+
+use super::{Answer, Prepared, Session};
+use trandb_sql_catalog::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table};
+use trandb_sql_ddl::{ROWS_AT_ONCE, duplicate, fill_next};
+use trandb_sql_exec::kv::Store;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::text::quote_name;
+use trandb_sql_planner::bind::computed;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+use bytes::Bytes;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use trandb_sql_catalog::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode};
+use trandb_sql_types::parse::ast::Statement;
+
+/// How often to look for indexes without a builder, in microseconds.
+const LOOK_MICROS: i64 = 5_000_000;
+
+/// How long statements that already read a retired index get to finish, in microseconds. A slower one fails with `40001`.
+const READERS_MICROS: u64 = 250_000;
+
+/// How long the session that created an index gets to claim its build, in microseconds.
+const OWNER_MICROS: u64 = 1_500_000;
+
+/// A table and one of its indexes.
+type Build = (ObjectId, ObjectId);
+
+fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
+    let table = catalog.table(table)?;
+    Some((table, table.indexes.iter().find(|other| other.id == index)?))
+}
+
+pub(super) fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Index)) {
+    table.indexes.iter_mut().filter(|index| index.id == id).for_each(change);
+}
+
+/// Takes the builders' locks, or keeps them. False if another session has one.
+async fn claim(store: &mut dyn Store, builds: &[Build]) -> Result<bool> {
+    let keys: Vec<Bytes> = builds.iter().map(|(_, index)| format!("building/{index}").into()).collect();
+    Ok(store
+        .try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO)
+        .await?
+        .is_some())
+}
+
+/// A query that answers a row if two rows would have the same entry.
+fn duplicates_query(catalog: &Catalog, table: &Table, index: &Index) -> String {
+    let text = |id| {
+        let column = table.column(id)?;
+        let computed = column.generated.as_ref().filter(|_| column.is_computed());
+        Some(computed.map_or_else(|| quote_name(&column.name), |text| format!("({text})")))
+    };
+    let keys: Vec<String> = index.columns.iter().filter_map(|part| text(part.column)).collect();
+    let are_set =
+        keys.iter().filter(|_| !index.options.nulls_not_distinct).map(|key| format!("{key} IS NOT NULL"));
+    let conditions: Vec<String> =
+        index.only_if.and_then(text).into_iter().chain(are_set).chain(["true".to_owned()]).collect();
+    let numbers: Vec<String> = (1..=keys.len()).map(|number| number.to_string()).collect();
+    format!(
+        "SELECT {} FROM ONLY {}.{} WHERE {} GROUP BY {} HAVING count(*) > 1 LIMIT 1",
+        keys.join(", "),
+        quote_name(&catalog.schema_name(table.schema)),
+        quote_name(&table.name),
+        conditions.join(" AND "),
+        numbers.join(", "),
+    )
+}
+
+impl Session {
+    /// Looks for duplicates in new unique indexes while the transaction can still be rolled back as a whole.
+    pub(super) async fn check_new_indexes(&mut self) -> Result<()> {
+        let Some(open) = &mut self.open else { return Ok(()) };
+        let catalog = open.catalog.clone();
+        open.unfilled.retain(|&build| find(&catalog, build).is_some());
+        for build in open.unfilled.clone() {
+            let Some((table, index)) = find(&catalog, build).filter(|(_, index)| index.is_unique) else {
+                continue;
+            };
+            let query = Statement::Query(Box::new(trandb_sql_types::parse::stored_query(
+                &duplicates_query(&catalog, table, index),
+            )?));
+            let prepared = self.prepare_statement(Some(query.clone()), Vec::new()).await?;
+            let answer = self.run(&prepared, &query, &[], None).await?;
+            if matches!(answer, Answer::Rows { rows, .. } if !rows.is_empty()) {
+                return Err(duplicate(table, index));
+            }
+        }
+        self.enter_first_state().await
+    }
+
+    /// The transaction has written its own rows to its new indexes. It commits the indexes without entries: see [`Index::only_deletes`].
+    async fn enter_first_state(&mut self) -> Result<()> {
+        let Some(open) = &mut self.open else { return Ok(()) };
+        for &build in &open.unfilled {
+            let Some((table, index)) = find(&open.catalog, build).filter(|(_, index)| index.is_building)
+            else {
+                continue;
+            };
+            open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
+            let mut table = table.clone();
+            change_index(&mut table, index.id, |index| index.only_deletes = true);
+            let table = Object::Table(Arc::new(table));
+
+            Arc::make_mut(&mut open.catalog).put(table);
+        }
+        Ok(())
+    }
+
+    /// Has all writers add entries, once all of them remove entries.
+    async fn enter_second_state(&self, builds: &[Build]) -> Result<()> {
+        self.wait_for_writers().await?;
+        let catalog = self.shared.catalog(true).await?;
+        for &(table, index) in builds {
+            if find(&catalog, (table, index)).is_some_and(|(_, index)| index.only_deletes) {
+                self.change_table(table, |table| {
+                    change_index(table, index, |index| index.only_deletes = false)
+                })
+                .await?;
+            }
+        }
+        self.wait_for_writers().await
+    }
+
+    /// After the commit: fills new indexes, and checks the rows against the rules that are new since `before`.
+    /// An index or a rule that fails is removed again.
+    pub(super) async fn fill_indexes(&mut self, unfilled: Vec<Build>, before: &Catalog) -> Result<()> {
+        let (mut built, mut waited) = (Ok(()), None);
+        if !unfilled.is_empty() {
+            let ready = waited.insert(self.enter_second_state(&unfilled).await);
+            let mut locks = self.shared.database.begin(Begin::default()).await?;
+            // The client waits for the outcome, so this session builds with or without the locks.
+            drop(claim(&mut *locks, &unfilled).await);
+            for build in unfilled.iter().copied() {
+                built = built.and(match ready.clone() {
+                    Ok(()) => self.build(build, &mut *locks, |_| true).await,
+                    failed => self.end_build(build, failed).await,
+                });
+            }
+            locks.abort().await;
+        }
+        let checked = self.check_new_rules(before, waited).await;
+        // An index was published or removed, or a rule was taken back.
+        if !unfilled.is_empty() || checked.is_err() {
+            self.shared.database.wait_for_nodes().await;
+        }
+        built.and(checked).map_err(|error| error.hint("The rest of the transaction is committed."))
+    }
+
+    /// Before a `DROP INDEX`: all nodes stop reading its indexes while they still write them. If the drop never comes, the indexes count as
+    /// abandoned builds, and are published again.
+    pub(super) async fn retire_indexes(&mut self, prepared: &Prepared, statement: &Statement) -> Result<()> {
+        // A trial finds the indexes, and the reasons for which they must stay.
+        let (before, notices) = (self.catalog(true).await?, self.notices.len());
+        self.begin(Some(Isolation::ReadCommitted), None, true, None).await?;
+        // The statement itself is repeated after a conflict.
+        if let Err(error) = self.run(prepared, statement, &[], None).await
+            && !error.is_retryable()
+        {
+            return Err(error);
+        }
+        let after = self.catalog(false).await?;
+        self.roll_back().await;
+        self.notices.truncate(notices);
+        let mut has_retired = false;
+        for table in before.tables().filter(|table| table.schema != TEMPORARY) {
+            let goes = |index: &&Index| {
+                !index.is_building && !index.is_automatic && find(&after, (table.id, index.id)).is_none()
+            };
+            for index in table.indexes.iter().filter(goes) {
+                let retire =
+                    |table: &mut Table| change_index(table, index.id, |index| index.is_building = true);
+                self.change_table(table.id, retire).await?;
+                has_retired = true;
+            }
+        }
+        if has_retired {
+            self.shared.database.wait_for_nodes().await;
+            self.shared.database.sleep(READERS_MICROS).await;
+        }
+        Ok(())
+    }
+
+    /// Work for another task, now and then: it finishes the indexes whose builder has died.
+    pub fn abandoned_builds(&self) -> Option<impl Future<Output = Result<()>> + Send + 'static> {
+        let now = self.shared.database.now();
+        let next = |due| (due <= now).then_some(now + LOOK_MICROS);
+        self.shared.builds_due.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
+        let catalog = self.shared.copy().0.clone();
+        let mut builds = Vec::new();
+        for table in self.shared.of_database(catalog, self.database.as_ref()).tables() {
+            builds.extend(
+                table
+                    .indexes
+                    .iter()
+                    .filter(|index| index.is_building && !index.is_automatic)
+                    .map(|index| (table.id, index.id)),
+            );
+        }
+        if builds.is_empty() {
+            return None;
+        }
+        let mut session = Self::new(self.shared.clone(), &self.user, 0);
+        session.database = self.database.clone();
+        Some(Box::pin(async move {
+            let mut locks = session.shared.database.begin(Begin::default()).await?;
+            let done = session.take_over(builds, &mut *locks).await;
+            locks.abort().await;
+            done
+        }))
+    }
+
+    async fn take_over(&mut self, builds: Vec<Build>, locks: &mut dyn Store) -> Result<()> {
+        self.enter_second_state(&builds).await?;
+        // The session that made the index goes first, if it is alive.
+        self.shared.database.sleep(OWNER_MICROS).await;
+        for build in builds {
+            if claim(locks, &[build]).await? {
+                // Only errors about the rows are final. After others, the next look tries again.
+                self.build(build, locks, |error| {
+                    matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0")
+                })
+                .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills an index and publishes it. If that fails with an error that `is_final`, the index is removed.
+    async fn build(
+        &mut self,
+        build: Build,
+        locks: &mut dyn Store,
+        is_final: fn(&SqlError) -> bool,
+    ) -> Result<()> {
+        let built = match self.fill_pages(build, locks).await {
+            Err(error) if !is_final(&error) => Err(error),
+            filled => self.end_build(build, filled).await,
+        };
+        self.shared.of_node.builds.all().remove(&build.1);
+        built
+    }
+
+    async fn fill_pages(&self, build: Build, locks: &mut dyn Store) -> Result<()> {
+        let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
+        let (mut rows, mut rows_max) = (ROWS_AT_ONCE, ROWS_AT_ONCE);
+        loop {
+            self.go_on().await?;
+            let catalog =
+                self.shared.of_database(self.shared.catalog(done == 0).await?, self.database.as_ref());
+            let mut environment = self.environment(catalog);
+            environment.authority = environment.authority.for_maintenance(build.0, &environment.catalog);
+            // Another session has dropped the index, after this one committed it.
+            let Some((table, index)) = find(&environment.catalog, build) else { return Ok(()) };
+            if !index.is_building {
+                return Ok(());
+            }
+            // A table that was rewritten meanwhile has other keys.
+            if keyspace.as_ref() != Some(&index.keyspace) {
+                (keyspace, start, done) = (Some(index.keyspace.clone()), Bytes::new(), 0);
+            }
+            self.shared.of_node.builds.all().insert(index.id, (table.id, done));
+            // A lock ends with its partition's leader.
+            drop(claim(locks, &[build]).await);
+            match self.fill_page(table, index, (start.clone(), rows), &environment).await {
+                Ok(Some(next)) => (start, done, rows) = (next, done + rows, rows_max.min(2 * rows)),
+                Ok(None) => return Ok(()),
+                // A client has locked one of the rows, or the outcome is unknown: once more, with fewer rows.
+                Err(error) if error.is_retryable() || error.is_open() => rows = rows.div_ceil(4),
+                // The entries of large documents may exceed the size of a transaction.
+                Err(error) if error.state() == state::PROGRAM_LIMIT_EXCEEDED && rows > 1 => {
+                    rows_max = rows.div_ceil(4);
+                    rows = rows_max;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// User-defined functions in index expressions run in a read-only transaction of their own.
+    async fn fill_page(
+        &self,
+        table: &Table,
+        index: &Index,
+        page: (Bytes, usize),
+        environment: &Environment,
+    ) -> Result<Option<Bytes>> {
+        let database = &*self.shared.database;
+        if !computed(table, environment)?.iter().any(|(_, expr)| expr.needs_database()) {
+            return fill_next(database, table, index, page, environment, None).await;
+        }
+        let mut reader = Box::new(Self::new(self.shared.clone(), &self.user, self.connection));
+        (reader.database, reader.settings) = (self.database.clone(), self.settings.clone());
+        reader.is_cancelled = self.is_cancelled.clone();
+        reader.begin(Some(Isolation::ReadCommitted), Some(true), true, None).await?;
+        let next = fill_next(database, table, index, page, environment, Some(&mut *reader)).await;
+        reader.roll_back().await;
+        next
+    }
+
+    /// Lets queries read an index that was filled, or removes one that was not.
+    async fn end_build(&mut self, build @ (table, index): Build, filled: Result<()>) -> Result<()> {
+        if filled.is_ok() {
+            let publish = |table: &mut Table| change_index(table, index, |index| index.is_building = false);
+            return self.change_table(table, publish).await;
+        }
+        let catalog = self.shared.catalog(true).await?;
+        if let Some((_, failed)) = find(&catalog, build) {
+            self.change_table(table, |table| table.remove_indexes(|other| other.id == index)).await?;
+            drop(self.wait_for_writers().await);
+            self.drop_keyspaces(vec![failed.keyspace.to_string()]).await;
+        }
+        filled
+    }
+}

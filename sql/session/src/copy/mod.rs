@@ -1,0 +1,201 @@
+//! `COPY`: many rows at once, as lines of text or in binary form.
+
+mod binary;
+mod options;
+mod statement;
+mod text;
+
+pub use options::Format;
+
+use super::shown;
+use text::LineEnd;
+use trandb_sql_exec::exec::dml::Written;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::plan::{Change, ChangeKind, Expr};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+
+/// Bytes of one row at the most.
+const ROW_BYTES_MAX: usize = 64 << 20;
+
+/// How the rows of a `COPY FROM` are written.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Load {
+    /// None has been written yet.
+    Starting,
+    /// The transaction buffers so many bytes of input for a table that was empty, and can still switch to bulk ingest.
+    Buffered(u64),
+    /// As the first ones were, until the end.
+    Settled,
+}
+
+/// Which rows of a `COPY` these are.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Part {
+    pub(super) is_first: bool,
+    pub(super) is_last: bool,
+}
+
+impl Format {
+    /// Writes rows, each as a message of its own: drivers rely on that.
+    ///
+    /// # Errors
+    /// Values of a type that has no binary form.
+    pub(super) fn messages(
+        &self,
+        names: &[String],
+        types: &[Type],
+        rows: &[Vec<Value>],
+        part: Part,
+        objects: &Environment,
+    ) -> Result<Vec<Vec<u8>>> {
+        if self.is_binary {
+            return binary::messages(rows, types, part);
+        }
+        let names: Vec<Value> = names.iter().map(|name| Value::text(name.clone())).collect();
+        let header = (self.has_header && part.is_first).then(|| {
+            Self { force_quote: options::Columns::default(), ..self.clone() }.line(
+                &names,
+                &vec![Type::Text; names.len()],
+                objects,
+            )
+        });
+        Ok(header.into_iter().chain(rows.iter().map(|row| self.line(row, types, objects))).collect())
+    }
+
+    fn line(&self, values: &[Value], types: &[Type], objects: &Environment) -> Vec<u8> {
+        let mut out = Vec::new();
+        for (number, (value, ty)) in values.iter().zip(types).enumerate() {
+            if number > 0 {
+                out.extend(self.delimiter.to_string().bytes());
+            }
+            if value.is_null() {
+                out.extend(self.null.bytes());
+                continue;
+            }
+            let text = shown(value, *ty, Some(objects));
+            if self.is_csv {
+                let is_special = |character: char| {
+                    character == self.delimiter || character == self.quote || matches!(character, '\n' | '\r')
+                };
+                // Alone on its line, `\.` would end the data.
+                if self.force_quote.contains(number)
+                    || text.contains(is_special)
+                    || text == self.null
+                    || (values.len() == 1 && text == "\\.")
+                {
+                    out.push(self.quote as u8);
+                    for byte in text.bytes() {
+                        if byte == self.quote as u8 || byte == self.escape as u8 {
+                            out.push(self.escape as u8);
+                        }
+                        out.push(byte);
+                    }
+                    out.push(self.quote as u8);
+                } else {
+                    out.extend(text.bytes());
+                }
+                continue;
+            }
+            self.push_escaped(&text, &mut out);
+        }
+        out.push(b'\n');
+        out
+    }
+
+    /// A value with a backslash wherever a sign would end it, or its line.
+    fn push_escaped(&self, text: &str, out: &mut Vec<u8>) {
+        let is_special = |sign: char| matches!(sign, '\\' | '\n' | '\r' | '\t') || sign == self.delimiter;
+        let mut done = 0;
+        for (at, sign) in text.match_indices(is_special) {
+            out.extend(&text.as_bytes()[done..at]);
+            out.push(b'\\');
+            let written = match sign {
+                "\n" => "n",
+                "\r" => "r",
+                "\t" => "t",
+                other => other,
+            };
+            out.extend(written.bytes());
+            done = at + sign.len();
+        }
+        out.extend(&text.as_bytes()[done..]);
+    }
+}
+
+/// Rows that come in.
+#[derive(Debug)]
+pub struct CopyIn {
+    pub(super) change: Change,
+    condition: Option<Expr>,
+    written: Written,
+    places: Vec<usize>,
+    format: Format,
+    /// What has come in and was not looked at yet: clients send single rows, and many take one request.
+    pub(super) incoming: Vec<u8>,
+    buffer: Vec<u8>,
+    line: usize,
+    /// Known from the end of the first line on.
+    line_end: Option<LineEnd>,
+    /// Rows so far.
+    pub count: u64,
+    is_over: bool,
+    pub(super) load: Load,
+}
+
+impl CopyIn {
+    pub(super) fn new(change: Change, condition: Option<Expr>, mut format: Format) -> Result<Self> {
+        let places =
+            if let ChangeKind::Insert { places, .. } = &change.kind { places.clone() } else { Vec::new() };
+        format.resolve_columns(
+            &places.iter().map(|place| change.table.columns[*place].name.clone()).collect::<Vec<_>>(),
+        )?;
+        Ok(Self {
+            change,
+            condition,
+            written: Written::default(),
+            places,
+            format,
+            incoming: Vec::new(),
+            buffer: Vec::new(),
+            line: 0,
+            line_end: None,
+            count: 0,
+            is_over: false,
+            load: Load::Starting,
+        })
+    }
+
+    /// Whether rows come in binary form.
+    pub fn is_binary(&self) -> bool {
+        self.format.is_binary
+    }
+
+    /// How many columns each row has.
+    pub fn width(&self) -> usize {
+        self.places.len()
+    }
+
+    /// Takes bytes, and answers the rows that are complete. At the end the last one need not end with a line.
+    ///
+    /// # Errors
+    /// `22P04` and those of values, with the line.
+    pub(super) fn take(&mut self, bytes: &[u8], is_last: bool) -> Result<Vec<Vec<Value>>> {
+        if self.format.is_binary { self.take_binary(bytes, is_last) } else { self.take_text(bytes, is_last) }
+    }
+
+    fn too_large() -> SqlError {
+        SqlError::new(
+            state::PROGRAM_LIMIT_EXCEEDED,
+            format!("a row has more than {} MiB", ROW_BYTES_MAX >> 20),
+        )
+    }
+
+    fn place(&self, error: SqlError) -> SqlError {
+        match &error.fields().detail {
+            Some(_) => error,
+            None => error.detail(format!("COPY {}, line {}", self.change.table.name, self.line)),
+        }
+    }
+}

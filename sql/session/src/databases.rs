@@ -1,0 +1,45 @@
+//! The database that a session is connected to.
+
+use super::{Session, Shared};
+use futures_util::future::BoxFuture;
+use std::sync::{Arc, PoisonError};
+use trandb_sql_catalog::catalog::Catalog;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+impl Session {
+    /// Goes to another database than the one that is always there.
+    ///
+    /// # Errors
+    /// `3D000` where there is none of that name.
+    pub fn enter<'f>(&'f mut self, database: &'f str) -> BoxFuture<'f, Result<()>> {
+        Box::pin(async move {
+            for now in [false, true] {
+                if self.shared.catalog(now).await?.databases().iter().any(|(_, name)| name == database) {
+                    self.database = Some(database.to_owned());
+                    return Ok(());
+                }
+            }
+            let message = format!("database \"{database}\" does not exist");
+            Err(SqlError::new(state::INVALID_CATALOG_NAME, message))
+        })
+    }
+}
+
+impl Shared {
+    /// The catalog as a database has it.
+    pub(super) fn of_database(&self, catalog: Arc<Catalog>, database: Option<&String>) -> Arc<Catalog> {
+        let Some(name) = database else { return catalog };
+        let mut views = self.of_node.databases.lock().unwrap_or_else(PoisonError::into_inner);
+        match views.get(name) {
+            Some(view) if view.version == catalog.version => view.clone(),
+            _ => {
+                // Those that were dropped need no copy any more.
+                let known = catalog.databases();
+                views.retain(|name, _| known.iter().any(|(_, known)| known == name));
+                let view = Arc::new(catalog.of_database(Some(name.clone())));
+                views.insert(name.clone(), view.clone());
+                view
+            }
+        }
+    }
+}

@@ -1,0 +1,406 @@
+//! Runs schema changes.
+
+use super::catalog_changes::concurrent_change;
+use super::{Answer, Session, Shared, without_transaction};
+use futures_util::future::BoxFuture;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{
+    Catalog, Footprint, Held, ObjectId, Resource, Table, TableStatistics, TriggerTiming,
+};
+use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_catalog::store::{Amendment, LockMode};
+use trandb_sql_ddl::access::authorize;
+use trandb_sql_ddl::{
+    Fill, Keyspaces, Schema, Transaction, check_field_references, follow_relations, follow_renames,
+    truncated_tables,
+};
+use trandb_sql_exec::kv::Store;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_planner::bind::dependencies::{later_built_in, version_7_function};
+use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies, object_name};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
+
+/// The outcome of a statement, before it has locked its footprint.
+struct Attempt {
+    fill: Option<Fill>,
+    catalog: Arc<Catalog>,
+    /// The permanent objects that it has changed.
+    changed: BTreeSet<ObjectId>,
+    notices: Vec<String>,
+}
+
+impl Session {
+    /// Runs a schema change, with its triggers and the statements that it contains.
+    pub(super) async fn define(&mut self, what: Definition<'_>) -> Result<Answer> {
+        let mut truncated = Vec::new();
+        if let Definition::Statement(ddl) = what {
+            // An unauthorized user takes no lock and fires no trigger.
+            let environment = self.environment(self.open_catalog()?);
+            authorize(ddl, &environment)?;
+            if let Ddl::Truncate(truncate) = ddl {
+                truncated.extend(truncated_tables(truncate, &environment)?.iter().map(|(table, _)| table.id));
+                Box::pin(self.fire_truncate_triggers(&truncated, TriggerTiming::Before)).await?;
+            }
+        }
+
+        match (self.change_catalog(&what).await?, &what) {
+            (Some(fill), _) => return self.fill(what.tag(), fill).await,
+            (_, Definition::Statement(Ddl::Truncate(_))) => {
+                Box::pin(self.fire_truncate_triggers(&truncated, TriggerTiming::After)).await?
+            }
+            (_, Definition::Statement(Ddl::CreateSchema { name, elements, .. })) => {
+                self.create_elements(&name.name, elements).await?
+            }
+            _ => {}
+        }
+        Ok(Answer::Done(what.tag()))
+    }
+
+    pub(super) fn open_catalog(&self) -> Result<Arc<Catalog>> {
+        Ok(self.open.as_ref().ok_or_else(without_transaction)?.catalog.clone())
+    }
+
+    /// Creates the objects that `CREATE SCHEMA` lists, as the schema's owner.
+    async fn create_elements(&mut self, schema: &str, elements: &[Ddl]) -> Result<()> {
+        let (catalog, mut elements) = (self.open_catalog()?, Vec::from_iter(elements));
+        elements.sort_by_key(|element| element_order(element).0);
+        for element in elements {
+            if let Some(other) =
+                element_order(element).1.and_then(|name| name.qualifier()).filter(|other| *other != schema)
+            {
+                let message = format!(
+                    "CREATE specifies a schema ({other}) different from the one being created ({schema})"
+                );
+                return Err(SqlError::new(state::INVALID_SCHEMA_DEFINITION, message));
+            }
+            let outer = self.act_as_owner_of(catalog.schema(schema).ok_or_else(concurrent_change)?, &catalog);
+            let created = self.change_catalog(&Definition::Element(element, schema)).await;
+            self.acting = outer;
+            created?;
+        }
+        Ok(())
+    }
+
+    /// Changes the transaction's catalog. If another transaction commits a conflicting change meanwhile, it runs again on the new catalog.
+    async fn change_catalog(&mut self, what: &Definition<'_>) -> Result<Option<Fill>> {
+        // Nodes of cluster version 1 lock only the version, and record no dependencies.
+        if !self.shared.database.is_upgraded()
+            && !matches!(what, Definition::Statement(ddl) if creates_temporary(ddl))
+        {
+            self.lock_catalog().await?;
+            self.renew_snapshot().await?;
+        }
+        let attempt = loop {
+            self.lock_targets(what).await?;
+            let open = self.open.as_ref().ok_or_else(without_transaction)?;
+            let (keyspaces, unfilled) = (open.keyspaces.clone(), open.unfilled.clone());
+            let attempt = Box::pin(self.attempt(what)).await?;
+            match self.lock_footprint(&attempt).await? {
+                None => break attempt,
+                // Its query was bound by an earlier statement.
+                Some(_) if matches!(what, Definition::Held(..)) => return Err(concurrent_change()),
+                Some(committed) => self.undo_attempt((&keyspaces, unfilled), &committed).await?,
+            }
+        };
+
+        let Attempt { fill, catalog, changed, notices } = attempt;
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        Arc::make_mut(&mut open.changed).extend(changed);
+        (open.catalog, open.has_new_catalog) = (catalog, true);
+        Arc::make_mut(&mut open.catalog).version = open.written_by.version + i64::from(open.changes_schema());
+        self.notices.extend(notices.into_iter().map(|notice| match notice.strip_prefix("WARNING: ") {
+            Some(warning) => ("WARNING", warning.to_owned()),
+            None => ("NOTICE", notice),
+        }));
+        Ok(fill)
+    }
+
+    /// After a wait: the statement must see the rows that go with its new catalog.
+    async fn renew_snapshot(&mut self) -> Result<()> {
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        open.store.begin_statement().await?;
+        let catalog = open.catalog.clone();
+        self.without_later_indexes(&catalog);
+        Ok(())
+    }
+
+    /// Locks the existing objects that a statement names, so that it waits before it reads their definitions or rows.
+    async fn lock_targets(&mut self, what: &Definition<'_>) -> Result<()> {
+        let mut locked = BTreeSet::new();
+        loop {
+            let open = self.open.as_mut().ok_or_else(without_transaction)?;
+            let targets = what.targets(&open.catalog, &self.settings.known().path);
+            if targets.is_subset(&locked) || !open.lock_resources(&targets, LockMode::Exclusive).await? {
+                return Ok(());
+            }
+            locked.extend(targets);
+            let committed = self.committed_catalog(true).await?;
+            self.rebase(&committed).await?;
+            self.renew_snapshot().await?;
+        }
+    }
+
+    /// Locks everything that an attempt depends on. Returns the committed catalog if that has a conflicting change.
+    async fn lock_footprint(&mut self, attempt: &Attempt) -> Result<Option<Arc<Catalog>>> {
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        let (own, base) =
+            (Footprint::of(&open.catalog, &attempt.catalog, &attempt.changed), open.written_by.clone());
+        let has_locked = open.lock_resources(&own.writes, LockMode::Exclusive).await?
+            | open.lock_resources(&own.reads, LockMode::Share).await?;
+        if !has_locked || !self.shared.database.compares_footprints() {
+            return Ok(None);
+        }
+        let committed = self.committed_catalog(true).await?;
+        let conflicts =
+            committed.version > base.version && own.conflicts_with(&Footprint::between(&base, &committed));
+        Ok(conflicts.then_some(committed))
+    }
+
+    /// An attempt writes rows only to the keyspaces that it creates.
+    async fn undo_attempt(
+        &mut self,
+        (keyspaces, unfilled): (&Keyspaces, Vec<(ObjectId, ObjectId)>),
+        committed: &Arc<Catalog>,
+    ) -> Result<()> {
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        for keyspace in &open.keyspaces.made[keyspaces.made.len()..] {
+            open.store.amend(Amendment::Discard(keyspace.as_str().into())).await?;
+        }
+        open.keyspaces.back_to(keyspaces);
+        open.unfilled = unfilled;
+        self.go_on().await?;
+        self.rebase(committed).await?;
+        self.renew_snapshot().await
+    }
+
+    /// Runs a statement on a copy of the transaction's catalog.
+    async fn attempt(&mut self, what: &Definition<'_>) -> Result<Attempt> {
+        let mut before = self.environment(self.open_catalog()?);
+        if let Definition::Element(_, schema) = *what {
+            before.path = [schema.to_owned()].into_iter().chain(before.path.iter().cloned()).collect();
+        }
+        if let Definition::Statement(ddl) | Definition::Element(ddl, _) = what {
+            before.authority = authorize(ddl, &before)?;
+        }
+        let catalog = match what {
+            Definition::Statement(Ddl::Drop(_) | Ddl::AlterTable(_)) | Definition::Access(_) => {
+                migrate_dependencies(&self.unrestricted(before.catalog.clone()))
+            }
+            _ => Catalog::clone(&before.catalog),
+        };
+        let shared = self.shared.clone();
+        let mut schema = self.schema(&shared, &before, catalog)?;
+        let result = what.apply(&mut schema).await.and_then(|fill| schema.check_hypertables().map(|()| fill));
+        let Schema { mut catalog, keyspaces, notices, unfilled, own, mut changed, .. } = schema;
+        // New keyspaces are dropped with the transaction, also after an error.
+        let open = self.open.as_mut().ok_or_else(without_transaction)?;
+        (open.keyspaces, open.unfilled, open.own) = (keyspaces, unfilled, own);
+        let fill = result?;
+
+        // An automatic `ANALYZE` changes no definition, and may run in another database.
+        if !matches!(what, Definition::Statistics(_)) {
+            self.update_dependents(&before.catalog, &mut catalog, &mut changed)?;
+        }
+        changed.retain(|&id| {
+            catalog.object(id).or(before.catalog.object(id)).is_some_and(|object| !object.is_temporary())
+        });
+        let catalog = Arc::new(catalog);
+        for object in changed.iter().filter_map(|id| catalog.object(*id)) {
+            catalog.refuse_temporary_requirements(object, &before.catalog)?;
+            if !self.shared.database.has_data_models() {
+                object.require_version_6(version_7_function(object, &catalog))?;
+            }
+            if !self.shared.database.has_extended_catalog() {
+                catalog
+                    .require_version_5(object, later_built_in(object, &self.unrestricted(catalog.clone())))?;
+            }
+        }
+        Ok(Attempt { fill, catalog, changed, notices })
+    }
+
+    pub(super) fn schema<'a>(
+        &'a mut self,
+        shared: &'a Shared,
+        environment: &'a Environment,
+        catalog: Catalog,
+    ) -> Result<Schema<'a>> {
+        let open = self.open.as_ref().ok_or_else(without_transaction)?;
+        Ok(Schema {
+            database: &*shared.database,
+            sequences: &shared.sequences,
+            environment,
+            catalog,
+            keyspaces: open.keyspaces.clone(),
+            notices: Vec::new(),
+            unfilled: open.unfilled.clone(),
+            own: open.own.clone(),
+            changed: BTreeSet::new(),
+            store: Transaction(self),
+        })
+    }
+
+    /// An environment in which stored definitions bind whatever the user's privileges are.
+    fn unrestricted(&self, catalog: Arc<Catalog>) -> Environment {
+        Environment { authority: Authority::internal(), ..self.environment(catalog) }
+    }
+
+    /// Rewrites the stored definitions whose text a change would invalidate, and records the dependencies of all changed objects.
+    fn update_dependents(
+        &self,
+        before: &Arc<Catalog>,
+        catalog: &mut Catalog,
+        changed: &mut BTreeSet<ObjectId>,
+    ) -> Result<()> {
+        changed.iter().try_for_each(|id| catalog.check_type_change(before, *id))?;
+        let before = self.unrestricted(before.clone());
+        for object in
+            follow_renames(&before, catalog, changed, |catalog| self.unrestricted(Arc::new(catalog)))
+        {
+            changed.insert(object.id());
+            catalog.put(object);
+        }
+        for object in follow_relations(&before, catalog, |catalog| self.unrestricted(catalog))? {
+            changed.insert(object.id());
+            catalog.put(object);
+        }
+
+        let after = self.unrestricted(Arc::new(catalog.clone()));
+        check_field_references(&before, &after, changed)?;
+        for object in changed.iter().filter_map(|id| after.catalog.object(*id)) {
+            catalog.put(object.clone().with_dependencies(Some(derive_dependencies(object, &after))));
+        }
+        Ok(())
+    }
+
+    async fn fill(&mut self, tag: String, fill: Fill) -> Result<Answer> {
+        let Fill { table, query, holds, is_new } = fill;
+        let mut answer = Answer::Done(tag);
+        match query {
+            Some(query) if is_new => answer = self.insert_query(query, &table).await?,
+            Some(query) => {
+                let Environment { catalog, path, .. } = self.environment(self.open_catalog()?);
+                let outer =
+                    self.act_as_owner_of(catalog.relation(&object_name(&table)?, &path)?.id(), &catalog);
+                let filled = self.insert_query(query, &table).await;
+                self.acting = outer;
+                filled?;
+            }
+            None => {}
+        }
+        if let Some(held) = holds {
+            self.change_catalog(&Definition::Held(&table, held)).await?;
+        }
+        Ok(answer)
+    }
+
+    /// Fills a table that was made for a query.
+    async fn insert_query(&mut self, query: Box<ast::Query>, table: &ast::QualifiedName) -> Result<Answer> {
+        let statement = Statement::Dml(Box::new(Dml::insert(table.clone(), query)));
+        let prepared = Box::pin(self.prepare_statement(Some(statement.clone()), Vec::new())).await?;
+        match Box::pin(self.run(&prepared, &statement, &[], None)).await? {
+            Answer::Done(tag) => Ok(Answer::Done(tag.replace("INSERT 0", "SELECT"))),
+            other => Ok(other),
+        }
+    }
+}
+
+/// A change of what there is.
+pub(super) enum Definition<'a> {
+    Statement(&'a Ddl),
+    /// A statement within `CREATE SCHEMA`, and that schema.
+    Element(&'a Ddl, &'a str),
+    /// A statement about roles or privileges.
+    Access(&'a ast::Access),
+    /// What was found out about the rows of tables.
+    Statistics(Vec<(ObjectId, TableStatistics)>),
+    /// A table has the rows that it is to hold as a materialized view.
+    Held(&'a ast::QualifiedName, Held),
+    /// A table's rows move to new keyspaces, unless it has changed since it was this.
+    Rewrite(&'a Table),
+    /// A built-in routine's change of these objects.
+    Edit(&'a [ObjectId], &'a Edit<'a>),
+}
+
+type Edit<'a> = dyn for<'s, 't> Fn(&'s mut Schema<'t>) -> BoxFuture<'s, Result<()>> + Send + Sync + 'a;
+
+impl Definition<'_> {
+    fn tag(&self) -> String {
+        match self {
+            Self::Statement(ddl) => ddl.command(),
+            Self::Access(access) => access.command().to_owned(),
+            _ => String::new(),
+        }
+    }
+
+    async fn apply(&self, schema: &mut Schema<'_>) -> Result<Option<Fill>> {
+        match self {
+            Self::Statement(ddl) | Self::Element(ddl, _) => {
+                let fill = Box::pin(schema.run(ddl)).await?;
+                schema.settle_access(ddl).await?;
+                return Ok(fill);
+            }
+            Self::Access(access) => schema.access_statement(access).await?,
+            Self::Statistics(found) => schema.remember(found.clone())?,
+            Self::Edit(_, edit) => edit(schema).await?,
+            Self::Held(name, held) => schema.hold(name, held.clone())?,
+            Self::Rewrite(table) => {
+                schema.rewrite_unchanged(table).await?.then_some(()).ok_or_else(concurrent_change)?
+            }
+        }
+        Ok(None)
+    }
+
+    /// The existing permanent objects that it names.
+    fn targets(&self, catalog: &Catalog, path: &[String]) -> BTreeSet<Resource> {
+        let permanent = |id: &ObjectId| {
+            catalog.object(*id).filter(|object| !object.is_temporary()).map(|_| Resource::Object(*id))
+        };
+        let names = match self {
+            Self::Statistics(found) => return found.iter().filter_map(|(id, _)| permanent(id)).collect(),
+            Self::Edit(targets, _) => return targets.iter().filter_map(permanent).collect(),
+            Self::Rewrite(table) => return BTreeSet::from([Resource::Object(table.id)]),
+            Self::Statement(
+                Ddl::AlterTable(ast::AlterTable { name, .. })
+                | Ddl::CreateIndex(ast::CreateIndex { table: name, .. })
+                | Ddl::CreateTable(ast::CreateTable { partition_of: Some((name, _)), .. })
+                | Ddl::AlterSequence { name, .. }
+                | Ddl::AlterEnum { name, .. }
+                | Ddl::Refresh { name, .. },
+            ) => std::slice::from_ref(name),
+            Self::Statement(Ddl::Drop(drop))
+                if !matches!(drop.kind, ObjectKind::Schema | ObjectKind::Database) =>
+            {
+                &drop.names
+            }
+            Self::Statement(Ddl::Truncate(truncate)) => &truncate.tables,
+            _ => &[],
+        };
+        let find = |name| {
+            let name = object_name(name).ok()?;
+            catalog.schemas_of(&name, path).into_iter().find_map(|schema| catalog.named(schema, &name.name))
+        };
+        names.iter().filter_map(find).filter_map(|object| permanent(&object.id())).collect()
+    }
+}
+
+fn creates_temporary(ddl: &Ddl) -> bool {
+    match ddl {
+        Ddl::CreateTable(table) | Ddl::CreateTableAs(CreateTableAs { table, .. }) => table.is_temporary,
+        Ddl::CreateView(view) => view.is_temporary,
+        Ddl::CreateSequence { is_temporary, .. } => *is_temporary,
+        _ => false,
+    }
+}
+
+/// Returns when an element of `CREATE SCHEMA` runs, and the relation that it names.
+fn element_order(element: &Ddl) -> (u8, Option<&ast::QualifiedName>) {
+    match element {
+        Ddl::CreateSequence { name, .. } => (0, Some(name)),
+        Ddl::CreateTable(create) => (1, Some(&create.name)),
+        Ddl::CreateView(create) => (2, Some(&create.name)),
+        Ddl::CreateIndex(create) => (3, Some(&create.table)),
+        _ => (4, None),
+    }
+}

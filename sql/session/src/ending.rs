@@ -1,0 +1,156 @@
+//! How a transaction ends: commit, failure and rollback.
+
+use super::{Open, Session};
+use futures_util::future::BoxFuture;
+use futures_util::future::join;
+use trandb_sql_catalog::store::{Amendment, is_temporary};
+use trandb_sql_exec::kv::Store;
+use trandb_sql_types::error::{Result, state};
+
+impl Session {
+    /// Ends the transaction of statements that stand alone, if there is one.
+    ///
+    /// # Errors
+    /// As of a commit.
+    pub fn end_implicit(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            match &self.open {
+                Some(open) if open.is_implicit => self.commit().await,
+                _ => Ok(()),
+            }
+        })
+    }
+
+    /// Makes everything durable.
+    pub(super) async fn commit(&mut self) -> Result<()> {
+        // Triggers may run for long, and may wait for running commits themselves.
+        if let Err(error) = self.fire_deferred_triggers(true).await {
+            self.roll_back().await;
+            return Err(error);
+        }
+
+        // It counts as running before it looks at the catalog. So it either sees a schema change, or the change waits for it.
+        let writes = self.open.as_ref().is_some_and(Open::writes);
+        let running = writes.then(|| self.shared.database.begin_commit());
+
+        self.check_constraints().await?;
+        let Some(open) = self.open.take() else { return Ok(()) };
+        self.is_failed = false;
+        let changes_schema = open.changes_schema();
+        let Open {
+            mut store,
+            is_implicit,
+            keyspaces,
+            has_new_catalog,
+            catalog,
+            unfilled,
+            written_by,
+            settings,
+            kept_settings,
+            wanted,
+            ..
+        } = open;
+        let settled = store.prepare_commit(&keyspaces.dropped).await;
+        // What stood alone runs again after a conflict.
+        let new = if is_implicit { Vec::new() } else { store.take_new() };
+        let done = match settled {
+            Ok(()) => Store::commit(store).await,
+            Err(error) => {
+                store.abort().await;
+                Err(error)
+            }
+        };
+        drop(running);
+        if let Err(error) = done {
+            let error = Box::pin(self.why_not(error, new)).await;
+            self.settings = settings;
+            self.end_cursors(false);
+            if changes_schema {
+                self.shared.database.wait_for_nodes().await;
+            }
+            // Whether it was done is not known: what was made for it may be in use.
+            if error.state() != state::STATEMENT_COMPLETION_UNKNOWN {
+                self.drop_keyspaces(keyspaces.made).await;
+            }
+            return Err(error);
+        }
+        self.has_new_settings |= self.settings.all() != kept_settings.all();
+        self.settings = kept_settings;
+        self.end_cursors(true);
+        let catalog = if has_new_catalog { self.temporary.keep(catalog) } else { catalog };
+        self.temporary.committed();
+        if has_new_catalog {
+            self.shared.changed(catalog);
+        }
+        // At once: a node with an older catalog must not read an index that the others maintain no more.
+        // If there is an index to fill, that expires the catalog copies.
+        if changes_schema && unfilled.is_empty() {
+            let expired = self.shared.database.wait_for_nodes();
+            Box::pin(join(expired, self.drop_keyspaces(keyspaces.dropped))).await;
+        } else {
+            self.drop_keyspaces(keyspaces.dropped).await;
+        }
+        // It is committed, whoever hears of it.
+        if let Err(error) = self.get(wanted).await {
+            self.notices.push(("WARNING", format!("notifications were not delivered: {error}")));
+        }
+        if has_new_catalog {
+            Box::pin(self.fill_indexes(unfilled, &written_by)).await?;
+        }
+        Ok(())
+    }
+
+    /// Something of a statement went wrong outside of it: as if the statement had failed.
+    pub fn fail(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            match &self.open {
+                Some(open) if open.is_implicit => self.roll_back().await,
+                Some(_) => {
+                    self.is_failed = true;
+                    self.release_failed().await;
+                }
+                None => {}
+            }
+        })
+    }
+
+    /// A failed transaction can only be rolled back, at least to its last savepoint. That is done now, so that others need not wait for its locks.
+    pub(super) async fn release_failed(&mut self) {
+        let Some(open) = &mut self.open else { return };
+        if !open.savepoints.is_empty() {
+            // If this fails, `ROLLBACK TO` tells the client.
+            drop(open.store.amend(Amendment::RollBack).await);
+        } else if let Ok(empty) = self.shared.database.begin(open.begin).await
+            && let (empty, Some(open)) = (self.recorded(empty), &mut self.open)
+        {
+            Store::abort(std::mem::replace(&mut open.store, empty)).await;
+        }
+    }
+
+    /// Ends the transaction without effect.
+    pub fn roll_back(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.is_failed = false;
+            let Some(open) = self.open.take() else { return };
+            Store::abort(open.store).await;
+            self.end_cursors(false);
+            self.has_new_settings |= self.settings.all() != open.settings.all();
+            self.settings = open.settings;
+            self.drop_keyspaces(open.keyspaces.made).await;
+        })
+    }
+
+    pub(super) async fn drop_keyspaces(&mut self, names: Vec<String>) {
+        for name in names {
+            if is_temporary(&name) {
+                self.temporary.clear(&name);
+            } else if let Err(error) = self.shared.database.drop_keyspace(&name).await {
+                // Its rows take memory, and nobody sees them.
+                self.notices.push((
+                    "WARNING",
+                    format!("the keyspace {name} is not needed any more and could not be dropped: {error}"),
+                ));
+            }
+        }
+    }
+}

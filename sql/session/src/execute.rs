@@ -1,0 +1,158 @@
+//! Runs a client's statement, and retries it if it is a transaction of its own.
+
+use super::{Answer, Planned, Prepared, Receiver, Session, failed};
+use futures_util::future::BoxFuture;
+use std::sync::atomic::Ordering;
+use trandb_sql_catalog::store::Once;
+use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::parse::ast::{Ddl, ObjectKind, Statement, Transaction};
+use trandb_sql_types::value::Value;
+
+/// How often a statement that stands alone is run again when it meets others.
+const RUNS_MAX: usize = 1000;
+
+/// The SQLSTATE for data that a snapshot needs and that is no longer stored.
+const SNAPSHOT_TOO_OLD: &str = "72000";
+
+impl Session {
+    /// Runs a statement. `is_alone`: nothing else belongs to its transaction, unless one was begun. A `receiver` gets the first rows of large
+    /// answers.
+    ///
+    /// # Errors
+    /// Those of the statement. A transaction that was begun has failed then.
+    pub fn execute<'f>(
+        &'f mut self,
+        prepared: &'f Prepared,
+        params: &'f [Value],
+        is_alone: bool,
+        receiver: Option<&'f mut dyn Receiver>,
+    ) -> BoxFuture<'f, Result<Answer>> {
+        Box::pin(async move {
+            self.follow_zone();
+            let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
+            // These apply to the rest of the client's message.
+            if !is_alone
+                && self.open.is_none()
+                && matches!(
+                    statement,
+                    Statement::Set { is_local: true, .. } | Statement::Transaction(Transaction::SetModes(_))
+                )
+            {
+                Box::pin(self.begin(None, None, true, None)).await?;
+            }
+            let result = match self.control(statement).await {
+                Some(result) => result,
+                None if self.is_failed => Err(failed()),
+                None => self.in_transaction(prepared, statement, params, is_alone, receiver).await,
+            };
+            let result = match result {
+                Err(error) if self.open.as_ref().is_some_and(|open| open.is_implicit) => {
+                    self.roll_back().await;
+                    Err(error)
+                }
+                Err(error) => {
+                    self.release_failed().await;
+                    Err(error)
+                }
+                other => other,
+            };
+            self.follow_zone();
+            self.routines.environments.clear();
+            self.follow_role();
+            self.note_failure(result)
+        })
+    }
+
+    pub(super) async fn in_transaction(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+        params: &[Value],
+        is_alone: bool,
+        mut receiver: Option<&mut dyn Receiver>,
+    ) -> Result<Answer> {
+        let may_repeat = is_alone && self.open.is_none();
+        if may_repeat && matches!(statement.as_ddl(), Some(Ddl::Drop(drop)) if drop.kind == ObjectKind::Index)
+        {
+            Box::pin(self.retire_indexes(prepared, statement)).await?;
+        }
+        if !self.is_nested() {
+            (self.nesting.may_commit, self.routines.has_committed) = (may_repeat, false);
+        }
+        let notices = self.notices.len();
+        for run in 1.. {
+            if self.open.is_none() {
+                let once = if may_repeat && run == 1 { self.once(prepared, statement).await? } else { None };
+                self.begin(None, None, true, once).await?;
+                if let Some(open) = self.open.as_mut().filter(|_| may_repeat) {
+                    open.store.has_one_statement();
+                }
+            }
+            let mut taken = 0;
+            let receiver =
+                receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
+            let result = self.run(prepared, statement, params, receiver).await;
+            let result = result.map_err(|error| self.of_chosen_past(error));
+            let result = match trandb_sql_types::effort::check_refused().and(result) {
+                Ok(answer) if is_alone && !matches!(answer, Answer::CopyIn(_)) => {
+                    self.end_implicit().await.map(|()| answer)
+                }
+                other => other,
+            };
+            match result {
+                Err(error)
+                    if may_repeat
+                        && taken == 0
+                        && !self.routines.has_committed
+                        && error.is_retryable()
+                        && run < RUNS_MAX
+                        && !self.is_cancelled.load(Ordering::Relaxed) =>
+                {
+                    self.roll_back().await;
+                    self.notices.truncate(notices);
+                    Box::pin(self.pause_writers(statement, run)).await?;
+                    if run > 1 {
+                        // A table may have been written to another place.
+                        self.shared.catalog(true).await?;
+                    }
+                }
+                Err(error) if may_repeat => {
+                    Box::pin(self.end_pause(statement, run)).await;
+                    let would_repeat = error.is_retryable() && self.is_cancelled.load(Ordering::Relaxed);
+                    return Err(if would_repeat { SqlError::canceled() } else { error });
+                }
+                other => return other,
+            }
+        }
+        unreachable!("the loop ends with an answer")
+    }
+
+    /// A transaction that reads the past has no conflicts. If its data is gone, a retry fails in the same way.
+    fn of_chosen_past(&self, error: SqlError) -> SqlError {
+        // The coordinator may also have ended the transaction, for example during a long failover.
+        let is_transient = error.fields().message.contains(" was aborted: ");
+        if !error.is_retryable()
+            || is_transient
+            || self.open.as_ref().is_none_or(|open| open.begin.at.is_none())
+        {
+            return error;
+        }
+        SqlError::new(SNAPSHOT_TOO_OLD, "snapshot too old: the data as of that time is no longer stored")
+            .detail(error.fields().message.clone())
+            .hint("A table has no history from before it was truncated, rewritten or dropped.")
+    }
+
+    /// What a query reads that stands alone, if that is all it does.
+    async fn once(&self, prepared: &Prepared, statement: &Statement) -> Result<Option<Once>> {
+        if !matches!(statement, Statement::Query(_)) {
+            return Ok(None);
+        }
+        let catalog = self.catalog(false).await?;
+        Ok(match &*self.planned(prepared, &catalog, false)?.generic {
+            planned @ Planned::Query(query) if !self.needs_table_locks(planned, &catalog) => {
+                query.plan.once()
+            }
+            _ => None,
+        })
+    }
+}

@@ -1,0 +1,64 @@
+//! The catalog and rows for change feeds and restores, which read SQL's keyspaces without a session.
+
+mod access_copy;
+mod database_copy;
+mod table_rows;
+
+pub use database_copy::DatabaseCopy;
+pub use table_rows::TableRows;
+
+use bytes::Bytes;
+use std::sync::LazyLock;
+use trandb_sql_catalog::catalog::{Catalog, Object};
+use trandb_sql_exec::kv::catalog::{OBJECTS, corrupt};
+use trandb_sql_exec::sequences::generation_key;
+use trandb_sql_types::error::Result;
+
+/// The key of the counter from which OIDs are allocated.
+pub const OID_COUNTER: &[u8] = trandb_sql_ddl::NEXT_ID;
+
+/// The catalog of all databases at one moment.
+#[derive(Debug)]
+pub struct CatalogSnapshot(Catalog);
+
+impl CatalogSnapshot {
+    /// Parses the object records of the catalog's keyspace, and skips other entries.
+    ///
+    /// # Errors
+    /// `XX001` for a damaged record.
+    pub fn parse<'a>(entries: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>) -> Result<Self> {
+        // All snapshots share their definitions of types, which are never freed.
+        static EMPTY: LazyLock<Catalog> = LazyLock::new(trandb_sql_exec::system::empty_catalog);
+        let mut catalog = EMPTY.emptied(0);
+        for (_, record) in entries.into_iter().filter(|(key, _)| key.starts_with(OBJECTS)) {
+            catalog.put(rmp_serde::from_slice(record).map_err(corrupt)?);
+        }
+        Ok(Self(catalog))
+    }
+
+    /// Whether a database of this name exists.
+    pub fn has_database(&self, name: &str) -> bool {
+        self.database(name).is_some()
+    }
+
+    fn database(&self, name: &str) -> Option<Catalog> {
+        if name == trandb_sql_types::DATABASE || name == "postgres" {
+            return Some(self.0.clone());
+        }
+        let exists = self.0.databases().iter().any(|(_, known)| known == name);
+        exists.then(|| self.0.of_database(Some(name.to_owned())))
+    }
+
+    /// The keys of the counters that make nodes discard their cached values of each sequence.
+    pub fn sequence_generations(&self) -> Vec<Bytes> {
+        let databases = self.0.databases().into_iter().map(|(_, name)| Some(name)).chain([None]);
+        let mut keys = Vec::new();
+        for catalog in databases.map(|name| self.0.of_database(name)) {
+            keys.extend(catalog.objects().filter_map(|object| match object {
+                Object::Sequence(sequence) => Some(generation_key(sequence)),
+                _ => None,
+            }));
+        }
+        keys
+    }
+}

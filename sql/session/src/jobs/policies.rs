@@ -1,0 +1,169 @@
+//! Adds and removes policies.
+
+use super::actions::time_type;
+use super::arguments::{invalid, period, refuse_unsupported, with_schedule};
+use crate::Session;
+use crate::catalog_changes::concurrent_change;
+use crate::natives::Call;
+use bytes::Bytes;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::continuous::BucketWidth;
+use trandb_sql_catalog::catalog::jobs::{Action, Job, JobKind, Period, Timing};
+use trandb_sql_catalog::catalog::{ObjectId, TEMPORARY, Table};
+use trandb_sql_ddl::Schema;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::{DAY, Interval, Value};
+
+/// The counter of job IDs in the catalog's keyspace.
+const ID_COUNTER: Bytes = Bytes::from_static(b"next-job");
+
+/// As in TimescaleDB, IDs begin after this one.
+const RESERVED_IDS: i64 = 999;
+
+const RETRY_MICROS: i64 = 300_000_000;
+
+impl Session {
+    /// Locks a table of the current user, and returns its newest definition.
+    pub(super) async fn lock_job_table(&mut self, id: ObjectId) -> Result<Arc<Table>> {
+        let find = |session: &mut Self| {
+            let catalog = session.transaction().catalog.clone();
+            let table = catalog.tables().find(|table| table.id == id && table.time_dimension().is_some());
+            let table = table.ok_or_else(|| {
+                SqlError::new(
+                    state::WRONG_OBJECT_TYPE,
+                    "the relation is not a hypertable or a continuous aggregate",
+                )
+            })?;
+            session.authority().require_owner(id, &catalog).map(|()| table.clone())
+        };
+        // An unauthorized user takes no lock.
+        find(self)?;
+        self.edit_catalog(&[id], |_| Box::pin(std::future::ready(Ok(())))).await?;
+        find(self)
+    }
+
+    /// Replaces or removes the job of one kind in a locked table.
+    pub(super) async fn store_job(&mut self, table: &Table, kind: JobKind, job: Option<Job>) -> Result<()> {
+        let store = |schema: &mut Schema<'_>| {
+            if schema.catalog.table(table.id).is_none_or(|now| now.jobs != table.jobs) {
+                return Err(concurrent_change());
+            }
+            schema.edit_table(table.id, |table| {
+                table.jobs.retain(|other| other.action.kind() != kind);
+                table.jobs.extend(job);
+            })
+        };
+        self.edit_catalog(&[table.id], |schema| Box::pin(std::future::ready(store(schema)))).await
+    }
+
+    async fn next_job_id(&self) -> Result<i32> {
+        let (database, catalog) = (&self.shared.database, self.open_catalog()?);
+        let mut id = RESERVED_IDS + database.allocate(ID_COUNTER, 1).await?;
+        // A restored database keeps the IDs of another cluster.
+        if let Some(highest) =
+            catalog.jobs().map(|(_, job)| i64::from(job.id)).max().filter(|highest| *highest >= id)
+        {
+            id = RESERVED_IDS + database.allocate(ID_COUNTER, highest + 1 - id).await?;
+        }
+        i32::try_from(id)
+            .map_err(|_| SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "no IDs are left for new jobs"))
+    }
+}
+
+/// Returns the new job's ID, or -1 if there is one already. `relation` is the name of the first parameter.
+pub(super) async fn add(call: Call<'_>, relation: &str, kind: JobKind) -> Result<Value> {
+    call.require_writable()?;
+    refuse_unsupported(&call)?;
+    let id = call.object(relation)?;
+    let table = call.session.lock_job_table(id).await?;
+    if table.schema == TEMPORARY {
+        return Err(SqlError::unsupported("a policy on a temporary table"));
+    }
+    let defaults = Timing {
+        interval: default_interval(&table, time_type(&table)?, kind),
+        retry_period: Period::of_micros(RETRY_MICROS),
+        requested_start: call.session.shared.database.cluster_time().await?,
+        ..Timing::default()
+    };
+    let (action, timing) = (action(&call, &table, kind)?, with_schedule(&call, defaults)?);
+
+    if let Some(existing) = table.jobs.iter().find(|job| job.action.kind() == kind) {
+        let message = format!("{} policy already exists for \"{}\"", kind.name(), table.name);
+        let notice = match call.flag("if_not_exists") {
+            false => return Err(SqlError::new(state::DUPLICATE_OBJECT, message)),
+            true if existing.action == action => ("NOTICE", format!("{message}, skipping")),
+            true => ("WARNING", format!("{message} with different arguments, skipping")),
+        };
+        call.session.notices.push(notice);
+        return Ok(Value::Int(-1));
+    }
+    let id = call.session.next_job_id().await?;
+    call.session.store_job(&table, kind, Some(Job { id, action, timing, is_scheduled: true })).await?;
+    Ok(Value::Int(id.into()))
+}
+
+pub(super) async fn remove(call: Call<'_>, relation: &str, kind: JobKind) -> Result<Value> {
+    call.require_writable()?;
+    let id = call.object(relation)?;
+    let table = call.session.lock_job_table(id).await?;
+    let exists = table.jobs.iter().any(|job| job.action.kind() == kind);
+
+    let message = format!("{} policy not found for \"{}\"", kind.name(), table.name);
+    if exists {
+        call.session.store_job(&table, kind, None).await?;
+    } else if call.flag("if_exists") || call.flag("if_not_exists") {
+        call.session.notices.push(("NOTICE", format!("{message}, skipping")));
+    } else {
+        return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
+    }
+    Ok(if kind == JobKind::Compression { Value::Bool(exists) } else { Value::text("") })
+}
+
+/// A day. For compression half of that, or half a chunk if that is shorter.
+fn default_interval(table: &Table, ty: Type, kind: JobKind) -> Period {
+    let chunk = table
+        .hypertable
+        .as_ref()
+        .filter(|_| ty != Type::Date)
+        .map_or(DAY, |hypertable| hypertable.chunk_width);
+    match kind {
+        JobKind::Compression => Period::of_micros(chunk.clamp(2, DAY) / 2),
+        _ => Period::of(Interval { days: 1, ..Interval::default() }),
+    }
+}
+
+fn action(call: &Call<'_>, table: &Table, kind: JobKind) -> Result<Action> {
+    let age = |name| period(call, name)?.ok_or_else(|| invalid(format!("{name} cannot be NULL")));
+    match (kind, &table.continuous) {
+        (JobKind::Refresh, Some(aggregate)) => {
+            let (start_offset, end_offset) = (period(call, "start_offset")?, period(call, "end_offset")?);
+            let bucket = match aggregate.grid.width {
+                BucketWidth::Fixed(micros) => micros,
+                BucketWidth::Months { count, .. } => count.saturating_mul(30 * DAY),
+            };
+            if start_offset
+                .zip(end_offset)
+                .is_some_and(|(start, end)| start.micros().saturating_sub(end.micros()) / 2 < bucket)
+            {
+                return Err(
+                    invalid("policy refresh window too small").detail("It must cover at least two buckets.")
+                );
+            }
+            Ok(Action::Refresh { start_offset, end_offset })
+        }
+        (JobKind::Refresh, None) => Err(invalid(format!("\"{}\" is not a continuous aggregate", table.name))),
+        (_, Some(_)) => {
+            Err(SqlError::unsupported(format!("a {} policy on a continuous aggregate", kind.name())))
+        }
+        (JobKind::Retention, None) => Ok(Action::Retention { drop_after: age("drop_after")? }),
+        (JobKind::Compression, None) if table.compression().is_some() => {
+            Ok(Action::Compression { compress_after: age("compress_after")? })
+        }
+        (JobKind::Compression, None) => {
+            let message = format!("compression is not enabled on \"{}\"", table.name);
+            Err(SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .hint("Use ALTER TABLE ... SET (timescaledb.compress)."))
+        }
+    }
+}

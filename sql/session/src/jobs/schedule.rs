@@ -1,0 +1,101 @@
+//! Finds the jobs that are due, with as few requests as possible.
+
+use super::run::DueJob;
+use crate::{Session, Shared};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use trandb_sql_exec::kv::Fault;
+use trandb_sql_exec::kv::jobs::{JobState, read_states, state_key, update_state};
+use trandb_sql_types::error::Result;
+
+/// How often an idle node checks the catalog's version for jobs that were added elsewhere.
+const CATALOG_CHECK_MICROS: u64 = 10_000_000;
+
+/// The head start of the node that last ran a job with local progress.
+const AFFINITY_MICROS: i64 = 2_000_000;
+
+/// What a node remembers between two polls. It only saves requests: the claim decides who runs a job.
+#[derive(Default)]
+pub struct Schedule {
+    catalog_checked_at: i64,
+    /// How far the cluster's time is ahead of the node's clock. It is measured again after each check of the catalog.
+    clock_offset: Option<i64>,
+    /// The last states read, by key.
+    states: BTreeMap<Bytes, JobState>,
+    /// The number of the last run that this node tried to claim, by key.
+    attempted: BTreeMap<Bytes, i64>,
+    /// The keys of all policies at the last poll.
+    policies: BTreeSet<Bytes>,
+}
+
+impl Schedule {
+    /// Returns the due jobs of all databases, the most overdue first.
+    ///
+    /// # Errors
+    /// The catalog or the states cannot be read.
+    pub fn poll<'f>(
+        &'f mut self,
+        shared: &'f Arc<Shared>,
+        user: &'f str,
+    ) -> BoxFuture<'f, Result<Vec<DueJob>>> {
+        Box::pin(async move {
+            let (database, now) = (&*shared.database, shared.database.now());
+            if now.abs_diff(self.catalog_checked_at) >= CATALOG_CHECK_MICROS {
+                shared.catalog(false).await?;
+                (self.catalog_checked_at, self.clock_offset) = (now, None);
+            }
+
+            let (mut jobs, policies) = list(shared, user);
+            for dropped in self.policies.difference(&policies) {
+                update_state(database, dropped, |state, _| *state = JobState::default()).await?;
+            }
+            self.policies = policies;
+            if database.is_planted(Fault::JobsRunUnclaimed) {
+                return Ok(jobs);
+            }
+
+            if self.clock_offset.is_none() && !jobs.is_empty() {
+                self.clock_offset = Some(database.cluster_time().await? - database.now());
+            }
+            let now = database.now() + self.clock_offset.unwrap_or(0);
+            let mut known = std::mem::take(&mut self.states);
+            self.states.extend(jobs.iter().filter_map(|job| known.remove_entry(&job.key)));
+            jobs.retain(|job| {
+                self.states
+                    .get(&job.key)
+                    .is_none_or(|state| state.leased_until.is_some() || state.is_due(&job.timing, now))
+            });
+            let keys: Vec<Bytes> = jobs.iter().map(|job| job.key.clone()).collect();
+            let states = read_states(database, keys.clone()).await?;
+            self.states.extend(keys.into_iter().zip(states));
+
+            jobs.retain(|job| self.is_own_turn(job, now));
+            self.attempted.retain(|key, _| self.states.contains_key(key));
+            self.attempted.extend(jobs.iter().map(|job| (job.key.clone(), self.states[&job.key].runs + 1)));
+            jobs.sort_by_key(|job| self.states[&job.key].next_start(&job.timing));
+            Ok(jobs)
+        })
+    }
+
+    fn is_own_turn(&self, job: &DueJob, now: i64) -> bool {
+        let state = &self.states[&job.key];
+        let defers = job.has_local_progress() && self.attempted.get(&job.key) < Some(&state.runs);
+        state.is_due(&job.timing, if defers { now - AFFINITY_MICROS } else { now })
+    }
+}
+
+/// The scheduled jobs by the node's copy of the catalog, and the keys of all policies.
+fn list(shared: &Arc<Shared>, user: &str) -> (Vec<DueJob>, BTreeSet<Bytes>) {
+    let (mut jobs, mut policies) = (Vec::new(), BTreeSet::new());
+    let mut session = Session::new(shared.clone(), user, 0);
+    let others = session.cached_catalog().databases().into_iter().map(|(_, name)| Some(name));
+    for database in std::iter::once(None).chain(others) {
+        session.database = database;
+        let catalog = session.cached_catalog();
+        jobs.extend(session.scheduled_jobs(&catalog));
+        policies.extend(catalog.jobs().map(|(table, job)| state_key(table.id, job.id)));
+    }
+    (jobs, policies)
+}

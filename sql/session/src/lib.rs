@@ -1,0 +1,446 @@
+//! One connection: its transaction, its settings, and the statements that it runs.
+//!
+//! A statement that stands alone is a transaction of its own. If that meets another one, it is run again here, so at the usual isolation level
+//! clients never see the error 40001 for such statements.
+//!
+//! Rare paths are awaited in `Box::pin`. Otherwise their state would be part of the future of every statement, which is copied when it begins.
+
+mod activity;
+mod advisor;
+mod analyze;
+mod answer;
+mod authorize;
+mod begin;
+mod building;
+mod catalog_changes;
+mod channels;
+mod constraints;
+mod continuous;
+mod control;
+mod copy;
+mod cursors;
+mod data;
+mod databases;
+mod define;
+mod ending;
+mod execute;
+mod explain;
+pub mod external;
+mod grants;
+mod hypertables;
+mod identity;
+mod ingest;
+mod jobs;
+mod large_copy;
+mod migration;
+mod natives;
+mod notices;
+mod orphans;
+mod pause;
+mod planning;
+mod plpgsql;
+mod prepared;
+mod recorded;
+mod roles;
+mod routines;
+mod rules;
+mod savepoints;
+mod schema_changes;
+mod settings;
+mod settings_statements;
+mod shared;
+mod snapshots;
+mod statement_cache;
+mod table_locks;
+mod table_steps;
+mod temporary;
+mod triggers;
+mod views;
+
+pub use answer::{Answer, Receiver, shown};
+pub use copy::{CopyIn, Format};
+pub use jobs::{DueJob, JobRun, Schedule};
+pub use prepared::{OTHER_COLUMNS, Prepared};
+pub use settings::Settings;
+pub use shared::{OfNode, Shared};
+pub use statement_cache::StatementKey;
+
+use channels::Wanted;
+use futures_util::future::BoxFuture;
+use planning::Planned;
+use recorded::Recorded;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex};
+use temporary::Temporary;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_catalog::deferred::Deferred;
+use trandb_sql_catalog::store::Begin;
+use trandb_sql_ddl::Keyspaces;
+use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::locks::Locks;
+use trandb_sql_exec::sequences::Given;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::access::role_id;
+use trandb_sql_expr::functions::names::number_of;
+use trandb_sql_planner::bind::Field;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::zone::OwnZone;
+use trandb_sql_types::value::{DateOrder, OutputStyle, Value, from_text};
+
+/// Statements that a session has prepared under a name at the most.
+const PREPARED_MAX: usize = 10_000;
+
+/// Where a session is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    /// In no transaction.
+    Idle,
+    /// In one.
+    Open,
+    /// In one that can only be rolled back.
+    Failed,
+}
+
+/// An open transaction.
+struct Open {
+    store: Box<Recorded>,
+    begin: Begin,
+    /// Its commit validates its reads, even if it has become read-only since it began.
+    validates_reads: bool,
+    /// The statement stands alone: it ends with it.
+    is_implicit: bool,
+    /// A statement has read or written something.
+    has_run: bool,
+    now: i64,
+    catalog: Arc<Catalog>,
+    /// The catalog of its first statement, if all statements see that moment.
+    first_catalog: Option<Arc<Catalog>>,
+    /// The catalog that its written rows agree with.
+    written_by: Arc<Catalog>,
+    has_new_catalog: bool,
+    /// The permanent objects in which `catalog` differs from `written_by`.
+    changed: Arc<BTreeSet<ObjectId>>,
+    keyspaces: Keyspaces,
+    unfilled: Vec<(ObjectId, ObjectId)>,
+    own: Vec<ObjectId>,
+    savepoints: Vec<savepoints::Savepoint>,
+    /// What it does to channels once it is committed.
+    wanted: Wanted,
+    deferred: Arc<Deferred>,
+    /// Settings before the transaction: for `SET LOCAL`, and for the end without effect.
+    settings: Settings,
+    /// Settings that stay after a commit.
+    kept_settings: Settings,
+}
+
+impl Open {
+    /// Whether it has changed objects that other sessions see.
+    fn changes_schema(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    /// Whether its commit writes anything.
+    fn writes(&self) -> bool {
+        !self.store.is_clean() || self.changes_schema()
+    }
+}
+
+/// See the [module](self).
+pub struct Session {
+    shared: Arc<Shared>,
+    user: String,
+    connection: i32,
+    /// The database that it is connected to; none: the one that is always there.
+    database: Option<String>,
+    /// What it listens to.
+    channels: BTreeSet<String>,
+    settings: Settings,
+    open: Option<Open>,
+    is_failed: bool,
+    given: Given,
+    locks: Locks,
+    temporary: Temporary,
+    hypothetical: trandb_sql_catalog::advisor::Hypotheticals,
+    prepared: BTreeMap<String, Arc<Prepared>>,
+    statement_cache: statement_cache::StatementCache,
+    cursors: BTreeMap<String, cursors::Cursor>,
+    /// Cancels the running statement. The caller clears it before each statement.
+    pub is_cancelled: Arc<AtomicBool>,
+    cursors_opened: u64,
+    /// The role of the running function, if it is not the session's.
+    acting: Option<Arc<trandb_sql_catalog::privileges::Authority>>,
+    nesting: routines::Nesting,
+    routines: routines::Routines,
+    notices: notices::Notices,
+    /// A setting has changed that clients are told of.
+    has_new_settings: bool,
+    /// Its time zone, within which it has to be polled.
+    pub zone: OwnZone,
+    zone_name: String,
+    date_order: DateOrder,
+    style: OutputStyle,
+}
+
+impl Session {
+    /// A new connection of a user.
+    pub fn new(shared: Arc<Shared>, user: &str, connection: i32) -> Self {
+        let mut settings = Settings::new(user);
+        settings.set_superuser(shared.database.authority().is_superuser());
+        Self {
+            shared,
+            user: user.to_owned(),
+            connection,
+            database: None,
+            channels: BTreeSet::new(),
+            settings,
+            open: None,
+            is_failed: false,
+            given: Given::default(),
+            locks: Locks::default(),
+            temporary: Temporary::default(),
+            hypothetical: Default::default(),
+            prepared: BTreeMap::new(),
+            statement_cache: Default::default(),
+            cursors: BTreeMap::new(),
+            is_cancelled: Arc::default(),
+            cursors_opened: 0,
+            acting: None,
+            nesting: Default::default(),
+            routines: Default::default(),
+            notices: Default::default(),
+            has_new_settings: false,
+            zone: OwnZone::default(),
+            zone_name: String::new(),
+            date_order: DateOrder::default(),
+            style: OutputStyle::default(),
+        }
+    }
+
+    /// Applies the time zone, date order and output style of the settings.
+    fn follow_zone(&mut self) {
+        let known = self.settings.known();
+        if known.zone != self.zone_name || known.date_order != self.date_order || known.style != self.style {
+            self.zone.set(settings::zone_of(&known.zone).unwrap_or_default(), known.date_order, known.style);
+            (self.zone_name, self.date_order, self.style) =
+                (known.zone.clone(), known.date_order, known.style);
+        }
+    }
+
+    /// Where it is.
+    pub fn status(&self) -> Status {
+        match &self.open {
+            _ if self.is_failed => Status::Failed,
+            Some(open) if !open.is_implicit => Status::Open,
+            _ => Status::Idle,
+        }
+    }
+
+    /// Whether it has something that ends if nothing is heard of its client: see [`Self::stay`].
+    pub fn has_to_stay(&self) -> bool {
+        self.status() != Status::Idle || self.locks.are_held()
+    }
+
+    /// Whether it has state that outlives a transaction, so that a pool cannot share it.
+    pub fn has_session_state(&self) -> bool {
+        self.settings.differ_from_defaults()
+            || !self.temporary.is_empty()
+            || !self.cursors.is_empty()
+            || !self.hypothetical.all().is_empty()
+            || self.locks.are_held()
+    }
+
+    /// Makes `currval` and `lastval` undefined again.
+    pub fn discard_sequence_values(&mut self) {
+        self.given = Given::default();
+    }
+
+    /// Gives back all that it holds. Its client is gone.
+    pub fn end(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.roll_back().await;
+            self.locks.give_all_back().await;
+        })
+    }
+
+    /// Keeps an open transaction and advisory locks from ending, while the client does nothing.
+    pub fn stay(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.locks.stay().await;
+            if let Some(open) = &mut self.open {
+                Store::stay(&mut *open.store).await;
+            }
+        })
+    }
+
+    /// Bytes of rows that a statement may gather.
+    pub fn bytes_max(&self) -> usize {
+        self.shared.statement_bytes_max
+    }
+
+    /// Its settings.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// What people are to be told since the last time, with a severity.
+    pub fn take_notices(&mut self) -> Vec<(&'static str, SqlError)> {
+        self.notices.take()
+    }
+
+    /// Whether settings have changed that clients are told of, since the last time.
+    pub fn takes_new_settings(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_settings)
+    }
+
+    /// Gives a setting its value, as a client may when it connects.
+    ///
+    /// # Errors
+    /// As of [`Settings::set`].
+    pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        self.authorize_setting(name, Some(value))?;
+        self.settings.set(name, Some(value)).map(drop)?;
+        self.follow_zone();
+        Ok(())
+    }
+
+    /// The modes of the open transaction, or else of the next one.
+    fn modes(&self) -> Begin {
+        let known = self.settings.known();
+        let next = Begin { isolation: known.isolation, read_only: known.is_read_only, ..Begin::default() };
+        self.open.as_ref().map_or(next, |open| open.begin)
+    }
+
+    fn environment(&self, catalog: Arc<Catalog>) -> Environment {
+        let now = self.shared.database.now();
+        let seed = now as u64 ^ u64::from(self.connection as u32) << 32 ^ self.shared.database.random();
+        let (statement_time, rows_made) =
+            self.nesting.outermost.clone().unwrap_or_else(|| (now, Arc::default()));
+        let began = self.open.as_ref().map_or(now, |open| open.now);
+        self.zone.set_now(began);
+        Environment {
+            clock: Some(self.shared.clone()),
+            path: self.search_path(&catalog),
+            catalog,
+            user: self.user.clone(),
+            authority: self.authority(),
+            now: began,
+            modes: self.modes(),
+            statement_time,
+            connection: self.connection,
+            hypothetical: self.hypothetical.clone(),
+            settings: self.settings.all().clone(),
+            random: AtomicU64::new(seed),
+            wishes: Mutex::default(),
+            told: Mutex::default(),
+            rows_made,
+            frame: self.nesting.frame.clone(),
+            calls: trandb_sql_expr::functions::environment::Calls::new(
+                routines::detached_session,
+                natives::declarations(),
+            ),
+            deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
+            builds: self.shared.of_node.builds.clone(),
+            statements: self.shared.of_node.statements.clone(),
+            introspection: Some(&trandb_sql_exec::system::Describer),
+        }
+    }
+
+    /// All objects, as its transaction sees them.
+    async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+        match &self.open {
+            Some(open) if open.has_new_catalog || self.nesting.is_catalog_fixed => Ok(open.catalog.clone()),
+            _ => self.committed_catalog(now).await,
+        }
+    }
+
+    /// All objects, without what its transaction has changed.
+    async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+        let catalog = self.shared.catalog(now).await?;
+        Ok(self.temporary.with(self.shared.of_database(catalog, self.database.as_ref())))
+    }
+
+    /// The current definition of the type with this OID, if there is one.
+    ///
+    /// # Errors
+    /// The catalog cannot be read.
+    pub fn type_of(&self, oid: u32) -> BoxFuture<'_, Result<Option<Type>>> {
+        Box::pin(async move {
+            match Type::of_oid(oid) {
+                None => Ok(self.catalog(false).await?.type_of(oid)),
+                built_in => Ok(built_in),
+            }
+        })
+    }
+
+    /// The value of a parameter that came as text.
+    ///
+    /// # Errors
+    /// Those of a text that is no value of the type.
+    pub fn read<'f>(&'f self, text: &'f str, ty: Type) -> BoxFuture<'f, Result<Value>> {
+        Box::pin(async move {
+            if ty.is_object_number() && ty != Type::Oid {
+                let environment = self.environment(self.catalog(false).await?);
+                return number_of(text, ty, Some(&environment)).map(Value::Int);
+            }
+            // Labels may have changed since the statement was prepared.
+            let current = if ty.is_user_defined() { self.type_of(ty.oid()).await? } else { None };
+            from_text(text, current.unwrap_or(ty))
+        })
+    }
+
+    /// Parses the statements of a text. Returns each with its bytes in the text.
+    ///
+    /// # Errors
+    /// `42601`.
+    pub fn parse<'f>(&'f mut self, text: &'f str) -> BoxFuture<'f, Result<Vec<(Statement, Range<usize>)>>> {
+        Box::pin(async move {
+            let mut script = trandb_sql_types::parse::script(text, &|_| false)?;
+            if !script.long_names.is_empty() {
+                // Release 7e9e899 stored long names whole.
+                let environment = self.environment(Box::pin(self.catalog(false)).await?);
+                let stored = environment.catalog.long_names();
+                script = trandb_sql_types::parse::script(text, &|name| {
+                    stored.contains(name) || role_id(name, &environment).is_ok()
+                })?;
+                let notice = |name: &String| {
+                    format!(
+                        "identifier \"{name}\" will be truncated to \"{}\"",
+                        trandb_sql_types::parse::truncated(name)
+                    )
+                };
+                self.notices.extend(script.long_names.iter().map(|name| ("NOTICE", notice(name))));
+            }
+            Ok(script.statements)
+        })
+    }
+
+    /// An error within a transaction leaves nothing but to roll it back.
+    fn note_failure<T>(&mut self, result: Result<T>) -> Result<T> {
+        if result.is_err() && self.open.as_ref().is_some_and(|open| !open.is_implicit) {
+            self.is_failed = true;
+        }
+        result.map_err(|error| self.redacted(error))
+    }
+
+    fn recorded(&self, store: Box<dyn Store>) -> Box<Recorded> {
+        Box::new(Recorded::new(store, self.is_cancelled.clone(), self.locks.clone()))
+    }
+}
+
+fn without_transaction() -> SqlError {
+    SqlError::internal("a statement has no transaction")
+}
+
+fn failed() -> SqlError {
+    let message = "current transaction is aborted, commands ignored until end of transaction block";
+    SqlError::new(state::IN_FAILED_SQL_TRANSACTION, message)
+}
+
+/// The only column of an answer that is a text.
+fn text_field(name: &str) -> Vec<Field> {
+    vec![Field::new(name, Type::Text, Modifier::NONE)]
+}

@@ -1,0 +1,97 @@
+//! Migrations beside other transactions. Schema changes take no table locks, so conflicts are detected instead:
+//!
+//! - A transaction that has scanned a table and then discards its data or its name fails if another one has written to the table since the scan.
+//! - A transaction that has written to a table fails if the table was replaced before its commit.
+//! - A transaction with one snapshot fails when it accesses a table that was replaced after the snapshot, where it would find no rows.
+//!   It also fails for a table that was bulk loaded after the snapshot, where it could find some of them.
+//!
+//! **Caveat:** a commit that is already running while a table is renamed, and not dropped, may still add its rows to the renamed table.
+
+use super::Session;
+use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Object, TEMPORARY, Table};
+use trandb_sql_catalog::store::Amendment;
+use trandb_sql_exec::kv::Store;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// The error for a transaction that has used a table that was replaced meanwhile.
+pub(super) fn replaced(table: &str) -> SqlError {
+    let message =
+        format!("could not serialize access: table \"{table}\" was truncated or rewritten concurrently");
+    SqlError::new(state::SERIALIZATION_FAILURE, message)
+}
+
+/// Whether `other` lacks a visible column of `table`.
+fn lacks_column(table: &Table, other: &Table) -> bool {
+    table.columns.iter().any(|column| column.is_visible() && other.column(column.id).is_none())
+}
+
+/// Whether rows written to `table` would miss a migration: its rows have moved, its name belongs to another table, one column has replaced another,
+/// a domain has a new constraint, or a partition was detached.
+pub(super) fn is_replaced(table: &Table, later: &Table, then: &Catalog, catalog: &Catalog) -> bool {
+    table.rows.keyspace != later.rows.keyspace
+        || catalog.named(table.schema, &table.name).is_some_and(|named| named.id() != table.id)
+        || lacks_column(table, later) && lacks_column(later, table)
+        || catalog.has_stricter_domains(then, table)
+        || is_detached(table, then, catalog)
+        || later
+            .foreign_keys
+            .iter()
+            .flat_map(|key| then.members(key.to))
+            .any(|referenced| is_detached(referenced, then, catalog))
+}
+
+/// Whether a partition has left one of its ancestors.
+fn is_detached(table: &Table, then: &Catalog, now: &Catalog) -> bool {
+    let has_left =
+        |old: &Table| old.is_partition() && now.table(old.id).is_none_or(|new| new.parents != old.parents);
+    has_left(table) || then.ancestors(table).iter().any(|ancestor| has_left(ancestor))
+}
+
+/// The tables of `now` that a snapshot taken under `first` must not access.
+pub(super) fn replaced_since<'a>(first: &'a Catalog, now: &'a Catalog) -> impl Iterator<Item = &'a Table> {
+    let had_other_rows = |table: &&Table| {
+        if table.is_ingested && first.object(table.id).is_none() {
+            return true;
+        }
+        let earlier = [first.object(table.id), first.named(table.schema, &table.name)];
+        earlier.into_iter().flatten().any(|earlier| match earlier {
+            Object::Table(earlier) => earlier.rows.keyspace != table.rows.keyspace,
+            other => other.id() != table.id,
+        })
+    };
+    now.tables().map(|table| &**table).filter(|table| table.schema != TEMPORARY).filter(had_other_rows)
+}
+
+impl Session {
+    /// Before the commit of a schema change: makes it fail if it would discard a write that it has not seen.
+    pub(super) async fn guard_migrated_tables(&mut self) -> Result<()> {
+        let Some(open) = &mut self.open else { return Ok(()) };
+        let (before, after) = (open.written_by.clone(), open.catalog.clone());
+
+        let mut affects_writers = false;
+        for table in before.tables().filter(|table| table.schema != TEMPORARY) {
+            let kept = after.table(table.id).filter(|later| later.rows.keyspace == table.rows.keyspace);
+            if kept.is_none_or(|later| later.name != table.name || lacks_column(table, later))
+                || is_detached(table, &before, &after)
+                || kept.is_some_and(|later| after.has_new_triggers(later, &before))
+            {
+                let indexes = table.indexes.iter().map(|index| index.keyspace.clone()).collect();
+                let (rows, closes) = (table.rows.keyspace.clone(), kept.is_none());
+                open.store.amend(Amendment::ForbidWrites { rows, indexes, closes }).await?;
+                affects_writers = true;
+            }
+        }
+
+        // A writer that waits for one of this transaction's locks goes on before its node hears of the commit.
+        let is_new = |table: &Table, key: &ForeignKey| {
+            before.table(table.id).is_none_or(|then| then.foreign_keys.iter().all(|known| known.id != key.id))
+        };
+        affects_writers |= after.tables().any(|table| {
+            table.foreign_keys.iter().any(|key| before.table(key.to).is_some() && is_new(table, key))
+        });
+        if affects_writers {
+            self.shared.database.announce_change().await;
+        }
+        Ok(())
+    }
+}

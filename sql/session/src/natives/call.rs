@@ -1,0 +1,118 @@
+//! The arguments of a built-in routine, and the session's services for it.
+
+use super::Native;
+use crate::Session;
+use crate::define::Definition;
+use crate::routines::{Demand, Outcome, Typed};
+use futures_util::future::BoxFuture;
+use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_ddl::Schema;
+use trandb_sql_exec::kv::Store;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::plan::RoutineCall;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::{Array, Row, Value};
+
+/// One call of a [`Native`].
+pub(crate) struct Call<'a> {
+    pub(crate) session: &'a mut Session,
+    native: &'static Native,
+    args: Vec<Typed>,
+}
+
+/// The result of a set-returning routine.
+pub(crate) fn set_of(elements: impl IntoIterator<Item = Value>) -> Value {
+    Value::Array(Array::of(elements.into_iter().collect()).into())
+}
+
+impl Call<'_> {
+    /// An argument and its actual type. NULL if this overload has no such parameter.
+    pub(crate) fn typed(&self, name: &str) -> Typed {
+        let position = self.native.inputs.iter().position(|input| input.name == name);
+        position.map_or((Value::Null, Type::Unknown), |at| self.args[at].clone())
+    }
+
+    pub(crate) fn arg(&self, name: &str) -> Value {
+        self.typed(name).0
+    }
+
+    /// Whether a boolean argument is true.
+    pub(crate) fn flag(&self, name: &str) -> bool {
+        self.arg(name) == Value::Bool(true)
+    }
+
+    /// A `regclass` or `oid` argument. Fails with `22004` if it is NULL.
+    pub(crate) fn object(&self, name: &str) -> Result<ObjectId> {
+        match self.arg(name) {
+            Value::Int(id) => Ok(id as ObjectId),
+            _ => Err(SqlError::new(state::NULL_VALUE_NOT_ALLOWED, format!("{name} cannot be NULL"))),
+        }
+    }
+
+    /// Fails where a statement could not write, as in a read-only transaction, and below cluster version 7.
+    pub(crate) fn require_writable(&self) -> Result<()> {
+        let (session, command) = (&self.session, format!("{}()", self.native.name));
+        session.refuse_if_restricted(&command)?;
+        if session.nesting.forbids_writes {
+            return Err(SqlError::unsupported("a function that writes during a schema change"));
+        }
+        if session.modes().read_only {
+            let message = format!("cannot execute {command} in a read-only transaction");
+            return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        match session.shared.database.has_data_models() {
+            true => Ok(()),
+            false => Err(SqlError::unsupported(format!("{command} below cluster version 7"))),
+        }
+    }
+}
+
+impl Session {
+    pub(crate) async fn run_native(
+        &mut self,
+        native: &'static Native,
+        call: &RoutineCall,
+        args: &[Value],
+    ) -> Result<Value> {
+        let args = args.iter().cloned().zip(call.types.parameters.iter().map(|(ty, _)| *ty)).collect();
+        self.begin_statement().await?;
+        let value = (native.body)(Call { session: self, native, args }).await?;
+        self.transaction().store.settle_new().await?;
+        Ok(value)
+    }
+
+    /// The environment with the open transaction's catalog.
+    pub(crate) fn current_environment(&mut self) -> Environment {
+        let catalog = self.transaction().catalog.clone();
+        self.environment(catalog)
+    }
+
+    /// Runs statements in the open transaction, as the current role. Returns the result of the last one.
+    pub(crate) fn run_text<'a>(
+        &'a mut self,
+        text: &'a str,
+        params: Vec<Typed>,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(async move {
+            self.go_on().await?;
+            self.transaction().store.has_several_statements();
+            self.run_dynamic(text, params, Demand::All).await
+        })
+    }
+
+    /// The same for a statement that returns rows.
+    pub(crate) async fn query_text(&mut self, text: &str, params: Vec<Typed>) -> Result<Vec<Row>> {
+        Ok(self.run_text(text, params).await?.into_rows()?.1)
+    }
+
+    /// Changes the catalog like a DDL statement, after locking `targets`. `edit` runs again after a concurrent change. It must read the
+    /// objects from its `Schema`, and check privileges itself.
+    pub(crate) async fn edit_catalog(
+        &mut self,
+        targets: &[ObjectId],
+        edit: impl for<'s, 't> Fn(&'s mut Schema<'t>) -> BoxFuture<'s, Result<()>> + Send + Sync,
+    ) -> Result<()> {
+        Box::pin(self.define(Definition::Edit(targets, &edit))).await.map(drop)
+    }
+}

@@ -1,0 +1,102 @@
+//! Built-in routines that run in the session, like user-defined ones. They can run statements and change the catalog.
+//!
+//! All are volatile, are called with NULL arguments too, and may be called by everybody: each checks its own privileges.
+
+mod call;
+
+pub(super) use call::{Call, set_of};
+
+use futures_util::future::BoxFuture;
+use std::sync::{Arc, LazyLock};
+use trandb_sql_catalog::catalog::routines::{Mode, Parameter};
+use trandb_sql_catalog::catalog::{ObjectId, PG_CATALOG, Routine};
+use trandb_sql_types::error::Result;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+
+/// The routines of each feature.
+const FEATURES: &[&[Native]] =
+    &[super::advisor::NATIVES, super::continuous::NATIVES, super::hypertables::NATIVES, super::jobs::NATIVES];
+
+type Body = for<'a> fn(Call<'a>) -> BoxFuture<'a, Result<Value>>;
+
+/// An input parameter. With `Type::Any`, the argument keeps its type, and an untyped literal is `text`.
+pub(super) struct Input {
+    name: &'static str,
+    ty: Type,
+    default: Option<&'static str>,
+}
+
+pub(super) const fn required(name: &'static str, ty: Type) -> Input {
+    Input { name, ty, default: None }
+}
+
+/// `default` is a SQL expression.
+pub(super) const fn optional(name: &'static str, ty: Type, default: &'static str) -> Input {
+    Input { name, ty, default: Some(default) }
+}
+
+/// The result of a routine.
+#[derive(Clone, Copy)]
+pub(super) enum Returns {
+    Value(Type),
+    /// See [`set_of`].
+    SetOf(Type),
+    /// A set of `Value::Record` with two or more columns.
+    Table(&'static [(&'static str, Type)]),
+    /// Nothing: it is run by `CALL`.
+    Procedure,
+}
+
+/// A routine. Several may have the same name.
+pub(super) struct Native {
+    pub(super) name: &'static str,
+    pub(super) inputs: &'static [Input],
+    pub(super) returns: Returns,
+    pub(super) body: Body,
+}
+
+impl Native {
+    fn declaration(&self, id: ObjectId) -> Routine {
+        let (returns, columns) = match self.returns {
+            Returns::Value(ty) | Returns::SetOf(ty) => (ty, &[][..]),
+            Returns::Table(columns) => (Type::Record, columns),
+            Returns::Procedure => (Type::Void, &[][..]),
+        };
+        let parameter = |name: &str, ty: Type, mode, default: Option<&str>| Parameter {
+            name: name.to_owned(),
+            ty: ty.oid(),
+            mode,
+            default: default.map(str::to_owned),
+        };
+        let inputs = self.inputs.iter().map(|input| parameter(input.name, input.ty, Mode::In, input.default));
+        let outputs = columns.iter().map(|(name, ty)| parameter(name, *ty, Mode::Table, None));
+        Routine {
+            id,
+            schema: PG_CATALOG,
+            name: self.name.to_owned(),
+            parameters: self.inputs.iter().map(|input| (input.name.to_owned(), input.ty.oid())).collect(),
+            declared: inputs.chain(outputs).collect(),
+            returns: returns.oid(),
+            returns_set: matches!(self.returns, Returns::SetOf(_) | Returns::Table(_)),
+            is_procedure: matches!(self.returns, Returns::Procedure),
+            ..Routine::default()
+        }
+    }
+}
+
+fn numbered() -> impl Iterator<Item = (ObjectId, &'static Native)> {
+    Routine::NATIVE_IDS.zip(FEATURES.iter().copied().flatten())
+}
+
+/// The declarations for the binder.
+pub(super) fn declarations() -> &'static [Arc<Routine>] {
+    static ALL: LazyLock<Vec<Arc<Routine>>> =
+        LazyLock::new(|| numbered().map(|(id, native)| Arc::new(native.declaration(id))).collect());
+    &ALL
+}
+
+/// None for a user-defined routine.
+pub(super) fn native_of(routine: &Routine) -> Option<&'static Native> {
+    routine.is_native().then(|| numbered().find(|(id, _)| *id == routine.id))?.map(|(_, native)| native)
+}

@@ -1,0 +1,218 @@
+//! Binds and optimizes statements.
+//!
+//! A statement with parameters has a generic plan, which is cached. If that is expensive, each execution optimizes the statement again
+//! with the values of its parameters: they may allow a partial index, a prefix of `LIKE`, or a narrow range.
+
+use super::Session;
+use super::advisor::Watch;
+use super::routines::Demand;
+use std::sync::Arc;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::plan::{Change, Expr, Kind, Plan};
+use trandb_sql_planner::bind::routines::add_row_key;
+use trandb_sql_planner::bind::{Binder, Field, Query};
+use trandb_sql_planner::optimize::advice::{each_node, each_node_of_change};
+use trandb_sql_planner::optimize::{Optimizer, Options, bind_parameters};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+
+/// The cost of a generic plan, beyond its first round trips, from which on it pays to optimize for each execution.
+const CUSTOM_FROM: f64 = 800.0;
+
+/// How a statement is run.
+#[derive(Debug, Clone)]
+pub(super) enum Planned {
+    Query(Box<Query>),
+    Change(Box<Change>, Vec<Field>),
+    Other,
+}
+
+/// The plans of a statement.
+pub(super) struct Plans {
+    pub(super) generic: Arc<Planned>,
+    /// The bound statement, if each execution optimizes it.
+    logical: Option<Planned>,
+    /// It calls a function that reads at its snapshot.
+    pub(super) calls_stable: bool,
+    /// It calls a built-in routine that runs in the session.
+    pub(super) calls_native: bool,
+    /// If set, each execution must call [`Session::begin_watched`].
+    pub(super) watch: Option<Watch>,
+}
+
+impl Planned {
+    /// The plan that finds its rows.
+    pub(super) fn rows(&self) -> Option<&Plan> {
+        match self {
+            Self::Query(query) => Some(&query.plan),
+            Self::Change(change, _) => Some(change.source()),
+            Self::Other => None,
+        }
+    }
+
+    /// Visits all plan nodes, also those of subqueries.
+    pub(super) fn each_node<'p>(&'p self, visit: &mut dyn FnMut(&'p Plan)) {
+        match self {
+            Self::Query(query) => each_node(&query.plan, visit),
+            Self::Change(change, _) => each_node_of_change(change, visit),
+            Self::Other => {}
+        }
+    }
+
+    pub(super) fn rows_mut(&mut self) -> Option<&mut Plan> {
+        match self {
+            Self::Query(query) => Some(&mut query.plan),
+            Self::Change(change, _) => Some(change.source_mut()),
+            Self::Other => None,
+        }
+    }
+
+    pub(super) fn optimize(&mut self, optimizer: &Optimizer<'_>) -> Result<()> {
+        match self {
+            Self::Query(query) => optimizer.query(&mut query.plan),
+            Self::Change(change, _) => optimizer.change(change),
+            Self::Other => {}
+        }
+        trandb_sql_types::effort::check_refused()
+    }
+}
+
+impl Plans {
+    /// Of a statement that needs none.
+    pub(super) fn none() -> Self {
+        Self {
+            generic: Arc::new(Planned::Other),
+            logical: None,
+            calls_stable: false,
+            calls_native: false,
+            watch: None,
+        }
+    }
+}
+
+/// Whether a scan filters by a `LIKE` whose pattern is a parameter. No estimate tells whether its prefix would narrow the scan.
+fn has_pattern_parameter(plan: &Plan) -> bool {
+    let mut is_like = |expr: &Expr| match &expr.kind {
+        Kind::Call { function, args } => {
+            function.name == "~~" && args[1].any(&mut |part| matches!(part.kind, Kind::Param(_)))
+        }
+        _ => false,
+    };
+    matches!(plan, Plan::Scan(scan) if !scan.reads_one_key() && scan.filter.as_ref().is_some_and(|filter| filter.any(&mut is_like)))
+        || plan.parts().1.into_iter().any(|(input, _)| has_pattern_parameter(input))
+}
+
+/// Whether a plan or one of its subqueries scans a table.
+pub(super) fn reads_tables(plan: &Plan) -> bool {
+    let (exprs, inputs) = plan.parts();
+    matches!(plan, Plan::Scan(_) | Plan::Change(_))
+        || inputs.into_iter().any(|(input, _)| reads_tables(input))
+        || exprs.into_iter().any(|expr| expr.any(&mut |part| part.subplan().is_some_and(reads_tables)))
+}
+
+fn bind(statement: &Statement, binder: &Binder<'_>) -> Result<Planned> {
+    let planned = match statement {
+        Statement::Explain { statement, .. } => return bind(statement, binder),
+
+        Statement::Query(query) => Planned::Query(Box::new(binder.whole_query(query)?)),
+        Statement::Declare(declared) => {
+            let query = binder.whole_query(&declared.query)?;
+            if !query.plan.changes().is_empty() {
+                let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
+                return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
+            }
+            Planned::Query(Box::new(query))
+        }
+        Statement::Dml(dml) => {
+            binder.body.cursor.set(dml.current_of.as_ref().map(|cursor| cursor.span));
+            binder.change(dml).map(|(change, fields)| Planned::Change(Box::new(change), fields))?
+        }
+        _ => Planned::Other,
+    };
+    Ok(planned)
+}
+
+impl Session {
+    pub(super) fn optimizer_options(&self) -> Options {
+        let database = &self.shared.database;
+        Options {
+            disabled: self.settings.known().disabled_rules,
+            can_scan_backward: database.is_upgraded(),
+            is_distributed: database.is_distributed(),
+            reads_automatic: false,
+        }
+    }
+
+    pub(super) fn optimizer<'a>(&self, environment: &'a Environment) -> Optimizer<'a> {
+        Optimizer::new(environment, self.optimizer_options())
+    }
+
+    /// The optimizer for a statement with a [`Watch`], which may read automatic indexes.
+    pub(super) fn watched_optimizer<'a>(&self, environment: &'a Environment) -> Optimizer<'a> {
+        Optimizer::new(environment, Options { reads_automatic: true, ..self.optimizer_options() })
+    }
+
+    /// Returns the logical plan of a statement, and its binder.
+    pub(super) fn bind_statement<'a>(
+        &self,
+        statement: &Statement,
+        environment: &'a Environment,
+        params: Vec<Type>,
+    ) -> Result<(Planned, Binder<'a>)> {
+        let binder = Binder::new(environment, params).with_variables();
+        let mut generic = bind(statement, &binder)?;
+        if let Planned::Query(query) = &mut generic {
+            match (statement, self.nesting.demand) {
+                (Statement::Declare(_), _) | (Statement::Query(_), Demand::Cursor) => add_row_key(query),
+                (Statement::Query(_), Demand::First(count)) if query.plan.changes().is_empty() => {
+                    query.plan = query.plan.take().limit(count.into())
+                }
+                _ => {}
+            }
+        }
+        Ok((generic, binder))
+    }
+
+    /// Plans a statement. Also returns the types of its parameters.
+    pub(super) fn plan(
+        &self,
+        statement: &Statement,
+        environment: &Environment,
+        params: Vec<Type>,
+    ) -> Result<(Plans, Vec<Type>)> {
+        let (mut generic, binder) = self.bind_statement(statement, environment, params)?;
+        let mut params = binder.params.take();
+        // As PostgreSQL does for parameters that can be anything.
+        params.iter_mut().filter(|ty| **ty == Type::Unknown).for_each(|ty| *ty = Type::Text);
+
+        let reads_table = !matches!(generic.rows_mut(), None | Some(Plan::Values(_)));
+        let has_variables =
+            environment.frame.variables.as_ref().is_some_and(|variables| !variables.names.is_empty());
+        let logical = ((has_variables || !params.is_empty()) && reads_table).then(|| generic.clone());
+        let optimizer = self.watched_optimizer(environment);
+        generic.optimize(&optimizer)?;
+        let logical = logical.filter(|_| {
+            generic.rows_mut().is_some_and(|plan| {
+                has_pattern_parameter(plan) || optimizer.estimator().work(plan) > CUSTOM_FROM
+            })
+        });
+        let watch = Watch::of(&generic, logical.is_none(), &environment.catalog);
+        let (calls_stable, calls_native) = (binder.body.calls_stable.get(), binder.body.calls_native.get());
+        Ok((Plans { generic: Arc::new(generic), logical, calls_stable, calls_native, watch }, params))
+    }
+
+    /// The plan for one execution.
+    pub(super) fn plan_for(
+        &self,
+        plans: &Plans,
+        params: &[Value],
+        environment: &Environment,
+    ) -> Result<Arc<Planned>> {
+        let Some(mut custom) = plans.logical.clone() else { return Ok(plans.generic.clone()) };
+        custom.rows_mut().into_iter().for_each(|plan| bind_parameters(plan, params));
+        custom.optimize(&self.watched_optimizer(environment))?;
+        Ok(Arc::new(custom))
+    }
+}

@@ -1,0 +1,174 @@
+//! Loops.
+
+use super::{Flow, Interpreter};
+use crate::routines::{Typed, with_field_types};
+use std::sync::Arc;
+use std::vec::IntoIter;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::FetchDirection;
+use trandb_sql_types::parse::plpgsql::{Loop, LoopKind, Slot, Sql, Target};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::{Array, Row, Value, weight};
+
+/// The remaining iterations of a loop.
+enum Iterations<'a> {
+    While(Option<&'a Sql>),
+    Integers { slot: Slot, next: i64, last: i64, step: i64 },
+    Rows(&'a [Target], Type, IntoIter<Row>),
+    Cursor(&'a Target, String),
+    Elements(&'a [Target], Type, IntoIter<Value>),
+}
+
+/// The elements of an array, or its slices of so many dimensions, with their type.
+fn elements((value, ty): Typed, slice: usize) -> Result<(Type, Vec<Value>)> {
+    let (Value::Array(array), Some(element)) = (&value, ty.element()) else {
+        return Err(match value {
+            Value::Null => {
+                SqlError::new(state::NULL_VALUE_NOT_ALLOWED, "FOREACH expression must not be null")
+            }
+            _ => SqlError::new(
+                state::DATATYPE_MISMATCH,
+                format!("FOREACH expression must yield an array, not type {ty}"),
+            ),
+        });
+    };
+    if slice == 0 {
+        return Ok((element, array.elements.clone()));
+    }
+    let count = array.dimensions.len();
+    let out_of_range = || {
+        SqlError::new(
+            state::ARRAY_SUBSCRIPT_ERROR,
+            format!("slice dimension ({slice}) is out of the valid range 0..{count}"),
+        )
+    };
+    let dimensions = &array.dimensions[count.checked_sub(slice).ok_or_else(out_of_range)?..];
+    let slices = array.elements.chunks(dimensions.iter().map(|(length, _)| length).product::<usize>().max(1));
+    Ok((
+        ty,
+        slices
+            .map(|part| {
+                Value::Array(Arc::new(Array { dimensions: dimensions.to_vec(), elements: part.to_vec() }))
+            })
+            .collect(),
+    ))
+}
+
+impl<'a> Interpreter<'a> {
+    pub(super) async fn repeat(&mut self, repeated: &'a Loop) -> Result<Flow> {
+        let mut iterations = self.start(&repeated.kind).await?;
+        let held = if let Iterations::Rows(_, _, rows) = &iterations { weight(rows.as_slice()) } else { 0 };
+        self.call.charge(held)?;
+        let flow = self.iterate(repeated, &mut iterations).await;
+        self.call.session.nesting.memory -= held;
+        if let Iterations::Cursor(_, name) = &iterations {
+            self.call.session.cursors.remove(name);
+        }
+        flow
+    }
+
+    async fn iterate(
+        &mut self,
+        Loop { depth, kind, body }: &'a Loop,
+        iterations: &mut Iterations<'_>,
+    ) -> Result<Flow> {
+        let (mut has_run, mut flow) = (false, Flow::Next);
+        while matches!(flow, Flow::Next) && self.advance(iterations).await? {
+            has_run = true;
+            match self.statements(body).await? {
+                Flow::Continue(target) if target == *depth => {}
+                Flow::Exit(target) if target == *depth => break,
+                other => flow = other,
+            }
+        }
+        if !matches!(kind, LoopKind::While(_)) {
+            self.set_found(has_run);
+        }
+        Ok(flow)
+    }
+
+    pub(super) async fn integer(&mut self, expr: &Sql, role: &str) -> Result<i64> {
+        let value = self.evaluate_as(expr, Type::Int4).await?;
+        value
+            .as_int()
+            .ok_or_else(|| SqlError::new(state::NULL_VALUE_NOT_ALLOWED, format!("{role} cannot be null")))
+    }
+
+    async fn start(&mut self, kind: &'a LoopKind) -> Result<Iterations<'a>> {
+        Ok(match kind {
+            LoopKind::While(condition) => Iterations::While(condition.as_ref()),
+            LoopKind::Integers { slot, is_reverse, from, to, step } => {
+                let next = self.integer(from, "lower bound of FOR loop").await?;
+                let last = self.integer(to, "upper bound of FOR loop").await?;
+                let step =
+                    if let Some(step) = step { self.integer(step, "BY value of FOR loop").await? } else { 1 };
+                if step <= 0 {
+                    return Err(SqlError::new(
+                        state::INVALID_PARAMETER_VALUE,
+                        "BY value of FOR loop must be greater than zero",
+                    ));
+                }
+                Iterations::Integers { slot: *slot, next, last, step: if *is_reverse { -step } else { step } }
+            }
+            LoopKind::Rows(targets, query) => {
+                let (row_type, rows) = self.query(query).await?;
+                if rows.is_empty() {
+                    self.assign_row(targets, None, row_type)?;
+                }
+                Iterations::Rows(targets, row_type, rows.into_iter())
+            }
+            LoopKind::Cursor { target, cursor, source } => {
+                self.declare(target.slot, None).await?;
+                Iterations::Cursor(target, self.open_for_loop(*cursor, source).await?)
+            }
+            LoopKind::Elements { targets, slice, array } => {
+                let (ty, values) = elements(self.call.evaluate(array).await?, *slice)?;
+                let is_array = self.call.types[targets[0].slot].0.element().is_some();
+                if targets[0].field.is_none() && is_array != (*slice > 0) {
+                    let message =
+                        "FOREACH loop variable must be of an array type if and only if the loop has SLICE";
+                    return Err(SqlError::new(state::DATATYPE_MISMATCH, message));
+                }
+                Iterations::Elements(targets, ty, values.into_iter())
+            }
+        })
+    }
+
+    /// Sets the loop's variables for the next iteration, if there is one.
+    async fn advance(&mut self, iterations: &mut Iterations<'_>) -> Result<bool> {
+        match iterations {
+            Iterations::While(condition) => return self.holds(*condition).await,
+            Iterations::Integers { next, last, step, .. } if (*last - *next) * step.signum() < 0 => {
+                return Ok(false);
+            }
+            Iterations::Integers { slot, next, step, .. } => {
+                self.define(*slot, (Value::Int(*next), Type::Int4));
+                *next += *step;
+            }
+            Iterations::Rows(targets, row_type, rows) => {
+                let Some(row) = rows.next() else { return Ok(false) };
+                self.assign_row(targets, Some(row), *row_type)?;
+            }
+            Iterations::Cursor(target, name) => {
+                return Ok(self.fetch_into(name, FetchDirection::Count(1), std::slice::from_ref(target))? > 0);
+            }
+            Iterations::Elements(targets, ty, values) => {
+                match (values.next().map(|value| with_field_types((value, *ty))), &targets[..]) {
+                    (None, _) => return Ok(false),
+                    (Some(value), [target]) => self.assign(target, value)?,
+                    (Some((Value::Record(fields), ty)), _) => {
+                        self.assign_row(targets, Some(fields.to_vec()), ty)?
+                    }
+                    (Some((Value::Null, ty)), _) => self.assign_row(targets, None, ty)?,
+                    _ => {
+                        return Err(SqlError::new(
+                            state::DATATYPE_MISMATCH,
+                            "cannot assign non-composite value to a row variable",
+                        ));
+                    }
+                }
+            }
+        }
+        Ok(true)
+    }
+}

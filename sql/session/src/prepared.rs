@@ -1,0 +1,383 @@
+//! Statements that are ready to run, with their plans.
+
+use super::planning::{Planned, Plans};
+use super::{Answer, PREPARED_MAX, Session, control, failed};
+use futures_util::future::BoxFuture;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+use trandb_sql_catalog::catalog::Catalog;
+use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_catalog::statistics::{Cost, Text, without_constants};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_planner::bind::Field;
+use trandb_sql_planner::optimize::RuleSet;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{DmlKind, NamedOption, Statement, Transaction};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::OutputStyle;
+
+/// The message of a prepared statement whose columns have changed since it was described.
+pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
+
+/// The inputs that a cached plan depends on.
+pub(super) struct PlanKey {
+    stamp: (i64, u64),
+    path: Arc<[String]>,
+    authority: Weak<Authority>,
+    disabled_rules: RuleSet,
+    style: OutputStyle,
+    row_security: bool,
+    reads_past: bool,
+}
+
+/// A statement that is ready to run, any number of times.
+pub struct Prepared {
+    pub(super) statement: Option<Statement>,
+    /// Types of its parameters.
+    pub params: Vec<Type>,
+    /// Its columns; none if it answers no rows.
+    pub fields: Option<Vec<Field>>,
+    /// The client was told the columns once, and reads all answers by them.
+    keeps_fields: bool,
+    plan: Mutex<Option<(PlanKey, Arc<Plans>)>>,
+    /// Its plan is newer than its parameter types and columns.
+    pub(super) is_replanned: AtomicBool,
+    /// How often it was planned since somebody asked.
+    plans: AtomicU64,
+    /// Its text without constants.
+    text: OnceLock<Text>,
+}
+
+impl Prepared {
+    pub(super) fn new(statement: Option<Statement>, params: Vec<Type>, fields: Option<Vec<Field>>) -> Self {
+        let (plan, plans, text) = (Mutex::default(), AtomicU64::new(0), OnceLock::new());
+        Self {
+            statement,
+            params,
+            fields,
+            keeps_fields: false,
+            is_replanned: AtomicBool::new(false),
+            plan,
+            plans,
+            text,
+        }
+    }
+
+    /// Whether the client can read the answers of a new plan.
+    fn answers_as(&self, planned: &Planned) -> bool {
+        let now = match (planned, &self.statement) {
+            (Planned::Other, _) | (_, Some(Statement::Explain { .. })) => return true,
+            (Planned::Query(query), _) => &query.fields,
+            (Planned::Change(_, fields), _) => fields,
+        };
+        let told = self.fields.as_ref().filter(|_| self.keeps_fields);
+        told.is_none_or(|told| {
+            told.iter().map(|field| field.ty.oid()).eq(now.iter().map(|field| field.ty.oid()))
+        })
+    }
+
+    /// Sets its text, for statistics and `pg_stat_activity`.
+    #[must_use]
+    pub fn of_text(self, text: &str) -> Self {
+        Self { text: without_constants(text).into(), ..self }
+    }
+
+    /// Its text without constants.
+    pub fn text(&self) -> &Text {
+        let text = || self.statement.as_ref().map(Statement::command).unwrap_or_default();
+        self.text.get_or_init(|| without_constants(&text()))
+    }
+
+    /// Whether it is a `COPY` whose data is not text in the client's encoding.
+    pub fn is_raw_copy(&self) -> bool {
+        let Some(Statement::Copy(copy)) = &self.statement else { return false };
+        copy.options.iter().any(|NamedOption { name, value }| {
+            name == "encoding"
+                || name == "format"
+                    && value.as_ref().is_some_and(|format| format.eq_ignore_ascii_case("binary"))
+        })
+    }
+
+    /// Whether it is `LISTEN`.
+    pub fn is_listen(&self) -> bool {
+        matches!(self.statement, Some(Statement::Listen(_)))
+    }
+
+    /// Whether it is `PREPARE`.
+    pub fn is_prepare(&self) -> bool {
+        matches!(self.statement, Some(Statement::Prepare { .. }))
+    }
+
+    /// What kind of statement it is.
+    pub fn kind(&self) -> &'static str {
+        match &self.statement {
+            None => "empty",
+            Some(statement) => match statement {
+                Statement::Query(_) => "select",
+                Statement::Dml(dml) => match dml.kind {
+                    DmlKind::Insert(_) => "insert",
+                    DmlKind::Update { .. } => "update",
+                    DmlKind::Delete { .. } => "delete",
+                    DmlKind::Merge(_) => "merge",
+                },
+                Statement::Copy(_) => "copy",
+                Statement::Transaction(Transaction::Begin(_)) => "begin",
+                Statement::Transaction(Transaction::Commit) => "commit",
+                Statement::Transaction(Transaction::Rollback | Transaction::RollbackTo(_)) => "rollback",
+                Statement::Fetch { .. } => "fetch",
+                Statement::Set { .. }
+                | Statement::Show(_)
+                | Statement::Transaction(
+                    Transaction::SetModes(_) | Transaction::SetDefaultModes(_) | Transaction::SetSnapshot(_),
+                ) => "set",
+                _ => "other",
+            },
+        }
+    }
+}
+
+fn may_end_failure(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Transaction(
+            Transaction::Commit
+                | Transaction::CommitAndChain
+                | Transaction::RollbackAndChain
+                | Transaction::Rollback
+                | Transaction::RollbackTo(_)
+        )
+    )
+}
+
+impl Session {
+    /// The prepared statement of this name. `PREPARE` and the protocol's Parse message share one namespace.
+    ///
+    /// # Errors
+    /// `26000`.
+    pub fn statement(&self, name: &str) -> Result<Arc<Prepared>> {
+        self.prepared.get(name).cloned().ok_or_else(|| {
+            let message = format!("prepared statement \"{name}\" does not exist");
+            SqlError::new(state::INVALID_STATEMENT_NAME, message)
+        })
+    }
+
+    /// Keeps a prepared statement under a name.
+    ///
+    /// # Errors
+    /// `42P05` if the name is taken, `54000` if the session has too many.
+    pub fn add_statement(&mut self, name: String, prepared: Prepared) -> Result<()> {
+        if self.prepared.contains_key(&name) {
+            let message = format!("prepared statement \"{name}\" already exists");
+            return Err(SqlError::new(state::DUPLICATE_PREPARED_STATEMENT, message));
+        }
+        if self.prepared.len() >= PREPARED_MAX {
+            let message = format!("a session has at most {PREPARED_MAX} prepared statements");
+            return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        self.prepared.insert(name, Arc::new(prepared));
+        Ok(())
+    }
+
+    /// Drops the prepared statement of this name, if there is one.
+    pub fn close_statement(&mut self, name: &str) {
+        self.prepared.remove(name);
+    }
+
+    /// Refuses a statement in a failed transaction, unless it ends that transaction.
+    ///
+    /// # Errors
+    /// `25P02`.
+    pub fn check_not_failed(&self, prepared: &Prepared) -> Result<()> {
+        match &prepared.statement {
+            Some(statement) if self.is_failed && !may_end_failure(statement) => Err(failed()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Adds the name of the schema to an error about a table.
+    pub fn with_schema_name(&self, error: SqlError) -> BoxFuture<'_, SqlError> {
+        Box::pin(async move {
+            let Some(id) = error.fields().schema_id else { return error };
+            match self.catalog(false).await.map(|catalog| catalog.schema_name(id)) {
+                Ok(name) if !name.is_empty() => error.schema(name),
+                _ => error,
+            }
+        })
+    }
+
+    /// Makes a statement ready. Types of parameters that the client does not say are found out.
+    ///
+    /// # Errors
+    /// Those of names and types; `42601` for several statements.
+    pub fn prepare<'f>(&'f mut self, text: &'f str, params: Vec<Type>) -> BoxFuture<'f, Result<Prepared>> {
+        Box::pin(async move {
+            let result = async {
+                let mut statements = self.parse(text).await?;
+                if statements.len() > 1 {
+                    let message = "cannot insert multiple commands into a prepared statement";
+                    return Err(SqlError::new(state::SYNTAX_ERROR, message));
+                }
+                let statement = statements.pop().map(|(statement, _)| statement);
+                let prepared = self.prepare_statement(statement, params).await?.of_text(text);
+                Ok(Prepared { keeps_fields: true, ..prepared })
+            }
+            .await;
+            self.note_failure(result)
+        })
+    }
+
+    /// Makes a statement ready that was read before.
+    ///
+    /// # Errors
+    /// Those of names and types.
+    pub fn prepare_statement(
+        &mut self,
+        statement: Option<Statement>,
+        params: Vec<Type>,
+    ) -> BoxFuture<'_, Result<Prepared>> {
+        Box::pin(async move {
+            let Some(parsed) = &statement else {
+                return Ok(Prepared::new(None, params, None));
+            };
+            if self.is_failed && !may_end_failure(parsed) {
+                return Err(failed());
+            }
+            if let Statement::Unsupported(error) = parsed {
+                return Err((**error).clone().into());
+            }
+            if let Statement::Call(call) = parsed {
+                let (params, fields) = Box::pin(self.describe_call(call, params)).await?;
+                return Ok(Prepared::new(statement, params, fields));
+            }
+            self.nesting.frame.cursor_row = None;
+            let has_plan = matches!(
+                parsed,
+                Statement::Query(_) | Statement::Dml(_) | Statement::Declare(_) | Statement::Explain { .. }
+            );
+            if !has_plan {
+                let fields = match parsed {
+                    Statement::Fetch { cursor, returns_rows: true, .. } => {
+                        self.cursors.get(&cursor.name).map(|cursor| cursor.fields.clone())
+                    }
+                    other => control::fields_of(other),
+                };
+                return Ok(Prepared::new(statement, params, fields));
+            }
+            if !self.nesting.is_catalog_fixed {
+                self.follow_other_changes().await?;
+            }
+            let mut catalog = self.catalog(false).await?;
+            let mut authority = self.authority();
+            let mut found = self.plan_as(parsed, &catalog, &authority, params.clone());
+            // As in PostgreSQL, privileges are needed to run a statement and not to prepare it. It is planned again then.
+            if found.as_ref().is_err_and(|error| error.state() == state::INSUFFICIENT_PRIVILEGE) {
+                authority = Authority::internal();
+                found = self.plan_as(parsed, &catalog, &authority, params.clone());
+            }
+            // Another node may have made what is missing here.
+            if found.as_ref().is_err_and(|error| {
+                error.state().starts_with("42") || error.state() == state::INVALID_SCHEMA_NAME
+            }) {
+                let newer = self.catalog(true).await?;
+                if newer.version != catalog.version {
+                    found = self.plan_as(parsed, &newer, &authority, params);
+                    catalog = newer;
+                }
+            }
+            let (planned, params) = found?;
+            let params = if super::explain::is_generic(parsed) { Vec::new() } else { params };
+            let fields = match &*planned.generic {
+                _ if matches!(parsed, Statement::Explain { .. }) => control::fields_of(parsed),
+                Planned::Query(_) if matches!(parsed, Statement::Declare(_)) => None,
+                Planned::Query(query) => Some(query.fields.clone()),
+                Planned::Change(change, fields) => change.returning.is_some().then(|| fields.clone()),
+                Planned::Other => None,
+            };
+            let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
+            let plan = (!is_new).then(|| (self.plan_key(&catalog, &authority), Arc::new(planned)));
+            Ok(Prepared {
+                plan: Mutex::new(plan),
+                plans: AtomicU64::new(1),
+                ..Prepared::new(statement, params, fields)
+            })
+        })
+    }
+
+    /// What a cached plan must have been made for.
+    pub(super) fn plan_key(&self, catalog: &Catalog, authority: &Arc<Authority>) -> PlanKey {
+        PlanKey {
+            stamp: catalog.stamp(),
+            path: self.settings.known().path.clone(),
+            authority: Arc::downgrade(authority),
+            disabled_rules: self.settings.known().disabled_rules,
+            style: self.settings.known().style,
+            row_security: self.settings.known().row_security,
+            reads_past: self.settings.known().as_of.is_some(),
+        }
+    }
+
+    fn plan_as(
+        &self,
+        statement: &Statement,
+        catalog: &Arc<Catalog>,
+        authority: &Arc<Authority>,
+        params: Vec<Type>,
+    ) -> Result<(Plans, Vec<Type>)> {
+        let environment = Environment { authority: authority.clone(), ..self.environment(catalog.clone()) };
+        self.plan(statement, &environment, params)
+    }
+
+    /// The plan of a statement for the catalog as it is now.
+    pub(super) fn planned(
+        &self,
+        prepared: &Prepared,
+        catalog: &Arc<Catalog>,
+        is_new: bool,
+    ) -> Result<Arc<Plans>> {
+        let is_new = is_new || self.nesting.frame.cursor_row.is_some();
+        if let Some(plans) = self.cached_plans(prepared, catalog).filter(|_| !is_new) {
+            return Ok(plans);
+        }
+        let authority = self.authority();
+        let Some(statement) = &prepared.statement else { return Ok(Arc::new(Plans::none())) };
+        prepared.plans.fetch_add(1, Ordering::Relaxed);
+        let plans = Arc::new(self.plan_as(statement, catalog, &authority, prepared.params.clone())?.0);
+        if !prepared.answers_as(&plans.generic) {
+            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
+        }
+        if !is_new {
+            prepared.is_replanned.store(true, Ordering::Relaxed);
+            *prepared.plan.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some((self.plan_key(catalog, &authority), plans.clone()));
+        }
+        Ok(plans)
+    }
+
+    /// The plans of a statement, if they were made for this catalog and the session's current state.
+    pub(super) fn cached_plans(&self, prepared: &Prepared, catalog: &Catalog) -> Option<Arc<Plans>> {
+        let plan = prepared.plan.lock().unwrap_or_else(PoisonError::into_inner);
+        plan.as_ref().filter(|(key, _)| self.is_current(key, catalog)).map(|(_, plans)| plans.clone())
+    }
+
+    pub(super) fn is_current(&self, key: &PlanKey, catalog: &Catalog) -> bool {
+        let known = self.settings.known();
+        key.authority.as_ptr() == Arc::as_ptr(&self.authority())
+            && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
+            && (key.stamp, key.row_security, key.reads_past)
+                == (catalog.stamp(), known.row_security, known.as_of.is_some())
+    }
+
+    /// Counts a run of a statement. Answers how often it had to be planned.
+    pub fn count(&self, prepared: &Prepared, took: Duration, result: &Result<Answer>) -> u64 {
+        let rows = result.as_ref().ok().map(|answer| match answer {
+            Answer::Rows { rows, taken, .. } => rows.len() as u64 + taken,
+            Answer::CopyOut { messages, .. } => messages.len() as u64,
+            Answer::Done(tag) => tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0),
+            Answer::Empty | Answer::CopyIn(_) => 0,
+        });
+        let plans = prepared.plans.swap(0, Ordering::Relaxed);
+        self.shared.of_node.statements.count(prepared.text(), &self.user, Cost::of_run(took, plans, rows));
+        plans
+    }
+}

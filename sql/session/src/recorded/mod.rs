@@ -1,0 +1,301 @@
+//! The transaction of a session.
+//!
+//! Writes wait for each other, so that a thousand rows take one request, not a thousand: those that may be refused up to the end of their
+//! statement, others up to the commit, unless somebody scans before.
+//!
+//! A key that must be new is locked before it is written, so that a second transaction with the same key waits for the first.
+
+mod store;
+
+use super::migration::replaced;
+use super::views::Views;
+use bytes::Bytes;
+use foldhash::fast::FixedState;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::store::{
+    AutomaticWrites, ListedLock, Lock, LockTarget, Patience, Put, Taken, Values,
+};
+use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::locks::{Locks, TransactionLocks};
+use trandb_sql_types::error::{Result, SqlError};
+
+/// Writes that wait at the most.
+const WAITING_MAX: usize = 1024;
+
+/// Bytes of them.
+const WAITING_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes that stay buffered after an `INSERT` in a function. A value that is too large must fail within its statement.
+const DEFERRED_BYTES_MAX: usize = 32 << 10;
+
+/// New keys that a transaction locks. A large `COPY` would need much memory for more. Further keys are only checked, again at the commit.
+const LOCKED_NEW_MAX: usize = 10_000;
+
+/// New keys without a lock that are remembered up to the commit.
+const NEW_MAX: usize = 1024;
+
+/// A keyspace, and a key in it.
+pub(super) type Key = (Arc<str>, Bytes);
+
+/// See the [module](self).
+pub(super) struct Recorded {
+    inner: Box<dyn Store>,
+    /// How long the present statement waits for a lock.
+    pub(super) patience: Patience,
+    pub(super) views: Views,
+    is_cancelled: Arc<AtomicBool>,
+    session_locks: Locks,
+    pub(super) locks: TransactionLocks,
+    /// New keys that were locked.
+    locked_new: usize,
+    waiting: Vec<(Put, Option<Taken>)>,
+    /// Where each key stands among those.
+    places: HashMap<Key, usize, FixedState>,
+    bytes: usize,
+    /// The first keys that were new, for when somebody else has written one of them as well.
+    new: Vec<(Key, Taken)>,
+    /// See [`Self::has_one_statement`].
+    has_one_statement: bool,
+    /// Keyspaces that something was written to.
+    written: BTreeSet<Arc<str>>,
+    /// Keyspaces that were read from their first key on, and must not have changed.
+    read_whole: BTreeSet<Arc<str>>,
+    /// Keyspaces that are newer than the snapshot, with the name of their table.
+    refused: BTreeMap<Arc<str>, String>,
+    automatic: AutomaticWrites,
+}
+
+impl Recorded {
+    pub(super) fn new(inner: Box<dyn Store>, is_cancelled: Arc<AtomicBool>, session_locks: Locks) -> Self {
+        let (waiting, places, new, written, read_whole) = Default::default();
+        Self {
+            inner,
+            patience: Patience::new(None),
+            views: Views::default(),
+            is_cancelled,
+            locks: TransactionLocks::new(&session_locks),
+            session_locks,
+            locked_new: 0,
+            waiting,
+            places,
+            bytes: 0,
+            new,
+            has_one_statement: false,
+            written,
+            read_whole,
+            refused: BTreeMap::new(),
+            automatic: AutomaticWrites::default(),
+        }
+    }
+
+    /// Fails all further access to a table, because it was replaced after the snapshot.
+    pub(super) fn refuse(&mut self, table: &Table) {
+        for index in std::iter::once(&table.rows).chain(&table.indexes) {
+            self.refused.insert(index.keyspace.clone(), table.name.clone());
+        }
+        self.refused.extend(table.batch_keyspace().map(|keyspace| (keyspace.clone(), table.name.clone())));
+    }
+
+    fn check_access(&self, keyspace: &str) -> Result<()> {
+        self.refused.get(keyspace).map_or(Ok(()), |table| Err(replaced(table)))
+    }
+
+    /// The transaction ends with its first statement.
+    pub(super) fn has_one_statement(&mut self) {
+        self.has_one_statement = true;
+    }
+
+    pub(super) fn is_single_statement(&self) -> bool {
+        self.has_one_statement
+    }
+
+    /// Its first statement runs others.
+    pub(super) fn has_several_statements(&mut self) {
+        self.has_one_statement = false;
+    }
+
+    /// Suspends the running statement for a volatile function.
+    pub(super) async fn enter_function(&mut self) -> Result<()> {
+        self.has_several_statements();
+        self.views.enter(&mut *self.inner).await
+    }
+
+    pub(super) async fn leave_function(&mut self) -> Result<()> {
+        self.views.leave(&mut *self.inner).await
+    }
+
+    async fn read_before_images(&mut self) -> Result<()> {
+        if self.views.has_pending() {
+            Box::pin(self.views.read_pending(&mut *self.inner)).await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Writes what waits, unless the commit can do that. Closes those among keyspaces that are dropped after it whose rows were written to
+    /// another place: see [`Store::close`].
+    pub(super) async fn prepare_commit(&mut self, dropped: &[String]) -> Result<()> {
+        for keyspace in dropped.iter().filter(|name| self.read_whole.contains(&***name)) {
+            self.inner.close(keyspace).await?;
+        }
+        if self.has_one_statement { Ok(()) } else { self.settle().await }
+    }
+
+    /// Whether it has written to a keyspace.
+    pub(super) fn has_written(&self, keyspace: &Arc<str>) -> bool {
+        self.written.contains(keyspace)
+    }
+
+    pub(super) fn written_keyspaces(&self) -> BTreeSet<Arc<str>> {
+        self.written.clone()
+    }
+
+    /// Fails if another session holds one of the transaction's advisory locks.
+    pub(super) async fn require_advisory_locks(&mut self) -> Result<()> {
+        self.locks.require_held(&mut *self.inner).await
+    }
+
+    /// Whether it has written nothing.
+    pub(super) fn is_clean(&self) -> bool {
+        self.written.is_empty()
+    }
+
+    /// Whether all that there is to do is to write one key.
+    fn is_one_write(&self) -> bool {
+        self.has_one_statement && self.waiting.len() == 1
+    }
+
+    /// Writes what waits, together with the commit where that is possible.
+    async fn write_last(&mut self) -> Result<()> {
+        if self.is_one_write() {
+            let done = self.inner.write_alone(self.waiting[0].0.clone()).await?;
+            if let Some(done) = done {
+                let (_, keys) = self.take_waiting();
+                return self.note_written(keys, usize::from(done));
+            }
+        }
+        self.settle().await
+    }
+
+    /// What waits is not wanted any more: its statement has failed.
+    fn forget_waiting(&mut self) {
+        self.waiting.clear();
+        self.places.clear();
+        self.bytes = 0;
+    }
+
+    /// What waits, and its keys.
+    fn take_waiting(&mut self) -> (Vec<Put>, Vec<(Key, Option<Taken>)>) {
+        let waiting = std::mem::take(&mut self.waiting);
+        self.forget_waiting();
+        let with_key = |(put, taken): (Put, Option<Taken>)| {
+            let key = (put.keyspace.clone(), put.key.clone());
+            (put, (key, taken))
+        };
+        waiting.into_iter().map(with_key).unzip()
+    }
+
+    async fn write_waiting(&mut self) -> Result<()> {
+        self.read_before_images().await?;
+        let (mut puts, mut keys) = self.take_waiting();
+        if self.locked_new < LOCKED_NEW_MAX {
+            let free = self.lock_new(&mut puts).await?;
+            keys[..free].iter_mut().for_each(|(_, taken)| *taken = None);
+            puts.truncate(free);
+        }
+        let done = self.inner.write_all(puts).await?;
+        self.note_written(keys, done)
+    }
+
+    /// Whether [`Self::check_new`] may replace a flush. A function's next statement usually adds to the buffer.
+    fn defers_flush(&self) -> bool {
+        self.views.is_in_function() && self.bytes < DEFERRED_BYTES_MAX && self.locked_new < LOCKED_NEW_MAX
+    }
+
+    /// Locks the buffered keys that must be new. Their writes stay buffered, and can no longer be duplicates.
+    async fn check_new(&mut self) -> Result<()> {
+        let mut new: Vec<Put> =
+            self.waiting.iter().filter(|(put, _)| put.is_new).map(|(put, _)| put.clone()).collect();
+        let checked = self.lock_new(&mut new).await.and_then(|free| {
+            self.waiting
+                .iter()
+                .filter_map(|(_, taken)| taken.as_ref())
+                .nth(free)
+                .map_or(Ok(()), |taken| Err(taken()))
+        });
+        match checked {
+            Ok(()) => self.waiting.iter_mut().for_each(|(put, taken)| (put.is_new, *taken) = (false, None)),
+            Err(_) => self.forget_waiting(),
+        }
+        checked
+    }
+
+    fn note_written(&mut self, mut keys: Vec<(Key, Option<Taken>)>, done: usize) -> Result<()> {
+        if let Some(taken) = keys.get_mut(done).and_then(|(_, taken)| taken.take()) {
+            return Err(taken());
+        }
+        let new = keys.into_iter().filter_map(|(key, taken)| Some((key, taken?)));
+        self.new.extend(new.take(NEW_MAX.saturating_sub(self.new.len())));
+        Ok(())
+    }
+
+    /// Writes all that waits, if one of these keys is among it.
+    async fn settle_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
+        self.check_access(keyspace)?;
+        let waits = |key: &Bytes| self.places.contains_key(&(keyspace.clone(), key.clone()));
+        if self.places.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.settle().await }
+    }
+
+    /// Flushes the buffered writes if a scan of this keyspace has to see some of them.
+    async fn prepare_scan(&mut self, keyspace: &Arc<str>) -> Result<()> {
+        self.check_access(keyspace)?;
+        let has_unwritten = self.waiting.iter().any(|(put, _)| put.keyspace == *keyspace);
+        if has_unwritten { self.settle().await } else { Ok(()) }
+    }
+
+    /// Keys that were new, with the errors where they are not any more.
+    pub(super) fn take_new(&mut self) -> Vec<(Key, Taken)> {
+        std::mem::take(&mut self.new)
+    }
+
+    /// Locks the keys that must be new, which need no condition then. Answers how many writes come before the first key that is not new.
+    async fn lock_new(&mut self, puts: &mut [Put]) -> Result<usize> {
+        let mut free = puts.len();
+        while let Some(keyspace) = puts[..free].iter().find(|put| put.is_new).map(|put| put.keyspace.clone())
+        {
+            let places: Vec<usize> =
+                (0..free).filter(|&place| puts[place].is_new && puts[place].keyspace == keyspace).collect();
+            let keys: Vec<Bytes> = places.iter().map(|&place| puts[place].key.clone()).collect();
+            let values = self.wait_for(&keyspace, &keys, Lock::Absent).await?;
+            self.locked_new += keys.len();
+            free = values.iter().position(Option::is_some).map_or(free, |taken| places[taken]);
+            places.into_iter().for_each(|place| puts[place].is_new = false);
+        }
+        Ok(free)
+    }
+
+    async fn wait_for(&mut self, keyspace: &Arc<str>, keys: &[Bytes], lock: Lock) -> Result<Values> {
+        let mut patience = self.patience;
+        let mut listed: Option<ListedLock> = None;
+        loop {
+            let values = self.inner.try_lock(keyspace, keys, lock, patience.step()?).await?;
+            if self.is_cancelled.load(Ordering::Relaxed) {
+                return Err(SqlError::canceled());
+            }
+            match values {
+                Some(values) => return Ok(values),
+                None => {
+                    if listed.is_none() {
+                        listed = LockTarget::row(keyspace, lock)
+                            .map(|row| self.session_locks.list.add(row, false));
+                    }
+                    self.session_locks.stay().await;
+                    self.locks.stay().await;
+                }
+            }
+        }
+    }
+}

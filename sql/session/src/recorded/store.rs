@@ -1,0 +1,298 @@
+//! Reads and writes through the write buffer and the statement's view.
+
+use super::{Recorded, WAITING_BYTES_MAX, WAITING_MAX};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_sql_catalog::store::{
+    Amendment, AutomaticWrites, Lease, Lock, Page, Put, Range, Reading, Snapshot, Taken, Values,
+};
+use trandb_sql_exec::kv::Store;
+use trandb_sql_expr::pushdown::{Answers, Fragment};
+use trandb_sql_types::error::Result;
+
+impl Store for Recorded {
+    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.views.reset();
+        self.inner.begin_statement()
+    }
+
+    fn sees_one_moment(&self) -> bool {
+        self.inner.sees_one_moment()
+    }
+
+    fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
+        self.inner.snapshot()
+    }
+
+    fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        lock: Lock,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        Box::pin(async move {
+            self.settle_keys(keyspace, keys).await?;
+            let values = self.inner.try_lock(keyspace, keys, lock, wait).await?;
+            if values.is_some() {
+                self.locks.note(keyspace, keys);
+            }
+            Ok(values)
+        })
+    }
+
+    fn lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        lock: Lock,
+    ) -> BoxFuture<'a, Result<Values>> {
+        Box::pin(async move {
+            self.settle_keys(keyspace, keys).await?;
+            let values = self.wait_for(keyspace, keys, lock).await?;
+            self.locks.note(keyspace, keys);
+            Ok(values)
+        })
+    }
+
+    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.locks.amend(&amendment);
+            match &amendment {
+                Amendment::Savepoints(_) => self.settle().await?,
+                Amendment::RollBack => {
+                    self.forget_waiting();
+                    self.automatic.abandoned.clear();
+                }
+                Amendment::Discard(keyspace) => {
+                    self.waiting.retain(|(put, _)| put.keyspace != *keyspace);
+                    let keys = self.waiting.iter().map(|(put, _)| (put.keyspace.clone(), put.key.clone()));
+                    self.places = keys.zip(0..).collect();
+                }
+                Amendment::Create(_)
+                | Amendment::Snapshot(_)
+                | Amendment::ExpectBulk
+                | Amendment::DoubleLimits
+                | Amendment::ForbidReferences(..)
+                | Amendment::ForbidWrites { .. } => {}
+            }
+            self.inner.amend(amendment).await
+        })
+    }
+
+    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            self.settle().await?;
+            self.inner.written(range).await
+        })
+    }
+
+    fn get<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        how: Reading,
+    ) -> BoxFuture<'a, Result<Option<Bytes>>> {
+        Box::pin(async move {
+            self.check_access(keyspace)?;
+            if self.views.images(keyspace, how).is_some() {
+                return Ok(self.get_all(keyspace, vec![key], how).await?.pop().flatten());
+            }
+            let key = (keyspace.clone(), key);
+            if let Some(&place) = self.places.get(&key) {
+                if let (put, None) = &self.waiting[place] {
+                    return Ok(put.value.clone());
+                }
+                self.settle().await?;
+            }
+            self.inner.get(keyspace, key.1, how).await
+        })
+    }
+
+    fn get_all<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: Vec<Bytes>,
+        how: Reading,
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            self.settle_keys(keyspace, &keys).await?;
+            let Some(images) = self.views.images(keyspace, how) else {
+                return self.inner.get_all(keyspace, keys, how).await;
+            };
+            let values = self.inner.get_all(keyspace, keys.clone(), how).await?;
+            Ok(keys
+                .iter()
+                .zip(values)
+                .map(|(key, value)| images.get(key).cloned().unwrap_or(value))
+                .collect())
+        })
+    }
+
+    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            self.prepare_scan(&range.keyspace).await?;
+            if range.how == Reading::Checked && range.start.is_empty() && range.end.is_none() {
+                self.read_whole.insert(range.keyspace.clone());
+            }
+            let page = self.inner.scan(range.clone()).await?;
+            Ok(self.views.correct(page, &range, false))
+        })
+    }
+
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        Box::pin(async move {
+            self.prepare_scan(&range.keyspace).await?;
+            let page = self.inner.scan_reverse(range.clone()).await?;
+            Ok(self.views.correct(page, &range, true))
+        })
+    }
+
+    fn scan_all(&mut self, ranges: Vec<Range>) -> BoxFuture<'_, Result<Vec<Page>>> {
+        Box::pin(async move {
+            for range in &ranges {
+                self.prepare_scan(&range.keyspace).await?;
+            }
+            if ranges.iter().any(|range| self.views.images(&range.keyspace, range.how).is_some()) {
+                return trandb_sql_exec::kv::scan_each(self, ranges).await;
+            }
+            self.inner.scan_all(ranges).await
+        })
+    }
+
+    fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+        Box::pin(async move {
+            self.check_access(&range.keyspace)?;
+            if let Some(keyspace) = fragment.joined_keyspace() {
+                self.check_access(&Arc::from(keyspace))?;
+            }
+            self.settle().await?;
+            if [&*range.keyspace]
+                .into_iter()
+                .chain(fragment.joined_keyspace())
+                .any(|read| self.views.images(read, range.how).is_some())
+            {
+                return Ok(None);
+            }
+            self.inner.send(range, fragment).await
+        })
+    }
+
+    fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+        Box::pin(async move {
+            self.settle().await?;
+            self.inner.write_all(puts).await
+        })
+    }
+
+    fn write<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        value: Option<Bytes>,
+    ) -> BoxFuture<'a, Result<()>> {
+        self.put(keyspace, key, value, None)
+    }
+
+    fn put<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        value: Option<Bytes>,
+        taken: Option<Taken>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.check_access(keyspace)?;
+            if !self.written.contains(keyspace) {
+                self.written.insert(keyspace.clone());
+            }
+            let known = (keyspace.clone(), key.clone());
+            let place = self.places.get(&known).copied();
+            self.views.note_write(keyspace, &key, place.map(|place| &self.waiting[place].0.value));
+            if let Some(place) = place
+                && let (waiting, None) = &mut self.waiting[place]
+                && taken.is_none()
+            {
+                waiting.value = value;
+                return Ok(());
+            }
+            let is_full = self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX;
+            if is_full || place.is_some() {
+                self.settle().await?;
+            }
+            self.places.insert(known, self.waiting.len());
+            let put = Put { keyspace: keyspace.clone(), key, value, is_new: taken.is_some() };
+            self.bytes += put.key.len() + put.value.as_ref().map_or(0, Bytes::len);
+            self.waiting.push((put, taken));
+            Ok(())
+        })
+    }
+
+    fn settle(&mut self) -> BoxFuture<'_, Result<()>> {
+        match self.waiting.is_empty() {
+            true => Box::pin(std::future::ready(Ok(()))),
+            false => Box::pin(self.write_waiting()),
+        }
+    }
+
+    fn settle_new(&mut self) -> BoxFuture<'_, Result<()>> {
+        match self.waiting.iter().any(|(_, taken)| taken.is_some()) {
+            true if self.defers_flush() => Box::pin(self.check_new()),
+            true => self.settle(),
+            false => Box::pin(std::future::ready(Ok(()))),
+        }
+    }
+
+    fn settle_last(&mut self) -> BoxFuture<'_, Result<()>> {
+        match self.is_one_write() {
+            true => Box::pin(std::future::ready(Ok(()))),
+            false => self.settle_new(),
+        }
+    }
+
+    fn has_ingested(&self, keyspace: &str) -> bool {
+        self.inner.has_ingested(keyspace)
+    }
+
+    fn automatic_writes(&mut self) -> Option<&mut AutomaticWrites> {
+        Some(&mut self.automatic)
+    }
+
+    fn set_lease(&mut self, lease: Lease) {
+        self.inner.set_lease(lease);
+    }
+
+    fn stay(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.locks.stay().await;
+            self.inner.stay().await;
+        })
+    }
+
+    fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+        Box::pin(async move {
+            let result = match self.write_last().await {
+                Ok(()) => self.inner.commit().await,
+                Err(error) => {
+                    self.inner.abort().await;
+                    Err(error)
+                }
+            };
+            self.locks.release().await;
+            result
+        })
+    }
+
+    fn abort(self: Box<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.inner.abort().await;
+            self.locks.release().await;
+        })
+    }
+}

@@ -1,0 +1,219 @@
+//! Runs the statements about roles and privileges.
+//!
+//! They are schema changes. Their changes to the cluster's users wait in the transaction's catalog, and are made just before it commits.
+//! Two kinds run outside of any transaction instead: all below cluster version 6, and those that end the session's own credentials.
+//!
+//! **Caveat:** if a commit fails after it has changed the cluster's users, those changes remain.
+
+use super::catalog_changes::concurrent_change;
+use super::define::Definition;
+use super::{Answer, Session, without_transaction};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{AccessData, Catalog, ObjectId};
+use trandb_sql_catalog::privileges::{Acl, AclChange, Grantee, Privileges, RoleChange, Roles};
+use trandb_sql_catalog::store::Signal;
+use trandb_sql_ddl::access::{Editor, needs_catalog, role_name};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{
+    Access, AlterDatabase, Ddl, Ident, ObjectKind, SetValue, SettingChange, Statement,
+};
+
+/// The pending changes in the order of their statements, each with the OID of its record.
+fn pending(catalog: &Catalog) -> Vec<(ObjectId, RoleChange)> {
+    let mut all = Vec::new();
+    for record in catalog.access.shared.values() {
+        if let AccessData::Pending(changes) = &record.data {
+            all.extend(changes.iter().map(|change| (record.id, change.clone())));
+        }
+    }
+    all
+}
+
+/// Closes the tables with row-level security to key-value clients. One that has lost it is opened by a later commit, since this one
+/// may still fail. A marker without a table stays: a restore may be about to create that.
+fn row_security_markers(
+    [before, after]: [&Catalog; 2],
+    changed: &BTreeSet<ObjectId>,
+    cluster: &Roles,
+) -> Option<RoleChange> {
+    let marker = Privileges::ROW_SECURITY_MARKER;
+    let is_enabled = |catalog: &Catalog, id| catalog.table(id).map(|table| table.security.is_enabled);
+    let is_marked = |id| cluster.has_marker(&Grantee::Public, id, marker);
+    let is_new =
+        |id: &&ObjectId| is_enabled(after, **id) == Some(true) && is_enabled(before, **id) != Some(true);
+    let is_over = |id: &&ObjectId| {
+        is_marked(**id) && is_enabled(before, **id) == Some(false) && is_enabled(after, **id) != Some(true)
+    };
+
+    let grant: Acl = changed.iter().filter(is_new).map(|id| (*id, marker)).collect();
+    let revoke: Acl = cluster
+        .acls
+        .get(&Grantee::Public)
+        .into_iter()
+        .flat_map(Acl::keys)
+        .filter(is_over)
+        .map(|id| (*id, marker))
+        .collect();
+    let has_changes = !grant.is_empty() || !revoke.is_empty();
+    has_changes.then(|| {
+        RoleChange::Acls(vec![AclChange { grantee: Grantee::Public, grant, revoke, converted: None }])
+    })
+}
+
+impl Session {
+    /// Does the part of a statement that needs the session, and not its transaction. None: the statement still has to run.
+    pub(super) async fn about_roles(&mut self, statement: &Statement) -> Option<Result<Answer>> {
+        match (statement, statement.as_ddl()) {
+            _ if self.is_failed => None,
+            (Statement::Query(_) | Statement::Call(_) | Statement::Do { .. } | Statement::Show(_), _) => None,
+            _ if self.acting.is_some()
+                && let Err(error) = self.refuse_if_restricted(&statement.command()) =>
+            {
+                Some(Err(error))
+            }
+            (Statement::Access(Access::AlterRoleSetting { change, .. }), _)
+            | (_, Some(Ddl::AlterDatabase { action: AlterDatabase::Setting(change), .. })) => {
+                self.check_default(change, statement.as_ddl().is_some()).err().map(Err)
+            }
+            (Statement::Access(access), _)
+                if !self.shared.database.has_extended_catalog() || self.ends_credentials(access) =>
+            {
+                Some(
+                    Box::pin(self.change_cluster(access))
+                        .await
+                        .map(|()| Answer::Done(access.command().to_owned())),
+                )
+            }
+            // The role may have been created on another node.
+            (Statement::Set { name, .. }, _) if name == "role" || name == "session_authorization" => {
+                Box::pin(self.catalog(false)).await.err().map(Err)
+            }
+            (_, Some(ddl @ Ddl::Drop(drop))) if drop.kind == ObjectKind::Database && drop.cascade => {
+                Box::pin(self.disconnect_others(ddl, drop.names.first()?.name())).await.err().map(Err)
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) async fn run_access(&mut self, statement: &Access) -> Result<Answer> {
+        self.define(Definition::Access(statement)).await
+    }
+
+    /// `DROP DATABASE … WITH (FORCE)`.
+    async fn disconnect_others(&self, ddl: &Ddl, name: &str) -> Result<()> {
+        let (environment, database) = (self.environment(self.catalog(true).await?), &*self.shared.database);
+        trandb_sql_ddl::access::authorize(ddl, &environment)?;
+        if ![environment.catalog.database_name(), trandb_sql_types::DATABASE].contains(&name) {
+            for other in database.sessions().await.into_iter().filter(|other| other.database == name) {
+                trandb_sql_exec::system::signal(other.pid, Signal::Terminate, &environment, database).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A stored setting must be one that the user could make.
+    fn check_default(&self, change: &SettingChange, is_of_database: bool) -> Result<()> {
+        let (name, value) = match change {
+            SettingChange::Set { name, value: SetValue::Text(value) } => (name, Some(value.as_str())),
+            SettingChange::Set { .. } => {
+                return Err(SqlError::unsupported("an interval as a stored time zone"));
+            }
+            SettingChange::FromCurrent(name) => (name, self.settings.get(name)),
+            SettingChange::Reset(_) => return Ok(()),
+        };
+        if name.eq_ignore_ascii_case("session_authorization")
+            || self.modes().setting(&name.to_lowercase()).is_some()
+        {
+            return Err(SqlError::unsupported(format!("a stored value for {name}")));
+        }
+        if is_of_database && trandb_sql_catalog::advisor::is_setting(name) {
+            return self.check_advisor_setting(name, value);
+        }
+        self.authorize_setting(name, value)?;
+        self.settings.clone().set(name, value).map(drop)
+    }
+
+    /// Whether the session could not commit after a statement: it creates the first user, or drops its own or changes its password.
+    fn ends_credentials(&self, statement: &Access) -> bool {
+        let authority = self.authority();
+        let is_own = |role: &Ident| !authority.is_open() && role_name(&role.name, &authority) == self.user;
+        match statement {
+            Access::CreateRole { name, options } | Access::AlterRole { name, options } => {
+                options.password.is_some()
+                    && (is_own(name) || authority.is_open() && authority.roles().users.is_empty())
+            }
+            Access::DropRoles { names, .. } => names.iter().any(is_own),
+            _ => false,
+        }
+    }
+
+    /// Runs a statement that may change only the cluster's users.
+    async fn change_cluster(&mut self, statement: &Access) -> Result<()> {
+        if self.open.is_some() {
+            return Err(SqlError::new(
+                state::ACTIVE_SQL_TRANSACTION,
+                format!("this {} cannot run inside a transaction block", statement.command()),
+            ).hint("The first user and the session's own password need a statement of their own, as do all roles below cluster version 6."));
+        }
+        // Also waits until this node knows the current users.
+        let environment = self.environment(self.catalog(true).await?);
+        if let Access::Privileges { grant, objects } = statement {
+            return self.change_privileges(grant, objects).await;
+        }
+
+        let database = &*self.shared.database;
+        let (mut catalog, mut changed, mut notices) =
+            (Catalog::clone(&environment.catalog), BTreeSet::new(), Vec::new());
+        let mut editor = Editor {
+            database,
+            environment: &environment,
+            catalog: &mut catalog,
+            changed: &mut changed,
+            notices: &mut notices,
+            has_catalog: false,
+        };
+        editor.run(statement).await?;
+        let changes = pending(&catalog);
+        if changes.len() < changed.len() {
+            return Err(needs_catalog(database));
+        }
+        for (_, change) in changes {
+            database.change_role(change).await?;
+        }
+        for notice in notices {
+            self.notices.push(
+                notice
+                    .strip_prefix("WARNING: ")
+                    .map_or(("NOTICE", notice.clone()), |text| ("WARNING", text.to_owned())),
+            );
+        }
+        Ok(())
+    }
+
+    /// Makes the transaction's changes to the cluster's users. The catalog's version is locked.
+    pub(super) async fn apply_role_changes(&mut self) -> Result<()> {
+        let (database, open) = (&self.shared.database, self.open.as_mut().ok_or_else(without_transaction)?);
+        if let Some(change) = row_security_markers(
+            [&open.written_by, &open.catalog],
+            &open.changed,
+            database.authority().roles(),
+        ) {
+            database.change_role(change).await?;
+        }
+        for (record, change) in pending(&open.catalog) {
+            Arc::make_mut(&mut open.catalog).remove(record);
+            database.change_role(change).await?;
+            trandb_sql_exec::kv::Store::stay(&mut *open.store).await;
+        }
+
+        // A node that lags behind the cluster may have taken a role's record for that of a dropped one.
+        let authority = database.authority();
+        let is_in_use = |id: &ObjectId| matches!(open.written_by.access_data(*id), Some(AccessData::Role(role)) if authority.roles().has_record(&role.name, *id));
+        if open.changed.iter().filter(|id| open.catalog.object(**id).is_none()).any(is_in_use) {
+            Err(concurrent_change())
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! The variables of one call, and its expressions.
+//!
+//! An expression without a subquery is evaluated directly. Any other runs as its `SELECT`. Plans are cached for each combination of the
+//! types of their variables, since a record variable changes its type.
+
+use super::code::Code;
+use crate::prepared::PlanKey;
+use crate::{Prepared, Session};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use trandb_sql_catalog::catalog::Catalog;
+use trandb_sql_expr::eval::{Context, eval};
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::routines::CallSignature;
+use trandb_sql_expr::functions::variables::{Declared, Variables};
+use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_planner::bind::{Binder, Scope};
+use trandb_sql_types::effort::spend;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast;
+use trandb_sql_types::parse::plpgsql::Sql;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::Value;
+
+/// The cached plans of one statement. A trigger function has one for each table.
+const VARIANTS_MAX: usize = 32;
+
+/// Statements after which other tasks have a turn.
+const STEPS_AT_ONCE: usize = 1024;
+
+/// The work that a statement counts for.
+const STEP_UNITS: usize = 256;
+
+/// How often the transaction is kept alive while a function only computes.
+const STAY_MICROS: i64 = 500_000;
+
+pub(crate) type Typed = (Value, Type);
+
+/// The state of the session for which plans were made. Equal states share one allocation.
+struct Generation {
+    catalog: Weak<Catalog>,
+    key: PlanKey,
+    transitions: Option<(Type, Vec<String>)>,
+}
+
+pub(super) struct Cached {
+    generation: Arc<Generation>,
+    pub(super) variables: Arc<Variables>,
+    /// The expression if it needs no statement, and whether it needs an executor.
+    simple: OnceLock<Option<(Expr, bool)>>,
+    pub(super) prepared: OnceLock<Prepared>,
+}
+
+#[derive(Default)]
+pub(super) struct PlanCache {
+    generations: Mutex<Vec<Arc<Generation>>>,
+    by_id: Mutex<BTreeMap<usize, Vec<Arc<Cached>>>>,
+}
+
+/// Whether it may leave work in the environment for the session.
+fn has_session_effect(expr: &Expr) -> bool {
+    matches!(&expr.kind, Kind::Call { function, .. } if function.is_volatile() && !["random", "clock_timestamp", "gen_random_uuid"].contains(&function.name))
+}
+
+/// Returns the entry that fits. Otherwise a new one replaces the oldest.
+fn find_or_add<T>(entries: &mut Vec<Arc<T>>, fits: impl Fn(&T) -> bool, new: impl FnOnce() -> T) -> Arc<T> {
+    if let Some(found) = entries.iter().find(|entry| fits(entry)) {
+        return found.clone();
+    }
+    entries.truncate(VARIANTS_MAX - 1);
+    entries.insert(0, Arc::new(new()));
+    entries[0].clone()
+}
+
+impl Session {
+    /// Whether an environment has the current transaction, catalog and settings.
+    fn is_unchanged_since(&self, environment: &Environment) -> bool {
+        self.open.as_ref().is_some_and(|open| {
+            Arc::ptr_eq(&open.deferred, &environment.deferred)
+                && Arc::ptr_eq(&open.catalog, &environment.catalog)
+                && Arc::ptr_eq(self.settings.all(), &environment.settings)
+                && open.begin == environment.modes
+        })
+    }
+
+    /// The environment for the expressions of the running function.
+    fn function_environment(&mut self, catalog: Arc<Catalog>) -> Arc<Environment> {
+        let frame = &self.nesting.frame;
+        let fits = |known: &&Arc<Environment>| {
+            self.is_unchanged_since(known)
+                && known.frame.trigger_depth == frame.trigger_depth
+                && known.frame.transitions.is_none()
+                && frame.transitions.is_none()
+                && Arc::ptr_eq(&known.authority, &self.authority())
+        };
+        if let Some(known) = self.routines.environments.get(&frame.depth).filter(fits) {
+            return known.clone();
+        }
+        let environment = Arc::new(self.environment(catalog));
+        self.routines.environments.insert(frame.depth, environment.clone());
+        environment
+    }
+}
+
+pub(crate) struct Activation<'a> {
+    pub(crate) session: &'a mut Session,
+    pub(crate) code: &'a Code,
+    /// The value and the type of each variable.
+    pub(crate) values: Vec<Value>,
+    pub(crate) types: Vec<Declared>,
+    /// It is replaced when the session changes.
+    state: Option<(Arc<Environment>, Arc<Generation>)>,
+}
+
+impl<'a> Activation<'a> {
+    pub(super) fn new(session: &'a mut Session, code: &'a Code) -> Self {
+        Self { session, code, values: Vec::new(), types: Vec::new(), state: None }
+    }
+
+    /// Sets the parameters, and returns the type of the result.
+    pub(super) fn pass(&mut self, signature: &CallSignature, args: &[Value]) -> Declared {
+        let mut args = args.iter().cloned();
+        self.values.extend(
+            self.code
+                .modes
+                .iter()
+                .map(|mode| mode.is_input().then(|| args.next()).flatten().unwrap_or(Value::Null)),
+        );
+        self.types.clone_from(&signature.parameters);
+        signature.returns
+    }
+
+    /// The session, for a change of its transaction or settings.
+    pub(crate) fn change_session(&mut self) -> &mut Session {
+        self.state = None;
+        self.session
+    }
+
+    fn state(&mut self) -> &(Arc<Environment>, Arc<Generation>) {
+        let Self { session, code, state, .. } = self;
+        state.take_if(|(environment, _)| !session.is_unchanged_since(environment));
+        state.get_or_insert_with(|| {
+            let catalog = session.transaction().catalog.clone();
+            let transitions = session.nesting.frame.transitions.as_ref();
+            let transitions = transitions
+                .map(|all| (all.row_type, all.tables.iter().map(|(name, _)| name.clone()).collect()));
+            let generation = find_or_add(
+                &mut code.plans.generations.lock().unwrap_or_else(PoisonError::into_inner),
+                |known| {
+                    known.catalog.as_ptr() == Arc::as_ptr(&catalog)
+                        && session.is_current(&known.key, &catalog)
+                        && known.transitions == transitions
+                },
+                || Generation {
+                    catalog: Arc::downgrade(&catalog),
+                    key: session.plan_key(&catalog, &session.authority()),
+                    transitions: transitions.clone(),
+                },
+            );
+            (session.function_environment(catalog), generation)
+        })
+    }
+
+    pub(crate) fn environment(&mut self) -> Arc<Environment> {
+        self.state().0.clone()
+    }
+
+    pub(super) fn variables(&self, sql: &Sql) -> Variables {
+        let names = sql.names.iter().map(|name| (name.clone(), self.types[name.slot])).collect();
+        Variables { names, conflict: self.code.conflict, constants: None }
+    }
+
+    pub(super) fn cached(&mut self, sql: &Sql) -> Arc<Cached> {
+        let generation = self.state().1.clone();
+        let mut plans = self.code.plans.by_id.lock().unwrap_or_else(PoisonError::into_inner);
+        let variants = plans.entry(sql.id).or_default();
+        variants.retain(|known| known.generation.catalog.ptr_eq(&generation.catalog));
+        find_or_add(
+            variants,
+            |known| {
+                Arc::ptr_eq(&known.generation, &generation)
+                    && known.variables.names.iter().all(|(name, ty)| self.types[name.slot] == *ty)
+            },
+            || Cached {
+                generation: generation.clone(),
+                variables: Arc::new(self.variables(sql)),
+                simple: OnceLock::new(),
+                prepared: OnceLock::new(),
+            },
+        )
+    }
+
+    /// Binds something with the variables that an embedded text sees.
+    pub(crate) fn bind<T>(&mut self, sql: &Sql, bind: impl FnOnce(&Binder<'_>) -> T) -> T {
+        let (environment, variables) = (self.environment(), self.variables(sql));
+        bind(&Binder::new(&environment, Vec::new()).seeing(&variables))
+    }
+
+    /// An error is left to the statement, which reports it.
+    fn bind_simple(&mut self, sql: &Sql, expr: &ast::Expr) -> Option<(Expr, bool)> {
+        let bound = self.bind(sql, |binder| binder.expr(expr, &Scope::default())).ok()?;
+        let is_query = bound.any(&mut |part| {
+            part.subplan().is_some()
+                || matches!(part.kind, Kind::Rows(_) | Kind::Aggregate(_) | Kind::Window(_))
+        });
+        let needs_executor = bound.needs_database() || bound.any(&mut has_session_effect);
+        (!is_query).then_some((bound, needs_executor))
+    }
+
+    /// Evaluates an expression that needs no statement. None for any other.
+    pub(super) async fn evaluate_simple(&mut self, sql: &Sql) -> Result<Option<Typed>> {
+        let Some(parsed) = &sql.expr else { return Ok(None) };
+        let cached = self.cached(sql);
+        let Some((expr, needs_executor)) = cached.simple.get_or_init(|| self.bind_simple(sql, parsed)) else {
+            return Ok(None);
+        };
+        if !needs_executor {
+            return Ok(Some((self.eval(expr)?, expr.ty)));
+        }
+        let value = Box::pin(self.compute(expr)).await?;
+        let returned = self
+            .session
+            .routines
+            .record_type
+            .take()
+            .filter(|_| expr.ty == Type::Record && matches!(expr.kind, Kind::Ahead(_)));
+        Ok(Some((value, returned.unwrap_or(expr.ty))))
+    }
+
+    fn eval(&mut self, expr: &Expr) -> Result<Value> {
+        let environment = self.environment();
+        eval(
+            expr,
+            &[],
+            Context { params: &self.values, outer: &[], slots: &BTreeMap::new(), environment: &environment },
+        )
+    }
+
+    /// Evaluates an expression that may call functions or have effects.
+    pub(crate) async fn compute(&mut self, expr: &Expr) -> Result<Value> {
+        let environment = self.environment();
+        let session = &mut *self.session;
+        session.begin_statement().await?;
+        session.describe_statement(
+            Vec::new(),
+            expr.any(&mut |part| part.subplan().is_some()),
+            expr.any(&mut trandb_sql_planner::bind::routines::is_stable_call),
+        );
+        let value = self.session.exec(&environment, &self.values).compute(expr, &[], &Arc::from([])).await;
+        self.session.end_statement();
+        let value = value?;
+        self.session.do_as_told(&environment).await?;
+        Ok(value)
+    }
+
+    pub(crate) async fn evaluate(&mut self, sql: &Sql) -> Result<Typed> {
+        if let Some(typed) = self.evaluate_simple(sql).await? {
+            return Ok(typed);
+        }
+        let (fields, mut rows) = self.execute(sql, super::Demand::First(2)).await?.rows.unwrap_or_default();
+        let [field] = &fields[..] else {
+            return Err(SqlError::new(
+                state::SYNTAX_ERROR,
+                format!("query returned {} columns", fields.len()),
+            ));
+        };
+        if rows.len() > 1 {
+            return Err(SqlError::new(state::CARDINALITY_VIOLATION, "query returned more than one row"));
+        }
+        Ok((rows.pop().and_then(|mut row| row.pop()).unwrap_or(Value::Null), field.ty))
+    }
+
+    /// Counts memory that the function holds.
+    pub(crate) fn charge(&mut self, bytes: usize) -> Result<()> {
+        let limit = self.session.shared.statement_bytes_max;
+        if self.session.nesting.memory + bytes > limit {
+            let detail = format!(
+                "The rows of a function exceed the memory limit of {} MiB per statement.",
+                limit >> 20
+            );
+            return Err(SqlError::new(state::OUT_OF_MEMORY, "out of memory").detail(detail));
+        }
+        self.session.nesting.memory += bytes;
+        spend(bytes)
+    }
+
+    /// Counts a statement. Now and then it yields, keeps the transaction alive, and notices a cancellation.
+    pub(crate) async fn step(&mut self) -> Result<()> {
+        spend(STEP_UNITS)?;
+        self.session.routines.steps += 1;
+        if self.session.routines.steps < STEPS_AT_ONCE { Ok(()) } else { Box::pin(self.end_turn()).await }
+    }
+
+    async fn end_turn(&mut self) -> Result<()> {
+        self.session.routines.steps = 0;
+        trandb_sql_types::effort::yield_now().await;
+        let now = self.session.shared.database.now();
+        if now - self.session.routines.stayed >= STAY_MICROS {
+            self.session.routines.stayed = now;
+            self.session.stay().await;
+        }
+        if self.session.is_cancelled.load(std::sync::atomic::Ordering::Relaxed) {
+            Err(SqlError::canceled())
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Converts values to the types of variables and results.
+
+use super::Typed;
+use crate::shown;
+use trandb_sql_expr::functions::variables::Declared;
+use trandb_sql_expr::functions::{CastKind, Environment, can_cast, cast};
+use trandb_sql_planner::bind::Field;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::{Value, natural_type};
+
+/// The type of a query's rows.
+pub(crate) fn record_of(fields: &[Field]) -> Result<Type> {
+    match Type::record(fields.iter().map(|field| (field.name.clone(), field.ty, field.modifier))) {
+        Type::Record => {
+            Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, "too many or too complex row types"))
+        }
+        ty => Ok(ty),
+    }
+}
+
+/// Derives the field types of a plain `record` from its value.
+pub(crate) fn with_field_types((value, ty): Typed) -> Typed {
+    let (Value::Record(fields), Type::Record) = (&value, ty) else { return (value, ty) };
+    let ty = Type::record(
+        fields
+            .iter()
+            .zip(1..)
+            .map(|(field, number)| (format!("f{number}"), natural_type(field), Modifier::NONE)),
+    );
+    (value, ty)
+}
+
+/// Uses the assignment cast, or else the text form. A row is converted by position, and missing fields are NULL.
+pub(crate) fn convert(typed: Typed, (to, modifier): Declared, environment: &Environment) -> Result<Value> {
+    let (value, from) = with_field_types(typed);
+    if from == to && modifier == Modifier::NONE || to == Type::Record && from.is_record() {
+        return Ok(value);
+    }
+    let (value, from) = match (value, from.attributes().zip(to.attributes())) {
+        (Value::Null, _) => (Value::Null, to),
+        (Value::Record(values), Some((sources, targets))) => {
+            let given = values
+                .iter()
+                .cloned()
+                .zip(sources.iter().map(|source| source.ty))
+                .chain(std::iter::repeat((Value::Null, Type::Unknown)));
+            let fields = targets
+                .iter()
+                .zip(given)
+                .map(|(target, given)| convert(given, (target.ty, target.modifier), environment));
+            (Value::Record(fields.collect::<Result<_>>()?), to)
+        }
+        (value, _) if from == Type::Unknown => (value, Type::Text),
+        (value, _) if can_cast(from, to).is_some_and(|kind| kind <= CastKind::Assignment) => (value, from),
+        (value, _) => (Value::text(shown(&value, from, Some(environment))), Type::Text),
+    };
+    cast(value, from, to, modifier, false, Some(environment))
+}
+
+/// Fails unless a returned row has the fields of the expected row type.
+pub(crate) fn check_structure(returned: Type, expected: Type, message: &str) -> Result<()> {
+    let Some((given, wanted)) =
+        returned.attributes().zip(expected.attributes()).filter(|_| returned != expected)
+    else {
+        return Ok(());
+    };
+    let fits = |given: Type, wanted: Type| given.oid() == wanted.oid() || given == Type::Unknown;
+    let detail = match given.iter().zip(wanted).position(|(given, wanted)| !fits(given.ty, wanted.ty)) {
+        Some(at) => format!(
+            "Returned type {} does not match expected type {} in column {}.",
+            given[at].ty,
+            wanted[at].ty,
+            at + 1
+        ),
+        None if given.len() == wanted.len() => return Ok(()),
+        None => format!(
+            "Number of returned columns ({}) does not match expected column count ({}).",
+            given.len(),
+            wanted.len()
+        ),
+    };
+    Err(SqlError::new(state::DATATYPE_MISMATCH, message).detail(detail))
+}

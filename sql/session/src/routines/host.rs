@@ -1,0 +1,151 @@
+//! The session as the executor's host.
+
+use crate::catalog_changes::concurrent_change;
+use crate::{Open, Session};
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table, Volatility};
+use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_exec::exec::{Host, Invocation};
+use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::sequences::Given;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::Value;
+
+impl Host for Session {
+    fn store(&self) -> &(dyn Store + 'static) {
+        &*self.open.as_ref().expect("a statement runs in a transaction").store
+    }
+
+    fn store_mut(&mut self) -> &mut (dyn Store + 'static) {
+        &mut *self.transaction().store
+    }
+
+    fn given(&mut self) -> &mut Given {
+        &mut self.given
+    }
+
+    fn act_as(&mut self, role: Option<Arc<Authority>>) -> Option<Arc<Authority>> {
+        std::mem::replace(&mut self.acting, role)
+    }
+
+    fn environment_like(&self, caller: &Environment) -> Environment {
+        Environment {
+            statement_time: caller.statement_time,
+            rows_made: caller.rows_made.clone(),
+            frame: caller.frame.clone(),
+            ..self.environment(caller.catalog.clone())
+        }
+    }
+
+    fn hide_own_writes(&mut self) {
+        self.transaction().store.views.current.hides_own_writes = true;
+    }
+
+    fn end_scans(&mut self) {
+        self.transaction().store.views.current.shows_writes = true;
+    }
+
+    fn call<'a>(
+        &'a mut self,
+        invocation: Invocation<'a>,
+        caller: &'a Environment,
+        memory_max: usize,
+    ) -> BoxFuture<'a, Result<Value>> {
+        Box::pin(self.call_from_statement(invocation, caller, memory_max))
+    }
+}
+
+/// Whether rows that are written by this definition do not fit the catalog any more.
+fn is_outdated(table: &Table, catalog: &Catalog) -> bool {
+    catalog
+        .table(table.id)
+        .is_none_or(|now| !table.writes_as(now) || table.rows.keyspace != now.rows.keyspace)
+}
+
+impl Session {
+    pub(crate) fn transaction(&mut self) -> &mut Open {
+        self.open.as_mut().expect("a statement runs in a transaction")
+    }
+
+    async fn call_from_statement(
+        &mut self,
+        invocation: Invocation<'_>,
+        caller: &Environment,
+        memory_max: usize,
+    ) -> Result<Value> {
+        self.do_as_told(caller).await?;
+        let is_volatile = invocation.routine().volatility == Volatility::Volatile;
+        let open = self.transaction();
+        open.has_run = true;
+        // A deferred trigger runs after the rows have followed a newer catalog than that of the last statement.
+        if !open.has_new_catalog && open.written_by.version > open.catalog.version {
+            open.catalog = open.written_by.clone();
+        }
+        let (catalog, version) = (open.catalog.clone(), open.written_by.version);
+        if is_volatile {
+            open.store.enter_function().await?;
+        }
+
+        let outside = self.nesting.clone();
+        let caller_writes = outside.targets.as_ref().is_none_or(|targets| !targets.is_empty());
+        self.nesting.memory = self.shared.statement_bytes_max.saturating_sub(memory_max);
+        self.nesting.is_catalog_fixed |= caller_writes || !is_volatile;
+        self.nesting.may_detach =
+            outside.may_commit && !caller_writes && (outside.may_detach || !self.is_nested());
+        self.nesting.may_commit = false;
+        let result = self.invoke(invocation, caller).await;
+        self.nesting = outside;
+
+        if is_volatile {
+            self.transaction().store.leave_function().await?;
+        }
+        caller.follow_settings(self.settings.all());
+        if result.is_ok() && caller_writes && !Arc::ptr_eq(&catalog, &self.transaction().catalog) {
+            let fired_on =
+                if let Invocation::Trigger(trigger) = invocation { Some(trigger.relation) } else { None };
+            self.check_tables_in_use(&catalog, version, fired_on)?;
+        }
+        result
+    }
+
+    /// Fails if a function's DDL has changed a table that its caller goes on writing, or has brought in such a change of another session.
+    fn check_tables_in_use(
+        &mut self,
+        before: &Catalog,
+        version: i64,
+        fired_on: Option<ObjectId>,
+    ) -> Result<()> {
+        let mut used: Vec<ObjectId> =
+            self.nesting.targets.iter().flatten().copied().chain(fired_on).collect();
+        let mut next = 0;
+        while let Some(&id) = used.get(next) {
+            let cascades = before
+                .references_to(id)
+                .into_iter()
+                .filter(|(_, key)| key.on_delete.changes() || key.on_update.changes());
+            let reached = cascades
+                .map(|(table, _)| table.id)
+                .chain(before.children(id).into_iter().map(|table| table.id));
+            used.extend(reached.filter(|id| !used.contains(id)).collect::<Vec<_>>());
+            next += 1;
+        }
+
+        let open = self.transaction();
+        match before
+            .tables()
+            .find(|table| (used.is_empty() || used.contains(&table.id)) && is_outdated(table, &open.catalog))
+        {
+            None => Ok(()),
+            Some(_) if open.written_by.version != version => Err(concurrent_change()),
+            Some(table) => {
+                let message = format!(
+                    "cannot alter \"{}\" because it is being used by active queries in this session",
+                    table.name
+                );
+                Err(SqlError::new(state::OBJECT_IN_USE, message))
+            }
+        }
+    }
+}

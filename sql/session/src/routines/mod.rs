@@ -1,0 +1,89 @@
+//! Runs functions, procedures and `DO` blocks. Their statements re-enter the session.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `host.rs` | the entry from the executor: snapshots, and tables in use |
+//! | `invoke.rs` | one call: its role, settings and limits; `CALL` and `DO` |
+//! | `code.rs` | parsed bodies and their cache |
+//! | `activation.rs`, `statements.rs` | the variables of a call; its expressions and statements |
+//! | `convert.rs`, `sql.rs` | assignment casts; functions in the language SQL |
+//! | `detached.rs` | calls without a transaction, as in an index build |
+
+mod activation;
+mod code;
+mod convert;
+mod detached;
+mod host;
+mod invoke;
+mod sql;
+mod statements;
+mod unavailable;
+
+pub(super) use activation::{Activation, Typed};
+pub(super) use code::{CodeCache, TRIGGER_VARIABLES};
+pub(super) use convert::{check_structure, convert, record_of, with_field_types};
+pub(super) use detached::detached_session;
+pub(super) use statements::Outcome;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_expr::functions::variables::Frame;
+use trandb_sql_types::types::Type;
+
+/// The rows that a function needs of a query.
+#[derive(Default, Clone, Copy)]
+pub(super) enum Demand {
+    #[default]
+    All,
+    First(u8),
+    /// All, with their keys for `WHERE CURRENT OF`.
+    Cursor,
+}
+
+/// The state of the innermost running function. It is restored when that returns.
+#[derive(Default, Clone)]
+pub(super) struct Nesting {
+    pub(super) frame: Frame,
+    /// The start time and the row ID counter of the client's statement.
+    pub(super) outermost: Option<(i64, Arc<AtomicU64>)>,
+    /// The bytes that the enclosing statements and functions hold.
+    pub(super) memory: usize,
+    /// The function is not volatile, so it reads at its caller's snapshot.
+    pub(super) is_read_only: bool,
+    /// An enclosing statement writes by the transaction's catalog, which therefore must not follow other sessions.
+    pub(super) is_catalog_fixed: bool,
+    /// A schema change evaluates it on the rows of a table.
+    pub(super) forbids_writes: bool,
+    /// Only `CALL` and `DO` enclose it, outside of a transaction block.
+    pub(super) may_commit: bool,
+    /// It is a native routine, called by a job or by a query that is a transaction of its own. It may work in separate transactions.
+    pub(super) may_detach: bool,
+    /// What the function needs of its running query.
+    pub(super) demand: Demand,
+    /// The tables that its running statement writes. None if they are not known.
+    pub(super) targets: Option<Vec<ObjectId>>,
+}
+
+/// A function on the call stack, with the line and the name of its running statement.
+pub(super) type Location = (Arc<str>, usize, &'static str);
+
+/// The state that all functions of a session share.
+#[derive(Default)]
+pub(super) struct Routines {
+    pub(super) cache: CodeCache,
+    /// The last environment at each depth, for the next call within the client's statement.
+    pub(super) environments: BTreeMap<usize, Arc<Environment>>,
+    pub(super) stack: Vec<Location>,
+    /// The client's statement has ended a transaction, so it cannot be retried.
+    pub(super) has_committed: bool,
+    /// The actual type of the last `record` that a function returned.
+    pub(super) record_type: Option<Type>,
+    pub(super) unnamed_cursors: u64,
+    /// Statements since other tasks last had a turn.
+    steps: usize,
+    /// When the transaction was last kept alive.
+    stayed: i64,
+}

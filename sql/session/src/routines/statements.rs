@@ -1,0 +1,196 @@
+//! Runs the statements of a function in its session.
+
+use super::{Activation, Demand, Typed};
+use crate::{Answer, Prepared, Session};
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use trandb_sql_expr::functions::variables::Variables;
+use trandb_sql_planner::bind::Field;
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::{Ddl, ObjectKind, Statement, Transaction};
+use trandb_sql_types::parse::plpgsql::{Conflict, Name, Sql};
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::{Row, Value};
+
+/// The result of a statement.
+#[derive(Default)]
+pub(crate) struct Outcome {
+    /// None if it is not one that returns rows.
+    pub(crate) rows: Option<(Vec<Field>, Vec<Row>)>,
+    /// The rows that it has processed. None for a utility command.
+    pub(crate) count: Option<u64>,
+    pub(crate) is_change: bool,
+}
+
+impl Outcome {
+    pub(crate) fn into_rows(self) -> Result<(Vec<Field>, Vec<Row>)> {
+        self.rows.ok_or_else(|| {
+            SqlError::new(state::INVALID_CURSOR_DEFINITION, "the statement does not return rows")
+        })
+    }
+}
+
+/// The bytes of a statement that the context of an error quotes.
+const QUOTED_BYTES_MAX: usize = 2048;
+
+fn in_statement(error: SqlError, text: &str) -> SqlError {
+    error.in_function(&format!("SQL statement \"{}\"", &text[..text.floor_char_boundary(QUOTED_BYTES_MAX)]))
+}
+
+fn check_allowed(statement: &Statement, is_read_only: bool) -> Result<()> {
+    let needs_own_transaction = match statement.as_ddl() {
+        Some(Ddl::CreateDatabase { .. }) => true,
+        Some(Ddl::Drop(drop)) => drop.kind == ObjectKind::Database,
+        _ => matches!(statement, Statement::Maintain { is_vacuum: true, .. }),
+    };
+    let refused =
+        |state, reason: &str| Err(SqlError::new(state, format!("{} {reason}", statement.command())));
+    match statement {
+        Statement::Unsupported(error) => Err((**error).clone().into()),
+        Statement::Query(_) => Ok(()),
+        _ if is_read_only => {
+            refused(state::FEATURE_NOT_SUPPORTED, "is not allowed in a non-volatile function")
+        }
+        _ if needs_own_transaction => {
+            refused(state::ACTIVE_SQL_TRANSACTION, "cannot be executed from a function")
+        }
+        Statement::Transaction(
+            Transaction::SetConstraints { .. } | Transaction::SetModes(_) | Transaction::SetDefaultModes(_),
+        ) => Ok(()),
+        Statement::Transaction(_) | Statement::Copy(_) => {
+            refused(state::FEATURE_NOT_SUPPORTED, "is not allowed in a function")
+        }
+        _ => Ok(()),
+    }
+}
+
+impl Session {
+    /// Runs the statements of a text, and returns the result of the last one.
+    pub(crate) async fn run_dynamic(
+        &mut self,
+        text: &str,
+        params: Vec<Typed>,
+        demand: Demand,
+    ) -> Result<Outcome> {
+        let may_commit = std::mem::take(&mut self.nesting.may_commit);
+        let outcome = self.run_non_atomic(text, params, demand).await;
+        self.nesting.may_commit = may_commit;
+        outcome
+    }
+
+    /// The same, but a `CALL` in the text may commit if the running routine may.
+    pub(crate) async fn run_non_atomic(
+        &mut self,
+        text: &str,
+        params: Vec<Typed>,
+        demand: Demand,
+    ) -> Result<Outcome> {
+        let name = |(slot, (_, ty)): (usize, &Typed)| {
+            (
+                Name { label: None, name: format!("${}", slot + 1), slot },
+                (if *ty == Type::Unknown { Type::Text } else { *ty }, Modifier::NONE),
+            )
+        };
+        let names = params.iter().enumerate().map(name).collect();
+        let variables = Arc::new(Variables { names, conflict: Conflict::UseColumn, constants: None });
+        let values: Row = params.into_iter().map(|(value, _)| value).collect();
+
+        let mut outcome = Outcome::default();
+        for (position, (statement, _)) in self.parse(text).await?.into_iter().enumerate() {
+            if position > 0 {
+                trandb_sql_types::effort::yield_now().await;
+                self.go_on().await?;
+            }
+            let prepared = Prepared::new(Some(statement), Vec::new(), None);
+            let result = self.run_nested(&prepared, &variables, &values, demand).await;
+            self.follow_zone();
+            outcome = result.map_err(|error| in_statement(error, text))?;
+        }
+        Ok(outcome)
+    }
+
+    async fn run_nested(
+        &mut self,
+        prepared: &Prepared,
+        variables: &Arc<Variables>,
+        values: &[Value],
+        demand: Demand,
+    ) -> Result<Outcome> {
+        let Some(statement) = &prepared.statement else { return Ok(Outcome::default()) };
+        check_allowed(statement, self.nesting.is_read_only)?;
+        let is_query = matches!(statement, Statement::Query(_));
+        self.nesting.demand = if is_query { demand } else { Demand::All };
+        self.nesting.frame.variables = match statement {
+            Statement::Ddl(ddl) if matches!(**ddl, Ddl::CreateTableAs(_)) => Some(Arc::new(Variables {
+                names: variables.names.clone(),
+                conflict: variables.conflict,
+                constants: Some(values.to_vec()),
+            })),
+            Statement::Explain { statement, .. } if matches!(**statement, Statement::Execute { .. }) => None,
+            Statement::Query(_)
+            | Statement::Dml(_)
+            | Statement::Explain { .. }
+            | Statement::Declare(_)
+            | Statement::Call(_) => Some(variables.clone()),
+            _ => None,
+        };
+        let is_change = matches!(statement, Statement::Dml(_));
+        let answer = if is_query || is_change { None } else { Box::pin(self.control(statement)).await };
+        let answer = match answer {
+            Some(answer) => answer,
+            None => self.run(prepared, statement, values, None).await,
+        };
+        (self.nesting.frame.variables, self.nesting.demand) = (None, Demand::All);
+
+        Ok(match answer? {
+            Answer::Rows { fields, rows, .. } => {
+                Outcome { count: Some(rows.len() as u64), rows: Some((fields, rows)), is_change }
+            }
+            Answer::Done(tag) => Outcome {
+                count: tag.rsplit(' ').next().and_then(|count| count.parse().ok()),
+                rows: None,
+                is_change,
+            },
+            _ => Outcome::default(),
+        })
+    }
+}
+
+impl Activation<'_> {
+    /// Runs a statement of the body.
+    pub(crate) fn execute<'s>(&'s mut self, sql: &'s Sql, demand: Demand) -> BoxFuture<'s, Result<Outcome>> {
+        Box::pin(async move {
+            let cached = self.cached(sql);
+            let prepared = match cached.prepared.get() {
+                Some(prepared) => prepared,
+                None => {
+                    let statement =
+                        self.session.parse(&sql.text).await?.pop().map(|(statement, _)| statement);
+                    cached.prepared.get_or_init(|| Prepared::new(statement, Vec::new(), None))
+                }
+            };
+            let outcome = self.session.run_nested(prepared, &cached.variables, &self.values, demand).await;
+            self.session.follow_zone();
+            outcome.map_err(|error| {
+                if self.code.routine.language_name() == "sql" {
+                    error
+                } else {
+                    in_statement(error, &sql.text)
+                }
+            })
+        })
+    }
+
+    /// Runs the statements of a text, and returns the result of the last one.
+    pub(crate) fn execute_text<'s>(
+        &'s mut self,
+        text: &'s str,
+        params: Vec<Typed>,
+        demand: Demand,
+    ) -> BoxFuture<'s, Result<Outcome>> {
+        Box::pin(async move {
+            self.step().await?;
+            self.change_session().run_dynamic(text, params, demand).await
+        })
+    }
+}

@@ -1,0 +1,176 @@
+//! The database of a detached session, which refuses every request.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::future::ready;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_catalog::privileges::RoleChange;
+use trandb_sql_catalog::store::{Amendment, Begin, Lock, Page, Placement, Put, Range, Reading, Values};
+use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::{
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, Resources, Runtime,
+    Transactions, VersionGates,
+};
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// The state of a refusal within the function, where no handler may catch it.
+pub(super) const REFUSED: &str = state::CANNOT_CONNECT_NOW;
+
+fn refuse<T: Send + 'static>() -> BoxFuture<'static, Result<T>> {
+    Box::pin(ready(Err(SqlError::new(REFUSED, "a detached session has no database"))))
+}
+
+/// A database without data.
+pub(super) struct Unavailable {
+    pub(super) authority: Arc<Authority>,
+    pub(super) now: i64,
+    pub(super) seed: AtomicU64,
+}
+
+impl Transactions for Unavailable {
+    fn begin(&self, _: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>> {
+        refuse()
+    }
+}
+
+impl Keyspaces for Unavailable {
+    fn create_keyspace(&self, _: &str, _: Placement) -> BoxFuture<'static, Result<()>> {
+        refuse()
+    }
+
+    fn drop_keyspace(&self, _: &str) -> BoxFuture<'static, Result<()>> {
+        refuse()
+    }
+}
+
+impl Counters for Unavailable {
+    fn add(&self, _: Bytes, _: i64) -> BoxFuture<'static, Result<i64>> {
+        refuse()
+    }
+
+    fn set(&self, _: Bytes, _: i64) -> BoxFuture<'static, Result<()>> {
+        refuse()
+    }
+}
+
+impl CatalogInvalidation for Unavailable {
+    fn catalog_epoch(&self) -> u64 {
+        self.now().unsigned_abs() / 500_000
+    }
+
+    fn announce_change(&self) -> BoxFuture<'static, ()> {
+        Box::pin(ready(()))
+    }
+
+    fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
+        Box::pin(ready(()))
+    }
+
+    fn begin_commit(&self) -> Box<dyn Send> {
+        Box::new(())
+    }
+
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        Box::pin(ready(()))
+    }
+}
+
+impl VersionGates for Unavailable {
+    fn is_upgraded(&self) -> bool {
+        true
+    }
+
+    fn has_extended_catalog(&self) -> bool {
+        self.is_upgraded()
+    }
+
+    fn has_data_models(&self) -> bool {
+        self.has_extended_catalog()
+    }
+}
+
+impl AccessControl for Unavailable {
+    fn authority(&self) -> Arc<Authority> {
+        self.authority.clone()
+    }
+
+    fn change_role(&self, _change: RoleChange) -> BoxFuture<'static, Result<()>> {
+        Box::pin(ready(Err(SqlError::unsupported("users and roles"))))
+    }
+
+    /// It can change nothing. The calling statement is audited by its own session.
+    fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
+}
+
+impl ClusterSessions for Unavailable {}
+
+impl Resources for Unavailable {}
+
+impl Runtime for Unavailable {
+    fn sleep(&self, _: u64) -> BoxFuture<'static, ()> {
+        Box::pin(ready(()))
+    }
+
+    fn now(&self) -> i64 {
+        self.now
+    }
+
+    fn random(&self) -> u64 {
+        self.seed.fetch_add(1, Ordering::Relaxed)
+    }
+}
+
+pub(super) struct NoStore;
+
+impl Store for NoStore {
+    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(ready(Ok(())))
+    }
+    fn sees_one_moment(&self) -> bool {
+        false
+    }
+    fn amend(&mut self, _: Amendment) -> BoxFuture<'_, Result<()>> {
+        Box::pin(ready(Ok(())))
+    }
+    fn try_lock<'a>(
+        &'a mut self,
+        _: &'a Arc<str>,
+        _: &'a [Bytes],
+        _: Lock,
+        _: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        refuse()
+    }
+    fn written(&mut self, _: Range) -> BoxFuture<'_, Result<Page>> {
+        refuse()
+    }
+    fn get<'a>(&'a mut self, _: &'a Arc<str>, _: Bytes, _: Reading) -> BoxFuture<'a, Result<Option<Bytes>>> {
+        refuse()
+    }
+    fn get_all<'a>(
+        &'a mut self,
+        _: &'a Arc<str>,
+        _: Vec<Bytes>,
+        _: Reading,
+    ) -> BoxFuture<'a, Result<Values>> {
+        refuse()
+    }
+    fn scan(&mut self, _: Range) -> BoxFuture<'_, Result<Page>> {
+        refuse()
+    }
+    fn scan_reverse(&mut self, _: Range) -> BoxFuture<'_, Result<Page>> {
+        refuse()
+    }
+    fn write_all(&mut self, _: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+        refuse()
+    }
+    fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+        refuse()
+    }
+    fn abort(self: Box<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(ready(()))
+    }
+}

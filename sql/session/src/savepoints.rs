@@ -1,0 +1,124 @@
+//! Savepoints, and the subtransactions of exception handlers.
+
+use super::control::done;
+use super::{Answer, Session, Settings};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_catalog::store::Amendment;
+use trandb_sql_ddl::Keyspaces;
+use trandb_sql_exec::kv::Store;
+use trandb_sql_types::error::{Result, SqlError, state};
+
+/// A place in a transaction to go back to.
+pub(super) struct Savepoint {
+    /// Empty for a block with exception handlers.
+    name: String,
+    written_by: Arc<Catalog>,
+    catalog: Arc<Catalog>,
+    has_new_catalog: bool,
+    changed: Arc<BTreeSet<ObjectId>>,
+    keyspaces: Keyspaces,
+    unfilled: usize,
+    wanted: (usize, usize),
+    deferred: trandb_sql_catalog::deferred::DeferredMark,
+    cursors_opened: u64,
+    read_only: bool,
+    settings: Settings,
+    kept_settings: Settings,
+}
+
+impl Session {
+    fn find_savepoint(&mut self, name: &str, command: &str) -> Result<usize> {
+        let at = self.explicit(command)?.savepoints.iter().rposition(|savepoint| savepoint.name == name);
+        at.ok_or_else(|| {
+            SqlError::new(state::INVALID_SAVEPOINT, format!("savepoint \"{name}\" does not exist"))
+        })
+    }
+
+    pub(super) async fn savepoint(&mut self, name: &str) -> Result<Answer> {
+        self.statement_catalog().await?;
+        self.explicit("SAVEPOINT")?;
+        self.push_savepoint(name.to_owned()).await?;
+        done("SAVEPOINT")
+    }
+
+    pub(super) async fn release(&mut self, name: &str) -> Result<Answer> {
+        self.statement_catalog().await?;
+        let at = self.find_savepoint(name, "RELEASE SAVEPOINT")?;
+        self.release_savepoint(at).await?;
+        done("RELEASE")
+    }
+
+    pub(super) async fn back_to(&mut self, name: &str) -> Result<Answer> {
+        let at = self.find_savepoint(name, "ROLLBACK TO SAVEPOINT")?;
+        self.roll_back_to(at).await?;
+        self.is_failed = false;
+        done("ROLLBACK")
+    }
+
+    /// Returns its position. Buffered writes are flushed first, so their errors occur outside of it.
+    pub(super) async fn push_savepoint(&mut self, name: String) -> Result<usize> {
+        let (settings, cursors_opened) = (self.settings.clone(), self.cursors_opened);
+        let open = self.transaction();
+        open.store.amend(Amendment::Savepoints(open.savepoints.len() + 1)).await?;
+        open.savepoints.push(Savepoint {
+            name,
+            cursors_opened,
+            written_by: open.written_by.clone(),
+            catalog: open.catalog.clone(),
+            has_new_catalog: open.has_new_catalog,
+            changed: open.changed.clone(),
+            unfilled: open.unfilled.len(),
+            wanted: open.wanted.mark(),
+            deferred: open.deferred.mark(),
+            read_only: open.begin.read_only,
+            keyspaces: open.keyspaces.clone(),
+            settings,
+            kept_settings: open.kept_settings.clone(),
+        });
+        Ok(open.savepoints.len() - 1)
+    }
+
+    pub(super) async fn release_savepoint(&mut self, at: usize) -> Result<()> {
+        let open = self.transaction();
+        open.store.amend(Amendment::Savepoints(at)).await?;
+        open.begin.read_only = open.savepoints[at].read_only;
+        open.savepoints.truncate(at);
+        Ok(())
+    }
+
+    /// Rolls back to a savepoint and releases it. False if the transaction is lost.
+    pub(super) async fn abandon_savepoint(&mut self, at: usize) -> bool {
+        self.roll_back_to(at).await.is_ok() && self.release_savepoint(at).await.is_ok()
+    }
+
+    async fn roll_back_to(&mut self, at: usize) -> Result<()> {
+        let open = self.transaction();
+        let savepoint = &open.savepoints[at];
+        open.store.amend(Amendment::RollBack).await?;
+        if at + 1 < open.savepoints.len() {
+            open.store.amend(Amendment::Savepoints(at + 1)).await?;
+            open.store.amend(Amendment::RollBack).await?;
+        }
+        open.written_by = savepoint.written_by.clone();
+        open.catalog = savepoint.catalog.clone();
+        open.has_new_catalog = savepoint.has_new_catalog;
+        open.changed = savepoint.changed.clone();
+        open.unfilled.truncate(savepoint.unfilled);
+        open.wanted.back_to(savepoint.wanted);
+        open.deferred.back_to(&savepoint.deferred);
+        open.begin.read_only = savepoint.read_only;
+        open.keyspaces.back_to(&savepoint.keyspaces);
+        open.kept_settings = savepoint.kept_settings.clone();
+        let (settings, cursors_opened) = (savepoint.settings.clone(), savepoint.cursors_opened);
+        open.savepoints.truncate(at + 1);
+        self.has_new_settings |= self.settings.all() != settings.all();
+        self.settings = settings;
+        self.follow_zone();
+        // A failed expression may have left pending settings and notifications there.
+        self.routines.environments.clear();
+        self.cursors.retain(|_, cursor| cursor.number < cursors_opened);
+        Ok(())
+    }
+}

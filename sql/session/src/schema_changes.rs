@@ -1,0 +1,216 @@
+//! Schema changes and the transactions that are open meanwhile.
+//!
+//! ```text
+//! changer:  commit the change ─▶ expire all catalog copies ─▶ wait for running commits ─▶ fill indexes, check rows
+//! writer:   before each statement and before its commit, bring its own rows up to the newest catalog
+//! ```
+//!
+//! So each row is either committed before the changer looks, or written by the new definition. A writer's commit carries a [`Lease`], so the
+//! changer need not hear from its node.
+
+use super::Session;
+use super::migration::{is_replaced, replaced, replaced_since};
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, Either, select};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use trandb_sql_catalog::catalog::{Catalog, Index, Object, TEMPORARY, Table};
+use trandb_sql_catalog::index::markers;
+use trandb_sql_catalog::store::{Amendment, Begin, Lease, Put};
+use trandb_sql_exec::exec::dml::catch_up;
+use trandb_sql_exec::kv::{Database, Store, repeat_if_unknown};
+use trandb_sql_types::error::{Result, SqlError};
+
+/// How often a waiting schema change looks for a cancellation, in microseconds.
+const LOOK_MICROS: u64 = 200_000;
+
+/// The indexes of a table that a later definition lacks.
+fn dropped<'a>(table: &'a Table, later: &'a Table) -> impl Iterator<Item = &'a Index> {
+    table.indexes.iter().filter(|index| later.indexes.iter().all(|other| other.id != index.id))
+}
+
+/// Whether the rows that were written to these keyspaces under `then` can be committed unchanged under `now`, apart from automatic indexes.
+fn rows_agree(then: &Catalog, written: &BTreeSet<Arc<str>>, now: &Catalog) -> bool {
+    let agrees = |table: &Arc<Table>| {
+        // A table that was dropped refuses the commit by itself.
+        let Some(later) = now.table(table.id) else { return true };
+        let references = |catalog: &Catalog, table: &Table| -> BTreeSet<_> {
+            catalog
+                .references_to(table.id)
+                .iter()
+                .chain(&catalog.references_through_ancestors(table))
+                .map(|(_, key)| key.id)
+                .collect()
+        };
+        !is_replaced(table, later, then, now)
+            && !now.has_new_triggers(later, then)
+            && table.writes_as_declared(later)
+            && now.aggregates_not_in(then, table.id).next().is_none()
+            && then.access.lockers.contains_key(&table.id) == now.access.lockers.contains_key(&table.id)
+            && references(now, later).is_subset(&references(then, table))
+    };
+    then.version == now.version
+        || then.tables().filter(|table| written.contains(&table.rows.keyspace)).all(agrees)
+}
+
+/// Marks as incomplete the automatic indexes that were started during a commit. The commit is decided later, so a snapshot with its rows
+/// includes the markers.
+async fn abandon_missed_indexes(
+    database: &dyn Database,
+    then: &Catalog,
+    written: &BTreeSet<Arc<str>>,
+    now: &Catalog,
+) -> Result<()> {
+    let mut puts = Vec::new();
+    for table in then.tables().filter(|table| written.contains(&table.rows.keyspace)) {
+        let indexes = now.table(table.id).into_iter().flat_map(|later| later.automatic_indexes());
+        puts.extend(indexes.filter(|index| !table.maintains(index)).map(|index| Put {
+            keyspace: index.keyspace.clone(),
+            key: markers::of_transaction(database.random()),
+            value: Some(Bytes::new()),
+            is_new: false,
+        }));
+    }
+    if puts.is_empty() {
+        return Ok(());
+    }
+    repeat_if_unknown(|| async {
+        let mut store = database.begin(Begin::default()).await?;
+        store.write_all(puts.clone()).await?;
+        store.commit().await
+    })
+    .await
+}
+
+impl Session {
+    /// The catalog for the next statement. The rows that the transaction has written agree with it afterwards.
+    pub(super) async fn statement_catalog(&mut self) -> Result<Arc<Catalog>> {
+        // An enclosing statement goes on writing by its catalog.
+        if self.nesting.is_catalog_fixed {
+            return self.catalog(false).await;
+        }
+        if self.locks.are_held() {
+            Box::pin(self.locks.verify(&*self.shared.database)).await?;
+        }
+        self.follow_other_changes().await?;
+        let catalog = self.catalog(false).await?;
+        if self.open.as_ref().is_some_and(|open| !open.has_new_catalog) {
+            self.follow(&catalog).await?;
+        }
+        Ok(catalog)
+    }
+
+    /// Brings the transaction's rows up to a catalog that others have committed.
+    ///
+    /// # Errors
+    /// Those of new constraints. `40001` if a table that it has written to was emptied or rewritten.
+    pub(super) async fn follow(&mut self, now: &Arc<Catalog>) -> Result<()> {
+        let Some(open) = self.open.as_mut().filter(|open| open.written_by.version < now.version) else {
+            return Ok(());
+        };
+        let then = std::mem::replace(&mut open.written_by, now.clone());
+        let is_written =
+            |table: &&Arc<Table>| table.schema != TEMPORARY && open.store.has_written(&table.rows.keyspace);
+        // A table that was dropped refuses the commit by itself.
+        let tables: Vec<_> = then
+            .tables()
+            .filter(is_written)
+            .filter_map(|table| Some((table, now.table(table.id)?)))
+            .collect();
+        for (table, later) in &tables {
+            if is_replaced(table, later, &then, now) {
+                return Err(replaced(&table.name));
+            }
+            for index in dropped(table, later) {
+                open.store.amend(Amendment::Discard(index.keyspace.clone())).await?;
+            }
+        }
+        for (table, later) in tables {
+            Box::pin(async {
+                let usable = self.without_later_indexes(now).unwrap_or_else(|| now.clone());
+                let environment = self.environment(usable);
+                catch_up(&then, table, later, &mut self.exec(&environment, &[])).await
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Brings the written rows up to the node's catalog, and gives the commit a lease on that catalog.
+    pub(super) async fn lease_catalog(&mut self) -> Result<()> {
+        let (catalog, verified_at) = self.shared.verified_catalog(false).await?;
+        let now = self.temporary.with(self.shared.of_database(catalog, self.database.as_ref()));
+        match self.open.as_ref().is_some_and(|open| open.has_new_catalog) {
+            true => Box::pin(self.rebase(&now)).await?,
+            false => self.follow(&now).await?,
+        }
+
+        // A schema change has locked the catalog's version by now.
+        let Some(open) = self.open.as_mut().filter(|open| !open.changes_schema()) else { return Ok(()) };
+        let (shared, locks, database) = (self.shared.clone(), self.locks.clone(), self.database.clone());
+        let commit =
+            Arc::new((shared, locks, database, open.written_by.clone(), open.store.written_keyspaces()));
+        let renew = move || {
+            let commit = commit.clone();
+            Box::pin(async move {
+                let (shared, locks, database, then, written) = &*commit;
+                let (now, at) = shared.verified_catalog(true).await?;
+                locks.require_held(&*shared.database).await?;
+                let now = shared.of_database(now, database.as_ref());
+                if !rows_agree(then, written, &now) {
+                    return Ok(None);
+                }
+                abandon_missed_indexes(&*shared.database, then, written, &now).await?;
+                Ok(Some(at))
+            }) as BoxFuture<'static, Result<Option<u64>>>
+        };
+        open.store.set_lease(Lease { verified_at, renew: Arc::new(renew) });
+        Ok(())
+    }
+
+    /// For a transaction that sees one moment: the catalog without the indexes that were not filled at that moment. None if there are no such indexes.
+    pub(super) fn without_later_indexes(&mut self, catalog: &Arc<Catalog>) -> Option<Arc<Catalog>> {
+        let open =
+            self.open.as_mut().filter(|open| open.store.sees_one_moment() && open.begin.once.is_none())?;
+        let first = open.first_catalog.get_or_insert_with(|| catalog.clone());
+        if first.version == catalog.version {
+            return None;
+        }
+        // Its own changes come after those that it has followed.
+        let committed = if open.has_new_catalog { &open.written_by } else { catalog };
+        replaced_since(first, committed).for_each(|table| open.store.refuse(table));
+
+        let mut usable: Option<Catalog> = None;
+        for table in catalog.tables().filter(|table| table.schema != TEMPORARY) {
+            let Some(known) = first.table(table.id).map(|then| &then.indexes) else { continue };
+            let is_late =
+                |index: &Index| !known.iter().any(|known| known.id == index.id && !known.is_building);
+            if table.indexes.iter().any(is_late) {
+                let mut table = (**table).clone();
+                table.indexes.iter_mut().for_each(|index| index.is_building |= is_late(index));
+                usable.get_or_insert_with(|| (**catalog).clone()).put(Object::Table(Arc::new(table)));
+            }
+        }
+        usable.map(Arc::new)
+    }
+
+    /// Waits until no transaction can commit by an older catalog any more.
+    ///
+    /// # Errors
+    /// `57014` if the statement is cancelled.
+    pub(super) async fn wait_for_writers(&self) -> Result<()> {
+        let database = &self.shared.database;
+        let mut commits = database.wait_for_commits();
+        while let Either::Right(_) = select(&mut commits, database.sleep(LOOK_MICROS)).await {
+            self.go_on().await?;
+        }
+        Ok(())
+    }
+
+    /// Between two steps of long work: ends it if the statement is cancelled, and keeps the session's locks alive.
+    pub(super) async fn go_on(&self) -> Result<()> {
+        self.locks.stay().await;
+        if self.is_cancelled.load(Ordering::Relaxed) { Err(SqlError::canceled()) } else { Ok(()) }
+    }
+}

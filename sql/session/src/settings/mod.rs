@@ -1,0 +1,352 @@
+//! Settings of a session: those that clients ask for or set, and whose meaning is known here. Others are refused by name.
+
+mod definitions;
+
+pub(super) use definitions::quantity_of;
+
+use super::Session;
+use definitions::{Definition, MESSAGE_LEVELS, REPORTED};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use trandb_sql_catalog::store::Isolation;
+use trandb_sql_expr::functions::names::parse_name;
+use trandb_sql_planner::optimize::{RuleSet, rule_names};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::text_search::configuration_oid;
+use trandb_sql_types::value::zone::Zone;
+use trandb_sql_types::value::{DateOrder, Interval, OutputStyle, Value, from_text, to_text};
+
+/// The module tells more.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    all: Arc<BTreeMap<String, String>>,
+    /// The values that `RESET` restores: the built-in ones, and those that the client gave at startup.
+    defaults: Arc<BTreeMap<String, String>>,
+    known: Arc<Known>,
+}
+
+/// What each statement has to know of the settings, so that it need not read them.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Known {
+    pub(crate) session_user: String,
+    /// Outside of functions with `SECURITY DEFINER`.
+    pub(crate) current_user: String,
+    /// False if a query that a policy would filter is to fail instead.
+    pub(crate) row_security: bool,
+    /// Of transactions that do not say it themselves.
+    pub isolation: Isolation,
+    /// Whether these write nothing.
+    pub is_read_only: bool,
+    /// Statements that take longer end.
+    pub statement_timeout: Option<Duration>,
+    /// Open transactions whose client does nothing for longer end.
+    pub idle_timeout: Option<Duration>,
+    /// Statements that take longer stand in the log.
+    pub slow_after: Option<Duration>,
+    /// Schemas that are looked through.
+    pub path: Arc<[String]>,
+    /// The time zone's name.
+    pub zone: String,
+    /// The client sends and receives text in LATIN1 rather than UTF-8.
+    pub is_latin1: bool,
+    /// The field order of dates in input.
+    pub date_order: DateOrder,
+    /// The formats of values in results.
+    pub style: OutputStyle,
+    /// Transactions see what was there then.
+    pub as_of: Option<AsOf>,
+    /// Optimizer rules that do not run.
+    pub(crate) disabled_rules: RuleSet,
+}
+
+/// A time, or how long ago it was.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum AsOf {
+    /// Microseconds since 2000.
+    Time(i64),
+    /// Microseconds.
+    Ago(i64),
+}
+
+impl AsOf {
+    fn parse(text: &str) -> Option<Self> {
+        if let Some(span) = text.trim().strip_prefix('-') {
+            return Interval::parse(span).map(|span| Self::Ago(span.length() as i64));
+        }
+        match from_text(text, Type::Timestamptz) {
+            Ok(Value::Timestamp(time)) => Some(Self::Time(time)),
+            _ => None,
+        }
+    }
+
+    /// When that is, if it is `now`.
+    pub fn at(self, now: i64) -> i64 {
+        match self {
+            Self::Time(time) => time,
+            Self::Ago(span) => now.saturating_sub(span),
+        }
+    }
+}
+
+fn parse_path(text: &str, user: &str) -> Arc<[String]> {
+    let names =
+        text.split(',').filter(|name| !name.trim().is_empty()).filter_map(|name| parse_name(name).ok());
+    names.map(|name| if name.name == "$user" { user.to_owned() } else { name.name }).collect()
+}
+
+impl Known {
+    fn of(all: &BTreeMap<String, String>) -> Self {
+        let text = |name: &str| all.get(name).map_or("", String::as_str);
+        let time = |name: &str| text(name).parse().ok().map(Duration::from_millis);
+        let current_user = text(if text("role") == "none" { "session_authorization" } else { "role" });
+        Self {
+            session_user: text("session_authorization").to_owned(),
+            current_user: current_user.to_owned(),
+            row_security: text("row_security") == "on",
+            isolation: match text("default_transaction_isolation") {
+                "serializable" => Isolation::Serializable,
+                "repeatable read" => Isolation::RepeatableRead,
+                "read uncommitted" => Isolation::ReadUncommitted,
+                _ => Isolation::ReadCommitted,
+            },
+            is_read_only: text("default_transaction_read_only") == "on",
+            statement_timeout: time("statement_timeout").filter(|limit| !limit.is_zero()),
+            idle_timeout: time("idle_in_transaction_session_timeout").filter(|limit| !limit.is_zero()),
+            slow_after: time("log_min_duration_statement"),
+            path: parse_path(text("search_path"), current_user),
+            zone: text("timezone").to_owned(),
+            is_latin1: text("client_encoding") == "LATIN1",
+            date_order: DateOrder::Mdy.of_style(text("datestyle")).unwrap_or_default(),
+            style: OutputStyle::of_settings(all),
+            as_of: Some(text("trandb.as_of")).filter(|text| !text.is_empty()).and_then(AsOf::parse),
+            disabled_rules: RuleSet::parse(text("trandb.disabled_rules")).unwrap_or_default(),
+        }
+    }
+}
+
+impl Settings {
+    /// Those of a new session.
+    pub fn new(user: &str) -> Self {
+        let all = definitions::all().map(|(name, value, _)| (name.to_lowercase(), (*value).to_owned()));
+        let mut all: BTreeMap<String, String> = all.collect();
+        all.insert("session_authorization".to_owned(), user.to_owned());
+        let (known, all) = (Arc::new(Known::of(&all)), Arc::new(all));
+        Self { known, defaults: all.clone(), all }
+    }
+
+    /// Restores all defaults, except those of the session's roles.
+    pub(super) fn reset_all(&mut self) {
+        let old = std::mem::replace(&mut self.all, self.defaults.clone());
+        self.take_identity(&old);
+    }
+
+    /// Undoes `SET ROLE` and `SET SESSION AUTHORIZATION`.
+    pub(super) fn reset_identity(&mut self) {
+        self.take_identity(&self.defaults.clone());
+    }
+
+    fn take_identity(&mut self, from: &BTreeMap<String, String>) {
+        let entries =
+            ["role", "session_authorization"].into_iter().filter_map(|name| from.get_key_value(name));
+        self.change(|all| all.extend(entries.map(|(name, value)| (name.clone(), value.clone()))));
+    }
+
+    /// The search path, with `$user` standing for this role.
+    pub(super) fn path_for(&self, user: &str) -> Arc<[String]> {
+        parse_path(self.get("search_path").unwrap_or_default(), user)
+    }
+
+    /// Whether `client_min_messages` lets notices of this severity through.
+    pub fn shows_messages_of(&self, severity: &str) -> bool {
+        let rank = |name: &str| MESSAGE_LEVELS.iter().position(|level| level.eq_ignore_ascii_case(name));
+        severity == "INFO" || rank(severity) >= self.get("client_min_messages").and_then(rank)
+    }
+
+    /// What each statement has to know.
+    pub fn known(&self) -> &Known {
+        &self.known
+    }
+
+    fn change(&mut self, change: impl FnOnce(&mut BTreeMap<String, String>)) {
+        change(Arc::make_mut(&mut self.all));
+        self.known = Arc::new(Known::of(&self.all));
+    }
+
+    /// Sets `is_superuser`, and returns whether that changed it.
+    pub(super) fn set_superuser(&mut self, is_superuser: bool) -> bool {
+        let value = if is_superuser { "on" } else { "off" };
+        let differs = self.all.get("is_superuser").is_none_or(|old| old != value);
+        if differs {
+            self.change(|all| drop(all.insert("is_superuser".to_owned(), value.to_owned())));
+        }
+        differs
+    }
+
+    /// Whether the client has changed a setting since startup.
+    pub(super) fn differ_from_defaults(&self) -> bool {
+        let differs = |(name, value): (&String, &String)| {
+            name != "is_superuser" && self.defaults.get(name).map_or("", String::as_str) != value
+        };
+        !Arc::ptr_eq(&self.all, &self.defaults) && self.all.iter().any(differs)
+    }
+
+    /// All of them.
+    pub fn all(&self) -> &Arc<BTreeMap<String, String>> {
+        &self.all
+    }
+
+    /// Those that clients are told of.
+    pub fn told(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        REPORTED.iter().filter_map(|name| Some((*name, self.get(name)?)))
+    }
+
+    /// The value of that name.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.all.get(&name.to_lowercase()).map(String::as_str)
+    }
+
+    /// Gives a setting another value; none: its default. Answers whether clients are told.
+    ///
+    /// # Errors
+    /// `42704` for an unknown name, `22023` for a value that it cannot have.
+    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<bool> {
+        let defaults = self.defaults.clone();
+        let value = value.or_else(|| defaults.get(&name.to_lowercase()).map(String::as_str));
+        let Some(definition @ &(name, default, _)) =
+            definitions::all().find(|(known, ..)| known.eq_ignore_ascii_case(name))
+        else {
+            // Names with a dot belong to applications.
+            if name.contains('.') {
+                self.change(|all| {
+                    drop(all.insert(name.to_lowercase(), value.unwrap_or_default().to_owned()))
+                });
+                return Ok(false);
+            }
+            return Err(SqlError::new(
+                state::UNDEFINED_OBJECT,
+                format!("unrecognized configuration parameter \"{name}\""),
+            ));
+        };
+        if name == "is_superuser" {
+            return if value == self.get(name) {
+                Ok(false)
+            } else {
+                Err(SqlError::unsupported(format!("changing {name}")))
+            };
+        }
+
+        let value = value.unwrap_or(default);
+        let stored = self.parse(definition, value).map_err(|hint| {
+            SqlError::new(
+                state::INVALID_PARAMETER_VALUE,
+                format!("invalid value for parameter \"{name}\": \"{value}\""),
+            )
+            .hint(hint)
+        })?;
+        self.change(|all| {
+            all.insert(name.to_lowercase(), stored);
+            if name == "session_authorization" {
+                all.insert("role".to_owned(), "none".to_owned());
+            }
+        });
+        Ok(REPORTED.contains(&name))
+    }
+
+    /// The text to store, or a hint about the valid values.
+    fn parse(&self, &(name, default, values): &Definition, value: &str) -> Result<String, String> {
+        Ok(match name {
+            "DateStyle" => self
+                .known
+                .style
+                .date_style(self.known.date_order, value)
+                .ok_or("Specify ISO, SQL, Postgres or German, and MDY, DMY or YMD.")?,
+            // Drivers write it in many ways.
+            "client_encoding" => {
+                match &*value.replace(|sign: char| !sign.is_alphanumeric(), "").to_lowercase() {
+                    "utf8" | "unicode" => "UTF8".to_owned(),
+                    "sqlascii" => "SQL_ASCII".to_owned(),
+                    "latin1" | "iso88591" => "LATIN1".to_owned(),
+                    _ => return Err("Available values: UTF8, SQL_ASCII, LATIN1.".to_owned()),
+                }
+            }
+            "TimeZone" => {
+                match zone_of(value).ok_or("SELECT name FROM pg_timezone_names shows all time zones.")? {
+                    Zone::Named(name, _) => name.to_string(),
+                    Zone::Fixed(_) => value.to_owned(),
+                }
+            }
+            "default_text_search_config" => {
+                configuration_oid(value)
+                    .map_err(|_| "SELECT cfgname FROM pg_ts_config shows all configurations.")?;
+                format!("pg_catalog.{}", value.to_lowercase().trim_start_matches("pg_catalog."))
+            }
+            "log_min_duration_statement" if value == "-1" => value.to_owned(),
+            "trandb.disabled_rules" if RuleSet::parse(value).is_none() => {
+                return Err(format!(
+                    "Available values: all, or a list of {}.",
+                    rule_names().collect::<Vec<_>>().join(", ")
+                ));
+            }
+            "trandb.as_of" if !value.is_empty() => match AsOf::parse(value)
+                .ok_or("Specify a timestamp, or a negative interval such as '-10 min'.")?
+            {
+                // Whatever zone the session goes by later.
+                AsOf::Time(time) => to_text(&Value::Timestamp(time), Type::Timestamptz),
+                AsOf::Ago(_) => value.to_owned(),
+            },
+            _ => values.parse(value, default)?,
+        })
+    }
+}
+
+impl Session {
+    /// Makes the current settings those that `RESET` restores.
+    pub fn keep_settings_as_defaults(&mut self) {
+        self.settings.defaults = self.settings.all.clone();
+    }
+
+    /// Restores the settings from before a transaction that was rolled back.
+    pub fn restore_settings(&mut self, settings: Settings) {
+        self.settings = settings;
+        self.has_new_settings = true;
+        self.follow_zone();
+    }
+}
+
+/// A zone as a setting names it. A number alone counts to the east.
+pub(super) fn zone_of(value: &str) -> Option<Zone> {
+    match value.trim().parse::<f64>() {
+        Ok(hours) if hours.abs() <= 15.0 => Some(Zone::Fixed((hours * 3600.0) as i32)),
+        _ => Zone::named(value),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_means_nothing_is_refused_by_name() {
+        let mut settings = Settings::new("ada");
+        assert_eq!(settings.set("nonsense", Some("1")).expect_err("unknown").state(), "42704");
+        assert_eq!(settings.set("timezone", Some("Nowhere/Else")).expect_err("unknown").state(), "22023");
+        assert_eq!(settings.set("timezone", Some("europe/berlin")), Ok(true));
+        assert_eq!(settings.get("TimeZone"), Some("Europe/Berlin"));
+        assert_eq!(
+            settings.set("client_encoding", Some("EUC_JP")).expect_err("unsupported").state(),
+            "22023"
+        );
+        assert_eq!(settings.set("client_encoding", Some("'utf-8'")), Ok(true));
+        assert_eq!(settings.set("statement_timeout", Some("2s")), Ok(false));
+        assert_eq!(settings.set("trandb.as_of", Some("soon")).expect_err("is no time").state(), "22023");
+        settings.set("trandb.as_of", Some("-10 min")).expect("is a time");
+        assert_eq!(settings.known().as_of.map(|as_of| as_of.at(601_000_000)), Some(1_000_000));
+        assert_eq!(settings.known().statement_timeout, Some(Duration::from_secs(2)));
+        settings.set("search_path", Some("\"$user\", Shop, public")).expect("is a path");
+        assert_eq!(settings.known().path[..], ["ada", "shop", "public"]);
+        settings.set("search_path", None).expect("has a first value");
+        assert_eq!(settings.known().path[..], ["ada", "public"]);
+    }
+}

@@ -1,0 +1,168 @@
+//! What sessions of a node share.
+
+use futures_util::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY, Table, is_due};
+use trandb_sql_catalog::statistics::{Builds, Statements};
+use trandb_sql_catalog::store::{Begin, Once};
+use trandb_sql_exec::kv::Database;
+use trandb_sql_exec::kv::catalog::{load, read_version};
+use trandb_sql_exec::sequences::Sequences;
+use trandb_sql_types::error::Result;
+
+/// How often a table is looked at that changes all the time, in microseconds.
+const LOOKED_AT_ONCE_IN: i64 = 60_000_000;
+
+/// When a copy of the catalog was last found to be current.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Verified {
+    /// The copy may be used during this [`Database::catalog_epoch`].
+    epoch: u64,
+    /// The cluster's timestamp.
+    at: u64,
+}
+
+/// What all sessions of a node share.
+#[derive(Default)]
+pub struct OfNode {
+    /// The node's copy of the catalog.
+    catalog: Mutex<CatalogCopy>,
+    /// The same as other databases than the first have it.
+    pub(super) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
+    sequences: Arc<Sequences>,
+    pub(super) orphans: super::orphans::Orphans,
+    /// What statements have cost.
+    pub statements: Arc<Statements>,
+    /// The progress of the automatic indexes that this node fills.
+    pub(super) backfills: super::advisor::Backfills,
+    /// Indexes that are being built.
+    pub(super) builds: Arc<Builds>,
+    /// Rows that were changed since somebody looked at their table, or tried, and when that was.
+    changed: Mutex<BTreeMap<ObjectId, (u64, Option<i64>)>>,
+    /// A table that somebody should look at; zero: none.
+    due: AtomicU32,
+    is_looking: AtomicBool,
+}
+
+impl OfNode {
+    /// So many rows of a table have changed.
+    pub(super) fn note_changes(&self, table: &Table, count: u64, now: i64) {
+        if count == 0 || table.schema == TEMPORARY {
+            return;
+        }
+        let mut all = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
+        let (changed, looked) = all.entry(table.id).or_default();
+        *changed += count;
+        if looked.is_none_or(|looked| now - looked >= LOOKED_AT_ONCE_IN) && is_due(table, *changed) {
+            (*changed, *looked) = (0, Some(now));
+            self.due.store(table.id, Ordering::Relaxed);
+        }
+    }
+
+    /// The table that somebody should look at now. Nobody else gets one until [`Self::looked`] is called.
+    pub(super) fn table_to_look_at(&self) -> Option<ObjectId> {
+        if self.due.load(Ordering::Relaxed) == 0 || self.is_looking.swap(true, Ordering::Relaxed) {
+            return None;
+        }
+        Some(self.due.swap(0, Ordering::Relaxed))
+    }
+
+    pub(super) fn looked(&self) {
+        self.is_looking.store(false, Ordering::Relaxed);
+    }
+}
+
+/// What the sessions of one user share.
+pub struct Shared {
+    /// The cluster.
+    pub database: Arc<dyn Database>,
+    /// The node's sequences.
+    pub sequences: Arc<Sequences>,
+    /// Bytes that one statement may gather.
+    pub statement_bytes_max: usize,
+    /// What those of other users share, too.
+    pub of_node: Arc<OfNode>,
+    /// When to look next for indexes whose builder has died.
+    pub(super) builds_due: AtomicI64,
+}
+
+impl Shared {
+    /// With what all users of the node share.
+    pub fn new(database: Arc<dyn Database>, of_node: Arc<OfNode>, statement_bytes_max: usize) -> Self {
+        Self {
+            database,
+            sequences: of_node.sequences.clone(),
+            statement_bytes_max,
+            of_node,
+            builds_due: AtomicI64::new(0),
+        }
+    }
+
+    pub(super) fn copy(&self) -> MutexGuard<'_, CatalogCopy> {
+        self.of_node.catalog.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// All objects; with `now`, as of this moment.
+    ///
+    /// # Errors
+    /// Those of the database.
+    pub fn catalog(&self, now: bool) -> BoxFuture<'_, Result<Arc<Catalog>>> {
+        Box::pin(async move { Ok(self.verified_catalog(now).await?.0) })
+    }
+
+    /// The same, with a timestamp of the cluster at which it was current.
+    pub(super) async fn verified_catalog(&self, now: bool) -> Result<(Arc<Catalog>, u64)> {
+        let epoch = self.database.catalog_epoch();
+        let CatalogCopy(known, verified) = self.copy().clone();
+        if let Some(verified) = verified.filter(|verified| !now && verified.epoch == epoch) {
+            return Ok((known, verified.at));
+        }
+
+        let mut store = self
+            .database
+            .begin(Begin { read_only: true, once: Some(Once::More), ..Begin::default() })
+            .await?;
+        let found = match read_version(&mut *store).await {
+            Ok(version) if version == known.version => Ok(known),
+            Ok(_) => Box::pin(load(&mut *store, &known)).await.map(Arc::new),
+            Err(error) => Err(error),
+        };
+        let at = store.read_at();
+        store.abort().await;
+        let found = found?;
+
+        let mut copy = self.copy();
+        // Somebody else may have brought a newer one meanwhile.
+        if found.version >= copy.0.version {
+            *copy = CatalogCopy(found.clone(), Some(Verified { epoch, at }));
+        }
+        Ok((found, at))
+    }
+
+    /// A session of this node has changed the catalog. Another node may have changed it since, so the next use checks the version.
+    pub fn changed(&self, catalog: Arc<Catalog>) {
+        let catalog = if catalog.database.is_some() { Arc::new(catalog.of_database(None)) } else { catalog };
+        let mut copy = self.copy();
+        if catalog.version > copy.0.version {
+            *copy = CatalogCopy(catalog, None);
+        }
+    }
+}
+
+/// The node's copy of the catalog, and when it was last known to be current.
+#[derive(Debug, Clone)]
+pub(super) struct CatalogCopy(pub(super) Arc<Catalog>, Option<Verified>);
+
+impl Default for CatalogCopy {
+    fn default() -> Self {
+        Self(Arc::new(trandb_sql_exec::system::empty_catalog()), None)
+    }
+}
+
+impl trandb_sql_expr::functions::environment::Clock for Shared {
+    fn now(&self) -> i64 {
+        self.database.now()
+    }
+}

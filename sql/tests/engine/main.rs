@@ -1,0 +1,13 @@
+//! Tests of the whole SQL engine, on an in-memory database.
+
+mod dumps;
+mod generated;
+mod harness;
+mod layers;
+mod memory;
+mod models;
+mod plans;
+mod schema_changes;
+mod scripts;
+mod sessions;
+mod spilling;

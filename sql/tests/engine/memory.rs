@@ -1,0 +1,504 @@
+//! A database in memory for tests: transactions see one moment, and the second of two that write the same key is refused.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use trandb_sql::kv::{
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, Resources, Runtime,
+    Transactions, VersionGates,
+};
+use trandb_sql::kv::{Database, Scratch, Store};
+use trandb_sql::privileges::{Authority, RoleChange, Roles};
+use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
+use trandb_sql::store::{
+    Amendment, Begin, Lease, Lock, Notification, Page, Placement, Put, Range, Reading, Values,
+};
+use trandb_sql::{Result, SqlError, state};
+
+type Key = (Arc<str>, Bytes);
+
+/// Nodes that have a part of each table, as far as fragments are told.
+const NODES: usize = 3;
+
+const PARENTS_PER_PAGE: usize = 150;
+
+/// The results of fragments, as other nodes would return them.
+struct Brought(Vec<(Bytes, Count)>);
+
+impl Answers for Brought {
+    fn next(&mut self) -> BoxFuture<'_, Result<Option<Found>>> {
+        let next = self.0.pop().map(|(rows, count)| Ok(Found { rows: rows_from_bytes(&rows)?, count }));
+        ready(next.transpose())
+    }
+}
+
+#[derive(Default)]
+struct State {
+    values: Arc<BTreeMap<Key, Bytes>>,
+    changed: BTreeMap<Key, u64>,
+    numbers: BTreeMap<Bytes, i64>,
+    version: u64,
+    /// Every session is a superuser, as in a cluster without users.
+    roles: Roles,
+    authority: Option<Arc<Authority>>,
+    /// Runs during the next commit of a session, whose lease then expires.
+    during_commit: Option<Box<dyn FnOnce() + Send>>,
+}
+
+/// See the module.
+#[derive(Clone)]
+pub(crate) struct Memory {
+    state: Arc<Mutex<State>>,
+    time: Arc<AtomicU64>,
+    /// Fragments that it was given.
+    pub(crate) fragments: Arc<AtomicU64>,
+    /// The cluster has version 1.
+    is_old: bool,
+    /// The cluster has version 5.
+    lacks_extended_catalog: bool,
+    lacks_data_models: bool,
+}
+
+impl Default for Memory {
+    fn default() -> Self {
+        trandb_sql::register_extensions();
+        Self {
+            state: Arc::default(),
+            time: Arc::default(),
+            fragments: Arc::default(),
+            is_old: false,
+            lacks_extended_catalog: false,
+            lacks_data_models: false,
+        }
+    }
+}
+
+impl Memory {
+    /// The same data in a cluster of version 1.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn before_upgrade(&self) -> Self {
+        Self { is_old: true, ..self.clone() }
+    }
+
+    /// The same data in a cluster of version 5.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn at_version_5(&self) -> Self {
+        Self { lacks_extended_catalog: true, ..self.clone() }
+    }
+
+    /// The same data in a cluster of version 6.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn at_version_6(&self) -> Self {
+        Self { lacks_data_models: true, ..self.clone() }
+    }
+
+    /// The number of stored records that contain this text.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn records_with(&self, text: &str) -> usize {
+        self.state().values.values().filter(|value| String::from_utf8_lossy(value).contains(text)).count()
+    }
+
+    /// Delays the next commit of a session until `action` has run.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn during_next_commit(&self, action: impl FnOnce() + Send + 'static) {
+        self.state().during_commit = Some(Box::new(action));
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("nobody panics with it")
+    }
+}
+
+struct Txn {
+    memory: Memory,
+    begin: Begin,
+    snapshot: Arc<BTreeMap<Key, Bytes>>,
+    since: u64,
+    written: BTreeMap<Key, Option<Bytes>>,
+    checked: BTreeSet<Key>,
+    savepoints: Vec<BTreeMap<Key, Option<Bytes>>>,
+    lease: Option<Lease>,
+}
+
+impl Txn {
+    fn page(&self, range: &Range, limit: usize) -> Page {
+        let mut entries = self.entries(range, limit + 1, false);
+        let next = entries.get(limit).map(|(key, _)| key.clone());
+        entries.truncate(limit);
+        Page { entries, next }
+    }
+
+    fn read(&self, key: &Key) -> Option<Bytes> {
+        self.written.get(key).cloned().unwrap_or_else(|| self.snapshot.get(key).cloned())
+    }
+
+    /// The first or the last entries of a range.
+    fn entries(&self, range: &Range, limit: usize, is_reverse: bool) -> Vec<(Bytes, Bytes)> {
+        let start = (range.keyspace.clone(), range.start.clone());
+        let end = match &range.end {
+            Some(end) => (range.keyspace.clone(), end.clone()).max(start.clone()),
+            None => (format!("{}\0", range.keyspace).into(), Bytes::new()),
+        };
+        let committed = self.snapshot.range(&start..&end).filter(|(key, _)| !self.written.contains_key(key));
+        let own = self.written.range(&start..&end).filter_map(|(key, value)| Some((key, value.as_ref()?)));
+        let mut all: Vec<_> = match is_reverse {
+            true => committed.rev().take(limit).chain(own.rev().take(limit)).collect(),
+            false => committed.take(limit).chain(own.take(limit)).collect(),
+        };
+        all.sort_by(|left, right| if is_reverse { right.0.cmp(left.0) } else { left.0.cmp(right.0) });
+        all.into_iter().take(limit).map(|(key, value)| (key.1.clone(), value.clone())).collect()
+    }
+}
+
+fn ready<T: Send + 'static>(value: T) -> BoxFuture<'static, T> {
+    Box::pin(async move { value })
+}
+
+impl Store for Txn {
+    fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+        if !self.begin.isolation.sees_one_moment() {
+            self.snapshot = self.memory.state().values.clone();
+        }
+        ready(Ok(()))
+    }
+
+    fn sees_one_moment(&self) -> bool {
+        self.begin.isolation.sees_one_moment()
+    }
+
+    fn get<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        key: Bytes,
+        how: Reading,
+    ) -> BoxFuture<'a, Result<Option<Bytes>>> {
+        let key = (keyspace.clone(), key);
+        if how != Reading::Snapshot {
+            self.checked.insert(key.clone());
+        }
+        ready(Ok(self.read(&key)))
+    }
+
+    fn try_lock<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: &'a [Bytes],
+        _: Lock,
+        _: Duration,
+    ) -> BoxFuture<'a, Result<Option<Values>>> {
+        let newest = |key: &Bytes| {
+            let key = (keyspace.clone(), key.clone());
+            self.checked.insert(key.clone());
+            self.written.get(&key).cloned().unwrap_or_else(|| self.memory.state().values.get(&key).cloned())
+        };
+        ready(Ok(Some(keys.iter().map(newest).collect())))
+    }
+
+    fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
+        match amendment {
+            Amendment::Savepoints(count) => self.savepoints.resize(count, self.written.clone()),
+            Amendment::RollBack => self.written = self.savepoints.last().expect("there is one").clone(),
+            Amendment::Discard(keyspace) => self.written.retain(|key, _| key.0 != keyspace),
+            Amendment::Create(_)
+            | Amendment::Snapshot(_)
+            | Amendment::ExpectBulk
+            | Amendment::DoubleLimits
+            | Amendment::ForbidReferences(..)
+            | Amendment::ForbidWrites { .. } => {}
+        }
+        ready(Ok(()))
+    }
+
+    fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        let keys = self.written.keys().filter(|key| key.0 == range.keyspace);
+        ready(Ok(Page { entries: keys.map(|key| (key.1.clone(), Bytes::new())).collect(), next: None }))
+    }
+
+    fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        // Small pages, so that what goes on after one is tested as well.
+        ready(Ok(self.page(&range, range.limit.min(7))))
+    }
+
+    fn scan_reverse(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
+        let limit = range.limit.min(7);
+        let mut entries = self.entries(&range, limit + 1, true);
+        let next = entries.get(limit).map(|_| entries[limit - 1].0.clone());
+        entries.truncate(limit);
+        ready(Ok(Page { entries, next }))
+    }
+
+    /// Every fourth fragment is refused. A refused aggregate is followed by its scan's fragment, so alternating would refuse all aggregates.
+    fn send(
+        &mut self,
+        range: Range,
+        fragment: Arc<Fragment>,
+    ) -> BoxFuture<'_, Result<Option<Box<dyn Answers>>>> {
+        if self.memory.fragments.fetch_add(1, Ordering::Relaxed) % 4 == 3 {
+            return ready(Ok(None));
+        }
+        let entries = self.entries(&range, usize::MAX, false);
+        let run = |node: usize| {
+            let fragment = Fragment::from_bytes(&fragment.to_bytes()?)?;
+            let mut run = Run::new(Arc::new(fragment));
+            let share = entries.len().div_ceil(NODES);
+            let (mut own, mut rows) =
+                (entries.chunks(share.max(1)).nth(node).unwrap_or_default(), Vec::new());
+            while !own.is_empty() {
+                let page = Page { entries: own.to_vec(), next: None }.into();
+                let parents =
+                    run.parents_of(&page, PARENTS_PER_PAGE).map(|range| self.page(&range, range.limit));
+                let (found, next) = run.take(&page, &parents.unwrap_or_default().into())?;
+                rows.extend(found);
+                own = &own[next.map_or(own.len(), |next| own.partition_point(|(key, _)| *key < next))..];
+            }
+            rows.extend(run.groups());
+            Ok((rows_to_bytes(&rows), run.count()))
+        };
+        let brought: Result<Vec<_>> = (0..NODES).rev().map(run).collect();
+        ready(brought.map(|brought| Some(Box::new(Brought(brought)) as Box<dyn Answers>)))
+    }
+
+    fn get_all<'a>(
+        &'a mut self,
+        keyspace: &'a Arc<str>,
+        keys: Vec<Bytes>,
+        how: Reading,
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            let mut values = Vec::new();
+            for key in keys {
+                values.push(self.get(keyspace, key, how).await?);
+            }
+            Ok(values)
+        })
+    }
+
+    fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+        let count = puts.len();
+        for (done, put) in puts.into_iter().enumerate() {
+            let key = (put.keyspace, put.key);
+            if put.is_new {
+                self.checked.insert(key.clone());
+                if self.read(&key).is_some() {
+                    return ready(Ok(done));
+                }
+            }
+            self.written.insert(key, put.value);
+        }
+        ready(Ok(count))
+    }
+
+    fn set_lease(&mut self, lease: Lease) {
+        self.lease = Some(lease);
+    }
+
+    fn commit(mut self: Box<Self>) -> BoxFuture<'static, Result<()>> {
+        let delayed =
+            self.lease.take().and_then(|lease| Some((lease, self.memory.state().during_commit.take()?)));
+        if let Some((lease, action)) = delayed {
+            let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
+            std::thread::scope(|scope| thread.spawn_scoped(scope, action).expect("starts").join())
+                .expect("passes");
+            return Box::pin(async move {
+                (lease.renew)()
+                    .await?
+                    .ok_or_else(|| SqlError::new(state::SERIALIZATION_FAILURE, "the lease has expired"))?;
+                self.commit().await
+            });
+        }
+        self.snapshot = Arc::default();
+        let mut state = self.memory.state();
+        let is_stale = |key: &Key| state.changed.get(key).is_some_and(|at| *at > self.since);
+        if self.begin.isolation.sees_one_moment() && self.written.keys().chain(&self.checked).any(is_stale) {
+            return ready(Err(SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access")));
+        }
+        state.version += 1;
+        let version = state.version;
+        for (key, value) in &self.written {
+            state.changed.insert(key.clone(), version);
+            match value {
+                Some(value) => drop(Arc::make_mut(&mut state.values).insert(key.clone(), value.clone())),
+                None => drop(Arc::make_mut(&mut state.values).remove(key)),
+            }
+        }
+        drop(state);
+        ready(Ok(()))
+    }
+
+    fn abort(self: Box<Self>) -> BoxFuture<'static, ()> {
+        ready(())
+    }
+}
+
+/// What is kept elsewhere stands in a list.
+#[derive(Default)]
+struct Elsewhere(Vec<Vec<u8>>);
+
+impl Scratch for Elsewhere {
+    fn keep(&mut self, bytes: Vec<u8>) -> BoxFuture<'_, Result<usize>> {
+        self.0.push(bytes);
+        ready(Ok(self.0.len() - 1))
+    }
+
+    fn read(&mut self, number: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
+        ready(Ok(self.0[number].clone()))
+    }
+}
+
+impl Transactions for Memory {
+    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>> {
+        let (snapshot, since) = {
+            let state = self.state();
+            (state.values.clone(), state.version)
+        };
+        let txn = Txn {
+            memory: self.clone(),
+            begin,
+            snapshot,
+            since,
+            written: BTreeMap::new(),
+            checked: BTreeSet::new(),
+            savepoints: Vec::new(),
+            lease: None,
+        };
+        ready(Ok(Box::new(txn) as Box<dyn Store>))
+    }
+
+    fn can_ingest(&self) -> bool {
+        !self.is_old
+    }
+
+    fn ingest(&self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
+        let mut state = self.state();
+        let (values, mut first_refused) = (Arc::make_mut(&mut state.values), puts.len());
+        for (place, Put { keyspace, key, value, is_new }) in puts.into_iter().enumerate() {
+            match ((keyspace, key), value) {
+                (key, _) if is_new && values.contains_key(&key) => first_refused = first_refused.min(place),
+                (key, Some(value)) => drop(values.insert(key, value)),
+                (key, None) => drop(values.remove(&key)),
+            }
+        }
+        ready(Ok(first_refused))
+    }
+}
+
+impl Keyspaces for Memory {
+    fn create_keyspace(&self, _: &str, _: Placement) -> BoxFuture<'static, Result<()>> {
+        ready(Ok(()))
+    }
+
+    fn drop_keyspace(&self, name: &str) -> BoxFuture<'static, Result<()>> {
+        Arc::make_mut(&mut self.state().values).retain(|(keyspace, _), _| **keyspace != *name);
+        ready(Ok(()))
+    }
+}
+
+impl Counters for Memory {
+    fn add(&self, key: Bytes, by: i64) -> BoxFuture<'static, Result<i64>> {
+        let mut state = self.state();
+        let number = state.numbers.entry(key).or_default();
+        *number += by;
+        ready(Ok(*number))
+    }
+
+    fn set(&self, key: Bytes, to: i64) -> BoxFuture<'static, Result<()>> {
+        self.state().numbers.insert(key, to);
+        ready(Ok(()))
+    }
+}
+
+impl CatalogInvalidation for Memory {
+    fn catalog_epoch(&self) -> u64 {
+        self.now().unsigned_abs() / 500_000
+    }
+
+    fn announce_change(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
+    fn wait_for_nodes(&self) -> BoxFuture<'static, ()> {
+        ready(())
+    }
+
+    fn begin_commit(&self) -> Box<dyn Send> {
+        Box::new(())
+    }
+
+    fn wait_for_commits(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+}
+
+impl VersionGates for Memory {
+    fn is_upgraded(&self) -> bool {
+        !self.is_old
+    }
+
+    fn has_extended_catalog(&self) -> bool {
+        !self.is_old && !self.lacks_extended_catalog
+    }
+
+    fn has_data_models(&self) -> bool {
+        self.has_extended_catalog() && !self.lacks_data_models
+    }
+}
+
+impl AccessControl for Memory {
+    fn authority(&self) -> Arc<Authority> {
+        let State { roles, authority, .. } = &mut *self.state();
+        let derive = || {
+            let roles = Roles { supports_acls: true, ..roles.clone() };
+            Arc::new(Authority::unrestricted(move || roles))
+        };
+        authority.get_or_insert_with(derive).clone()
+    }
+
+    fn change_role(&self, change: RoleChange) -> BoxFuture<'static, Result<()>> {
+        let mut state = self.state();
+        state.roles.apply(change);
+        state.authority = None;
+        ready(Ok(()))
+    }
+
+    fn audit(&self, _statement: &str, _refusal: Option<&SqlError>) {}
+}
+
+impl ClusterSessions for Memory {
+    fn notify(&self, _: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
+        ready(Ok(()))
+    }
+}
+
+impl Resources for Memory {
+    fn scratch(&self) -> Option<Box<dyn Scratch>> {
+        Some(Box::new(Elsewhere::default()))
+    }
+}
+
+impl Runtime for Memory {
+    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
+        self.time.fetch_add(micros, Ordering::Relaxed);
+        // It yields once, so that a loop of sleeps does not starve the work beside it.
+        let mut has_yielded = false;
+        Box::pin(std::future::poll_fn(move |context| {
+            context.waker().wake_by_ref();
+            if std::mem::replace(&mut has_yielded, true) {
+                std::task::Poll::Ready(())
+            } else {
+                std::task::Poll::Pending
+            }
+        }))
+    }
+
+    /// A second later each time, from 2024-01-01 on.
+    fn now(&self) -> i64 {
+        757_382_400_000_000 + self.time.fetch_add(1, Ordering::Relaxed) as i64 * 1_000_000
+    }
+
+    fn random(&self) -> u64 {
+        7
+    }
+}

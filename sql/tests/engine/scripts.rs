@@ -1,0 +1,68 @@
+//! Scripts whose answers PostgreSQL 15 gave. To record them again after a change of a script, with a server of that version at hand:
+//!
+//! ```sh
+//! sql/tests/ask-postgres
+//! ```
+//!
+//! A line that begins with `-- differs:` says why TranDB's result for the statement below it differs.
+//! The following `-- trandb:` lines hold that result.
+
+use crate::harness::{now, run, shared, shown};
+use crate::memory::Memory;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use trandb_sql::session::{Answer, Session, Shared};
+use trandb_sql::value::Value;
+
+const ALL_BUT_JOINS: &str = "simplify, semi_joins, inline_ctes, outer_joins, push_limits, access_paths, min_max, index_order, \
+                             build_side, residual_filters, prune_columns, index_only";
+
+const ALL_BUT_INDEXES: &str = "simplify, semi_joins, inline_ctes, outer_joins, push_limits, min_max, join_order, index_order, \
+                               build_side, residual_filters, prune_columns, index_only";
+
+fn check(name: &str) {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
+    let read =
+        |ending: &str| std::fs::read_to_string(folder.join(format!("{name}.{ending}"))).expect("is there");
+    let optional = match name {
+        // Queries on the catalog join too many tables to test every combination of their rows.
+        "dumped" | "evaluation" | "psql" | "tools" => ALL_BUT_JOINS,
+        // These would scan a table once for each of many rows.
+        "gin" | "routines" => ALL_BUT_INDEXES,
+        _ => "all",
+    };
+    for disabled in ["", optional] {
+        let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
+        let check = || crate::harness::check(name, &read("sql"), &read("out"), disabled);
+        std::thread::scope(|scope| thread.spawn_scoped(scope, check).expect("starts").join())
+            .expect("the answers are right");
+    }
+}
+
+macro_rules! scripts {
+    ($($name:ident)*) => {
+        const NAMES: &[&str] = &[$(stringify!($name)),*];
+        $(#[test] fn $name() { check(stringify!($name)); })*
+    };
+}
+
+scripts! {
+    access_policies access_privileges aggregates array_changes arrays branches cascades changes characters citext columns comments
+    composite_types cursors datetime_formats deferred definitions dependencies dml_clauses dml_partitions dml_views domains dumped
+    enums evaluation expressions extremes functions geometry_columns geometry_formats gin indexes ingest inheritance json
+    json_documents lateral locking merge migrations modes network_and_bits numbers partitions plpgsql procedures psql queries
+    query_aggregates query_frames query_from query_functions ranges refused rewrites routines savepoints schema sequences settings
+    spatial_functions spatial_index statistics strictness syntax system_catalog temporary text_search times together tools
+    transactions triggers types views with zones
+}
+
+#[test]
+fn every_script_is_a_test() {
+    for entry in Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts").read_dir().expect("is readable")
+    {
+        let path = entry.expect("is readable").path();
+        let name = path.file_stem().and_then(|name| name.to_str()).expect("has a name");
+        assert!(NAMES.contains(&name) || name == "dumps", "{name} is missing from the list of scripts");
+    }
+}

@@ -1,0 +1,260 @@
+//! Errors as PostgreSQL's clients know them: a state of five characters that programs look at, and words for people.
+
+pub mod state;
+
+use std::fmt;
+
+/// What went wrong with a statement.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SqlError(Box<Fields>);
+
+/// What an error says beside its state and message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fields {
+    /// One of [`state`].
+    pub state: &'static str,
+    /// The SQLSTATE that `RAISE` gave. It has no effect on retries or on the connection.
+    raised: Option<String>,
+    /// What is wrong.
+    pub message: String,
+    /// More about it.
+    pub detail: Option<String>,
+    /// What to do about it.
+    pub hint: Option<String>,
+    /// Where in the statement, in characters from one on.
+    pub position: Option<usize>,
+    /// The same as a byte offset, until the statement's text is at hand: see [`SqlError::located_in`].
+    offset: Option<usize>,
+    /// What was being done.
+    pub context: Option<String>,
+    /// The schema of the table.
+    pub schema: Option<String>,
+    /// Its OID, until the session looks up the name.
+    pub schema_id: Option<u32>,
+    /// The table that it is about.
+    pub table: Option<String>,
+    /// The column that it is about.
+    pub column: Option<String>,
+    /// The constraint that does not hold.
+    pub constraint: Option<String>,
+    /// The data type that it is about.
+    pub data_type: Option<String>,
+}
+
+/// What almost every function here answers.
+pub type Result<T, E = SqlError> = std::result::Result<T, E>;
+
+impl SqlError {
+    /// An error of that state.
+    pub fn new(state: &'static str, message: impl Into<String>) -> Self {
+        Self(Box::new(Fields {
+            state,
+            message: message.into(),
+            detail: None,
+            hint: None,
+            position: None,
+            offset: None,
+            context: None,
+            schema: None,
+            schema_id: None,
+            table: None,
+            column: None,
+            constraint: None,
+            data_type: None,
+            raised: None,
+        }))
+    }
+
+    /// A notice or warning, with the state that PostgreSQL gives to that message.
+    pub fn notice(severity: &str, message: &str) -> Self {
+        const EXISTS: &str = "already exists, skipping";
+        // How a message starts and ends.
+        const STATES: [(&str, &str, &str); 7] = [
+            ("there is no transaction in progress", "", state::NO_ACTIVE_SQL_TRANSACTION),
+            ("SET ", "can only be used in transaction blocks", state::NO_ACTIVE_SQL_TRANSACTION),
+            ("there is already a transaction in progress", "", state::ACTIVE_SQL_TRANSACTION),
+            ("relation ", EXISTS, state::DUPLICATE_TABLE),
+            ("schema ", EXISTS, state::DUPLICATE_SCHEMA),
+            ("column ", EXISTS, state::DUPLICATE_COLUMN),
+            ("enum label ", EXISTS, state::DUPLICATE_OBJECT),
+        ];
+        let known =
+            STATES.iter().find(|(start, end, _)| message.starts_with(start) && message.ends_with(end));
+        let generic = if severity == "WARNING" { "01000" } else { "00000" };
+        Self::new(known.map_or(generic, |(.., state)| state), message)
+    }
+
+    /// The statement was stopped.
+    pub fn canceled() -> Self {
+        Self::new(state::QUERY_CANCELED, "canceling statement due to user request")
+    }
+
+    /// Something that is not supported, by name.
+    pub fn unsupported(what: impl fmt::Display) -> Self {
+        Self::new(state::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
+    }
+
+    /// A fault of ours.
+    pub fn internal(message: impl Into<String>) -> Self {
+        Self::new(state::INTERNAL_ERROR, message)
+    }
+
+    /// Says more about it.
+    #[must_use]
+    pub fn detail(mut self, detail: impl Into<String>) -> Self {
+        self.0.detail = Some(detail.into());
+        self
+    }
+
+    /// The same without its detail, which may show values.
+    pub fn without_detail(mut self) -> Self {
+        self.0.detail = None;
+        self
+    }
+
+    /// Adds a line to the call stack. Its position in the function's body would mislead the client.
+    pub fn in_function(mut self, line: &str) -> Self {
+        (self.0.offset, self.0.position) = (None, None);
+        self.0.context =
+            Some(self.0.context.take().map_or_else(|| line.to_owned(), |inner| inner + "\n" + line));
+        self
+    }
+
+    /// An error or notice of `RAISE`.
+    pub fn raised(code: &str, message: String) -> Self {
+        let mut error = Self::new(state::RAISE_EXCEPTION, message);
+        error.0.raised = Some(code.to_owned());
+        error
+    }
+
+    /// The SQLSTATE for clients and exception handlers.
+    pub fn code(&self) -> &str {
+        self.0.raised.as_deref().unwrap_or(self.0.state)
+    }
+
+    /// Names the data type.
+    #[must_use]
+    pub fn data_type(mut self, name: impl Into<String>) -> Self {
+        self.0.data_type = Some(name.into());
+        self
+    }
+
+    /// Says what to do.
+    #[must_use]
+    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+        self.0.hint = Some(hint.into());
+        self
+    }
+
+    /// Says where in the statement.
+    #[must_use]
+    pub fn at(mut self, position: Option<usize>) -> Self {
+        self.0.position = self.0.position.or(position);
+        self
+    }
+
+    /// Records the byte at which the wrong part of the statement begins, unless an inner part is known.
+    #[must_use]
+    pub fn at_offset(mut self, offset: Option<usize>) -> Self {
+        self.0.offset = self.0.offset.or(offset);
+        self
+    }
+
+    /// Turns the offset given to [`Self::at_offset`] into a position within the statement's text.
+    #[must_use]
+    pub fn located_in(self, text: &str) -> Self {
+        let position =
+            self.0.offset.and_then(|offset| text.get(..offset)).map(|before| before.chars().count() + 1);
+        self.at(position)
+    }
+
+    /// Says what was being done.
+    #[must_use]
+    pub fn context(mut self, context: impl Into<String>) -> Self {
+        self.0.context = Some(context.into());
+        self
+    }
+
+    /// Gives the OID of the table's schema.
+    #[must_use]
+    pub fn in_schema(mut self, id: u32) -> Self {
+        self.0.schema_id = Some(id);
+        self
+    }
+
+    /// Names the table's schema.
+    #[must_use]
+    pub fn schema(mut self, schema: impl Into<String>) -> Self {
+        self.0.schema = Some(schema.into());
+        self
+    }
+
+    /// Names the table.
+    #[must_use]
+    pub fn table(mut self, table: impl Into<String>) -> Self {
+        self.0.table = Some(table.into());
+        self
+    }
+
+    /// Names the column.
+    #[must_use]
+    pub fn column(mut self, column: impl Into<String>) -> Self {
+        self.0.column = Some(column.into());
+        self
+    }
+
+    /// Names the constraint.
+    #[must_use]
+    pub fn constraint(mut self, constraint: impl Into<String>) -> Self {
+        self.0.constraint = Some(constraint.into());
+        self
+    }
+
+    /// The state.
+    pub fn state(&self) -> &'static str {
+        self.0.state
+    }
+
+    /// About how many bytes it takes.
+    pub fn weight(&self) -> usize {
+        let Fields { message, detail, hint, schema, table, column, constraint, data_type, .. } = &*self.0;
+        let texts = [detail, hint, schema, table, column, constraint, data_type]
+            .into_iter()
+            .flatten()
+            .chain([message]);
+        size_of::<Fields>() + texts.map(String::len).sum::<usize>()
+    }
+
+    /// All that it says.
+    pub fn fields(&self) -> &Fields {
+        &self.0
+    }
+
+    /// Whether nobody knows if the transaction was done.
+    pub fn is_open(&self) -> bool {
+        self.state() == state::STATEMENT_COMPLETION_UNKNOWN
+    }
+
+    /// Whether the same transaction may succeed when it is run again.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self.0.state, state::SERIALIZATION_FAILURE | state::DEADLOCK_DETECTED)
+    }
+}
+
+impl fmt::Debug for SqlError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl fmt::Display for SqlError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.code(), self.0.message)?;
+        match &self.0.detail {
+            Some(detail) => write!(f, " ({detail})"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl std::error::Error for SqlError {}

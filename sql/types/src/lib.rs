@@ -1,0 +1,27 @@
+//! SQL types, values and errors.
+//!
+//! A module imports only those above it in this table. `sql/tests/engine/layers.rs` enforces that.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `error` | errors and SQLSTATE codes |
+//! | `effort` | the work budget of a statement |
+//! | `parse` | the parser's entry points |
+//! | `types` | types |
+//! | `value` | values, with their text and binary formats |
+//! | `hashing` | hash maps |
+
+#![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
+
+pub mod effort;
+pub mod error;
+pub mod hashing;
+pub mod parse;
+pub mod types;
+pub mod value;
+
+/// The name of the default database.
+pub const DATABASE: &str = "trandb";
+
+/// The stack that a thread needs for the deepest statement that is accepted, in an unoptimized build. Only the part in use takes memory.
+pub const STACK_BYTES: usize = 256 << 20;

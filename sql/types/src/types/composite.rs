@@ -1,0 +1,115 @@
+//! Composite types, the row types of relations, and anonymous records whose fields are known.
+
+use super::pool::{self, Element, compared_by_key};
+use super::{Modifier, ObjectId, Type, TypeIdentity};
+use std::fmt::Write;
+
+/// The most fields of a type, including those of nested types. It bounds every traversal of a type.
+const FIELDS_MAX: usize = 20_000;
+
+/// The deepest nesting of composite types.
+const DEPTH_MAX: usize = 32;
+
+const RECORD: ObjectId = 2249;
+const RECORD_ARRAY: ObjectId = 2287;
+
+/// A field of a composite type.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Attribute {
+    /// The number under which its value is stored. It is never reused.
+    pub id: u32,
+    /// Its name.
+    pub name: String,
+    /// Its type.
+    pub ty: Type,
+    /// Its type modifier or domain.
+    pub modifier: Modifier,
+}
+
+/// A record type with known fields.
+#[derive(Debug)]
+pub struct Composite {
+    /// Its OIDs and name: those of `record` if it is anonymous.
+    pub identity: TypeIdentity,
+    /// Its fields in order.
+    pub attributes: Vec<Attribute>,
+    /// The greatest attribute number so far, which may belong to a dropped attribute.
+    pub last_id: u32,
+    fields: usize,
+    depth: usize,
+    pub(super) element: Element,
+}
+
+compared_by_key!(Composite);
+
+impl Composite {
+    fn new(identity: TypeIdentity, attributes: Vec<Attribute>) -> Self {
+        let (mut fields, mut depth) = (attributes.len(), 1);
+        for attribute in &attributes {
+            let innermost =
+                std::iter::successors(Some(attribute.ty), |ty| ty.element().or(ty.subtype())).last();
+            if let Some(Type::Composite(nested)) = innermost {
+                fields = fields.saturating_add(nested.fields);
+                depth = depth.max(nested.depth + 1);
+            }
+        }
+        Self { identity, attributes, last_id: 0, fields, depth, element: Element::default() }
+    }
+
+    fn key(&self) -> (ObjectId, &[Attribute]) {
+        (self.identity.id, if self.is_anonymous() { &self.attributes } else { &[] })
+    }
+
+    fn pool_key(&self) -> String {
+        let mut key = format!("c{:?}{}", self.identity, self.last_id);
+        for Attribute { id, name, ty, modifier } in &self.attributes {
+            write!(key, "{:?}", (id, name, pool::identity(*ty), modifier.0)).unwrap_or_default();
+        }
+        key
+    }
+
+    /// Whether it has no entry in the catalog.
+    pub fn is_anonymous(&self) -> bool {
+        self.identity.id == RECORD
+    }
+
+    /// Whether it is nested too deeply or has too many fields.
+    pub fn is_too_complex(&self) -> bool {
+        self.fields > FIELDS_MAX || self.depth > DEPTH_MAX
+    }
+}
+
+impl Type {
+    pub fn composite(identity: TypeIdentity, attributes: Vec<Attribute>, last_id: u32) -> Self {
+        let composite = Composite { last_id, ..Composite::new(identity, attributes) };
+        Self::Composite(pool::intern(composite.pool_key(), composite))
+    }
+
+    /// The anonymous record type with these fields, or [`Type::Record`] if that would exceed a limit.
+    pub fn record(fields: impl IntoIterator<Item = (String, Type, Modifier)>) -> Self {
+        let attributes =
+            (1..).zip(fields).map(|(id, (name, ty, modifier))| Attribute { id, name, ty, modifier });
+        let composite =
+            Composite::new(TypeIdentity::built_in(RECORD, RECORD_ARRAY, "record"), attributes.collect());
+        let key = composite.pool_key();
+        if composite.is_too_complex() || !pool::reserve(&key) {
+            return Self::Record;
+        }
+        Self::Composite(pool::intern(key, composite))
+    }
+
+    /// Whether its values are records.
+    pub fn is_record(self) -> bool {
+        matches!(self, Self::Record | Self::Composite(_))
+    }
+
+    /// Whether clients see it as `record`.
+    pub fn is_anonymous_record(self) -> bool {
+        self.is_record() && self.oid() == RECORD
+    }
+
+    /// The fields of a record type, if they are known.
+    pub fn attributes(self) -> Option<&'static [Attribute]> {
+        if let Self::Composite(own) = self { Some(&own.attributes) } else { None }
+    }
+}

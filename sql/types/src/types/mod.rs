@@ -1,0 +1,374 @@
+//! Types, by PostgreSQL's numbers and names for them, so that clients recognise them.
+
+mod composite;
+mod enums;
+mod facts;
+mod modifier;
+mod pool;
+mod range;
+pub mod spatial;
+
+pub use composite::{Attribute, Composite};
+pub use enums::Enum;
+pub use modifier::Modifier;
+pub use range::RangeType;
+
+use crate::error::{Result, SqlError, state};
+use serde::{Deserialize, Serialize};
+
+/// The number of an object, by which records and clients know it.
+pub type ObjectId = u32;
+
+/// The least OID of a user-defined type.
+const FIRST_USER_OID: ObjectId = 16_384;
+
+/// The OID of `pg_catalog`.
+const BUILT_IN_SCHEMA: ObjectId = 11;
+
+/// A value's type. How long a text may be, and the like, stands in a [`Modifier`] beside it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Type {
+    /// A literal or a parameter whose type is still to be found.
+    Unknown,
+    /// `boolean`
+    Bool,
+    /// `smallint`
+    Int2,
+    /// `integer`
+    Int4,
+    /// `bigint`
+    Int8,
+    /// `real`
+    Float4,
+    /// `double precision`
+    Float8,
+    /// `numeric`
+    Numeric,
+    /// `text`
+    Text,
+    /// `character varying`
+    Varchar,
+    /// `character`, padded with blanks
+    Char,
+    /// `"char"`, one byte: for the catalog
+    OneChar,
+    /// `name`, for the catalog
+    Name,
+    /// `bytea`
+    Bytea,
+    /// `date`
+    Date,
+    /// `time`
+    Time,
+    /// `timestamp`
+    Timestamp,
+    /// `timestamp with time zone`
+    Timestamptz,
+    /// `interval`
+    Interval,
+    /// `uuid`
+    Uuid,
+    /// `json`
+    Json,
+    /// `jsonb`
+    Jsonb,
+    /// `oid`, the number of an object
+    Oid,
+    /// `regclass`, a table by its number or name
+    Regclass,
+    /// `regtype`, a type by its number or name
+    Regtype,
+    /// `regproc`, a function by its number or name
+    Regproc,
+    /// `regprocedure`, a function by its number or signature
+    Regprocedure,
+    /// `regnamespace`, a schema by its number or name
+    Regnamespace,
+    /// `regrole`, a role by its number or name
+    Regrole,
+    /// `int2vector`, for the catalog
+    Int2Vector,
+    /// `oidvector`, for the catalog
+    OidVector,
+    /// A record whose fields are unknown
+    Record,
+    /// What a function answers that answers nothing
+    Void,
+    /// An array
+    Array(&'static Type),
+    /// One of several labels
+    Enum(&'static Enum),
+    /// A record whose fields are known
+    Composite(&'static Composite),
+    /// A range
+    Range(&'static RangeType),
+    /// A set of ranges
+    Multirange(&'static RangeType),
+    /// `timetz`
+    Timetz,
+    /// `tsvector`
+    Tsvector,
+    /// `tsquery`
+    Tsquery,
+    /// `jsonpath`
+    Jsonpath,
+    /// `regconfig`
+    Regconfig,
+    /// `regdictionary`
+    Regdictionary,
+    /// `inet`
+    Inet,
+    /// `cidr`
+    Cidr,
+    /// `macaddr`
+    Macaddr,
+    /// `bit`
+    Bit,
+    /// `varbit`
+    Varbit,
+    /// `citext`
+    Citext,
+    /// `tid`
+    Tid,
+    /// `xid`
+    Xid,
+    /// `xid8`
+    Xid8,
+    /// `point`
+    Point,
+    /// `aclitem`
+    Aclitem,
+    /// `refcursor`
+    Refcursor,
+    /// `geometry`
+    Geometry,
+    /// `geography`
+    Geography,
+    /// `box2d`
+    Box2d,
+    /// `box3d`
+    Box3d,
+    /// `spheroid`
+    Spheroid,
+    /// `cstring`
+    Cstring,
+    /// `trigger`
+    Trigger,
+    /// `event_trigger`
+    EventTrigger,
+    /// `internal`
+    Internal,
+    /// `any`
+    Any,
+    /// `anyelement`
+    AnyElement,
+    /// `anyarray`
+    AnyArray,
+    /// `anynonarray`
+    AnyNonArray,
+    /// `anyenum`
+    AnyEnum,
+    /// `anyrange`
+    AnyRange,
+    /// `anymultirange`
+    AnyMultirange,
+    /// `anycompatible`
+    AnyCompatible,
+    /// `anycompatiblearray`
+    AnyCompatibleArray,
+    /// `anycompatiblenonarray`
+    AnyCompatibleNonArray,
+    /// `anycompatiblerange`
+    AnyCompatibleRange,
+    /// `anycompatiblemultirange`
+    AnyCompatibleMultirange,
+}
+
+/// The OIDs and the name of an enum, composite or range type.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TypeIdentity {
+    /// Its OID.
+    pub id: ObjectId,
+    /// The OID of its array type.
+    pub array_id: ObjectId,
+    /// Its schema.
+    pub schema: ObjectId,
+    /// Its name.
+    pub name: String,
+}
+
+impl TypeIdentity {
+    fn built_in(id: ObjectId, array_id: ObjectId, name: &str) -> Self {
+        Self { id, array_id, schema: BUILT_IN_SCHEMA, name: name.to_owned() }
+    }
+}
+
+impl Type {
+    /// The schema that it or its element type is in.
+    pub fn schema(self) -> ObjectId {
+        self.element().unwrap_or(self).identity().map_or(BUILT_IN_SCHEMA, |identity| identity.schema)
+    }
+
+    /// Whether `test` holds for it or for a type nested in it.
+    pub fn contains(self, test: &dyn Fn(Self) -> bool) -> bool {
+        test(self)
+            || match self {
+                Self::Array(element) => element.contains(test),
+                Self::Range(own) | Self::Multirange(own) => own.subtype.contains(test),
+                Self::Composite(own) => own.attributes.iter().any(|attribute| attribute.ty.contains(test)),
+                _ => false,
+            }
+    }
+
+    /// The extension that it or its element type belongs to.
+    pub fn extension(self) -> Option<&'static str> {
+        match self.element().unwrap_or(self) {
+            Self::Citext => Some("citext"),
+            other => other.is_spatial().then_some("postgis"),
+        }
+    }
+
+    /// The character between the elements in the text of its arrays.
+    pub fn delimiter(self) -> char {
+        if matches!(self.element().unwrap_or(self), Self::Geometry | Self::Geography) { ':' } else { ',' }
+    }
+
+    /// Whether no column can have it.
+    pub fn is_pseudo(self) -> bool {
+        matches!(self.element().unwrap_or(self).category(), 'P' | 'X')
+    }
+
+    /// Whether it stands for a type that the arguments of a call determine.
+    pub fn is_polymorphic(self) -> bool {
+        (Self::AnyElement..=Self::AnyCompatibleMultirange).contains(&self)
+    }
+
+    /// Whether it needs cluster version 6.
+    pub fn is_extended(self) -> bool {
+        let ty = self.element().unwrap_or(self);
+        ty > Self::Void && !matches!(ty, Self::Enum(_)) && !ty.is_anonymous_record()
+    }
+
+    /// Whether overload resolution prefers it within its category.
+    pub fn is_preferred(self) -> bool {
+        matches!(
+            self,
+            Self::Text
+                | Self::Float8
+                | Self::Timestamptz
+                | Self::Interval
+                | Self::Bool
+                | Self::Oid
+                | Self::Inet
+                | Self::Varbit
+        )
+    }
+
+    /// Checks that its values can be grouped.
+    ///
+    /// # Errors
+    /// `42883`.
+    pub fn check_equality(self) -> Result<()> {
+        self.check_operator("equality", &Self::lacks_equality)
+    }
+
+    /// Checks that its values can be sorted.
+    ///
+    /// # Errors
+    /// `42883`.
+    pub fn check_ordering(self) -> Result<()> {
+        self.check_operator("ordering", &|ty| ty.lacks_equality() || ty == Self::Xid)
+    }
+
+    pub fn lacks_equality(self) -> bool {
+        matches!(self, Self::Json | Self::Jsonpath | Self::Point | Self::Box2d | Self::Box3d | Self::Spheroid)
+    }
+
+    fn check_operator(self, kind: &str, lacks_it: &dyn Fn(Self) -> bool) -> Result<()> {
+        if self.contains(lacks_it) {
+            return Err(SqlError::new(
+                state::UNDEFINED_FUNCTION,
+                format!("could not identify an {kind} operator for type {self}"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether only a catalog can resolve its OID.
+    pub fn is_user_defined(self) -> bool {
+        self.element().unwrap_or(self).identity().is_some_and(|identity| identity.id >= FIRST_USER_OID)
+    }
+
+    /// Whether it is a number.
+    pub fn is_number(self) -> bool {
+        self.is_integer() || matches!(self, Self::Float4 | Self::Float8 | Self::Numeric)
+    }
+
+    /// Whether its text depends on the session's time zone.
+    pub fn has_time_zone(self) -> bool {
+        self.contains(&|ty| ty == Self::Timestamptz)
+    }
+
+    /// Whether it is a whole number to count with.
+    pub fn is_integer(self) -> bool {
+        matches!(self, Self::Int2 | Self::Int4 | Self::Int8)
+    }
+
+    /// Whether a value alone tells its text. One of a time zone or of several labels does not.
+    pub fn is_plain(self) -> bool {
+        !self.contains(&|ty| {
+            matches!(ty, Self::Timestamptz | Self::Enum(_)) || ty.is_object_number() && ty != Self::Oid
+        })
+    }
+
+    /// Whether its values are texts.
+    pub fn is_text(self) -> bool {
+        matches!(self, Self::Text | Self::Varchar | Self::Char | Self::Name | Self::OneChar)
+    }
+
+    /// Whether its values are OIDs whose text is a name in the catalog.
+    pub fn is_catalog_name(self) -> bool {
+        self.is_object_number() && !matches!(self, Self::Oid | Self::Regconfig | Self::Regdictionary)
+    }
+
+    /// Whether its values are the numbers of objects.
+    pub fn is_object_number(self) -> bool {
+        matches!(
+            self,
+            Self::Oid
+                | Self::Regclass
+                | Self::Regtype
+                | Self::Regproc
+                | Self::Regprocedure
+                | Self::Regnamespace
+                | Self::Regrole
+                | Self::Regconfig
+                | Self::Regdictionary
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_names_lead_back() {
+        for ty in Type::all() {
+            assert_eq!(Type::of_oid(ty.oid()), Some(ty));
+            if let Some(array) = ty.array().filter(|array| array.oid() != 0) {
+                assert_eq!(Type::of_oid(array.oid()), Some(array));
+                assert_eq!(array.element(), Some(ty));
+            }
+        }
+        assert_eq!(Type::named("_int4"), Some(Type::Array(&Type::Int4)));
+    }
+
+    #[test]
+    fn modifiers_are_those_of_postgresql() {
+        assert_eq!(Modifier::digits(10, 2), Modifier(655_366));
+        assert_eq!(Modifier(655_366).precision_and_scale(), Some((10, 2)));
+        assert_eq!(Modifier::digits(3, -2).precision_and_scale(), Some((3, -2)));
+        assert_eq!(Modifier::length(20).describe(Type::Varchar), "character varying(20)");
+    }
+}

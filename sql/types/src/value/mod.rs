@@ -1,0 +1,189 @@
+//! Values, and everything that is done with them alone: reading, writing, comparing.
+
+mod array;
+mod array_assign;
+mod array_text;
+mod binary;
+mod bytes;
+mod compare;
+mod date_order;
+pub mod datetime;
+mod decimal;
+pub mod interval;
+pub(crate) mod json;
+pub mod jsonpath;
+mod packed;
+pub mod range;
+mod record;
+mod scalar;
+pub mod scalars;
+pub mod size;
+pub mod spatial;
+mod style;
+mod text;
+pub mod text_search;
+mod wire;
+pub mod zone;
+
+pub use array::Array;
+pub use binary::{from_binary, to_binary};
+pub use compare::{Comparison, compare, equal, hash_into};
+pub use compare::{as_in_column, without_blanks};
+pub use date_order::DateOrder;
+pub use datetime::{DateParts, date_of, days_from_civil, timestamp_text};
+pub use decimal::Decimal;
+pub use interval::Interval;
+pub use json::Json;
+pub use json::{JsonParts, write_text as write_json_string};
+pub use packed::{pack, unpack};
+pub use range::{Cut, Range};
+pub use record::typed_fields;
+pub use scalar::{AnyScalar, Scalar};
+pub use style::OutputStyle;
+pub use text::{bounds, natural_type};
+pub use text::{from_text, to_text};
+
+use std::sync::Arc;
+
+/// Microseconds of a day.
+pub const DAY: i64 = 86_400_000_000;
+
+/// A value. Which type an integer or a text has is known where the value is used.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Value {
+    /// Nothing is known of it.
+    Null,
+    /// Of `boolean`.
+    Bool(bool),
+    /// Of the whole numbers, and the numbers of objects.
+    Int(i64),
+    /// Of `real` and `double precision`.
+    Float(f64),
+    /// Of `numeric`.
+    Numeric(Decimal),
+    /// Of the text types but `character`.
+    Text(Arc<str>),
+    /// Of `character(n)`, with the blanks at its end. They do not count where it is compared.
+    Character(Arc<str>),
+    /// Of `bytea`.
+    Bytes(Arc<[u8]>),
+    /// Days since 2000-01-01.
+    Date(i32),
+    /// Microseconds since midnight.
+    Time(i64),
+    /// Microseconds since 2000-01-01, in UTC where the type has a time zone.
+    Timestamp(i64),
+    /// Of `interval`.
+    Interval(Interval),
+    /// Of `uuid`.
+    Uuid(Arc<[u8; 16]>),
+    /// Of `jsonb`. Values of `json` are texts.
+    Json(Arc<Json>),
+    /// Of arrays.
+    Array(Arc<Array>),
+    /// Several values together.
+    Record(Arc<[Value]>),
+    /// Of a type that implements [`Scalar`].
+    Scalar(Arc<dyn AnyScalar>),
+    /// Of a range type: one range, or none if it is empty.
+    Range(Arc<[Range]>),
+    /// Of a multirange type.
+    Multirange(Arc<[Range]>),
+}
+
+/// A row.
+pub type Row = Vec<Value>;
+
+impl Value {
+    /// Whether it is NULL.
+    pub fn is_null(&self) -> bool {
+        matches!(self, Self::Null)
+    }
+
+    /// A text.
+    pub fn text(text: impl Into<Arc<str>>) -> Self {
+        Self::Text(text.into())
+    }
+
+    /// A number of `numeric`.
+    pub fn numeric(number: Decimal) -> Self {
+        Self::Numeric(number)
+    }
+
+    /// The text in it.
+    pub fn as_text(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) | Self::Character(text) => Some(text),
+            other => other.as_scalar::<scalars::Citext>().map(|text| &*text.0),
+        }
+    }
+
+    /// The whole number in it.
+    pub fn as_int(&self) -> Option<i64> {
+        if let Self::Int(number) = self { Some(*number) } else { None }
+    }
+
+    /// Whether it is true: NULL is not.
+    pub fn is_true(&self) -> bool {
+        matches!(self, Self::Bool(true))
+    }
+
+    /// The bytes of a text or a `bytea`; zero for other values.
+    pub fn text_bytes(&self) -> usize {
+        match self {
+            Self::Text(text) | Self::Character(text) => text.len(),
+            Self::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        }
+    }
+
+    /// About how many bytes it takes in memory.
+    pub fn weight(&self) -> usize {
+        let beside = match self {
+            Self::Text(text) | Self::Character(text) => text.len() + 16,
+            Self::Bytes(bytes) => bytes.len() + 16,
+            Self::Numeric(number) => number.weight(),
+            Self::Uuid(_) => 32,
+            Self::Scalar(scalar) => 16 + scalar.memory_bytes(),
+            Self::Range(ranges) | Self::Multirange(ranges) => {
+                16 + range::cuts(ranges)
+                    .map(|cut| 8 + cut.value().unwrap_or(&Self::Null).weight())
+                    .sum::<usize>()
+            }
+            Self::Json(json) => json.weight(),
+            Self::Array(array) => 32 + array.elements.iter().map(Self::weight).sum::<usize>(),
+            Self::Record(fields) => 16 + fields.iter().map(Self::weight).sum::<usize>(),
+            _ => 0,
+        };
+        size_of::<Self>() + beside
+    }
+}
+
+impl From<bool> for Value {
+    fn from(value: bool) -> Self {
+        Self::Bool(value)
+    }
+}
+
+impl From<i64> for Value {
+    fn from(value: i64) -> Self {
+        Self::Int(value)
+    }
+}
+
+impl From<&str> for Value {
+    fn from(value: &str) -> Self {
+        Self::text(value)
+    }
+}
+
+impl From<String> for Value {
+    fn from(value: String) -> Self {
+        Self::text(value)
+    }
+}
+
+/// About how many bytes rows take.
+pub fn weight(rows: &[Row]) -> usize {
+    rows.len() * (size_of::<Row>() + 16) + rows.iter().flatten().map(Value::weight).sum::<usize>()
+}

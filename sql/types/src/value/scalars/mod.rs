@@ -1,0 +1,44 @@
+//! The types that implement [`Scalar`](super::Scalar).
+
+mod bits;
+mod call_types;
+mod citext;
+mod inet;
+mod macaddr;
+mod point;
+mod tid;
+
+pub use bits::Bits;
+pub use call_types::CallTypes;
+pub use citext::Citext;
+pub use inet::{Address, Cidr, Inet};
+pub use macaddr::Macaddr;
+pub use point::Point;
+pub(crate) use tid::Tid;
+
+use super::scalar::Input;
+use super::{datetime, jsonpath, spatial, text_search};
+use crate::types::Type;
+
+/// The input functions of a type, if it is one of these.
+pub(super) fn input(ty: Type) -> Option<Input> {
+    Some(match ty {
+        Type::Bit | Type::Varbit => Input::of::<Bits>(),
+        Type::Cidr => Input::of::<Cidr>(),
+        Type::Citext => Input::of::<Citext>(),
+        Type::Inet => Input::of::<Inet>(),
+        Type::Jsonpath => Input::of::<jsonpath::JsonPath>(),
+        Type::Macaddr => Input::of::<Macaddr>(),
+        Type::Point => Input::of::<Point>(),
+        Type::Tid => Input::of::<Tid>(),
+        Type::Timetz => Input::of::<datetime::TimeTz>(),
+        Type::Tsquery => Input::of::<text_search::TsQuery>(),
+        Type::Tsvector => Input::of::<text_search::TsVector>(),
+        Type::Geometry => Input::of::<spatial::Geometry>(),
+        Type::Geography => Input::of::<spatial::Geography>(),
+        Type::Box2d => Input::of::<spatial::Box2d>(),
+        Type::Box3d => Input::of::<spatial::Box3d>(),
+        Type::Spheroid => Input::of::<spatial::Spheroid>(),
+        _ => return None,
+    })
+}
