@@ -27,7 +27,6 @@ mod group_health;
 mod jobs;
 mod large;
 mod leaders;
-mod lending;
 mod mailboxes;
 pub mod node;
 mod oracle;
@@ -35,6 +34,7 @@ mod partition;
 mod replica;
 mod retention;
 mod router;
+mod snapshot_throttle;
 mod supervise;
 mod survey;
 #[cfg(test)]

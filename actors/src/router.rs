@@ -13,8 +13,8 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_cluster::calls::Gossip;
+use trandb_cluster::peer_addresses::PeerAddresses;
 use trandb_cluster::table::RoutingTable;
-use trandb_cluster::whereabouts::Whereabouts;
 use trandb_cluster::wire::PartitionLoad;
 use trandb_cluster::{NodeId, PartitionId, wire};
 use trandb_runtime::fault::{Planted, is_planted, pace};
@@ -26,7 +26,7 @@ pub(crate) struct RouterActor;
 pub(crate) struct RouterState {
     context: Arc<NodeContext>,
     routes: Routes,
-    whereabouts: Whereabouts,
+    peer_addresses: PeerAddresses,
     /// The last `Gossip::usage` of every node, this one included.
     usage: BTreeMap<NodeId, Told>,
     me: ActorRef<RouterMessage>,
@@ -43,9 +43,9 @@ impl Actor for RouterActor {
         me: ActorRef<RouterMessage>,
         context: Arc<NodeContext>,
     ) -> Result<RouterState, ActorProcessingErr> {
-        let whereabouts = Whereabouts::new(context.hub.peers());
+        let peer_addresses = PeerAddresses::new(context.hub.peers());
         let (routes, usage, leaders) = (Routes::default(), BTreeMap::new(), Leaders::default());
-        let mut router = RouterState { context, routes, whereabouts, usage, me, leaders };
+        let mut router = RouterState { context, routes, peer_addresses, usage, me, leaders };
         router.map_changed();
         Ok(router)
     }
@@ -66,7 +66,7 @@ impl Actor for RouterActor {
             RouterMessage::Heard(heard) => router.heard(&heard),
             RouterMessage::Publish => router.gossip(),
             RouterMessage::Members(epoch, members) => {
-                router.whereabouts.tell(epoch, members);
+                router.peer_addresses.tell(epoch, members);
                 router.map_changed();
             }
             RouterMessage::Moved(node, to) => router.moved(node, to),
@@ -89,7 +89,7 @@ impl RouterState {
             table.take_rules_from(&to_reach);
         }
         self.context.hub.set_instances(to_reach.instances());
-        self.context.hub.set_peers(self.whereabouts.peers(&to_reach, self.context.node));
+        self.context.hub.set_peers(self.peer_addresses.peers(&to_reach, self.context.node));
         self.routes.table = Arc::new(table);
         self.publish();
         self.context.transactions.locking().held.follow(self.routes.table.map());
@@ -97,7 +97,7 @@ impl RouterState {
     }
 
     fn moved(&mut self, node: NodeId, to: String) {
-        if self.whereabouts.moves(&self.context.system_to_reach(), node, to.clone()) {
+        if self.peer_addresses.moves(&self.context.system_to_reach(), node, to.clone()) {
             tracing::info!(%node, peer = to, "a member's address has changed");
             self.map_changed();
         }

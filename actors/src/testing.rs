@@ -1,6 +1,6 @@
 //! A single node on a simulated disk, for tests that need a whole one.
 
-use crate::node::{DiskWork, Doors, NodeOptions, RunningNode, StartError, StorageDoor, open};
+use crate::node::{DiskWork, NodeOptions, ProcessInfo, RunningNode, StartError, StorageSource, open};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::{Arc, Mutex};
@@ -25,7 +25,7 @@ pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOpti
     config.peer.addr = "127.0.0.1:0".into();
     config.http.addr = "127.0.0.1:0".into();
     set(&mut config);
-    let doors = Doors {
+    let process = ProcessInfo {
         machine: String::new(),
         metrics: Arc::new(String::new),
         version: "test".to_owned(),
@@ -34,13 +34,13 @@ pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOpti
     let identity = Identity::fresh(InstanceId(5));
     NodeOptions {
         meter: Arc::new(NoMeter),
-        storage: StorageDoor::Given {
+        storage: StorageSource::Given {
             disk: Arc::new(disk.clone()),
             engine: Arc::new(MemoryEngine::new()),
             identity: Arc::new(Mutex::new(identity)),
             work: DiskWork::Callers,
         },
-        ..NodeOptions::real(config, doors)
+        ..NodeOptions::real(config, process)
     }
 }
 

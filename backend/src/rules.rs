@@ -127,7 +127,7 @@ pub fn txn_is_write(request: &TxnRequest) -> bool {
     )
 }
 
-/// A failed condition as the error that doors answer. Within a transaction version 0 is what it has written itself.
+/// A failed condition as the error that listeners answer. Within a transaction version 0 is what it has written itself.
 pub fn condition_failed(current: Option<Timestamp>) -> Error {
     Error::condition_failed(match current {
         Some(Timestamp::ZERO) => "the transaction itself has written the key".to_owned(),
@@ -155,12 +155,12 @@ pub fn in_batch(index: usize, key: Option<&Bytes>, error: Error) -> Error {
     Error { message, ..error }
 }
 
-/// A write that a transaction stood in the way of. The key's partition waits for its end, so doors hardly see one.
+/// A write that a transaction stood in the way of. The key's partition waits for its end, so listeners hardly see one.
 pub fn blocked(blocker: &Blocker) -> Error {
     Error::unavailable(format!("transaction {} is being committed and holds the key", blocker.txn))
 }
 
-/// A write for a keyspace that was dropped. The key's partition says so itself, so doors hardly see one.
+/// A write for a keyspace that was dropped. The key's partition says so itself, so listeners hardly see one.
 pub fn keyspace_dropped() -> Error {
     Error::not_found("the keyspace was dropped")
 }

@@ -1,4 +1,4 @@
-//! The server's allocator, which keeps count of what it gives out: the door to jemalloc.
+//! The server's allocator, which keeps count of what it gives out: the listener to jemalloc.
 //!
 //! What the system's allocator was asked for it does not say, and what it has is not given back for long. jemalloc counts
 //! exactly, gives back within seconds what nobody uses, by a thread of its own, and takes less for the same data.

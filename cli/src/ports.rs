@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, TcpListener};
 const BASE_STEP: u16 = 100;
 
 /// Doors of a node, on adjacent ports.
-const DOORS: u16 = 3;
+const PORTS_PER_NODE: u16 = 3;
 
 /// Refuses if somebody listens where the cluster would, and says what to type instead.
 pub(super) async fn check_free(cluster: &Cluster, command: &str) -> Result<(), Failure> {
@@ -34,7 +34,8 @@ pub(super) fn free_base(from: u16, nodes: u16) -> Option<u16> {
 
 /// The first port that somebody listens on, of all that so many nodes would take.
 fn taken(base: u16, nodes: u16) -> Option<u16> {
-    let mut ports = (0..nodes).flat_map(|at| (0..DOORS).map(move |door| base + at * PORT_STEP + door));
+    let mut ports =
+        (0..nodes).flat_map(|at| (0..PORTS_PER_NODE).map(move |offset| base + at * PORT_STEP + offset));
     ports.find(|&port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_err())
 }
 

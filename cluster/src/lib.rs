@@ -42,6 +42,7 @@ pub mod oracle;
 pub mod pace;
 pub mod partition;
 pub mod partition_map;
+pub mod peer_addresses;
 pub mod placement;
 #[cfg(feature = "raft")]
 pub mod raft;
@@ -65,7 +66,6 @@ pub mod timestamp;
 pub mod txn;
 pub mod upgrade;
 pub mod version;
-pub mod whereabouts;
 pub mod wire;
 
 pub use error::{Error, ErrorCode};

@@ -1,4 +1,4 @@
-//! One connection's belongings: its place among the door's connections, and the order to close.
+//! One connection's belongings: its place among the listener's connections, and the order to close.
 
 use super::listen::{BoxedStream, CertifiedUser};
 use metrics::Gauge;
@@ -25,7 +25,7 @@ pub(crate) struct Connection {
     pub(crate) slot: Slot,
 }
 
-/// Counts a door's connections.
+/// Counts a listener's connections.
 #[derive(Debug)]
 pub(crate) struct Slots {
     used: AtomicUsize,

@@ -1,17 +1,17 @@
-//! The doors that clients come in through.
+//! The listeners that clients come in through.
 //!
-//! Each door is an actor above one listener, and each of its connections a session actor below it: the
-//! actors own how connections begin and end, one task per connection moves its bytes. All doors check,
+//! Each listener is an actor above one listener, and each of its connections a session actor below it: the
+//! actors own how connections begin and end, one task per connection moves its bytes. All listeners check,
 //! execute and answer through the same few functions, so that a bad key is the same bad key everywhere.
 
 #![recursion_limit = "256"]
 
 mod connection;
 mod credentials;
-mod door;
 mod grpc;
 mod http;
 pub mod listen;
+mod listener;
 mod metrics;
 mod native;
 mod options;

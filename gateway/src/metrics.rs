@@ -123,7 +123,7 @@ impl Kind {
 }
 
 /// What came of a request, as the label `outcome`: `ok` or an error's code. Asking for a key that is not
-/// there is `not_found` through every door, so that hit rates can be read off.
+/// there is `not_found` through every listener, so that hit rates can be read off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Ok,
@@ -150,7 +150,7 @@ impl Outcome {
 
 const OUTCOMES: usize = 1 + ErrorCode::ALL.len();
 
-/// One door's counters. Doors share the series: a request is one wherever it came in.
+/// One listener's counters. Doors share the series: a request is one wherever it came in.
 pub(crate) struct RequestMetrics {
     counters: [[OnceLock<Counter>; OUTCOMES]; Kind::ALL.len()],
     seconds: [Histogram; Kind::ALL.len()],

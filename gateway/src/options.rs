@@ -4,7 +4,7 @@ use std::time::Duration;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_runtime::strangers::Places;
 
-/// Limits of one door. Each field says what happens at it.
+/// Limits of one listener. Each field says what happens at it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GatewayOptions {
     /// Connections at once; one more is told so (`overloaded`) and closed.
@@ -12,7 +12,7 @@ pub struct GatewayOptions {
     /// Requests in flight on one native connection; beyond it the connection is not read from.
     pub in_flight_max: u32,
     /// Bytes of requests in flight that came in frames or bodies of up to [`trandb_backend::LARGE_BYTES`], over all
-    /// connections of the door. At it the native door stops reading, HTTP answers `overloaded`.
+    /// connections of the listener. At it the native listener stops reading, HTTP answers `overloaded`.
     pub small_bytes_max: usize,
     /// The same for larger ones. Separate, so that slow senders of large values hold up only each other.
     pub large_bytes_max: usize,
@@ -21,7 +21,7 @@ pub struct GatewayOptions {
     /// How long connections may take to finish what is in flight when the node stops, in milliseconds;
     /// those left then are cut.
     pub drain_ms: u64,
-    /// Where clients are sent that come to the wrong door.
+    /// Where clients are sent that come to the wrong listener.
     pub places: Places,
 }
 

@@ -99,7 +99,7 @@ fn text(bytes: &[u8]) -> Opening {
 
 /// The doors of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Door {
+pub enum ListenerKind {
     /// The native protocol.
     Native,
     /// HTTP/1.1.
@@ -129,13 +129,13 @@ pub struct Places {
 
 impl Places {
     /// What a client is told that speaks `protocol` at the door `here`.
-    pub fn directions(&self, here: Door, protocol: Protocol) -> String {
+    pub fn directions(&self, here: ListenerKind, protocol: Protocol) -> String {
         let here = match here {
-            Door::Native => "this port speaks TranDB's native protocol",
-            Door::Http => "this port speaks HTTP/1.1",
-            Door::Postgres => "this port speaks the PostgreSQL protocol",
-            Door::Grpc => "this port speaks gRPC",
-            Door::Peer => "this port is for the other nodes of a TranDB cluster",
+            ListenerKind::Native => "this port speaks TranDB's native protocol",
+            ListenerKind::Http => "this port speaks HTTP/1.1",
+            ListenerKind::Postgres => "this port speaks the PostgreSQL protocol",
+            ListenerKind::Grpc => "this port speaks gRPC",
+            ListenerKind::Peer => "this port is for the other nodes of a TranDB cluster",
         };
         let Self { native, http, postgres, grpc, is_encrypted } = self;
         let http = format!("{}://{http}/", if *is_encrypted { "https" } else { "http" });
@@ -165,7 +165,7 @@ impl Places {
 pub fn turn_away<'a>(
     stream: &'a mut BoxedStream,
     first: &'a [u8],
-    here: Door,
+    here: ListenerKind,
     places: &'a Places,
 ) -> BoxFuture<'a, Option<Protocol>> {
     Box::pin(turn_away_by(stream, first, move |protocol| places.directions(here, protocol)))
@@ -307,7 +307,7 @@ mod tests {
             is_encrypted: false,
         };
         let task = tokio::spawn(async move {
-            turn_away(&mut (Box::new(theirs) as BoxedStream), b"", Door::Native, &places).await
+            turn_away(&mut (Box::new(theirs) as BoxedStream), b"", ListenerKind::Native, &places).await
         });
         let mut heard = Vec::new();
         for said in says {

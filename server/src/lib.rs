@@ -17,8 +17,8 @@ mod waiting;
 pub use probes::listen_for_probes;
 pub use start::start;
 pub use trandb_actors::node::{
-    Addresses, DiskWork, Doors, Fatal, NodeOptions, NodeStatus, Recovery, RecoveryError, RunningNode,
-    StartError, StorageDoor,
+    Addresses, DiskWork, Fatal, NodeOptions, NodeStatus, ProcessInfo, Recovery, RecoveryError, RunningNode,
+    StartError, StorageSource,
 };
 pub use trandb_sql_service::STACK_BYTES;
 pub use waiting::start_when_there_is_room;

@@ -22,7 +22,7 @@ pub fn listen_for_probes<'a>(
     addr: &'a str,
 ) -> BoxFuture<'a, Result<DropGuard, StartError>> {
     Box::pin(async move {
-        let failed = |error| StartError::Bind { door: "probe", addr: addr.to_owned(), error };
+        let failed = |error| StartError::Bind { protocol: "probe", addr: addr.to_owned(), error };
         let (listener, stop) = (net.bind(addr).await.map_err(failed)?, CancellationToken::new());
         tokio::spawn(stop.clone().run_until_cancelled_owned(serve_probes(listener, status)));
         Ok(stop.drop_guard())

@@ -3,7 +3,7 @@
 use crate::probes::Probes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_actors::node::{self, Doors, NodeOptions, RunningNode, StartError};
+use trandb_actors::node::{self, NodeOptions, ProcessInfo, RunningNode, StartError};
 use trandb_gateway::{
     Admission, GatewayOptions, HttpOptions, serve_grpc, serve_http, serve_native, serve_postgres,
 };
@@ -25,10 +25,10 @@ pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<RunningNode, Sta
 }
 
 async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
-    let (config, doors) = (options.config.clone(), options.doors.clone());
+    let (config, process) = (options.config.clone(), options.process.clone());
     let (clock, random) = (options.clock.clone(), options.random.clone());
     let (opened, listeners) = node::open(options).await?;
-    let http_options = http_options(&config, opened.addresses().places(&config), doors);
+    let http_options = http_options(&config, opened.addresses().places(&config), process);
     let (probes, http) = Probes::start(listeners.http, opened.startup(), http_options.clone());
 
     let sessions = Arc::<Sessions>::default();
@@ -66,13 +66,13 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     Ok(node)
 }
 
-pub(crate) fn http_options(config: &Config, places: Places, doors: Doors) -> HttpOptions {
+pub(crate) fn http_options(config: &Config, places: Places, process: ProcessInfo) -> HttpOptions {
     HttpOptions {
-        admission: Admission::new(config, &doors.machine),
+        admission: Admission::new(config, &process.machine),
         gateway: gateway_options(config, places),
-        metrics: doors.metrics,
-        version: doors.version,
-        commit: doors.commit,
+        metrics: process.metrics,
+        version: process.version,
+        commit: process.commit,
     }
 }
 

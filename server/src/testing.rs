@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_actors::node::{DiskWork, Doors, NodeOptions, RunningNode, StorageDoor};
+use trandb_actors::node::{DiskWork, NodeOptions, ProcessInfo, RunningNode, StorageSource};
 use trandb_cluster::command::{Condition, Write};
 use trandb_cluster::wire::KeyOp;
 use trandb_cluster::{EncodedKey, InstanceId, KeyspaceId};
@@ -21,7 +21,7 @@ pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOpti
     config.peer.addr = "127.0.0.1:0".into();
     config.http.addr = "127.0.0.1:0".into();
     set(&mut config);
-    let doors = Doors {
+    let process = ProcessInfo {
         machine: String::new(),
         metrics: Arc::new(String::new),
         version: "test".to_owned(),
@@ -30,13 +30,13 @@ pub(crate) fn options(disk: &SimDisk, set: impl FnOnce(&mut Config)) -> NodeOpti
     let identity = Identity::fresh(InstanceId(5));
     NodeOptions {
         meter: Arc::new(NoMeter),
-        storage: StorageDoor::Given {
+        storage: StorageSource::Given {
             disk: Arc::new(disk.clone()),
             engine: Arc::new(MemoryEngine::new()),
             identity: Arc::new(Mutex::new(identity)),
             work: DiskWork::Callers,
         },
-        ..NodeOptions::real(config, doors)
+        ..NodeOptions::real(config, process)
     }
 }
 

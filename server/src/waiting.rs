@@ -2,7 +2,7 @@
 //!
 //! A running node waits in its log, which is not there yet while the storage engine is opened and partitions load; and an
 //! engine that has met such a disk is good for nothing. So what was started is ended, and all of it is started again once
-//! the disk takes writes. Meanwhile the HTTP door says why at `/readyz`, and refuses all else.
+//! the disk takes writes. Meanwhile the HTTP listener says why at `/readyz`, and refuses all else.
 //!
 //! A node does not serve reads from a disk that was read-only before it started: it writes down what it promises to others before
 //! it takes part, and locks its directory.
@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use trandb_actors::node::{ENGINE_ROOM, NodeOptions, NodeStatus, RunningNode, StartError, StorageDoor};
+use trandb_actors::node::{ENGINE_ROOM, NodeOptions, NodeStatus, RunningNode, StartError, StorageSource};
 use trandb_backend::Startup;
 use trandb_gateway::{HttpOptions, serve_waiting};
 use trandb_runtime::datadir::is_read_only;
@@ -71,7 +71,7 @@ impl Lobby {
     /// None for a node without a directory.
     fn of(options: &NodeOptions) -> Option<Self> {
         let config = &options.config;
-        let on_disk = matches!(options.storage, StorageDoor::Configured) && !config.node.ephemeral;
+        let on_disk = matches!(options.storage, StorageSource::Configured) && !config.node.ephemeral;
         let places = Places {
             native: config.native.addr.clone(),
             http: config.http.addr.clone(),
@@ -85,7 +85,7 @@ impl Lobby {
             net,
             status: options.status.clone(),
             addr: config.http.addr.clone(),
-            http: http_options(config, places, options.doors.clone()),
+            http: http_options(config, places, options.process.clone()),
         })
     }
 
@@ -100,7 +100,7 @@ impl Lobby {
 
     async fn wait(self, error: &StartError) -> Result<(), StartError> {
         let why = why(error, &self.directory);
-        let failed = |error| StartError::Bind { door: "http", addr: self.addr.clone(), error };
+        let failed = |error| StartError::Bind { protocol: "http", addr: self.addr.clone(), error };
         let listener = self.net.bind(&self.addr).await.map_err(failed)?;
         tracing::error!(target: LOG_TARGET, "{why}");
         let closing = CancellationToken::new();
@@ -109,14 +109,14 @@ impl Lobby {
         let startup = Startup::new(why);
         self.status.set_starting(startup.clone());
         startup.allow_monitoring();
-        let door = tokio::spawn(serve_waiting(listener, startup, self.http.clone(), closing));
+        let serving = tokio::spawn(serve_waiting(listener, startup, self.http.clone(), closing));
         while !self.takes_writes() {
             tokio::time::sleep(LOOK).await;
         }
         tracing::info!(target: LOG_TARGET, directory = %self.directory.display(), "the disk is writable again; the node starts");
         drop(close);
-        // The next start needs its port. A door that panicked has let go of it.
-        let _ = door.await;
+        // The next start needs its port. A listener that panicked has let go of it.
+        let _ = serving.await;
         Ok(())
     }
 }

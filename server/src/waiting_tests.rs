@@ -7,7 +7,7 @@ use trandb_runtime::net::{Net, RealNet};
 
 async fn ask(addr: &str, path: &str) -> String {
     let mut stream = loop {
-        // The door may not be open yet.
+        // The listener may not be open yet.
         match TcpStream::connect(addr).await {
             Ok(stream) => break stream,
             Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
@@ -31,7 +31,7 @@ async fn who_waits_says_why_and_goes_on_when_there_is_room() {
         config.http.addr = free.to_string();
     });
     assert!(Lobby::of(&options).is_none(), "it has no directory");
-    options.storage = StorageDoor::Configured;
+    options.storage = StorageSource::Configured;
     let lobby = Lobby::of(&options).unwrap();
     let waiting = tokio::spawn(async move {
         let full = std::io::Error::from(std::io::ErrorKind::StorageFull);

@@ -1,7 +1,7 @@
 //! The hosts of a simulation, and the orders that only someone outside of it can carry out.
 
 use crate::clock;
-use crate::host::{Host, NATIVE_PORT, PeerDoors};
+use crate::host::{Host, NATIVE_PORT, PeerPorts};
 use crate::net::Tunnel;
 use crate::park;
 use crate::plan::Plan;
@@ -71,7 +71,7 @@ impl Cluster {
             .rng_seed(plan.seed)
             .build();
         let names: Vec<String> = (1..=plan.nodes).map(|id| format!("n{id}")).collect();
-        let doors = PeerDoors::new(&names);
+        let doors = PeerPorts::new(&names);
         let weather = Weather::new(plan);
         let hosts: Vec<Arc<Host>> = (0..plan.nodes)
             .map(|index| Arc::new(Host::new(plan, index, doors.clone(), &weather, park::of(park, index))))

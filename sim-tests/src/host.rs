@@ -22,7 +22,7 @@ use trandb_runtime::disk::SimDisk;
 use trandb_runtime::engine::MemoryEngine;
 use trandb_runtime::memory::Meter;
 use trandb_runtime::random::Random;
-use trandb_server::{DiskWork, Doors, NodeOptions, StorageDoor};
+use trandb_server::{DiskWork, NodeOptions, ProcessInfo, StorageSource};
 
 /// Where a node's native door is.
 pub const NATIVE_PORT: u16 = 7400;
@@ -68,9 +68,9 @@ impl Meter for SimMemory {
 
 /// Where the peer doors of all nodes are, by index. Clones are the same.
 #[derive(Clone)]
-pub struct PeerDoors(Arc<Vec<(String, AtomicU16)>>);
+pub struct PeerPorts(Arc<Vec<(String, AtomicU16)>>);
 
-impl PeerDoors {
+impl PeerPorts {
     /// Of the machines of these names.
     pub fn new(names: &[String]) -> Self {
         Self(Arc::new(names.iter().map(|name| (name.clone(), AtomicU16::new(PEER_PORT))).collect()))
@@ -118,7 +118,7 @@ pub const GROUP: &str = "storm";
 pub struct Host {
     name: String,
     index: usize,
-    doors: PeerDoors,
+    process: PeerPorts,
     founders: std::ops::Range<usize>,
     partitions: u32,
     replication: u32,
@@ -155,16 +155,16 @@ pub struct Host {
 }
 
 impl Host {
-    /// The machine in that place of the plan, with an empty disk. `doors` are those of all; its node waits for [`Host::arrive`] if
+    /// The machine in that place of the plan, with an empty disk. `process` are those of all; its node waits for [`Host::arrive`] if
     /// it is none of the first members.
-    pub fn new(plan: &Plan, index: usize, doors: PeerDoors, weather: &Weather, park: SocketAddr) -> Self {
+    pub fn new(plan: &Plan, index: usize, process: PeerPorts, weather: &Weather, park: SocketAddr) -> Self {
         let seed = plan.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(index as u32 * 8)
             ^ (index as u64 / 8) << 32;
         let is_of_second = plan.has_second_cluster && index >= plan.founders();
         Self {
-            name: doors.0[index].0.clone(),
+            name: process.0[index].0.clone(),
             index,
-            doors,
+            process,
             founders: if is_of_second { plan.founders()..plan.nodes } else { 0..plan.founders() },
             partitions: plan.partitions,
             replication: plan.replication,
@@ -313,13 +313,13 @@ impl Host {
 
     /// From its next boot on, the node's peer door is at another port. Nodes that boot after that have it among their seeds, unless
     /// they keep theirs.
-    pub fn move_peer_door(&self) {
-        self.doors.0[self.index].1.fetch_add(1, Ordering::Relaxed);
+    pub fn move_peer_port(&self) {
+        self.process.0[self.index].1.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Where the node's peer door is from its next boot on, if not yet.
-    pub fn peer_door(&self) -> String {
-        self.doors.of(self.index)
+    pub fn peer_port(&self) -> String {
+        self.process.of(self.index)
     }
 
     /// Whether its peer door may be somewhere else: one seed at least has to be right, and a machine that has lost its disk is known by
@@ -396,7 +396,7 @@ impl Host {
             random: Random::seeded(self.seed.wrapping_add(boot)),
             meter: Arc::new(self.memory.clone()),
             memory_bytes: Some(MEMORY_BYTES),
-            storage: StorageDoor::Given {
+            storage: StorageSource::Given {
                 disk: Arc::new(disk),
                 engine: Arc::new(engine),
                 identity,
@@ -405,7 +405,7 @@ impl Host {
             conversion: Arc::new(|_| ()),
             park: self.park,
             status: Arc::default(),
-            doors: Doors {
+            process: ProcessInfo {
                 machine: String::new(),
                 metrics: Arc::new(String::new),
                 version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -416,7 +416,8 @@ impl Host {
 
     fn config(&self, boot: u64) -> Config {
         let mut config = Config::default();
-        let seed = |index| if self.keeps_seeds { self.doors.first_of(index) } else { self.doors.of(index) };
+        let seed =
+            |index| if self.keeps_seeds { self.process.first_of(index) } else { self.process.of(index) };
         config.node.seeds = self.founders.clone().map(seed).collect();
         if self.invited.load(Ordering::Relaxed) {
             config.node.join = Secret::new(JOIN_TOKEN);
@@ -429,7 +430,7 @@ impl Host {
         // Else what a node does at once would depend on the machine's cores.
         config.node.threads = 1;
         config.native.addr = format!("{}:{NATIVE_PORT}", self.name);
-        config.peer.addr = self.doors.of(self.index);
+        config.peer.addr = self.process.of(self.index);
         config.http.addr = format!("{}:{HTTP_PORT}", self.name);
         config.grpc.addr = "off".to_owned();
         config.postgres.addr =

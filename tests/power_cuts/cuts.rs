@@ -12,7 +12,7 @@ use tokio::runtime::{Handle, Runtime};
 use trandb_disk_trace::image::{Image, Left};
 use trandb_disk_trace::recording::{Clock, Recording};
 use trandb_runtime::config::Config;
-use trandb_server::{Doors, NodeOptions, StorageDoor};
+use trandb_server::{NodeOptions, ProcessInfo, StorageSource};
 
 /// Nodes that are started at the same time: each waits most of its time.
 const AT_ONCE: usize = 4;
@@ -146,12 +146,12 @@ impl Run {
 }
 
 /// A node of this process.
-pub(crate) fn options(config: Config, storage: StorageDoor) -> NodeOptions {
-    let doors = Doors {
+pub(crate) fn options(config: Config, storage: StorageSource) -> NodeOptions {
+    let process = ProcessInfo {
         machine: String::new(),
         metrics: Arc::new(String::new),
         version: "test".to_owned(),
         commit: "test".to_owned(),
     };
-    NodeOptions { storage, ..NodeOptions::real(config, doors) }
+    NodeOptions { storage, ..NodeOptions::real(config, process) }
 }

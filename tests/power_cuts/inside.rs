@@ -16,7 +16,7 @@ use trandb_runtime::datadir::Identity;
 use trandb_runtime::disk::{Disk, SimDisk};
 use trandb_runtime::engine::{Engine, MemoryEngine};
 use trandb_runtime::fault::plant_named;
-use trandb_server::{DiskWork, NodeOptions, StorageDoor, start};
+use trandb_server::{DiskWork, NodeOptions, StorageSource, start};
 
 /// The fault that the process which runs [`cuts_with_a_fault`] plants.
 const FAULT: &str = "TRANDB_POWER_CUT_FAULT";
@@ -27,10 +27,10 @@ const SEGMENT_BYTES: u64 = 1 << 20;
 /// Where the disk of a node of this process begins.
 const ROOT: &str = "";
 
-fn storage(disk: Arc<dyn Disk>, engine: Arc<dyn Engine>) -> StorageDoor {
+fn storage(disk: Arc<dyn Disk>, engine: Arc<dyn Engine>) -> StorageSource {
     // The identity is kept by the directory, which is recorded outside.
     let identity = Identity::fresh(InstanceId(5));
-    StorageDoor::Given { disk, engine, identity: Arc::new(Mutex::new(identity)), work: DiskWork::Threads }
+    StorageSource::Given { disk, engine, identity: Arc::new(Mutex::new(identity)), work: DiskWork::Threads }
 }
 
 fn config() -> Config {

@@ -13,7 +13,7 @@ use trandb_disk_trace::image::Image;
 use trandb_disk_trace::strace;
 use trandb_runtime::config::{EngineKind, Secret};
 use trandb_runtime::disk::RealDisk;
-use trandb_server::{NodeOptions, StorageDoor};
+use trandb_server::{NodeOptions, StorageSource};
 
 /// Where a node keeps its data within its folder, which is what is recorded.
 const DATA: &str = "data";
@@ -91,7 +91,7 @@ fn restore(engine: EngineKind, cipher: &str, image: &Image, folder: &Path) -> No
         config.storage.key = Secret::new(KEY);
         config.storage.cipher = serde_json::from_value(cipher.into()).expect("is a cipher");
     }
-    cuts::options(config, StorageDoor::Configured)
+    cuts::options(config, StorageSource::Configured)
 }
 
 fn with_sled(cut: &Cut<'_>, image: &Image, _: &mut StdRng) -> Result<(), String> {

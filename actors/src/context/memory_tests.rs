@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::database::RequestContext;
-use crate::node::{NodeOptions, RunningNode, StorageDoor};
+use crate::node::{NodeOptions, RunningNode, StorageSource};
 use crate::testing;
 use crate::testing::write;
 use std::net::TcpListener;
@@ -161,7 +161,7 @@ async fn one_of_three(at: usize, peers: &[String], meter: Arc<Told>) -> RunningN
         config.raft.election_max_ms = 1500;
         config.peer.heartbeats_missed = 10;
     });
-    if let StorageDoor::Given { identity, .. } = &mut options.storage {
+    if let StorageSource::Given { identity, .. } = &mut options.storage {
         let instance = InstanceId(7 + at as u64);
         *identity = Arc::new(Mutex::new(Identity::fresh(instance)));
     }

@@ -50,8 +50,8 @@ pub(crate) use version::VersionFence;
 use crate::alarms::Alarms;
 use crate::gauges::Gauges;
 use crate::large::LargeWrites;
-use crate::lending::Lending;
 use crate::mailboxes::{CoordinatorsMessage, OracleMessage, PartitionMessage, RouterMessage, Turns};
+use crate::snapshot_throttle::SnapshotThrottle;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use ractor::ActorRef;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,7 +91,7 @@ pub(crate) struct NodeContext {
     /// Its links to other nodes.
     pub hub: PeerHub,
     /// How fast its replicas' states are sent to them.
-    pub(crate) lending: Lending,
+    pub(crate) snapshot_throttle: SnapshotThrottle,
     /// Held while another node's state is fetched.
     pub fetch_turn: Semaphore,
     /// Groups whose members are being changed.

@@ -10,7 +10,7 @@ mod audit;
 mod backend;
 mod checkpoint;
 pub(crate) mod coordinators;
-mod ends;
+mod expiry;
 mod feed;
 mod follower_reads;
 mod for_partitions;

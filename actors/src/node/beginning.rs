@@ -16,9 +16,9 @@ use crate::database::{ANNOUNCEMENTS_MAX, Database, ForPartitions};
 use crate::gauges::Gauges;
 use crate::large;
 use crate::large::LargeWrites;
-use crate::lending::Lending;
 use crate::mailboxes::Turns;
 use crate::replica::SystemMachine;
+use crate::snapshot_throttle::SnapshotThrottle;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -97,7 +97,7 @@ impl Beginning {
             instance,
             version_fence,
             hub: hub.clone(),
-            lending: Lending::new(),
+            snapshot_throttle: SnapshotThrottle::new(),
             fetch_turn: Semaphore::new(1),
             changing: Mutex::default(),
             timestamps: Timestamps::default(),

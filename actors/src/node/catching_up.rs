@@ -23,7 +23,7 @@ pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>
     context.caught_up.set(()).expect("only this task sets it");
 }
 
-/// Keeps the doors closed for a moment, so that the first clients of a healthy cluster are not refused.
+/// Keeps the listeners closed for a moment, so that the first clients of a healthy cluster are not refused.
 pub(super) async fn wait(context: &NodeContext) {
     let patience = Duration::from_millis(context.config.limits.leader_wait_ms);
     if tokio::time::timeout(patience, context.caught_up.wait()).await.is_err() {

@@ -51,10 +51,10 @@ pub enum StartError {
     #[error("storage engine: {0}")]
     Checkpoint(io::Error),
     /// A port is in use or an address is not ours.
-    #[error("cannot listen on {addr} for {door} connections: {error}")]
+    #[error("cannot listen on {addr} for {protocol} connections: {error}")]
     Bind {
-        /// Which door.
-        door: &'static str,
+        /// Which listener.
+        protocol: &'static str,
         /// Where.
         addr: String,
         /// Why not.

@@ -1,6 +1,6 @@
 //! What a node that ended leaves behind in its process: nothing.
 
-use super::StorageDoor;
+use super::StorageSource;
 use crate::database::RequestContext;
 use crate::testing;
 use crate::testing::write;
@@ -23,7 +23,7 @@ async fn wait_gone<T: ?Sized>(what: &str, of: &Weak<T>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_ended_leaves_nothing_behind() {
     let options = testing::options(&SimDisk::new(), |_| ());
-    let StorageDoor::Given { engine, .. } = &options.storage else { unreachable!() };
+    let StorageSource::Given { engine, .. } = &options.storage else { unreachable!() };
     let engine = Arc::downgrade(engine);
     let node = testing::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     testing::wait_ready(&node).await;

@@ -236,7 +236,7 @@ pub(super) async fn report_attributes(context: Arc<NodeContext>, grpc: Option<St
     }
 }
 
-/// Says at the doors of others where this node is, for as long as they may look for it somewhere else. Runs until the node stops.
+/// Says at the listeners of others where this node is, for as long as they may look for it somewhere else. Runs until the node stops.
 ///
 /// Of two nodes the one with the smaller id dials. One that has moved cannot report it where nobody dials it, and one that was
 /// away while others moved dials them where they were: so who has moved says so to everybody, and who is not dialed to those
@@ -271,7 +271,7 @@ pub(super) async fn knock(context: Arc<NodeContext>, addresses: NodeAddresses) {
     }
 }
 
-/// Says at a door where this node is.
+/// Says at a listener where this node is.
 async fn say(context: &NodeContext, door: &str, addresses: &NodeAddresses) {
     let ask = Ask::Join {
         instance: context.instance,

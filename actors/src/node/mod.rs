@@ -1,7 +1,7 @@
-//! A node, from its data directory to its open doors and back.
+//! A node, from its data directory to its open listeners and back.
 //!
 //! ```text
-//! lock the directory ─▶ recover the log ─▶ bind all doors ─▶ who am I? ─▶ actors ─▶ serve
+//! lock the directory ─▶ recover the log ─▶ bind all listeners ─▶ who am I? ─▶ actors ─▶ serve
 //!                                                             │ known: go on
 //!                                                             │ no seeds: found a cluster of one
 //!                                                             └ seeds: ask them, found or join
@@ -40,7 +40,7 @@ use handover::hand_over;
 
 pub use crate::context::Fatal;
 pub use error::StartError;
-pub use options::{DiskWork, Doors, NodeOptions, StorageDoor};
+pub use options::{DiskWork, NodeOptions, ProcessInfo, StorageSource};
 pub use recovery::{Recovery, RecoveryError};
 pub use room::ENGINE_ROOM;
 pub use status::NodeStatus;
@@ -70,7 +70,7 @@ use trandb_runtime::peer::{PeerHub, PeerOptions};
 use trandb_runtime::strangers::Places;
 use trandb_runtime::tls::Nets;
 
-/// Where a node's doors are.
+/// Where a node's listeners are.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Addresses {
     /// Native protocol.
@@ -138,7 +138,7 @@ pub struct RunningNode {
     status: Arc<NodeStatus>,
     parts: Parts,
     failed: watch::Receiver<Option<Fatal>>,
-    doors: Vec<JoinHandle<()>>,
+    process: Vec<JoinHandle<()>>,
     closing: CancellationToken,
     // Held for its lock; the last thing to go.
     storage: Storage,
@@ -270,7 +270,7 @@ impl OpenedNode {
                     status,
                     parts,
                     failed,
-                    doors: Vec::new(),
+                    process: Vec::new(),
                     closing: CancellationToken::new(),
                     storage,
                 }),
@@ -309,7 +309,7 @@ impl RunningNode {
 
     /// Reports to probes and the log that the node serves. [`Self::shutdown`] waits for the listeners' tasks before it stops the actors.
     pub fn set_serving(&mut self, tasks: Vec<JoinHandle<()>>) {
-        self.doors = tasks;
+        self.process = tasks;
         self.status.set_serving();
         let Self { context, addresses, cluster, .. } = &*self;
         beginning::log_serving(context.node, *cluster, addresses);
@@ -326,7 +326,7 @@ impl RunningNode {
         }
     }
 
-    /// Where its doors are.
+    /// Where its listeners are.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
     }
@@ -369,9 +369,9 @@ impl RunningNode {
         }
         hand_over(&self.context).await;
         self.closing.cancel();
-        for door in self.doors {
-            // A door that panicked has nothing left to drain.
-            let _ = door.await;
+        for protocol in self.process {
+            // A listener that panicked has nothing left to drain.
+            let _ = protocol.await;
         }
         self.parts.end().await;
         if self.context.started.elapsed() > self.context.owed_lease
@@ -384,10 +384,10 @@ impl RunningNode {
 
 async fn bind(
     net: &dyn trandb_runtime::net::Net,
-    door: &'static str,
+    protocol: &'static str,
     addr: &str,
 ) -> Result<Box<dyn Listener>, StartError> {
-    net.bind(addr).await.map_err(|error| StartError::Bind { door, addr: addr.to_owned(), error })
+    net.bind(addr).await.map_err(|error| StartError::Bind { protocol, addr: addr.to_owned(), error })
 }
 
 /// Binds a listener that the node runs without if its default port is in use.
@@ -408,10 +408,10 @@ async fn bind_optional(
     }
 }
 
-/// The address under which others reach a door: the advertised host, else the one bound to.
+/// The address under which others reach a listener: the advertised host, else the one bound to.
 fn reachable(advertise: &str, listener: &dyn Listener) -> Result<String, StartError> {
     let local = listener.local_addr().map_err(|error| StartError::Bind {
-        door: "bound",
+        protocol: "bound",
         addr: String::new(),
         error,
     })?;

@@ -63,7 +63,7 @@ fn export(context: &NodeContext, database: &Database) {
 #[cfg(test)]
 mod tests {
     use crate::database::RequestContext;
-    use crate::node::{DiskWork, StorageDoor};
+    use crate::node::{DiskWork, StorageSource};
     use crate::testing;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
@@ -76,7 +76,7 @@ mod tests {
     async fn a_node_whose_log_hangs_is_not_ready_until_it_commits_again() {
         let hangs = Arc::new(AtomicBool::new(false));
         let mut options = testing::options(&SimDisk::new(), |_| ());
-        let StorageDoor::Given { work, .. } = &mut options.storage else { panic!("the disk is simulated") };
+        let StorageSource::Given { work, .. } = &mut options.storage else { panic!("the disk is simulated") };
         let hangs_once = hangs.clone();
         *work = DiskWork::Slow(Arc::new(move || match hangs_once.swap(false, Ordering::Relaxed) {
             true => Duration::from_millis(2 * STALL_MS),

@@ -1,4 +1,4 @@
-//! What a node is started with: its settings, and the doors to the outside world.
+//! What a node is started with: its settings, and the listeners to the outside world.
 
 use super::status::NodeStatus;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,19 +28,19 @@ pub struct NodeOptions {
     /// The memory that there is for the process; none if that is not known.
     pub memory_bytes: Option<u64>,
     /// Where data lies.
-    pub storage: StorageDoor,
+    pub storage: StorageSource,
     /// Hears how far checkpoints are copied to another storage engine, if that is needed.
     pub conversion: Told,
     /// Where ractor_cluster parks a listener that nothing connects to; port 0 takes any.
     pub park: SocketAddr,
-    /// What the doors show of the process.
-    pub doors: Doors,
+    /// What the listeners show of the process.
+    pub process: ProcessInfo,
     /// Where the node publishes its state for probes.
     pub status: Arc<NodeStatus>,
 }
 
 /// Where data lies.
-pub enum StorageDoor {
+pub enum StorageSource {
     /// In the configured directory, or in this process's memory for an ephemeral node.
     Configured,
     /// On a given disk and engine.
@@ -67,9 +67,9 @@ pub enum DiskWork {
     Slow(Arc<dyn Fn() -> Duration + Send + Sync>),
 }
 
-/// What the doors show of the process.
+/// What the listeners show of the process.
 #[derive(Clone)]
-pub struct Doors {
+pub struct ProcessInfo {
     /// The machine's name, under which the node may be asked for over HTTP; empty if that is not known.
     pub machine: String,
     /// Renders `/metrics`.
@@ -82,7 +82,7 @@ pub struct Doors {
 
 impl NodeOptions {
     /// A node in the real world.
-    pub fn real(config: Config, doors: Doors) -> Self {
+    pub fn real(config: Config, process: ProcessInfo) -> Self {
         Self {
             config,
             net: Arc::new(RealNet),
@@ -90,10 +90,10 @@ impl NodeOptions {
             random: Random::from_entropy(),
             meter: Arc::new(SystemMeter),
             memory_bytes: available(),
-            storage: StorageDoor::Configured,
+            storage: StorageSource::Configured,
             conversion: Arc::new(|_| ()),
             park: (Ipv4Addr::LOCALHOST, 0).into(),
-            doors,
+            process,
             status: Arc::default(),
         }
     }

@@ -1,7 +1,7 @@
 //! A node alone on a disk that becomes read-only, and is writable again.
 
 use super::room_tests::{eventually, execute, is_there, put, reasons};
-use super::{DiskWork, NodeOptions, StorageDoor};
+use super::{DiskWork, NodeOptions, StorageSource};
 use crate::testing;
 use crate::testing::write;
 use std::time::Duration;
@@ -14,10 +14,12 @@ async fn a_read_only_disk_stops_writes_with_the_reason_and_nothing_else() {
     for (calls, is_lost) in [(0, false), (1, true)] {
         let disk = SimDisk::new();
         let options = testing::options(&disk, |_| ());
-        let StorageDoor::Given { disk: door, engine, identity, .. } = options.storage else { unreachable!() };
+        let StorageSource::Given { disk: door, engine, identity, .. } = options.storage else {
+            unreachable!()
+        };
         let begin = || {
             let (disk, engine, identity) = (door.clone(), engine.clone(), identity.clone());
-            let storage = StorageDoor::Given { disk, engine, identity, work: DiskWork::Threads };
+            let storage = StorageSource::Given { disk, engine, identity, work: DiskWork::Threads };
             testing::start(NodeOptions { storage, ..testing::options(&SimDisk::new(), |_| ()) })
         };
         let node = begin().await.unwrap_or_else(|error| panic!("{error}"));

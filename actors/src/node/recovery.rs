@@ -74,7 +74,7 @@ impl Recovery {
     }
 
     async fn inspect(mut options: NodeOptions) -> Result<Self, RecoveryError> {
-        let door = std::mem::replace(&mut options.storage, super::StorageDoor::Configured);
+        let door = std::mem::replace(&mut options.storage, super::StorageSource::Configured);
         let conversion = options.conversion.clone();
         let mut storage =
             Storage::open(&options.config, door, conversion, &options.random, options.memory_bytes).await?;

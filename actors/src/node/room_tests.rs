@@ -1,6 +1,6 @@
 //! A node alone on a disk that fills up, or that fails to sync.
 
-use super::{DiskWork, NodeOptions, RunningNode, StartError, StorageDoor};
+use super::{DiskWork, NodeOptions, RunningNode, StartError, StorageSource};
 use crate::database::RequestContext;
 use crate::testing;
 use crate::testing::write;
@@ -19,7 +19,7 @@ use trandb_runtime::engine::{Engine, EngineError, MemoryEngine};
 /// On threads, as in production: they wait for room.
 fn options(disk: &SimDisk) -> NodeOptions {
     let mut options = testing::options(disk, |_| ());
-    if let StorageDoor::Given { work, .. } = &mut options.storage {
+    if let StorageSource::Given { work, .. } = &mut options.storage {
         *work = DiskWork::Threads;
     }
     options
@@ -86,8 +86,8 @@ async fn a_full_disk_stops_writes_with_the_reason_and_nothing_else() {
 async fn a_failed_sync_ends_the_node_which_is_to_be_rebuilt_from_its_disk() {
     let disk = SimDisk::new();
     let options = options(&disk);
-    let StorageDoor::Given { disk: door, engine, identity, .. } = &options.storage else { unreachable!() };
-    let storage = || StorageDoor::Given {
+    let StorageSource::Given { disk: door, engine, identity, .. } = &options.storage else { unreachable!() };
+    let storage = || StorageSource::Given {
         disk: door.clone(),
         engine: engine.clone(),
         identity: identity.clone(),
@@ -165,9 +165,9 @@ impl Engine for Tight {
 async fn an_engine_without_room_while_partitions_load_is_to_be_opened_anew() {
     let disk = SimDisk::new();
     let engine = Arc::new(Tight { engine: MemoryEngine::new(), full: AtomicBool::new(false) });
-    let StorageDoor::Given { disk: door, identity, .. } = options(&disk).storage else { unreachable!() };
+    let StorageSource::Given { disk: door, identity, .. } = options(&disk).storage else { unreachable!() };
     let begin = || {
-        let storage = StorageDoor::Given {
+        let storage = StorageSource::Given {
             disk: door.clone(),
             engine: engine.clone(),
             identity: identity.clone(),

@@ -83,7 +83,7 @@ struct Root {
     log_failed: watch::Receiver<Option<WalError>>,
 }
 
-/// Starts the write-ahead log's actor, before all others: they hold its door.
+/// Starts the write-ahead log's actor, before all others: they hold its listener.
 pub(super) async fn start_wal(writer: Writer) -> Result<(ActorRef<WalMessage>, WalSink), StartError> {
     let log = Log::new(writer);
     let (actor, _task) = Actor::spawn(None, WalActor, log.clone()).await.map_err(|error| {

@@ -1,7 +1,7 @@
 //! A node's storage, opened: its directory locked, its log recovered, its engine ready.
 
 use super::StartError;
-use super::options::{DiskWork, StorageDoor};
+use super::options::{DiskWork, StorageSource};
 use crate::context::ExpectedSystem;
 use crate::partition::{FOUNDING, checkpoint_index, listed_runs};
 use crate::replica::{expected_system, system_checkpoint_index};
@@ -67,7 +67,7 @@ pub(super) struct Storage {
 impl Storage {
     pub(super) async fn open(
         config: &Config,
-        door: StorageDoor,
+        door: StorageSource,
         conversion: Told,
         random: &Random,
         memory_bytes: Option<u64>,
@@ -75,7 +75,7 @@ impl Storage {
         let plain =
             |disk, engine, work| Media { disk, wal: "wal".into(), engine, cold: None, cipher: None, work };
         let (keeper, media) = match door {
-            StorageDoor::Configured if config.node.ephemeral => {
+            StorageSource::Configured if config.node.ephemeral => {
                 let media = plain(
                     Arc::new(SimDisk::volatile()) as Arc<dyn Disk>,
                     Arc::new(MemoryEngine::new()) as Arc<dyn Engine>,
@@ -83,7 +83,7 @@ impl Storage {
                 );
                 (Keeper::Memory(Arc::new(Mutex::new(fresh(random)))), media)
             }
-            StorageDoor::Configured => {
+            StorageSource::Configured => {
                 let directory = DataDir::open(&config.node.data_dir, || random.next_u64())?;
                 let (path, wal) = (directory.path().to_owned(), directory.wal_dir());
                 let is_new = wal.read_dir().map_or(true, |mut files| files.next().is_none());
@@ -103,7 +103,7 @@ impl Storage {
                     Media { disk: Arc::new(RealDisk), wal, engine, cold, cipher, work: DiskWork::Threads },
                 )
             }
-            StorageDoor::Given { disk, engine, identity, work } => {
+            StorageSource::Given { disk, engine, identity, work } => {
                 (Keeper::Memory(identity), plain(disk, engine, work))
             }
         };

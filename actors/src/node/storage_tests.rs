@@ -23,7 +23,7 @@ fn purged_log(group: PartitionId) -> SimDisk {
 
 async fn open(disk: &SimDisk, engine: &MemoryEngine) -> Result<Storage, StartError> {
     let identity = Arc::new(Mutex::new(Identity::fresh(trandb_cluster::InstanceId(5))));
-    let door = StorageDoor::Given {
+    let door = StorageSource::Given {
         disk: Arc::new(disk.clone()),
         engine: Arc::new(engine.clone()),
         identity,
@@ -112,7 +112,7 @@ async fn what_the_log_says_of_the_cluster_is_known_without_a_checkpoint() {
 async fn the_longest_lease_is_owed_until_all_are_over() {
     let identity = Arc::new(Mutex::new(Identity::fresh(trandb_cluster::InstanceId(5))));
     let start = async || {
-        let door = StorageDoor::Given {
+        let door = StorageSource::Given {
             disk: Arc::new(SimDisk::new()),
             engine: Arc::new(MemoryEngine::new()),
             identity: identity.clone(),

@@ -18,12 +18,12 @@ mod fetch;
 mod intake;
 #[cfg(test)]
 mod intake_tests;
-mod lend;
-#[cfg(test)]
-mod lend_tests;
 mod load;
 mod manifest;
 mod merges;
+mod send_snapshot;
+#[cfg(test)]
+mod send_snapshot_tests;
 mod slot;
 mod trace;
 
@@ -100,7 +100,7 @@ pub(crate) struct Partition {
     /// [`NodeContext::flush_bytes`] as of the last tick.
     flush_bytes: u64,
     audit: audit::Audit,
-    loans: lend::Loans,
+    loans: send_snapshot::Loans,
     is_collecting: bool,
     /// For how long its past can be read at present.
     history_ms: u64,
@@ -157,7 +157,7 @@ impl Actor for PartitionActor {
             merges: merges::Merges::default(),
             flush_bytes,
             audit: audit::Audit::default(),
-            loans: lend::Loans::default(),
+            loans: send_snapshot::Loans::default(),
             is_collecting: false,
             history_ms,
             fetching: None,

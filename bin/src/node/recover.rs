@@ -5,7 +5,7 @@ use std::io::Write;
 use std::sync::Arc;
 use trandb_cluster::ClusterId;
 use trandb_runtime::config::{Config, EX_CONFIG};
-use trandb_server::{Doors, NodeOptions, Recovery, RecoveryError};
+use trandb_server::{NodeOptions, ProcessInfo, Recovery, RecoveryError};
 
 /// The command line was wrong.
 const EX_USAGE: u8 = 2;
@@ -26,13 +26,13 @@ pub(super) fn run(config: Config, confirmation: &str) -> u8 {
     };
     runtime.block_on(async {
         // Nobody is let in.
-        let doors = Doors {
+        let process = ProcessInfo {
             machine: String::new(),
             metrics: Arc::new(String::new),
             version: VERSION.to_owned(),
             commit: COMMIT.to_owned(),
         };
-        match recover(NodeOptions::real(config, doors), confirmation).await {
+        match recover(NodeOptions::real(config, process), confirmation).await {
             Ok(code) => code,
             Err(error) => refuse(&error.to_string(), error.exit_code()),
         }

@@ -8,7 +8,8 @@ use tokio_util::sync::DropGuard;
 use trandb_runtime::memory::Meter;
 use trandb_runtime::net::{RealNet, machine_name};
 use trandb_server::{
-    Doors, NodeOptions, NodeStatus, RunningNode, StartError, listen_for_probes, start_when_there_is_room,
+    NodeOptions, NodeStatus, ProcessInfo, RunningNode, StartError, listen_for_probes,
+    start_when_there_is_room,
 };
 
 /// A running node.
@@ -24,7 +25,7 @@ pub struct Node {
 /// What is wrong, with the exit code for it.
 pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failure> {
     let Launch { config, metrics, label, version, commit } = launch;
-    let doors = Doors {
+    let process = ProcessInfo {
         machine: machine_name(),
         metrics: Arc::new(move || metrics.render()),
         version: version.to_owned(),
@@ -41,7 +42,7 @@ pub async fn serve(launch: Launch, meter: Arc<dyn Meter>) -> Result<Node, Failur
         status: status.clone(),
         meter: meter.clone(),
         conversion: conversion::told(),
-        ..NodeOptions::real(config.clone(), doors.clone())
+        ..NodeOptions::real(config.clone(), process.clone())
     };
     let node = start_when_there_is_room(&options).await.map_err(failure)?;
     label.set(node.node());

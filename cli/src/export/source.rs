@@ -2,7 +2,7 @@
 //!
 //! A scan does not return expiry times, so each key is read again at the scan's timestamp. That takes most of an export's time.
 
-use crate::patience::patiently;
+use crate::retry::patiently;
 use crate::rows::Row;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use trandb_client::{Client, Entry, Error, ErrorCode, Lifetime, Page, ScanRequest, Timestamp};

@@ -1,7 +1,7 @@
 //! A batch on its way to the database, for as long as that takes.
 
 use super::lanes::Batch;
-use crate::patience::patiently;
+use crate::retry::patiently;
 use crate::rows::Row;
 use futures_util::future::try_join_all;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! A connection to a node's door for SQL, encrypted where the command line names certificates.
+//! A connection to a node's listener for SQL, encrypted where the command line names certificates.
 
 use super::super::args::Global;
 use super::super::failure::{FAILED, Failure, UNAVAILABLE, USAGE};

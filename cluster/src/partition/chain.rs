@@ -11,7 +11,7 @@
 //!
 //! Two versions may share an index (a batch that writes a key twice), never a timestamp.
 
-use super::ends::Ends;
+use super::expiry::Ends;
 use super::packed::{Kept, Packed};
 use crate::key::EncodedKey;
 use crate::mvcc::VersionView;

@@ -102,7 +102,7 @@ impl Counters {
         self.bytes -= version.weight() as u64;
     }
 
-    /// A key's newest version changed, which is what live data is about; both as [`Ends::counted`](super::ends::Ends::counted) has them.
+    /// A key's newest version changed, which is what live data is about; both as [`Ends::counted`](super::expiry::Ends::counted) has them.
     pub(super) fn newest_changed(&mut self, key: &[u8], old: Option<VersionView<'_>>, new: VersionView<'_>) {
         let (freed, taken) = (old.map_or(0, |old| live_bytes(key, old)), live_bytes(key, new));
         self.live_bytes = self.live_bytes + taken - freed;

@@ -8,7 +8,7 @@
 
 use super::PartitionState;
 use super::chain::Chain;
-use super::ends::Ends;
+use super::expiry::Ends;
 use super::keys::Place;
 use super::packed::Kept;
 use super::txn::is_mark;

@@ -3,7 +3,7 @@
 use super::checkpoint::Checkpoints;
 use super::counters::{Counters, KeyspaceTotals};
 use super::dropped::{Purged, bounds_of};
-use super::ends::Ends;
+use super::expiry::Ends;
 use super::history::History;
 use super::txn::{all_outcomes, records};
 use super::{PartitionHeader, PartitionState};

@@ -4,7 +4,7 @@ use super::chain::Chain;
 use super::checkpoint::Checkpoints;
 use super::counters::Counters;
 use super::dropped::Purged;
-use super::ends::Ends;
+use super::expiry::Ends;
 use super::gc::Garbage;
 use super::history::History;
 use super::key_list::KeyList;

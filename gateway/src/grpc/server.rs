@@ -8,8 +8,8 @@ use super::kv::Kv;
 use super::sql::Sql;
 use super::status::{label_refusal, status};
 use crate::connection::{Closed, Connection};
-use crate::door::{self, DoorArguments, Protocol};
 use crate::listen::{BoxedStream, Listener};
+use crate::listener::{self, ListenerArguments, Protocol};
 use crate::metrics::{Kind, Outcome, RequestMetrics};
 use crate::options::GatewayOptions;
 use futures_util::future::BoxFuture;
@@ -37,7 +37,7 @@ use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_proto::cluster_service_server::ClusterServiceServer;
 use trandb_proto::kv_service_server::KvServiceServer;
 use trandb_proto::sql_service_server::SqlServiceServer;
-use trandb_runtime::strangers::{Door, Places, turn_away};
+use trandb_runtime::strangers::{ListenerKind, Places, turn_away};
 use trandb_runtime::tls::replayed;
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
@@ -106,7 +106,7 @@ pub fn serve_grpc(
         [options.large_permits(), connections_max].map(|permits| Arc::new(Semaphore::new(permits)));
     let shared = Arc::new(Shared { backend, sql, options, metrics: RequestMetrics::new(), pool, streams });
     let protocol = Arc::new(Grpc { shared, routes: routes() });
-    Box::pin(door::run(DoorArguments { listener, protocol, connections_max, drain_ms, shutdown }))
+    Box::pin(listener::run(ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown }))
 }
 
 impl Protocol for Grpc {
@@ -193,7 +193,7 @@ async fn expect_preface(mut stream: BoxedStream, places: &Places) -> Result<Boxe
     let mut first = Vec::new();
     while !first.starts_with(PREFACE) {
         if !PREFACE.starts_with(&first) {
-            let protocol = turn_away(&mut stream, &first, Door::Grpc, places).await;
+            let protocol = turn_away(&mut stream, &first, ListenerKind::Grpc, places).await;
             let name = protocol.map_or("another protocol", |protocol| protocol.name());
             return Err(Closed::Fault(Error::invalid(format!("the client speaks {name}"))));
         }

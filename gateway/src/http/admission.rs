@@ -31,7 +31,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Lets in what names one of a node's doors, what it advertises, the machine that it runs on, or what is configured.
+    /// Lets in what names one of a node's listeners, what it advertises, the machine that it runs on, or what is configured.
     pub fn new(config: &Config, machine: &str) -> Self {
         let mut own = vec![normal(&config.node.advertise)];
         own.extend(

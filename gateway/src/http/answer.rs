@@ -3,8 +3,10 @@
 
 use super::problem::Failure;
 use super::server::Client;
-use super::{Http, RequestInfo, admin, keys, txn};
-use super::{access, admission, invitations, keyspaces, prometheus, session, sign_in};
+use super::{
+    Http, RequestInfo, access, admin, admission, invitations, keys, keyspaces, prometheus, session, sign_in,
+    txn,
+};
 use crate::metrics::{Kind, Outcome};
 use crate::trace::parse_traceparent;
 use axum::Router;

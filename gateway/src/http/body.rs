@@ -60,7 +60,7 @@ impl Purpose {
     }
 }
 
-/// A body and its share of the door's budget, held until the request is answered.
+/// A body and its share of the listener's budget, held until the request is answered.
 #[derive(Debug)]
 pub(super) struct Value {
     pub(super) bytes: Bytes,

@@ -24,7 +24,7 @@ pub(super) async fn panic(State(http): State<Arc<Http>>, request: Request) -> Re
 pub(super) async fn kill(State(http): State<Arc<Http>>, request: Request) -> Result<StatusCode, Failure> {
     let query = Query::parse(request.uri().query(), &["actor"])?;
     let kind = query.text("actor")?.unwrap_or_default().to_owned();
-    if !crate::door::kill_sessions(&kind) {
+    if !crate::listener::kill_sessions(&kind) {
         http.backend.kill_actors(kind).await?;
     }
     Ok(StatusCode::NO_CONTENT)

@@ -36,8 +36,8 @@ mod watch;
 pub use admission::Admission;
 
 use super::connection::{Closed, Connection};
-use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
+use super::listener::{self, ListenerArguments, Protocol};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
 use axum::Router;
@@ -56,9 +56,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use trandb_backend::Startup;
-use trandb_backend::rules;
-use trandb_backend::{Backend, RequestContext};
+use trandb_backend::{Backend, RequestContext, Startup, rules};
 use trandb_cluster::Error;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::wire::TraceContext;
@@ -69,7 +67,7 @@ use trandb_sql_service::connection::SessionMessage;
 /// itself, and knows better what became of the request.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// What the HTTP door is made of.
+/// What the HTTP listener is made of.
 #[derive(Clone)]
 pub struct HttpOptions {
     /// Its limits.
@@ -94,7 +92,7 @@ impl fmt::Debug for HttpOptions {
     }
 }
 
-/// What all requests of the door share.
+/// What all requests of the listener share.
 struct Http {
     backend: Arc<dyn Backend>,
     options: HttpOptions,
@@ -180,7 +178,7 @@ fn json(status: StatusCode, body: &impl Serialize) -> Response {
     response
 }
 
-/// HTTP as a door speaks it.
+/// HTTP as a listener speaks it.
 struct HttpProtocol {
     http: Arc<Http>,
     router: Router,
@@ -234,5 +232,5 @@ async fn serve(listener: Box<dyn Listener>, http: Http, shutdown: CancellationTo
     let http = Arc::new(http);
     let router = routes::router(Arc::clone(&http));
     let protocol = Arc::new(HttpProtocol { http, router });
-    door::run(DoorArguments { listener, protocol, connections_max, drain_ms, shutdown }).await;
+    listener::run(ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown }).await;
 }

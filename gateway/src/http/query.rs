@@ -5,9 +5,8 @@ use super::problem::Failure;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::str::FromStr;
-use trandb_cluster::Error;
-use trandb_cluster::Timestamp;
 use trandb_cluster::times::{Lifetime, parse_ms};
+use trandb_cluster::{Error, Timestamp};
 
 /// The parameters of a query, each at most once.
 #[derive(Debug, Default)]

@@ -24,7 +24,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use trandb_cluster::Error;
-use trandb_runtime::strangers::{Door, Protocol, turn_away};
+use trandb_runtime::strangers::{ListenerKind, Protocol, turn_away};
 
 /// Largest head, and the most that is buffered of a body: room for a key of the largest size, percent-encoded,
 /// several times over. A larger head is answered 431.
@@ -108,7 +108,7 @@ pub(super) async fn serve(
 
     let (mut stream, stranger) = served.into_parts().io.into_inner().into_parts();
     if let Some(first) = stranger {
-        let protocol = turn_away(&mut stream, &first, Door::Http, &http.options.gateway.places).await;
+        let protocol = turn_away(&mut stream, &first, ListenerKind::Http, &http.options.gateway.places).await;
         let name = protocol.map_or("another protocol", Protocol::name);
         return Closed::Fault(Error::invalid(format!("the client speaks {name}")));
     }

@@ -1,4 +1,4 @@
-//! The HTTP door over real sockets, in front of a map.
+//! The HTTP listener over real sockets, in front of a map.
 
 use super::*;
 use crate::testing::{FakeDatabase, filled};
@@ -16,18 +16,18 @@ mod keyspaces;
 mod semantics;
 mod txn;
 
-struct Door {
+struct TestServer {
     addr: SocketAddr,
     database: FakeDatabase,
     shutdown: CancellationToken,
     ended: tokio::task::JoinHandle<()>,
 }
 
-async fn open_with(gateway: GatewayOptions) -> Door {
+async fn open_with(gateway: GatewayOptions) -> TestServer {
     open_for(gateway, Admission::default()).await
 }
 
-async fn open_for(gateway: GatewayOptions, admission: Admission) -> Door {
+async fn open_for(gateway: GatewayOptions, admission: Admission) -> TestServer {
     let database = FakeDatabase::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback binds");
     let addr = listener.local_addr().expect("bound");
@@ -41,10 +41,10 @@ async fn open_for(gateway: GatewayOptions, admission: Admission) -> Door {
     };
     let backend = Arc::new(database.clone());
     let ended = tokio::spawn(serve(Box::new(listener), Http::new(backend, options), shutdown.clone()));
-    Door { addr, database, shutdown, ended }
+    TestServer { addr, database, shutdown, ended }
 }
 
-async fn open() -> Door {
+async fn open() -> TestServer {
     open_with(GatewayOptions::default()).await
 }
 
@@ -97,7 +97,7 @@ fn parse(answer: &[u8]) -> Answer {
     Answer { status: status.expect("a status"), headers, body: answer[end + 4..].to_vec() }
 }
 
-async fn send(door: &Door, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
+async fn send(door: &TestServer, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
     let mut request = format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n");
     for (name, value) in headers {
         request.push_str(&format!("{name}: {value}\r\n"));
@@ -106,7 +106,7 @@ async fn send(door: &Door, method: &str, path: &str, headers: &[(&str, &str)], b
     parse(&raw(door.addr, &[request.as_bytes(), body].concat()).await)
 }
 
-async fn get(door: &Door, path: &str) -> Answer {
+async fn get(door: &TestServer, path: &str) -> Answer {
     send(door, "GET", path, &[], b"").await
 }
 

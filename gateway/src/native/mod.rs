@@ -5,7 +5,7 @@
 //! into frames ([`reply`]). Requests in flight on one connection run at once and are answered in any order;
 //! a client that needs one done before another waits for its answer.
 //!
-//! Measured against a map in memory, one thread for the door, both ends on two shared cores: 430,000 gets/s with
+//! Measured against a map in memory, one thread for the listener, both ends on two shared cores: 430,000 gets/s with
 //! 16 in flight, 37,000 with one. An idle connection costs about 12 KiB, most of it its actor.
 //!
 //! **Caveats.** A batch is answered as a whole: reads of one run wait for the slowest partition among them
@@ -23,8 +23,8 @@ mod request;
 mod tests;
 
 use super::connection::{Closed, Connection, farewell};
-use super::door::{self, DoorArguments, Protocol};
 use super::listen::{BoxedStream, Listener};
+use super::listener::{self, ListenerArguments, Protocol};
 use super::metrics::RequestMetrics;
 use super::options::GatewayOptions;
 use futures_util::future::BoxFuture;
@@ -39,7 +39,7 @@ use trandb_cluster::wire::ServerFrame;
 use trandb_sql_service::SqlEngine;
 use trandb_sql_service::connection::SessionMessage;
 
-/// What all connections of the door share.
+/// What all connections of the listener share.
 pub(crate) struct Native {
     backend: Arc<dyn Backend>,
     options: GatewayOptions,
@@ -63,7 +63,7 @@ impl Native {
     }
 }
 
-/// The native protocol as a door speaks it.
+/// The native protocol as a listener speaks it.
 struct NativeProtocol(Arc<Native>);
 
 impl Protocol for NativeProtocol {
@@ -106,5 +106,5 @@ async fn serve(
 ) {
     let (connections_max, drain_ms) = (options.connections_max, options.drain_ms);
     let protocol = Arc::new(NativeProtocol(Arc::new(Native { sql, ..Native::new(backend, options) })));
-    door::run(DoorArguments { listener, protocol, connections_max, drain_ms, shutdown }).await;
+    listener::run(ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown }).await;
 }

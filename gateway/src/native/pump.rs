@@ -2,7 +2,7 @@
 //!
 //! Each turn it encodes the answers that are there, writes what the network takes, starts the requests that
 //! are there, and reads. It reads only while three things have room: the requests in flight on this
-//! connection, the output that the client has not taken yet, and the door's budget of request bytes. What
+//! connection, the output that the client has not taken yet, and the listener's budget of request bytes. What
 //! has no room stays in the client's kernel, which is the back-pressure.
 //!
 //! Every request that was started is answered before a `Refused` closes the connection. So a client that
@@ -34,7 +34,7 @@ use trandb_backend::LARGE_BYTES;
 use trandb_cluster::Error;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::ServerFrame;
-use trandb_runtime::strangers::{Door, Opening, Protocol, recognise, turn_away};
+use trandb_runtime::strangers::{ListenerKind, Opening, Protocol, recognise, turn_away};
 use trandb_sql_service::connection::SessionMessage;
 
 /// How long a frame may take from its first byte to its last: a largest one at 140 kB/s. Time in which we
@@ -76,7 +76,7 @@ pub(super) struct Pump {
     used: Used,
     signed: Arc<Signed>,
     certified: Option<CertifiedUser>,
-    /// It speaks another protocol than this door's.
+    /// It speaks another protocol than this listener's.
     is_stranger: bool,
     /// See [`Work::opens_sql`].
     opens_sql: bool,
@@ -157,7 +157,13 @@ impl Pump {
             return session.await;
         }
         if self.is_stranger {
-            turn_away(&mut self.stream, self.input.bytes(), Door::Native, &self.native.options.places).await;
+            turn_away(
+                &mut self.stream,
+                self.input.bytes(),
+                ListenerKind::Native,
+                &self.native.options.places,
+            )
+            .await;
             return closed;
         }
         if let Closed::Ordered(error) | Closed::Fault(error) = &closed {
@@ -291,7 +297,7 @@ impl Pump {
         }
     }
 
-    /// The share of the door's budget that a run of `bytes` takes.
+    /// The share of the listener's budget that a run of `bytes` takes.
     fn poll_budget(&mut self, bytes: usize, large: bool, cx: &mut Context<'_>) -> Poll<OwnedSemaphorePermit> {
         if let Some(permit) = self.reserved.take() {
             return Poll::Ready(permit);

@@ -11,9 +11,8 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument, Span};
-use trandb_backend::Backend;
-use trandb_backend::request_span;
 use trandb_backend::rules::{overdue, response};
+use trandb_backend::{Backend, request_span};
 use trandb_backend::{OpReply, Place, RequestContext};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
@@ -30,7 +29,7 @@ pub(super) struct Answered {
     waiting: Vec<Waiting>,
     results: Vec<(Result<Response, Error>, bool)>,
     started: Instant,
-    /// The requests' share of the door's budget, held until they are answered.
+    /// The requests' share of the listener's budget, held until they are answered.
     _permit: Arc<OwnedSemaphorePermit>,
 }
 

@@ -6,9 +6,7 @@
 use super::super::metrics::Kind;
 use bytes::Bytes;
 use serde::Deserialize;
-use trandb_backend::Backend;
-use trandb_backend::LARGE_BYTES;
-use trandb_backend::rules;
+use trandb_backend::{Backend, LARGE_BYTES, rules};
 use trandb_cluster::access::{AccessRequest, Credentials};
 use trandb_cluster::extension::{Extension, ExtensionFrame, SqlFrame};
 use trandb_cluster::invitations::InvitationRequest;

@@ -1,4 +1,4 @@
-//! The native door over real sockets, in front of a map.
+//! The native listener over real sockets, in front of a map.
 
 mod txn;
 

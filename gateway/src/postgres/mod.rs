@@ -11,8 +11,8 @@ mod startup;
 mod wire;
 
 use crate::connection::{Closed, Connection, farewell};
-use crate::door::{self, DoorArguments, Protocol};
 use crate::listen::{BoxedStream, Listener};
+use crate::listener::{self, ListenerArguments, Protocol};
 use crate::options::GatewayOptions;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -71,7 +71,7 @@ impl Protocol for Postgres {
     }
 }
 
-/// Serves the PostgreSQL protocol until `shutdown`, then drains as the other doors do.
+/// Serves the PostgreSQL protocol until `shutdown`, then drains as the other listeners do.
 pub fn serve_postgres(
     listener: Box<dyn Listener>,
     engine: SqlEngine,
@@ -84,7 +84,7 @@ pub fn serve_postgres(
         tokio::select! {
             biased;
             () = engine.serve_relayed_cancels() => {}
-            _ = door::run(DoorArguments { listener, protocol, connections_max, drain_ms, shutdown }) => {}
+            _ = listener::run(ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown }) => {}
         }
     })
 }

@@ -137,7 +137,7 @@ impl Output {
     pub(super) fn report_settings(&mut self, settings: &Settings) {
         self.follow_settings(settings);
         let reported = self.reported.replace(settings.clone());
-        for (name, value) in settings.told() {
+        for (name, value) in settings.reported() {
             if reported.as_ref().and_then(|reported| reported.get(name)) != Some(value) {
                 let start = self.start(b'S');
                 self.string(name);

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
 use trandb_cluster::Error;
-use trandb_runtime::strangers::{Door, Opening, Places, Protocol, recognise, turn_away};
+use trandb_runtime::strangers::{ListenerKind, Opening, Places, Protocol, recognise, turn_away};
 use trandb_sql::{Result, SqlError, state};
 use trandb_sql_service::session::encoding::decode;
 use trandb_sql_service::session::{End, Interrupts};
@@ -62,7 +62,7 @@ impl Wire {
     /// Sends the last messages, and closes the connection.
     pub(super) async fn close(mut self, end: End, places: &Places) -> Closed {
         if self.is_foreign {
-            let protocol = turn_away(&mut self.stream, &self.input, Door::Postgres, places).await;
+            let protocol = turn_away(&mut self.stream, &self.input, ListenerKind::Postgres, places).await;
             let name = protocol.map_or("another protocol", Protocol::name);
             return Closed::Fault(Error::invalid(format!("the client speaks {name}")));
         }

@@ -17,7 +17,7 @@ const PREFIX: &str = "TRANDB_";
 const SEPARATOR: &str = "__";
 
 /// Distance of each door's port from the port base.
-const DOORS: [(&str, u16); 3] = [("native", 0), ("peer", 1), ("http", 2)];
+const PORTS_PER_NODE: [(&str, u16); 3] = [("native", 0), ("peer", 1), ("http", 2)];
 
 /// Where a configuration comes from, weakest first.
 #[derive(Debug, Default, Clone)]
@@ -260,7 +260,7 @@ impl Layers {
     }
 
     fn set_ports(&mut self, base: u16) -> Result<(), ConfigError> {
-        for (section, distance) in DOORS {
+        for (section, distance) in PORTS_PER_NODE {
             let key = format!("{section}.addr");
             let addr = match section {
                 "native" => &self.config.native.addr,

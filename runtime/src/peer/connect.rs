@@ -9,7 +9,7 @@ use super::metrics::handshake_failed;
 use super::options::{PeerError, PeerState};
 use super::{frame, relay};
 use crate::net::{BoxedStream, Listener};
-use crate::strangers::{Door, turn_away};
+use crate::strangers::{ListenerKind, turn_away};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,7 +99,7 @@ pub(super) async fn answer_stranger(
                 tracing::warn!(from = %from.ip(), claimed, reason = %error, "peer connection refused");
             }
             if let HandshakeError::NotAPeer { first } = error {
-                turn_away(&mut stream, &first, Door::Peer, &hub.places).await;
+                turn_away(&mut stream, &first, ListenerKind::Peer, &hub.places).await;
             }
         }
     }

@@ -305,7 +305,15 @@ fn names_recorded(text: &str) -> Vec<&str> {
 fn the_table_holds_the_metrics_that_are_recorded_and_no_others() {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut sources = Vec::new();
-    for part in ["runtime/src", "gateway/src", "actors/src", "bin/src"] {
+    for part in [
+        "runtime/src",
+        "gateway/src",
+        "actors/src",
+        "bin/src",
+        "backend/src",
+        "server/src",
+        "sql/service/src",
+    ] {
         sources_below(&root.join(part), &mut sources);
     }
     let mut recorded = std::collections::BTreeSet::new();

@@ -16,7 +16,7 @@ pub(super) const FAULT: Fault = Fault {
 async fn inflict(cluster: Cluster, strike: Strike) {
     cluster.crash(strike.node).await;
     if cluster.host(strike.node).may_move() {
-        cluster.host(strike.node).move_peer_door();
+        cluster.host(strike.node).move_peer_port();
     }
     sleep(strike.lasts / 2).await;
     cluster.bounce(strike.node).await;

@@ -55,7 +55,7 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             cluster.crash(node).await;
         }
         for &node in moving {
-            cluster.host(node).move_peer_door();
+            cluster.host(node).move_peer_port();
         }
         for node in off {
             sleep(OFF).await;

@@ -51,15 +51,15 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
         // Clients need timestamps, and each reservation of them stores the system group's commit index.
         board.rest(true);
         cluster.crash(first).await;
-        cluster.host(first).move_peer_door();
+        cluster.host(first).move_peer_port();
         cluster.bounce(first).await;
-        liveness.found_at(&(0..NODES).map(|node| cluster.host(node).peer_door()).collect()).await?;
+        liveness.found_at(&(0..NODES).map(|node| cluster.host(node).peer_port()).collect()).await?;
         sleep(Duration::from_millis(random.random_range(HEARD_MS..4 * HEARD_MS))).await;
 
         let others = [(first + 1) % NODES, (first + 2) % NODES];
         for node in others {
             cluster.crash(node).await;
-            cluster.host(node).move_peer_door();
+            cluster.host(node).move_peer_port();
         }
         for node in others {
             cluster.bounce(node).await;

@@ -4,7 +4,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `store` | key and row encodings; the arguments of key-value requests |
+//! | `encoding` | the stored encodings of keys and rows |
+//! | `store` | the arguments of key-value requests |
 //! | `catalog` | the definitions of objects |
 //! | `stored` | the stored rows of a table |
 //! | `index` | index kinds |
@@ -20,6 +21,7 @@ pub mod advisor;
 pub mod catalog;
 pub mod columnar;
 pub mod deferred;
+pub mod encoding;
 pub mod index;
 pub mod privileges;
 pub mod statistics;

@@ -1,13 +1,13 @@
 //! Between rows as statements see them and keys and values as the store has them.
 
 use crate::catalog::{Column, Index, IndexColumn, Table};
-use crate::store::{
+use crate::encoding::{
     Cell, KeyBuilder, Locator, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row,
     is_exact,
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Row, Value, from_text};
@@ -27,12 +27,14 @@ pub struct StoredRow {
 }
 
 impl StoredRow {
+    #[inline]
     pub fn new(table: &Table, values: Row) -> Self {
         Self { key: row_key(table, &values), values, others: Vec::new() }
     }
 }
 
 /// The key of a row.
+#[inline]
 pub fn row_key(table: &Table, values: &[Value]) -> Bytes {
     index_key(table, &table.rows, values).finish()
 }
@@ -49,6 +51,7 @@ fn index_key(table: &Table, index: &Index, values: &[Value]) -> KeyBuilder {
 }
 
 /// The key of a row's entry in an index, and the entry's value. Where equal entries may be, the row's key is part of the entry's.
+#[inline]
 pub fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) -> (Bytes, Bytes) {
     let mut key = index_key(table, index, values);
     if is_alone(table, index, values) {
@@ -59,6 +62,7 @@ pub fn entry_key(table: &Table, index: &Index, values: &[Value], row: &Bytes) ->
 }
 
 /// Whether no other row may have the same entry.
+#[inline]
 pub fn is_alone(table: &Table, index: &Index, values: &[Value]) -> bool {
     let is_null = |column: u32| table.place(column).is_none_or(|place| values[place].is_null());
     index.is_unique
@@ -70,6 +74,7 @@ pub fn is_alone(table: &Table, index: &Index, values: &[Value]) -> bool {
 ///
 /// # Errors
 /// `0A000` for values that cannot be stored.
+#[inline]
 pub fn row_value(table: &Table, values: &[Value], others: &[(u64, Bytes)]) -> Result<Bytes> {
     let cell = |(column, value)| {
         let is_stored = |column: &&Column| !column.is_dropped && !table.is_in_key(column);
@@ -146,6 +151,7 @@ impl RowReader {
     ///
     /// # Errors
     /// `XX001`.
+    #[inline]
     pub fn read(&self, key: Bytes, value: Bytes) -> Result<StoredRow> {
         let mut values = Row::new();
         self.read_into((&key, &value), &value, &mut values)?;
@@ -172,6 +178,7 @@ impl RowReader {
     }
 
     /// Returns where an output column is stored. None if it was dropped, or has a default for rows that predate it.
+    #[inline]
     pub fn source(&self, index: usize) -> Option<Source> {
         if let Some((_, ty)) = self.columns.iter().flatten().find(|(place, _)| *place == index) {
             return self.empty[index].is_null().then_some(Source::Value(*ty));
@@ -182,11 +189,13 @@ impl RowReader {
     }
 
     /// Returns what finds the encoded output columns in a row's value.
+    #[inline]
     pub fn locator(&self) -> Locator {
         Locator::new(&self.columns)
     }
 
     /// Decodes one part of a row's key.
+    #[inline]
     pub fn key_part(&self, key: &[u8], part: usize) -> Result<Value> {
         let mut last = Value::Null;
         if let Some((parts, _)) = &self.key {

@@ -54,7 +54,7 @@ impl Schema<'_> {
         if let Some(source) = source {
             self.check_expressions(&table)?;
             let source = self.source_of(&table, place, source)?;
-            self.write_anew(&before, &mut table, &[(place, source)]).await?;
+            self.rewrite_table(&before, &mut table, &[(place, source)]).await?;
         }
         self.put_table(table);
 

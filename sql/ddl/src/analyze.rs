@@ -7,7 +7,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, ObjectId, Sample, Table, TableStatistics};
 use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_catalog::stored::read_row;
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::Result;
 
@@ -18,8 +18,8 @@ const ROWS_AT_ONCE: usize = 4096;
 ///
 /// # Errors
 /// Those of the database.
-pub fn look_at<'f>(
-    store: &'f mut dyn Store,
+pub fn sample_table<'f>(
+    store: &'f mut dyn KvTransaction,
     table: &'f Table,
     environment: &'f Environment,
 ) -> BoxFuture<'f, Result<TableStatistics>> {

@@ -116,7 +116,7 @@ impl Schema<'_> {
         super::index::update_spatial_classes(&mut table);
         table.all_indexes().try_for_each(|index| check_index(&table, index))?;
         if !sources.is_empty() {
-            self.write_anew(&before, &mut table, &sources).await?;
+            self.rewrite_table(&before, &mut table, &sources).await?;
             let unchecked = Table { checks: Vec::new(), indexes: Vec::new(), ..table.clone() };
             self.check_new_rules(&unchecked, &table, Reading::Checked).await?;
         }

@@ -5,7 +5,7 @@ use super::column_definition::check_column_type;
 use super::errors::{fail, wrong_object};
 use super::table::plain_column;
 use trandb_sql_catalog::catalog::continuous::{BucketWidth, Continuous};
-use trandb_sql_catalog::catalog::{Column, Held, IndexColumn, TEMPORARY, Table};
+use trandb_sql_catalog::catalog::{Column, IndexColumn, MaterializedView, TEMPORARY, Table};
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
 use trandb_sql_planner::bind::continuous::{Bucketed, bucketed};
@@ -95,7 +95,7 @@ impl Schema<'_> {
 
         let (query, needs) = kept_query(&create.query, &table.name, names, self.environment)?;
         let log = self.keyspace(&table, self.next_id().await?, Placement::Range).await?;
-        table.holds = Some(Box::new(Held { query, needs, is_there: true }));
+        table.holds = Some(Box::new(MaterializedView { query, needs, is_there: true }));
         table.continuous =
             Some(Box::new(Continuous { source: source.id, bucket_column, grid, log, materialized_only }));
         self.own.push(table.id);

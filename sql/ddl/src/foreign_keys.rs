@@ -9,7 +9,7 @@ use trandb_sql_catalog::store::Reading;
 use trandb_sql_exec::exec::dml::{
     columns, deferrable_key, entry_of, index_of, is_key_of, missing, to_partition,
 };
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
 

@@ -77,7 +77,7 @@ fn parameters(create: &CreateFunction, binder: &Binder<'_>) -> Result<Vec<Parame
     }
     let mut parameters = Vec::new();
     for ast::Parameter { mode, name, ty, default } in &create.parameters {
-        trandb_sql_types::effort::spend(parameters.len())?;
+        trandb_sql_types::budget::spend(parameters.len())?;
         let (mode, ty) = (mode_of(*mode), binder.parameter_type(ty)?);
         if mode == Mode::Variadic
             && binder.environment.catalog.type_of(ty).and_then(variadic_element).is_none()

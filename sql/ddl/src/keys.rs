@@ -7,7 +7,8 @@ use super::index::index_parameters;
 use super::partition_indexes::check_partitioned_key;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{Deferral, Index, IndexColumn, Table};
-use trandb_sql_catalog::store::{Placement, check_type};
+use trandb_sql_catalog::encoding::check_type;
+use trandb_sql_catalog::store::Placement;
 use trandb_sql_expr::functions::system::constraint_of;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Constraint, ConstraintKind, Ident};
@@ -166,7 +167,7 @@ impl Schema<'_> {
     pub(super) async fn add_primary_key(&mut self, table: &mut Table, key: Index) -> Result<()> {
         let before = table.clone();
         self.set_primary_key(table, key)?;
-        self.write_anew(&before, table, &[]).await
+        self.rewrite_table(&before, table, &[]).await
     }
 
     pub(super) async fn drop_primary_key(&mut self, table: &mut Table, cascade: bool) -> Result<()> {
@@ -182,6 +183,6 @@ impl Schema<'_> {
         self.add_row_id(table);
         super::hypertable::key_by_time(table);
         self.release_index(table, &before.rows, cascade).await?;
-        self.write_anew(&before, table, &[]).await
+        self.rewrite_table(&before, table, &[]).await
     }
 }

@@ -51,7 +51,7 @@ mod types;
 mod validation;
 mod view;
 
-pub use analyze::look_at;
+pub use analyze::sample_table;
 pub use dependent_views::{check_field_references, follow_relations};
 pub use host::{SchemaHost, Transaction};
 pub use index::{ROWS_AT_ONCE, duplicate, fill_next};

@@ -10,7 +10,7 @@ use trandb_sql_catalog::catalog::{
 };
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_planner::bind::{Binder, Scope};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
 use trandb_sql_types::value::{Value, compare, to_text};

@@ -44,7 +44,7 @@ impl Schema<'_> {
 
     /// Writes all rows of a table to places of their own. `before` says how they were, `table` how they are from now on, and `new` which columns
     /// get other values. All of these are computed from the old row.
-    pub(super) async fn write_anew(
+    pub(super) async fn rewrite_table(
         &mut self,
         before: &Table,
         table: &mut Table,
@@ -80,7 +80,7 @@ impl Schema<'_> {
                 self.store.put(&table.rows.keyspace, key, Some(value), Some(taken)).await?;
             }
         }
-        self.store.settle().await?;
+        self.store.flush().await?;
         // What an index has says where the rows were.
         for place in 0..table.indexes.len() {
             let keyspace = self.replace_keyspace(table, &table.indexes[place].keyspace).await?;
@@ -129,7 +129,7 @@ impl Schema<'_> {
                 return Ok(false);
             };
             let mut table = (*before).clone();
-            self.write_anew(&before, &mut table, &[]).await?;
+            self.rewrite_table(&before, &mut table, &[]).await?;
             self.put(Object::Table(Arc::new(table)));
             Ok(true)
         })
@@ -181,7 +181,7 @@ impl Schema<'_> {
     /// Moves a table's rows and indexes to new keyspaces.
     pub(super) async fn move_rows(&mut self, before: &Table) -> Result<()> {
         let mut table = before.clone();
-        self.write_anew(before, &mut table, &[]).await?;
+        self.rewrite_table(before, &mut table, &[]).await?;
         self.put_table(Table { statistics: before.statistics.clone(), ..table });
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::Schema;
 use futures_util::future::BoxFuture;
-use trandb_sql_catalog::catalog::{Held, Name, ObjectId};
+use trandb_sql_catalog::catalog::{MaterializedView, Name, ObjectId};
 use trandb_sql_planner::bind::{Binder, Field, kept_query, settle};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl};
@@ -14,7 +14,7 @@ pub struct Fill {
     /// None where it stays empty.
     pub query: Option<Box<ast::Query>>,
     /// It becomes a materialized view afterwards.
-    pub holds: Option<Held>,
+    pub holds: Option<MaterializedView>,
     /// False for `REFRESH`, which does not report the number of rows.
     pub is_new: bool,
 }
@@ -125,7 +125,7 @@ impl Schema<'_> {
         Ok(Fill {
             table: name.clone(),
             query,
-            holds: Some(Held { is_there: with_data, ..held }),
+            holds: Some(MaterializedView { is_there: with_data, ..held }),
             is_new: false,
         })
     }
@@ -148,7 +148,7 @@ impl Schema<'_> {
         let stored = is_materialized_view
             .then(|| kept_query(query, table.name.name(), names, self.environment))
             .transpose()?;
-        let holds = stored.map(|(query, needs)| Held { query, needs, is_there: *with_data });
+        let holds = stored.map(|(query, needs)| MaterializedView { query, needs, is_there: *with_data });
         let mut query = query.clone();
         if self.hides_relation(schema, table.name.name()) {
             *query = trandb_sql_types::parse::stored_query(

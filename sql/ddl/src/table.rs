@@ -258,7 +258,7 @@ impl Schema<'_> {
         let rules = trandb_sql_planner::bind::rules(table, self.environment)?;
         for (_, expr) in &rules.generated {
             refuse_set_functions(expr, "column generation expressions")?;
-            if expr.any(&mut |part| matches!(part.kind, Kind::Ahead(_)) && !part.is_immutable()) {
+            if expr.any(&mut |part| matches!(part.kind, Kind::Subplan(_)) && !part.is_immutable()) {
                 return fail(state::INVALID_OBJECT_DEFINITION, "generation expression is not immutable");
             }
         }

@@ -4,7 +4,7 @@ use super::Schema;
 use super::errors::wrong_object;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Held, Object, Relation, Table};
+use trandb_sql_catalog::catalog::{MaterializedView, Object, Relation, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -56,7 +56,7 @@ pub fn truncated_tables(
 
 impl Schema<'_> {
     /// Has a table begin without rows again.
-    pub(super) async fn empty(&mut self, table: &Table, holds: Option<Box<Held>>) -> Result<()> {
+    pub(super) async fn empty(&mut self, table: &Table, holds: Option<Box<MaterializedView>>) -> Result<()> {
         let mut empty = Table { statistics: None, holds, ..table.clone() };
         for index in std::iter::once(&mut empty.rows).chain(&mut empty.indexes) {
             index.keyspace = self.replace_keyspace(table, &index.keyspace).await?;

@@ -12,7 +12,7 @@ use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;

@@ -2,7 +2,7 @@
 
 use super::Schema;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Held, Object, Relation, Schema as Named, Table, View};
+use trandb_sql_catalog::catalog::{MaterializedView, Object, Relation, Schema as Named, Table, View};
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_planner::bind::{
     Binder, check_updatable, kept_default, kept_query, object_name, settle, view_as_table,
@@ -183,7 +183,7 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// `0A000` for something else.
-    pub(crate) async fn refresh(&mut self, name: &ast::QualifiedName) -> Result<Held> {
+    pub(crate) async fn refresh(&mut self, name: &ast::QualifiedName) -> Result<MaterializedView> {
         let found = self.catalog.relation(&object_name(name)?, &self.environment.path)?;
         let table = match found {
             Relation::Table(table) if table.continuous.is_some() => {
@@ -206,7 +206,7 @@ impl Schema<'_> {
     ///
     /// # Errors
     /// Those of the store.
-    pub fn hold(&mut self, name: &ast::QualifiedName, held: Held) -> Result<()> {
+    pub fn hold(&mut self, name: &ast::QualifiedName, held: MaterializedView) -> Result<()> {
         if let Relation::Table(table) = self.catalog.relation(&object_name(name)?, &self.environment.path)? {
             let table = Table { holds: Some(Box::new(held)), ..(*table).clone() };
             self.put(Object::Table(Arc::new(table)));

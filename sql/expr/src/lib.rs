@@ -7,7 +7,7 @@
 //! | `functions` | functions, operators and casts |
 //! | `plan` | plans and expressions as data |
 //! | `eval` | evaluation for one row |
-//! | `vector` | evaluation for a batch of rows |
+//! | `vectorized` | evaluation for a batch of rows |
 //! | `pushdown` | plan fragments that run at the partition leaders |
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
@@ -16,4 +16,4 @@ pub mod eval;
 pub mod functions;
 pub mod plan;
 pub mod pushdown;
-mod vector;
+mod vectorized;

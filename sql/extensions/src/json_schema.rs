@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use trandb_sql_expr::functions::json::{TEXTS, json};
 use trandb_sql_expr::functions::{Environment, Function, f, invalid, text_at};
-use trandb_sql_types::effort::{STEP, reserve, spend};
+use trandb_sql_types::budget::{STEP, reserve, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type::{Bool, Json as Plain, Jsonb};
 use trandb_sql_types::value::{Array, Json, Value};

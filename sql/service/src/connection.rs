@@ -37,7 +37,7 @@ pub struct Session;
 
 /// What a session is told.
 pub enum SessionMessage {
-    /// By the door when the node stops: answer what is in flight, then close for this reason.
+    /// By the listener when the node stops: answer what is in flight, then close for this reason.
     Close(Error),
     /// By its pump: the connection is over.
     Ended(Closed),
@@ -82,7 +82,7 @@ pub struct SessionArguments {
     /// Tells the pump to end.
     pub close: oneshot::Sender<Error>,
     /// The listener's name, for the log.
-    pub door: &'static str,
+    pub protocol: &'static str,
     /// The client's address, for the log.
     pub peer: String,
 }
@@ -90,7 +90,7 @@ pub struct SessionArguments {
 /// The state of the actor.
 pub struct SessionState {
     close: Option<oneshot::Sender<Error>>,
-    door: &'static str,
+    protocol: &'static str,
     peer: String,
     sql: Option<Arc<SqlControl>>,
     /// None once the pump runs.
@@ -117,8 +117,15 @@ impl Actor for Session {
         _myself: ActorRef<SessionMessage>,
         arguments: SessionArguments,
     ) -> Result<SessionState, ActorProcessingErr> {
-        let SessionArguments { pump, close, door, peer } = arguments;
-        Ok(SessionState { close: Some(close), door, peer, sql: None, create_pump: Some(pump), pump: None })
+        let SessionArguments { pump, close, protocol, peer } = arguments;
+        Ok(SessionState {
+            close: Some(close),
+            protocol,
+            peer,
+            sql: None,
+            create_pump: Some(pump),
+            pump: None,
+        })
     }
 
     /// Only now is the actor linked to its listener, which the pump needs to start further sessions.
@@ -151,7 +158,7 @@ impl Actor for Session {
                 }
             }
             SessionMessage::Ended(closed) => {
-                note(state.door, &state.peer, &closed);
+                note(state.protocol, &state.peer, &closed);
                 myself.stop(None);
             }
             SessionMessage::Opened(sql) => state.sql = Some(sql),
@@ -172,21 +179,25 @@ impl Actor for Session {
 }
 
 /// Logs how a connection ended: loudly only when somebody should look.
-fn note(door: &'static str, peer: &str, closed: &Closed) {
+fn note(protocol: &'static str, peer: &str, closed: &Closed) {
     match closed {
         Closed::ByClient => {
-            tracing::debug!(target: LOG_TARGET, door, peer, "connection closed by its client")
+            tracing::debug!(target: LOG_TARGET, door = protocol, peer, "connection closed by its client")
         }
         Closed::Ordered(reason) => {
-            tracing::debug!(target: LOG_TARGET, door, peer, %reason, "connection closed")
+            tracing::debug!(target: LOG_TARGET, door = protocol, peer, %reason, "connection closed")
         }
         Closed::Fault(reason) => {
             let code = reason.code.row().name;
-            metrics::counter!("trandb_connection_faults_total", "door" => door, "reason" => code)
+            metrics::counter!("trandb_connection_faults_total", "door" => protocol, "reason" => code)
                 .increment(1);
-            tracing::warn!(target: LOG_TARGET, door, peer, %reason, "connection refused");
+            tracing::warn!(target: LOG_TARGET, door = protocol, peer, %reason, "connection refused");
         }
-        Closed::Io(error) => tracing::debug!(target: LOG_TARGET, door, peer, %error, "connection lost"),
-        Closed::Panicked => tracing::error!(target: LOG_TARGET, door, peer, "connection ended by a panic"),
+        Closed::Io(error) => {
+            tracing::debug!(target: LOG_TARGET, door = protocol, peer, %error, "connection lost")
+        }
+        Closed::Panicked => {
+            tracing::error!(target: LOG_TARGET, door = protocol, peer, "connection ended by a panic")
+        }
     }
 }

@@ -2,9 +2,10 @@
 
 use super::define::Definition;
 use super::{Session, without_transaction};
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
-use trandb_sql_ddl::look_at;
+use trandb_sql_ddl::sample_table;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::Result;
@@ -36,21 +37,21 @@ impl Session {
         let mut found = Vec::with_capacity(tables.len());
         for table in tables {
             let Some(open) = &mut self.open else { return Err(without_transaction()) };
-            found.push((table.id, look_at(&mut *open.store, &table, environment).await?));
+            found.push((table.id, sample_table(&mut *open.store, &table, environment).await?));
         }
         self.define(Definition::Statistics(found)).await.map(drop)
     }
 
     /// What is to be done beside: another session looks at a table that has changed much. None while a transaction is open.
-    pub fn looking(&self) -> Option<impl Future<Output = Result<()>> + Send + 'static> {
-        let id = if self.open.is_none() { self.shared.of_node.table_to_look_at() } else { None }?;
+    pub fn auto_analyze(&self) -> Option<BoxFuture<'static, Result<()>>> {
+        let id = if self.open.is_none() { self.shared.of_node.table_to_analyze() } else { None }?;
         let mut session = Self::new(self.shared.clone(), &self.user, 0);
-        Some(async move {
+        Some(Box::pin(async move {
             let done = session.look(id).await;
             session.roll_back().await;
-            session.shared.of_node.looked();
+            session.shared.of_node.finish_analyze();
             done
-        })
+        }))
     }
 
     async fn look(&mut self, id: ObjectId) -> Result<()> {

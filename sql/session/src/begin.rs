@@ -7,7 +7,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::store::{Begin, Isolation, Once, ReadAt};
 use trandb_sql_ddl::Keyspaces;
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::load;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -54,7 +54,7 @@ impl Session {
         if let (Some(open), Some(before)) = (&mut self.open, before) {
             (open.settings, open.kept_settings) = (before.settings, before.kept_settings);
             open.wanted = before.wanted;
-            Store::abort(before.store).await;
+            KvTransaction::abort(before.store).await;
         }
         Ok(())
     }
@@ -84,7 +84,7 @@ impl Session {
     /// Makes a new transaction the session's.
     pub(super) fn adopt(
         &mut self,
-        store: Box<dyn Store>,
+        store: Box<dyn KvTransaction>,
         begin: Begin,
         catalog: Arc<Catalog>,
         is_implicit: bool,

@@ -10,9 +10,10 @@
 //! **Caveat:** a node takes over only after a statement of one of its clients.
 
 use super::{Answer, Prepared, Session};
+use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_ddl::{ROWS_AT_ONCE, duplicate, fill_next};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_planner::bind::computed;
@@ -47,7 +48,7 @@ pub(super) fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Inde
 }
 
 /// Takes the builders' locks, or keeps them. False if another session has one.
-async fn claim(store: &mut dyn Store, builds: &[Build]) -> Result<bool> {
+async fn claim(store: &mut dyn KvTransaction, builds: &[Build]) -> Result<bool> {
     let keys: Vec<Bytes> = builds.iter().map(|(_, index)| format!("building/{index}").into()).collect();
     Ok(store
         .try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO)
@@ -193,7 +194,7 @@ impl Session {
     }
 
     /// Work for another task, now and then: it finishes the indexes whose builder has died.
-    pub fn abandoned_builds(&self) -> Option<impl Future<Output = Result<()>> + Send + 'static> {
+    pub fn abandoned_builds(&self) -> Option<BoxFuture<'static, Result<()>>> {
         let now = self.shared.database.now();
         let next = |due| (due <= now).then_some(now + LOOK_MICROS);
         self.shared.builds_due.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
@@ -221,7 +222,7 @@ impl Session {
         }))
     }
 
-    async fn take_over(&mut self, builds: Vec<Build>, locks: &mut dyn Store) -> Result<()> {
+    async fn take_over(&mut self, builds: Vec<Build>, locks: &mut dyn KvTransaction) -> Result<()> {
         self.enter_second_state(&builds).await?;
         // The session that made the index goes first, if it is alive.
         self.shared.database.sleep(OWNER_MICROS).await;
@@ -241,7 +242,7 @@ impl Session {
     async fn build(
         &mut self,
         build: Build,
-        locks: &mut dyn Store,
+        locks: &mut dyn KvTransaction,
         is_final: fn(&SqlError) -> bool,
     ) -> Result<()> {
         let built = match self.fill_pages(build, locks).await {
@@ -252,7 +253,7 @@ impl Session {
         built
     }
 
-    async fn fill_pages(&self, build: Build, locks: &mut dyn Store) -> Result<()> {
+    async fn fill_pages(&self, build: Build, locks: &mut dyn KvTransaction) -> Result<()> {
         let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
         let (mut rows, mut rows_max) = (ROWS_AT_ONCE, ROWS_AT_ONCE);
         loop {

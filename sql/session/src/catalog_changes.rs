@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Footprint, Resource};
 use trandb_sql_catalog::store::{CATALOG, Lock, LockMode};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::{bump_version, lock_key, lock_version, write_object};
 use trandb_sql_types::error::{Result, SqlError, state};
 

@@ -14,18 +14,18 @@ pub(super) struct Wanted {
     /// Channels that are listened to from now on, or not any more; none: all of them.
     pub(super) heard: Vec<(Option<String>, bool)>,
     /// What is told.
-    pub(super) told: Vec<Notification>,
+    pub(super) notifications: Vec<Notification>,
 }
 
 impl Wanted {
     /// How much there is, for a savepoint.
     pub(super) fn mark(&self) -> (usize, usize) {
-        (self.heard.len(), self.told.len())
+        (self.heard.len(), self.notifications.len())
     }
 
-    pub(super) fn back_to(&mut self, (heard, told): (usize, usize)) {
+    pub(super) fn back_to(&mut self, (heard, notifications): (usize, usize)) {
         self.heard.truncate(heard);
-        self.told.truncate(told);
+        self.notifications.truncate(notifications);
     }
 }
 
@@ -54,15 +54,19 @@ impl Session {
     }
 
     /// Tells who listens, once the transaction is committed.
-    pub(super) async fn notify(&mut self, told: Vec<(String, String)>) -> Result<()> {
-        let before = self.open.as_ref().map_or(0, |open| open.wanted.told.len());
-        let mut all = Vec::with_capacity(told.len());
-        for (channel, payload) in told {
+    pub(super) async fn notify(&mut self, notifications: Vec<(String, String)>) -> Result<()> {
+        let before = self.open.as_ref().map_or(0, |open| open.wanted.notifications.len());
+        let mut all = Vec::with_capacity(notifications.len());
+        for (channel, payload) in notifications {
             check_notification(&channel, &payload, before + all.len())?;
             let (database, connection) = (self.database.clone(), self.connection);
             all.push(Notification { database, channel, payload, connection });
         }
-        if all.is_empty() { Ok(()) } else { self.want(Wanted { told: all, ..Wanted::default() }).await }
+        if all.is_empty() {
+            Ok(())
+        } else {
+            self.want(Wanted { notifications: all, ..Wanted::default() }).await
+        }
     }
 
     /// Remembers it for the commit, or does it at once.
@@ -70,7 +74,7 @@ impl Session {
         match &mut self.open {
             Some(open) => {
                 open.wanted.heard.append(&mut wanted.heard);
-                open.wanted.told.append(&mut wanted.told);
+                open.wanted.notifications.append(&mut wanted.notifications);
                 Ok(())
             }
             None => self.get(wanted).await,
@@ -78,7 +82,7 @@ impl Session {
     }
 
     /// Does what a transaction wanted that is committed.
-    pub(super) async fn get(&mut self, Wanted { heard, told }: Wanted) -> Result<()> {
+    pub(super) async fn get(&mut self, Wanted { heard, notifications }: Wanted) -> Result<()> {
         for (channel, starts) in heard {
             match channel {
                 Some(channel) if starts => drop(self.channels.insert(channel)),
@@ -88,7 +92,8 @@ impl Session {
         }
         // The same is told once.
         let mut known = BTreeSet::new();
-        let new: Vec<Notification> = told.into_iter().filter(|one| known.insert(one.clone())).collect();
+        let new: Vec<Notification> =
+            notifications.into_iter().filter(|one| known.insert(one.clone())).collect();
         if new.is_empty() { Ok(()) } else { self.shared.database.notify(new).await }
     }
 

@@ -1,12 +1,12 @@
 //! `SET CONSTRAINTS`, foreign keys that are looked at before a commit, and keys that somebody else has added first.
 
-use super::recorded::Key;
+use super::write_buffer::Key;
 use super::{Answer, Open, Session, Status};
 use trandb_sql_catalog::catalog::{Catalog, Deferral, ObjectId, Table};
 use trandb_sql_catalog::store::{Begin, Once, Reading, Taken};
 use trandb_sql_exec::exec::Exec;
 use trandb_sql_exec::exec::dml::check_deferred;
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
 

@@ -173,7 +173,7 @@ impl Session {
             self.prepared.clear();
             self.cursors.clear();
             self.channels.clear();
-            self.locks.give_all_back().await;
+            self.locks.release_all().await;
             self.reset_settings();
             self.settings.reset_identity();
         }

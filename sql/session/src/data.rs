@@ -6,10 +6,10 @@ use super::planning::reads_tables;
 use super::{Answer, Planned, Prepared, Receiver, Session};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Relation, TEMPORARY};
-use trandb_sql_catalog::store::Patience;
+use trandb_sql_catalog::store::LockTimeout;
 use trandb_sql_exec::exec::dml::run;
-use trandb_sql_exec::exec::{Exec, Running};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::exec::{Exec, Operator};
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_expr::plan::{Change, ChangeKind};
@@ -52,8 +52,8 @@ impl Session {
         let open = self.open.as_mut().ok_or_else(super::without_transaction)?;
         let may_wait = self.nesting.frame.depth == 0
             && !open.has_new_catalog
-            && (!open.has_run || !open.store.sees_one_moment());
-        open.store.patience = Patience::new(self.settings.all().get("lock_timeout"));
+            && (!open.has_run || !open.store.has_single_snapshot());
+        open.store.lock_timeout = LockTimeout::new(self.settings.all().get("lock_timeout"));
         if let Statement::Lock(lock) = statement {
             return Box::pin(self.lock_tables(lock)).await;
         }
@@ -260,13 +260,15 @@ impl Session {
 
     /// Sets what functions of a statement have set, and tells channels what these have told them.
     pub(super) async fn do_as_told(&mut self, environment: &Environment) -> Result<()> {
-        let wishes = std::mem::take(&mut *environment.wishes.lock().unwrap_or_else(PoisonError::into_inner));
-        for (name, value, is_local) in wishes {
+        let pending_settings =
+            std::mem::take(&mut *environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner));
+        for (name, value, is_local) in pending_settings {
             self.refuse_if_restricted("set_config")?;
             self.change_setting(&name, value.as_deref(), is_local)?;
         }
-        let told = std::mem::take(&mut *environment.told.lock().unwrap_or_else(PoisonError::into_inner));
-        self.notify(told).await
+        let notifications =
+            std::mem::take(&mut *environment.notifications.lock().unwrap_or_else(PoisonError::into_inner));
+        self.notify(notifications).await
     }
 
     fn refuse_nested_write(&self, statement: &Statement) -> Result<()> {
@@ -317,7 +319,7 @@ pub(super) async fn hand_on(
     receiver: &mut dyn Receiver,
     taken: &mut u64,
 ) -> Result<Vec<Row>> {
-    let mut running = Running::new(&query.plan, Arc::from([]));
+    let mut running = Operator::new(&query.plan, Arc::from([]));
     let (mut rows, mut bytes) = (Vec::new(), 0);
     while let Some(mut more) = running.next(exec).await? {
         let weight = weight(&more);

@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
-    Catalog, Footprint, Held, ObjectId, Resource, Table, TableStatistics, TriggerTiming,
+    Catalog, Footprint, MaterializedView, ObjectId, Resource, Table, TableStatistics, TriggerTiming,
 };
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Amendment, LockMode};
@@ -15,7 +15,7 @@ use trandb_sql_ddl::{
     Fill, Keyspaces, Schema, Transaction, check_field_references, follow_relations, follow_renames,
     truncated_tables,
 };
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::{later_built_in, version_7_function};
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies, object_name};
@@ -100,7 +100,9 @@ impl Session {
             match self.lock_footprint(&attempt).await? {
                 None => break attempt,
                 // Its query was bound by an earlier statement.
-                Some(_) if matches!(what, Definition::Held(..)) => return Err(concurrent_change()),
+                Some(_) if matches!(what, Definition::MaterializedView(..)) => {
+                    return Err(concurrent_change());
+                }
                 Some(committed) => self.undo_attempt((&keyspaces, unfilled), &committed).await?,
             }
         };
@@ -290,7 +292,7 @@ impl Session {
             None => {}
         }
         if let Some(held) = holds {
-            self.change_catalog(&Definition::Held(&table, held)).await?;
+            self.change_catalog(&Definition::MaterializedView(&table, held)).await?;
         }
         Ok(answer)
     }
@@ -316,7 +318,7 @@ pub(super) enum Definition<'a> {
     /// What was found out about the rows of tables.
     Statistics(Vec<(ObjectId, TableStatistics)>),
     /// A table has the rows that it is to hold as a materialized view.
-    Held(&'a ast::QualifiedName, Held),
+    MaterializedView(&'a ast::QualifiedName, MaterializedView),
     /// A table's rows move to new keyspaces, unless it has changed since it was this.
     Rewrite(&'a Table),
     /// A built-in routine's change of these objects.
@@ -338,13 +340,13 @@ impl Definition<'_> {
         match self {
             Self::Statement(ddl) | Self::Element(ddl, _) => {
                 let fill = Box::pin(schema.run(ddl)).await?;
-                schema.settle_access(ddl).await?;
+                schema.reconcile_access(ddl).await?;
                 return Ok(fill);
             }
             Self::Access(access) => schema.access_statement(access).await?,
             Self::Statistics(found) => schema.remember(found.clone())?,
             Self::Edit(_, edit) => edit(schema).await?,
-            Self::Held(name, held) => schema.hold(name, held.clone())?,
+            Self::MaterializedView(name, held) => schema.hold(name, held.clone())?,
             Self::Rewrite(table) => {
                 schema.rewrite_unchanged(table).await?.then_some(()).ok_or_else(concurrent_change)?
             }

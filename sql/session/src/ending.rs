@@ -1,10 +1,9 @@
 //! How a transaction ends: commit, failure and rollback.
 
 use super::{Open, Session};
-use futures_util::future::BoxFuture;
-use futures_util::future::join;
+use futures_util::future::{BoxFuture, join};
 use trandb_sql_catalog::store::{Amendment, is_temporary};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, state};
 
 impl Session {
@@ -54,7 +53,7 @@ impl Session {
         // What stood alone runs again after a conflict.
         let new = if is_implicit { Vec::new() } else { store.take_new() };
         let done = match settled {
-            Ok(()) => Store::commit(store).await,
+            Ok(()) => KvTransaction::commit(store).await,
             Err(error) => {
                 store.abort().await;
                 Err(error)
@@ -123,7 +122,7 @@ impl Session {
         } else if let Ok(empty) = self.shared.database.begin(open.begin).await
             && let (empty, Some(open)) = (self.recorded(empty), &mut self.open)
         {
-            Store::abort(std::mem::replace(&mut open.store, empty)).await;
+            KvTransaction::abort(std::mem::replace(&mut open.store, empty)).await;
         }
     }
 
@@ -132,7 +131,7 @@ impl Session {
         Box::pin(async move {
             self.is_failed = false;
             let Some(open) = self.open.take() else { return };
-            Store::abort(open.store).await;
+            KvTransaction::abort(open.store).await;
             self.end_cursors(false);
             self.has_new_settings |= self.settings.all() != open.settings.all();
             self.settings = open.settings;

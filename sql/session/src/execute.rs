@@ -20,13 +20,14 @@ impl Session {
     ///
     /// # Errors
     /// Those of the statement. A transaction that was begun has failed then.
-    pub fn execute<'f>(
+    pub fn execute<'f, 'r: 'f>(
         &'f mut self,
         prepared: &'f Prepared,
         params: &'f [Value],
         is_alone: bool,
-        receiver: Option<&'f mut dyn Receiver>,
+        receiver: Option<&'f mut (dyn Receiver + 'r)>,
     ) -> BoxFuture<'f, Result<Answer>> {
+        let receiver = receiver.map(|receiver| receiver as &mut dyn Receiver);
         Box::pin(async move {
             self.follow_zone();
             let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
@@ -93,7 +94,7 @@ impl Session {
                 receiver.as_mut().map(|receiver| (&mut **receiver as &mut dyn Receiver, &mut taken));
             let result = self.run(prepared, statement, params, receiver).await;
             let result = result.map_err(|error| self.of_chosen_past(error));
-            let result = match trandb_sql_types::effort::check_refused().and(result) {
+            let result = match trandb_sql_types::budget::check_refused().and(result) {
                 Ok(answer) if is_alone && !matches!(answer, Answer::CopyIn(_)) => {
                     self.end_implicit().await.map(|()| answer)
                 }

@@ -18,7 +18,7 @@ use trandb_sql_catalog::catalog::{Object, Table};
 use trandb_sql_catalog::store::{
     Amendment, Begin, Lease, Lock, Once, Page, Put, Range, Reading, Snapshot, Values,
 };
-use trandb_sql_exec::kv::{Database, Store, scan_each};
+use trandb_sql_exec::kv::{Database, KvTransaction, scan_each};
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -42,7 +42,7 @@ struct Private {
 
 /// See the [module](self).
 pub(super) struct Ingesting {
-    inner: Box<dyn Store>,
+    inner: Box<dyn KvTransaction>,
     database: Arc<dyn Database>,
     private: BTreeMap<Arc<str>, Private>,
     /// Writes that restore the earlier values, oldest first.
@@ -62,7 +62,7 @@ fn interrupted() -> SqlError {
 }
 
 impl Ingesting {
-    pub(super) fn new(inner: Box<dyn Store>, database: Arc<dyn Database>) -> Self {
+    pub(super) fn new(inner: Box<dyn KvTransaction>, database: Arc<dyn Database>) -> Self {
         let (private, undo, savepoints) = Default::default();
         Self {
             inner,
@@ -77,11 +77,11 @@ impl Ingesting {
     }
 
     /// Reads the present state of a private keyspace. None if that is still empty.
-    async fn reader(&mut self, keyspace: &str) -> Result<Option<Box<dyn Store>>> {
+    async fn reader(&mut self, keyspace: &str) -> Result<Option<Box<dyn KvTransaction>>> {
         if self.private.get(keyspace).is_none_or(|private| !private.is_ingested) {
             return Ok(None);
         }
-        self.inner.stay().await;
+        self.inner.keep_alive().await;
         let begin = Begin { read_only: true, once: Some(Once::Key), ..Begin::default() };
         self.database.begin(begin).await.map(Some)
     }
@@ -184,19 +184,19 @@ impl Ingesting {
             let oldest: BTreeMap<_, _> = by_key.collect();
             self.write_direct(oldest.into_values().collect()).await?;
             self.take_undo(from);
-            self.inner.stay().await;
+            self.inner.keep_alive().await;
         }
         Ok(())
     }
 }
 
-impl Store for Ingesting {
+impl KvTransaction for Ingesting {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         self.inner.begin_statement()
     }
 
-    fn sees_one_moment(&self) -> bool {
-        self.inner.sees_one_moment()
+    fn has_single_snapshot(&self) -> bool {
+        self.inner.has_single_snapshot()
     }
 
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
@@ -332,13 +332,13 @@ impl Store for Ingesting {
         }
     }
 
-    fn stay(&mut self) -> BoxFuture<'_, ()> {
-        self.inner.stay()
+    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
+        self.inner.keep_alive()
     }
 
-    fn write_alone(&mut self, put: Put) -> BoxFuture<'_, Result<Option<bool>>> {
+    fn write_autocommit(&mut self, put: Put) -> BoxFuture<'_, Result<Option<bool>>> {
         match self.private.is_empty() {
-            true => self.inner.write_alone(put),
+            true => self.inner.write_autocommit(put),
             false => Box::pin(std::future::ready(Ok(None))),
         }
     }
@@ -366,7 +366,7 @@ impl Session {
     /// Before the catalog changes are written: sets [`Table::is_ingested`].
     pub(super) async fn mark_ingested_tables(&mut self) -> Result<()> {
         let Some(open) = &mut self.open else { return Ok(()) };
-        open.store.settle().await?;
+        open.store.flush().await?;
         for &id in open.changed.iter() {
             let Some(table) = open.catalog.table(id) else { continue };
             if std::iter::once(&table.rows)

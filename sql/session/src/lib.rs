@@ -40,7 +40,6 @@ mod pause;
 mod planning;
 mod plpgsql;
 mod prepared;
-mod recorded;
 mod roles;
 mod routines;
 mod rules;
@@ -56,6 +55,7 @@ mod table_steps;
 mod temporary;
 mod triggers;
 mod views;
+mod write_buffer;
 
 pub use answer::{Answer, Receiver, shown};
 pub use copy::{CopyIn, Format};
@@ -68,7 +68,6 @@ pub use statement_cache::StatementKey;
 use channels::Wanted;
 use futures_util::future::BoxFuture;
 use planning::Planned;
-use recorded::Recorded;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -78,7 +77,7 @@ use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::store::Begin;
 use trandb_sql_ddl::Keyspaces;
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::locks::Locks;
 use trandb_sql_exec::sequences::Given;
 use trandb_sql_expr::functions::Environment;
@@ -90,6 +89,7 @@ use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::zone::OwnZone;
 use trandb_sql_types::value::{DateOrder, OutputStyle, Value, from_text};
+use write_buffer::WriteBuffer;
 
 /// Statements that a session has prepared under a name at the most.
 const PREPARED_MAX: usize = 10_000;
@@ -107,7 +107,7 @@ pub enum Status {
 
 /// An open transaction.
 struct Open {
-    store: Box<Recorded>,
+    store: Box<WriteBuffer>,
     begin: Begin,
     /// Its commit validates its reads, even if it has become read-only since it began.
     validates_reads: bool,
@@ -239,7 +239,7 @@ impl Session {
         }
     }
 
-    /// Whether it has something that ends if nothing is heard of its client: see [`Self::stay`].
+    /// Whether it has something that ends if nothing is heard of its client: see [`Self::keep_alive`].
     pub fn has_to_stay(&self) -> bool {
         self.status() != Status::Idle || self.locks.are_held()
     }
@@ -262,16 +262,16 @@ impl Session {
     pub fn end(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.roll_back().await;
-            self.locks.give_all_back().await;
+            self.locks.release_all().await;
         })
     }
 
     /// Keeps an open transaction and advisory locks from ending, while the client does nothing.
-    pub fn stay(&mut self) -> BoxFuture<'_, ()> {
+    pub fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            self.locks.stay().await;
+            self.locks.keep_alive().await;
             if let Some(open) = &mut self.open {
-                Store::stay(&mut *open.store).await;
+                KvTransaction::keep_alive(&mut *open.store).await;
             }
         })
     }
@@ -334,8 +334,8 @@ impl Session {
             hypothetical: self.hypothetical.clone(),
             settings: self.settings.all().clone(),
             random: AtomicU64::new(seed),
-            wishes: Mutex::default(),
-            told: Mutex::default(),
+            pending_settings: Mutex::default(),
+            notifications: Mutex::default(),
             rows_made,
             frame: self.nesting.frame.clone(),
             calls: trandb_sql_expr::functions::environment::Calls::new(
@@ -426,8 +426,8 @@ impl Session {
         result.map_err(|error| self.redacted(error))
     }
 
-    fn recorded(&self, store: Box<dyn Store>) -> Box<Recorded> {
-        Box::new(Recorded::new(store, self.is_cancelled.clone(), self.locks.clone()))
+    fn recorded(&self, store: Box<dyn KvTransaction>) -> Box<WriteBuffer> {
+        Box::new(WriteBuffer::new(store, self.is_cancelled.clone(), self.locks.clone()))
     }
 }
 

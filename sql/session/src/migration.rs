@@ -10,7 +10,7 @@
 use super::Session;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Object, TEMPORARY, Table};
 use trandb_sql_catalog::store::Amendment;
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The error for a transaction that has used a table that was replaced meanwhile.

@@ -5,6 +5,7 @@
 //! **Caveat:** a node looks for them only after a statement of one of its clients.
 
 use super::Session;
+use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use trandb_sql_exec::kv::TableKeyspaces;
@@ -53,7 +54,7 @@ impl Orphans {
 
 impl Session {
     /// Work for another task, now and then: it drops orphaned keyspaces.
-    pub fn orphaned_keyspaces(&self) -> Option<impl Future<Output = Result<()>> + Send + 'static> {
+    pub fn orphaned_keyspaces(&self) -> Option<BoxFuture<'static, Result<()>>> {
         let shared =
             self.shared.of_node.orphans.is_due(self.shared.database.now()).then(|| self.shared.clone())?;
         Some(Box::pin(async move {

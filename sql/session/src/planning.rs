@@ -75,7 +75,7 @@ impl Planned {
             Self::Change(change, _) => optimizer.change(change),
             Self::Other => {}
         }
-        trandb_sql_types::effort::check_refused()
+        trandb_sql_types::budget::check_refused()
     }
 }
 

@@ -71,9 +71,9 @@ impl Prepared {
             (Planned::Query(query), _) => &query.fields,
             (Planned::Change(_, fields), _) => fields,
         };
-        let told = self.fields.as_ref().filter(|_| self.keeps_fields);
-        told.is_none_or(|told| {
-            told.iter().map(|field| field.ty.oid()).eq(now.iter().map(|field| field.ty.oid()))
+        let described = self.fields.as_ref().filter(|_| self.keeps_fields);
+        described.is_none_or(|described| {
+            described.iter().map(|field| field.ty.oid()).eq(now.iter().map(|field| field.ty.oid()))
         })
     }
 

@@ -204,7 +204,7 @@ impl Session {
         for (record, change) in pending(&open.catalog) {
             Arc::make_mut(&mut open.catalog).remove(record);
             database.change_role(change).await?;
-            trandb_sql_exec::kv::Store::stay(&mut *open.store).await;
+            trandb_sql_exec::kv::KvTransaction::keep_alive(&mut *open.store).await;
         }
 
         // A node that lags behind the cluster may have taken a role's record for that of a dropped one.

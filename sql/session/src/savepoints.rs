@@ -7,7 +7,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_catalog::store::Amendment;
 use trandb_sql_ddl::Keyspaces;
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// A place in a transaction to go back to.

@@ -19,7 +19,7 @@ use trandb_sql_catalog::catalog::{Catalog, Index, Object, TEMPORARY, Table};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::store::{Amendment, Begin, Lease, Put};
 use trandb_sql_exec::exec::dml::catch_up;
-use trandb_sql_exec::kv::{Database, Store, repeat_if_unknown};
+use trandb_sql_exec::kv::{Database, KvTransaction, repeat_if_unknown};
 use trandb_sql_types::error::{Result, SqlError};
 
 /// How often a waiting schema change looks for a cancellation, in microseconds.
@@ -171,8 +171,10 @@ impl Session {
 
     /// For a transaction that sees one moment: the catalog without the indexes that were not filled at that moment. None if there are no such indexes.
     pub(super) fn without_later_indexes(&mut self, catalog: &Arc<Catalog>) -> Option<Arc<Catalog>> {
-        let open =
-            self.open.as_mut().filter(|open| open.store.sees_one_moment() && open.begin.once.is_none())?;
+        let open = self
+            .open
+            .as_mut()
+            .filter(|open| open.store.has_single_snapshot() && open.begin.once.is_none())?;
         let first = open.first_catalog.get_or_insert_with(|| catalog.clone());
         if first.version == catalog.version {
             return None;
@@ -210,7 +212,7 @@ impl Session {
 
     /// Between two steps of long work: ends it if the statement is cancelled, and keeps the session's locks alive.
     pub(super) async fn go_on(&self) -> Result<()> {
-        self.locks.stay().await;
+        self.locks.keep_alive().await;
         if self.is_cancelled.load(Ordering::Relaxed) { Err(SqlError::canceled()) } else { Ok(()) }
     }
 }

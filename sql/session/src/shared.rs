@@ -43,7 +43,7 @@ pub struct OfNode {
     changed: Mutex<BTreeMap<ObjectId, (u64, Option<i64>)>>,
     /// A table that somebody should look at; zero: none.
     due: AtomicU32,
-    is_looking: AtomicBool,
+    is_analyzing: AtomicBool,
 }
 
 impl OfNode {
@@ -53,24 +53,26 @@ impl OfNode {
             return;
         }
         let mut all = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
-        let (changed, looked) = all.entry(table.id).or_default();
+        let (changed, finish_analyze) = all.entry(table.id).or_default();
         *changed += count;
-        if looked.is_none_or(|looked| now - looked >= LOOKED_AT_ONCE_IN) && is_due(table, *changed) {
-            (*changed, *looked) = (0, Some(now));
+        if finish_analyze.is_none_or(|finish_analyze| now - finish_analyze >= LOOKED_AT_ONCE_IN)
+            && is_due(table, *changed)
+        {
+            (*changed, *finish_analyze) = (0, Some(now));
             self.due.store(table.id, Ordering::Relaxed);
         }
     }
 
-    /// The table that somebody should look at now. Nobody else gets one until [`Self::looked`] is called.
-    pub(super) fn table_to_look_at(&self) -> Option<ObjectId> {
-        if self.due.load(Ordering::Relaxed) == 0 || self.is_looking.swap(true, Ordering::Relaxed) {
+    /// The table that somebody should look at now. Nobody else gets one until [`Self::finish_analyze`] is called.
+    pub(super) fn table_to_analyze(&self) -> Option<ObjectId> {
+        if self.due.load(Ordering::Relaxed) == 0 || self.is_analyzing.swap(true, Ordering::Relaxed) {
             return None;
         }
         Some(self.due.swap(0, Ordering::Relaxed))
     }
 
-    pub(super) fn looked(&self) {
-        self.is_looking.store(false, Ordering::Relaxed);
+    pub(super) fn finish_analyze(&self) {
+        self.is_analyzing.store(false, Ordering::Relaxed);
     }
 }
 

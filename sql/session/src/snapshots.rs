@@ -12,7 +12,8 @@ impl Session {
             let message = "SET TRANSACTION SNAPSHOT must be called before any query";
             return Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message));
         }
-        let Some(mut begin) = open.map(|open| open.begin).filter(|begin| begin.isolation.sees_one_moment())
+        let Some(mut begin) =
+            open.map(|open| open.begin).filter(|begin| begin.isolation.has_single_snapshot())
         else {
             let message =
                 "a snapshot-importing transaction must have isolation level SERIALIZABLE or REPEATABLE READ";

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{AccessData, AccessRecord, Catalog, Lockers, Object, ObjectId, Relation};
 use trandb_sql_catalog::privileges::{Authority, Privileges, key_value};
-use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockTarget, Patience};
-use trandb_sql_exec::kv::{Fault, Store};
+use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockTarget, LockTimeout};
+use trandb_sql_exec::kv::{Fault, KvTransaction};
 use trandb_sql_exec::locks::{excluded_by, table_keys};
 use trandb_sql_expr::plan::{Change, Expr, Plan};
 use trandb_sql_planner::bind::{Binder, object_name};
@@ -17,7 +17,7 @@ use trandb_sql_types::parse::ast::{
     CopyKind, Ddl, LockMode, LockTables, ObjectKind, QualifiedName, Statement,
 };
 
-/// How many times [`Patience::STEP`] a commit waits for a table lock before it fails with `40001`. The holder may be waiting for all
+/// How many times [`LockTimeout::STEP`] a commit waits for a table lock before it fails with `40001`. The holder may be waiting for all
 /// running commits, and no deadlock detection sees that.
 const COMMIT_STEPS_MAX: usize = 25;
 
@@ -253,7 +253,7 @@ impl Session {
         {
             return Ok(());
         }
-        let keeps_snapshot_open = is_explicit && !open.has_run && open.store.sees_one_moment();
+        let keeps_snapshot_open = is_explicit && !open.has_run && open.store.has_single_snapshot();
         let is_in_companion = open
             .store
             .locks
@@ -285,12 +285,12 @@ impl Session {
         wait: Wait,
         is_in_companion: bool,
     ) -> Result<()> {
-        let mut patience = Patience::new(self.settings.all().get("lock_timeout"));
+        let mut lock_timeout = LockTimeout::new(self.settings.all().get("lock_timeout"));
         for (key, mode) in table_keys(table, mode) {
             for steps in 1.. {
                 let open = self.open.as_mut().ok_or_else(without_transaction)?;
                 let (keyspace, step) =
-                    (CATALOG.into(), if wait == Wait::No { Duration::ZERO } else { patience.step()? });
+                    (CATALOG.into(), if wait == Wait::No { Duration::ZERO } else { lock_timeout.step()? });
                 let values = match open.store.locks.companion.as_mut().filter(|_| is_in_companion) {
                     Some(companion) => {
                         companion.try_lock(&keyspace, from_ref(&key), Lock::Any(mode), step).await?
@@ -312,7 +312,7 @@ impl Session {
                         format!("could not obtain lock on relation \"{name}\""),
                     ));
                 }
-                Store::stay(&mut *open.store).await;
+                KvTransaction::keep_alive(&mut *open.store).await;
                 self.go_on().await?;
             }
         }
@@ -360,7 +360,7 @@ impl Session {
         statement: &Statement,
         mut catalog: Arc<Catalog>,
     ) -> Result<Arc<Catalog>> {
-        self.open.as_mut().ok_or_else(without_transaction)?.store.locks.stay().await;
+        self.open.as_mut().ok_or_else(without_transaction)?.store.locks.keep_alive().await;
         loop {
             let needed = self.locks_of(prepared, statement, &catalog)?;
             if needed.is_empty() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::{VERSION, bump_version, lock_key, write_object};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -55,7 +55,12 @@ impl Session {
     }
 
     /// Locks the table before the version, as every schema change does.
-    async fn next_version(&self, store: &mut dyn Store, table: ObjectId, may_give_up: bool) -> Result<i64> {
+    async fn next_version(
+        &self,
+        store: &mut dyn KvTransaction,
+        table: ObjectId,
+        may_give_up: bool,
+    ) -> Result<i64> {
         for key in [lock_key(&Resource::Object(table)), Bytes::from_static(VERSION)] {
             let (keys, lock) = ([key], Lock::Any(LockMode::Exclusive));
             while store.try_lock(&CATALOG.into(), &keys, lock, LOCK_WAIT).await?.is_none() {

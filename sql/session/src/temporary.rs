@@ -1,7 +1,7 @@
 //! Temporary tables and views. Only their session knows them, and the rows of such tables are in its memory: nothing of them is replicated, nor
 //! counts in the commit of a transaction.
 
-use super::recorded::Key;
+use super::write_buffer::Key;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use trandb_sql_catalog::catalog::{AtCommit, Catalog, Object, ObjectId};
 use trandb_sql_catalog::store::{
     Amendment, Lease, Lock, Page, Put, Range, Reading, Snapshot, Values, is_temporary,
 };
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -158,7 +158,7 @@ impl Temporary {
     }
 
     /// A transaction that has these rows beside those of the database. They take so many bytes at the most.
-    pub(super) fn store(&self, inner: Box<dyn Store>, bytes_max: usize) -> Box<dyn Store> {
+    pub(super) fn store(&self, inner: Box<dyn KvTransaction>, bytes_max: usize) -> Box<dyn KvTransaction> {
         Box::new(WithRows {
             inner,
             rows: self.rows.clone(),
@@ -171,7 +171,7 @@ impl Temporary {
 }
 
 struct WithRows {
-    inner: Box<dyn Store>,
+    inner: Box<dyn KvTransaction>,
     rows: Shared,
     /// What was there before each write, in case it has no effect.
     undo: Vec<(Key, Option<Bytes>)>,
@@ -205,13 +205,13 @@ impl WithRows {
     }
 }
 
-impl Store for WithRows {
+impl KvTransaction for WithRows {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         self.inner.begin_statement()
     }
 
-    fn sees_one_moment(&self) -> bool {
-        self.inner.sees_one_moment()
+    fn has_single_snapshot(&self) -> bool {
+        self.inner.has_single_snapshot()
     }
 
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
@@ -356,10 +356,10 @@ impl Store for WithRows {
         }
     }
 
-    fn write_alone(&mut self, put: Put) -> BoxFuture<'_, Result<Option<bool>>> {
+    fn write_autocommit(&mut self, put: Put) -> BoxFuture<'_, Result<Option<bool>>> {
         match is_temporary(&put.keyspace) {
             true => Box::pin(std::future::ready(Ok(None))),
-            false => self.inner.write_alone(put),
+            false => self.inner.write_autocommit(put),
         }
     }
 
@@ -367,8 +367,8 @@ impl Store for WithRows {
         self.inner.set_lease(lease);
     }
 
-    fn stay(&mut self) -> BoxFuture<'_, ()> {
-        self.inner.stay()
+    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
+        self.inner.keep_alive()
     }
 
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<()>> {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Amendment, Page, Range, Reading};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::Result;
 
 /// What one running statement sees.
@@ -44,14 +44,14 @@ impl Views {
         self.current = View { snapshot: self.current.snapshot, ..View::default() };
     }
 
-    pub(super) async fn enter(&mut self, store: &mut dyn Store) -> Result<()> {
+    pub(super) async fn enter(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
         let is_reading = self.current.is_reading();
         let snapshot = self.current.snapshot + usize::from(is_reading);
         self.enclosing.push(std::mem::replace(&mut self.current, View { snapshot, ..View::default() }));
         if is_reading { store.amend(Amendment::Snapshot(snapshot)).await } else { Ok(()) }
     }
 
-    pub(super) async fn leave(&mut self, store: &mut dyn Store) -> Result<()> {
+    pub(super) async fn leave(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
         self.current = self.enclosing.pop().unwrap_or_default();
         if self.current.is_reading() {
             store.amend(Amendment::Snapshot(self.current.snapshot)).await
@@ -85,7 +85,7 @@ impl Views {
     }
 
     /// Reads the pending before-images, each at its statement's snapshot.
-    pub(super) async fn read_pending(&mut self, store: &mut dyn Store) -> Result<()> {
+    pub(super) async fn read_pending(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
         let innermost = self.current.snapshot;
         for view in self.enclosing.iter_mut().chain([&mut self.current]).filter(|view| view.is_reading()) {
             for (keyspace, keys) in view.pending.iter().filter(|(_, keys)| !keys.is_empty()) {

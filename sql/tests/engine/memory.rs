@@ -7,10 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use trandb_sql::kv::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, Resources, Runtime,
-    Transactions, VersionGates,
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, Keyspaces, KvTransaction,
+    Resources, Runtime, Scratch, Transactions, VersionGates,
 };
-use trandb_sql::kv::{Database, Scratch, Store};
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};
 use trandb_sql::store::{
@@ -157,16 +156,16 @@ fn ready<T: Send + 'static>(value: T) -> BoxFuture<'static, T> {
     Box::pin(async move { value })
 }
 
-impl Store for Txn {
+impl KvTransaction for Txn {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
-        if !self.begin.isolation.sees_one_moment() {
+        if !self.begin.isolation.has_single_snapshot() {
             self.snapshot = self.memory.state().values.clone();
         }
         ready(Ok(()))
     }
 
-    fn sees_one_moment(&self) -> bool {
-        self.begin.isolation.sees_one_moment()
+    fn has_single_snapshot(&self) -> bool {
+        self.begin.isolation.has_single_snapshot()
     }
 
     fn get<'a>(
@@ -312,7 +311,9 @@ impl Store for Txn {
         self.snapshot = Arc::default();
         let mut state = self.memory.state();
         let is_stale = |key: &Key| state.changed.get(key).is_some_and(|at| *at > self.since);
-        if self.begin.isolation.sees_one_moment() && self.written.keys().chain(&self.checked).any(is_stale) {
+        if self.begin.isolation.has_single_snapshot()
+            && self.written.keys().chain(&self.checked).any(is_stale)
+        {
             return ready(Err(SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access")));
         }
         state.version += 1;
@@ -349,7 +350,7 @@ impl Scratch for Elsewhere {
 }
 
 impl Transactions for Memory {
-    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>> {
+    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn KvTransaction>>> {
         let (snapshot, since) = {
             let state = self.state();
             (state.values.clone(), state.version)
@@ -364,7 +365,7 @@ impl Transactions for Memory {
             savepoints: Vec::new(),
             lease: None,
         };
-        ready(Ok(Box::new(txn) as Box<dyn Store>))
+        ready(Ok(Box::new(txn) as Box<dyn KvTransaction>))
     }
 
     fn can_ingest(&self) -> bool {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql::catalog::{FIRST_ID, Object};
 use trandb_sql::external::CatalogSnapshot;
-use trandb_sql::kv::Database;
+use trandb_sql::kv::Transactions;
 use trandb_sql::session::{Session, Shared};
 use trandb_sql::store::{Begin, CATALOG, Range, Reading};
 

@@ -10,14 +10,17 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 pub struct Same(u64);
 
 impl Hasher for Same {
+    #[inline]
     fn finish(&self) -> u64 {
         self.0
     }
 
+    #[inline]
     fn write(&mut self, _: &[u8]) {
         unreachable!("only numbers are hashed")
     }
 
+    #[inline]
     fn write_u64(&mut self, hash: u64) {
         self.0 = hash;
     }
@@ -27,6 +30,7 @@ impl Hasher for Same {
 pub type ByHash<T> = HashMap<u64, T, BuildHasherDefault<Same>>;
 
 /// The hash of some values.
+#[inline]
 pub fn hash(values: &[Value]) -> u64 {
     let mut hasher = FixedState::default().build_hasher();
     values.iter().for_each(|value| hash_into(value, &mut hasher));
@@ -55,11 +59,13 @@ impl HashIndex {
     }
 
     /// Whether no two rows have the same hash.
+    #[inline]
     pub fn is_unique(&self) -> bool {
         self.first.len() == self.next.len()
     }
 
     /// In order, the places of rows that may have these values.
+    #[inline]
     pub fn places(&self, values: &[Value]) -> impl Iterator<Item = usize> {
         let first = self.first.get(&hash(values)).copied();
         std::iter::successors(first, |&place| Some(self.next[place]).filter(|&next| next > 0))

@@ -5,7 +5,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `error` | errors and SQLSTATE codes |
-//! | `effort` | the work budget of a statement |
+//! | `budget` | the work budget of a statement |
 //! | `parse` | the parser's entry points |
 //! | `types` | types |
 //! | `value` | values, with their text and binary formats |
@@ -13,7 +13,7 @@
 
 #![allow(missing_docs, reason = "only the other layers of the engine import this crate")]
 
-pub mod effort;
+pub mod budget;
 pub mod error;
 pub mod hashing;
 pub mod parse;

@@ -1,10 +1,9 @@
 //! Parses SQL within the memory budget of a statement. The parser is the crate `trandb-sql-parser`.
 
 pub(crate) use trandb_sql_parser::Script;
-pub use trandb_sql_parser::ast;
-pub use trandb_sql_parser::{plpgsql, token, truncated, type_name};
+pub use trandb_sql_parser::{ast, plpgsql, token, truncated, type_name};
 
-use crate::effort::reserve;
+use crate::budget::reserve;
 use crate::error::{Result, SqlError};
 use trandb_sql_parser::{ParseError, memory_needed};
 

@@ -23,7 +23,7 @@ use trandb_cluster::{EncodedKey, Error, ErrorCode, Timestamp, TxnId};
 /// The reason that is recorded for an abort by the client.
 const ABORTED_BY_CLIENT: &str = "its client aborted it";
 
-pub(super) struct SessionActor;
+pub(super) struct CoordinatorActor;
 
 pub(super) struct Session {
     context: Arc<NodeContext>,
@@ -95,11 +95,11 @@ async fn start(
     let own = Database { is_job: database.is_job, ..Database::new(context.clone()) };
     let arguments = (own, core, idle.clone(), snapshot, held);
     let (actor, _task) =
-        Actor::spawn_linked(None, SessionActor, arguments, supervisor).await.map_err(|_| stopped())?;
+        Actor::spawn_linked(None, CoordinatorActor, arguments, supervisor).await.map_err(|_| stopped())?;
     Ok((txn, read_at, Handle { actor, idle, owner, is_sql: database.is_sql }))
 }
 
-impl Actor for SessionActor {
+impl Actor for CoordinatorActor {
     type Msg = SessionMessage;
     type State = Session;
     type Arguments = (Database, Coordinator, Arc<Idle>, OpenSnapshot, Option<(UserId, Held)>);

@@ -4,7 +4,7 @@ use super::*;
 
 const OPS: &[u8] = br#"{"ops": [{"op": "put", "key": "k", "value": "v"}]}"#;
 
-async fn sent(door: &Door, method: &str, path: &str, host: &str, headers: &str, body: &[u8]) -> Answer {
+async fn sent(door: &TestServer, method: &str, path: &str, host: &str, headers: &str, body: &[u8]) -> Answer {
     let length = body.len();
     let head = format!(
         "{method} {path} HTTP/1.1\r\nhost: {host}\r\n{headers}connection: close\r\ncontent-length: {length}\r\n\r\n"

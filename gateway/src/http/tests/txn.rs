@@ -1,4 +1,4 @@
-//! Transactions through the HTTP door: a golden list of answers, and what a list cannot show.
+//! Transactions through the HTTP listener: a golden list of answers, and what a list cannot show.
 
 use super::*;
 use goldenscript::{Command, Context, Runner};
@@ -12,7 +12,7 @@ const SHOWN_HEADERS: [&str; 4] = ["location", "etag", "retry-after", "allow"];
 /// transaction's time run out.
 struct Script {
     runtime: tokio::runtime::Runtime,
-    door: Door,
+    door: TestServer,
 }
 
 impl Runner for Script {
@@ -75,7 +75,7 @@ fn answers_are_those_of_the_golden_list() {
     }
 }
 
-async fn begin(door: &Door) -> String {
+async fn begin(door: &TestServer) -> String {
     send(door, "POST", "/txn", &[], b"").await.headers["location"].clone()
 }
 

@@ -1,4 +1,4 @@
-//! Transactions through the native door.
+//! Transactions through the native listener.
 
 use super::*;
 use trandb_cluster::txn::{

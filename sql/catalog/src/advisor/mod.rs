@@ -16,8 +16,7 @@ mod tests;
 mod workload;
 
 pub use decide::{Action, Situation};
-pub use hypothetical::Hypothetical;
-pub use hypothetical::Hypotheticals;
+pub use hypothetical::{Hypothetical, Hypotheticals};
 pub use recommend::{Candidate, estimated_bytes, is_eligible, is_indexable, recommend};
 pub use report::{Analysis, Label, Report, Write};
 pub use settings::{BUDGET, MODE, Mode, Settings, UNUSED_AFTER, is_setting};

@@ -34,21 +34,20 @@ mod version_gate;
 pub use constraints::{Check, Deferral, ForeignKey, Index, IndexColumn, OnChange};
 pub use dependencies::{Dependency, Dependent};
 pub use footprint::{Footprint, Resource};
-pub use hypertable::TimeSpan;
-pub use hypertable::{Compression, Hypertable};
+pub use hypertable::{Compression, Hypertable, TimeSpan};
 pub use index_options::{IndexMethod, IndexOptions, OperatorClass};
 pub use objects::{Column, Identity, Schema, Sequence, SequenceFunction, View};
-pub use partition::{PartitionBound, PartitionKey, PartitionStrategy, RangeDatum};
-pub use partition::{Partitions, compare_limits};
+pub use partition::{
+    PartitionBound, PartitionKey, PartitionStrategy, Partitions, RangeDatum, compare_limits,
+};
 pub use partition_hash::{is_hashable, lookup3, partition_hash};
 pub use records::Object;
 pub use routines::{Routine, Volatility};
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
 pub use system::SystemTable;
-pub use table::{AtCommit, Held, ReplicaIdentity, Table};
+pub use table::{AtCommit, MaterializedView, ReplicaIdentity, Table};
 pub use trandb_sql_types::types::ObjectId;
-pub use triggers::Trigger;
-pub use triggers::{BuiltInTrigger, TriggerEvent, TriggerMode, TriggerTiming};
+pub use triggers::{BuiltInTrigger, Trigger, TriggerEvent, TriggerMode, TriggerTiming};
 pub use types::{Domain, DomainCheck, TypeKind, TypeReference, UserType, row_type_oid};
 pub use {access::*, policies::*, privileges::*, roles::*};
 

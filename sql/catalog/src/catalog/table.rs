@@ -4,7 +4,7 @@ use super::{
     Check, Column, Deferral, Dependency, ForeignKey, Index, IndexColumn, ObjectId, PartitionBound,
     PartitionKey, RowSecurity, TableStatistics, Trigger, is_default,
 };
-use crate::store::{Part, is_exact};
+use crate::encoding::{Part, is_exact};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_sql_types::types::Type;
@@ -40,7 +40,7 @@ pub struct Table {
     pub statistics: Option<Arc<TableStatistics>>,
     /// The query whose rows it holds, where it is a materialized view.
     #[serde(default)]
-    pub holds: Option<Box<Held>>,
+    pub holds: Option<Box<MaterializedView>>,
     /// Set for a materialized view that is a continuous aggregate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub continuous: Option<Box<super::continuous::Continuous>>,
@@ -102,7 +102,7 @@ pub struct Table {
 
 /// The query of a materialized view, and whether the view has its rows.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Held {
+pub struct MaterializedView {
     /// The query.
     pub query: String,
     /// Tables and views that it reads.
@@ -139,6 +139,7 @@ pub enum AtCommit {
 
 impl Table {
     /// All keyspaces that belong to it.
+    #[inline]
     pub fn keyspaces(&self) -> impl Iterator<Item = &str> {
         let indexes = std::iter::once(&self.rows).chain(&self.indexes).map(|index| &*index.keyspace);
         indexes
@@ -147,11 +148,13 @@ impl Table {
     }
 
     /// Whether rows that were written by this definition are as a later one wants them: no index lacks them, and they keep to all rules.
+    #[inline]
     pub fn writes_as(&self, later: &Self) -> bool {
         self.writes_as_declared(later) && later.automatic_indexes().all(|index| self.maintains(index))
     }
 
     /// The same, apart from automatic indexes.
+    #[inline]
     pub fn writes_as_declared(&self, later: &Self) -> bool {
         self.rows.keyspace == later.rows.keyspace
             && later.indexes.iter().all(|index| index.is_automatic || self.maintains(index))
@@ -159,6 +162,7 @@ impl Table {
     }
 
     /// Whether writers by this definition treat an index as a later definition wants.
+    #[inline]
     pub fn maintains(&self, index: &Index) -> bool {
         self.indexes
             .iter()
@@ -166,6 +170,7 @@ impl Table {
     }
 
     /// Whether it has all rules for rows that a later definition has.
+    #[inline]
     pub fn keeps_to_rules_of(&self, later: &Self) -> bool {
         later.checks.iter().all(|check| self.checks.iter().any(|known| known.id == check.id))
             && later.foreign_keys.iter().all(|key| self.foreign_keys.iter().any(|known| known.id == key.id))
@@ -173,11 +178,13 @@ impl Table {
             && self.has_deferrable_keys_of(later)
     }
 
+    #[inline]
     pub fn has_not_nulls_of(&self, later: &Self) -> bool {
         let mut required = later.columns.iter().filter(|column| column.not_null && !column.is_dropped);
         required.all(|column| self.column(column.id).map_or(column.missing.is_some(), |known| known.not_null))
     }
 
+    #[inline]
     pub fn has_deferrable_keys_of(&self, later: &Self) -> bool {
         later.indexes.iter().all(|index| !self.lacks_deferrable_key(index))
     }
@@ -187,6 +194,7 @@ impl Table {
     }
 
     /// Forgets the rules that an earlier definition had not.
+    #[inline]
     pub fn take_rules_back(&mut self, earlier: &Self) {
         self.checks.retain(|check| earlier.checks.iter().any(|known| known.id == check.id));
         self.foreign_keys.retain(|key| earlier.foreign_keys.iter().any(|known| known.id == key.id));
@@ -197,26 +205,31 @@ impl Table {
     }
 
     /// Whether writers have to wait.
+    #[inline]
     pub fn is_paused(&self, now: i64) -> bool {
         self.paused_until.is_some_and(|until| now < until)
     }
 
     /// The column of that name.
+    #[inline]
     pub fn column_named(&self, name: &str) -> Option<&Column> {
         self.columns.iter().find(|column| column.is_visible() && column.name == name)
     }
 
     /// The column of that number.
+    #[inline]
     pub fn column(&self, id: u32) -> Option<&Column> {
         self.columns.iter().find(|column| column.id == id && !column.is_dropped)
     }
 
     /// Where a column stands among all of the table's columns.
+    #[inline]
     pub fn place(&self, id: u32) -> Option<usize> {
         self.columns.iter().position(|column| column.id == id && !column.is_dropped)
     }
 
     /// The letter for it in the column `relkind` of `pg_class`.
+    #[inline]
     pub fn letter(&self) -> &'static str {
         match self.holds {
             Some(_) => "m",
@@ -226,6 +239,7 @@ impl Table {
     }
 
     /// Whether a row is in an index.
+    #[inline]
     pub fn is_in(&self, index: &Index, row: &[Value]) -> bool {
         let holds = |id| self.place(id).is_some_and(|place| row[place].is_true());
         index.only_if.is_none_or(holds)
@@ -246,31 +260,37 @@ impl Table {
     }
 
     /// The indexes that users have declared, the primary key first.
+    #[inline]
     pub fn all_indexes(&self) -> impl Iterator<Item = &Index> {
         let declared = self.indexes.iter().filter(|index| !index.is_automatic);
         std::iter::once(&self.rows).filter(|rows| rows.is_constraint).chain(declared)
     }
 
     /// Returns the index of its rows, and all others.
+    #[inline]
     pub fn indexes_mut(&mut self) -> impl Iterator<Item = &mut Index> {
         std::iter::once(&mut self.rows).chain(&mut self.indexes)
     }
 
+    #[inline]
     pub fn constraint_names(&self) -> impl Iterator<Item = &str> {
         let keys = self.all_indexes().filter(|index| index.is_constraint).map(|index| &*index.name);
         keys.chain(self.checks.iter().map(|check| &*check.name))
             .chain(self.foreign_keys.iter().map(|key| &*key.name))
     }
 
+    #[inline]
     pub fn has_constraint(&self, name: &str) -> bool {
         self.constraint_names().any(|own| own == name)
     }
 
+    #[inline]
     pub fn next_column_id(&self) -> u32 {
         self.columns.iter().map(|column| column.id).max().unwrap_or(0) + 1
     }
 
     /// Whether it has a primary key.
+    #[inline]
     pub fn has_primary_key(&self) -> bool {
         self.rows.is_constraint
     }
@@ -285,6 +305,7 @@ impl Table {
     }
 
     /// Whether a column's value stands in the row's key alone.
+    #[inline]
     pub fn is_in_key(&self, column: &Column) -> bool {
         is_exact(column.ty()) && self.rows.columns.iter().any(|part| part.column == column.id)
     }

@@ -4,7 +4,7 @@ use super::column;
 use super::stream::{corrupt, put_block, put_varint, take_block, take_varint};
 use crate::catalog::Table;
 use bytes::Bytes;
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, from_text};
 

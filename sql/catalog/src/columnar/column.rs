@@ -3,11 +3,11 @@
 use super::stream::{
     corrupt, not_compressed, put_block, put_numbers, put_varint, take_block, take_numbers, take_varint,
 };
-use crate::store::{Cell, decode_row, encode_row};
+use crate::encoding::{Cell, decode_row, encode_row};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Decimal, Value};

@@ -9,7 +9,7 @@
 
 use super::stream::corrupt;
 use crate::catalog::{Table, TimeSpan};
-use crate::store::{KeyBuilder, Part, SEPARATOR};
+use crate::encoding::{KeyBuilder, Part, SEPARATOR};
 use bytes::{Buf, Bytes};
 use sha2::{Digest, Sha256};
 use trandb_sql_types::error::Result;

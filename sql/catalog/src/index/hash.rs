@@ -2,7 +2,7 @@
 
 use super::kind::{Entry, IndexKind, IndexedRow};
 use crate::catalog::{Index, Table};
-use crate::store::{Cell, KeyBuilder, Part};
+use crate::encoding::{Cell, KeyBuilder, Part};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use trandb_sql_types::types::Type;

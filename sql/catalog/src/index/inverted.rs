@@ -2,7 +2,7 @@
 
 use super::kind::{Entry, IndexKind, IndexedRow};
 use super::tokens;
-use crate::store::Cell;
+use crate::encoding::Cell;
 
 pub(super) struct Inverted;
 

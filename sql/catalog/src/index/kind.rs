@@ -1,7 +1,7 @@
 //! The interface between an index kind and the executor.
 
 use crate::catalog::{Index, Table};
-use crate::store::{Cell, KeyBuilder, Part, each_key_column};
+use crate::encoding::{Cell, KeyBuilder, Part, each_key_column};
 use bytes::Bytes;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;

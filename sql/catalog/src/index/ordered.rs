@@ -3,7 +3,7 @@
 use super::kind::{Entry, IndexKind, IndexedRow};
 use super::markers;
 use crate::catalog::Index;
-use crate::store::encode_row;
+use crate::encoding::encode_row;
 use crate::stored::entry_key;
 
 pub(super) struct Ordered;

@@ -3,10 +3,10 @@
 use super::ordered::stored_columns;
 use super::{IndexKind, kind_of, spatial};
 use crate::catalog::{Index, IndexColumn, Table};
-use crate::store::{Part, decode_columns, each_key_column, is_exact};
+use crate::encoding::{Part, decode_columns, each_key_column, is_exact};
 use crate::stored::StoredRow;
 use bytes::Bytes;
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;

@@ -7,7 +7,7 @@
 //! Different values may share a token, so a search rechecks its rows unless it is [exact](super::SearchOperator::is_exact).
 
 use crate::catalog::OperatorClass;
-use crate::store::{KeyBuilder, Part, SEPARATOR};
+use crate::encoding::{KeyBuilder, Part, SEPARATOR};
 use bytes::Bytes;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::text_search::{TsVector, trigram};

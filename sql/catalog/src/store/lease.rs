@@ -10,7 +10,7 @@ pub type Renew = Arc<dyn Fn() -> BoxFuture<'static, Result<Option<u64>>> + Send 
 /// A commit must be decided soon after its rows were checked against the catalog. So a schema change need not hear from every node.
 #[derive(Clone)]
 pub struct Lease {
-    /// The cluster's timestamp at which the catalog was current: see `Store::read_at`.
+    /// The cluster's timestamp at which the catalog was current: see `KvTransaction::read_at`.
     pub verified_at: u64,
     /// Called if the lease expires before the commit is decided.
     pub renew: Renew,

@@ -29,9 +29,9 @@ pub enum Lock {
 
 /// What is left of a wait for a lock. A statement waits in short steps, so that it notices a cancellation.
 #[derive(Debug, Clone, Copy)]
-pub struct Patience(Duration);
+pub struct LockTimeout(Duration);
 
-impl Patience {
+impl LockTimeout {
     /// One step of a wait.
     pub const STEP: Duration = Duration::from_millis(200);
 

@@ -1,28 +1,17 @@
-//! The encodings of keys and rows, and the data types of requests to the [key-value database](trandb_sql_exec::kv).
+//! The arguments and results of requests to the key-value database.
 
 mod activity;
 mod automatic;
-mod key;
 mod lease;
 mod lock;
 mod notification;
-
-mod row;
 mod snapshot;
 
-pub use activity::{Activity, LockList, SessionState, Signal};
-pub use activity::{ListedLock, LockTarget};
+pub use activity::{Activity, ListedLock, LockList, LockTarget, SessionState, Signal};
 pub use automatic::{AutomaticWrites, TransactionSize};
-pub(crate) use key::each_key_column;
-pub use key::{KeyBuilder, Part, SEPARATOR, check_type, decode_key, is_exact};
 pub use lease::{Lease, Renew};
-pub use lock::Patience;
-pub use lock::{Lock, LockMode};
-pub use notification::Notification;
-pub use notification::check_notification;
-pub(crate) use row::Locator;
-pub use row::{Cell, decode_columns, decode_row, encode_row};
-pub use row::{decode_decimal, decode_int};
+pub use lock::{Lock, LockMode, LockTimeout};
+pub use notification::{Notification, check_notification};
 pub use snapshot::{ReadAt, Snapshot};
 
 use trandb_sql_types::error::SqlError;
@@ -115,7 +104,7 @@ impl Page {
     }
 }
 
-/// See `Store::amend`.
+/// See `KvTransaction::amend`.
 #[derive(Debug, Clone)]
 pub enum Amendment {
     /// Set or release savepoints until there are so many.
@@ -141,7 +130,7 @@ pub enum Amendment {
         rows: Arc<str>,
         /// Those of its indexes.
         indexes: Vec<Arc<str>>,
-        /// The keyspace of the rows is dropped after the commit: see `Store::close`.
+        /// The keyspace of the rows is dropped after the commit: see `KvTransaction::close`.
         closes: bool,
     },
 }
@@ -172,7 +161,7 @@ impl Isolation {
     }
 
     /// Whether all statements see one moment.
-    pub fn sees_one_moment(self) -> bool {
+    pub fn has_single_snapshot(self) -> bool {
         matches!(self, Self::RepeatableRead | Self::Serializable)
     }
 }

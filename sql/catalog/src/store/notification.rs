@@ -9,7 +9,7 @@ const PAYLOAD_BYTES_MAX: usize = 7999;
 const CHANNEL_BYTES_MAX: usize = 63;
 
 /// Notifications of one transaction.
-const TOLD_MAX: usize = 10_000;
+const NOTIFICATIONS_MAX: usize = 10_000;
 
 /// What `NOTIFY` tells those who listen.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,8 +39,8 @@ pub fn check_notification(channel: &str, payload: &str, before: usize) -> Result
     if payload.len() > PAYLOAD_BYTES_MAX {
         return refused("payload string too long");
     }
-    if before >= TOLD_MAX {
-        let message = format!("a transaction sends at most {TOLD_MAX} notifications");
+    if before >= NOTIFICATIONS_MAX {
+        let message = format!("a transaction sends at most {NOTIFICATIONS_MAX} notifications");
         return Err(SqlError::new(state::PROGRAM_LIMIT_EXCEEDED, message));
     }
     Ok(())

@@ -16,7 +16,7 @@ use trandb_sql_types::parse::ast::{Ddl, DropObjects, ObjectKind};
 
 impl Schema<'_> {
     /// See the [module](self).
-    pub fn settle_access<'f>(&'f mut self, ddl: &'f Ddl) -> BoxFuture<'f, Result<()>> {
+    pub fn reconcile_access<'f>(&'f mut self, ddl: &'f Ddl) -> BoxFuture<'f, Result<()>> {
         Box::pin(async move {
             let mut editor = self.editor();
             // Statements about whole databases have authorized themselves.

@@ -9,7 +9,7 @@ use draft::Draft;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::graph::Element;
 use trandb_sql_catalog::catalog::{Catalog, Object, Relation, View};
-use trandb_sql_catalog::store::{check_type, is_exact};
+use trandb_sql_catalog::encoding::{check_type, is_exact};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::graph::{Term, elements_of, stored_form};
 use trandb_sql_planner::bind::{is_valid, kept_query, map_definitions, object_name};

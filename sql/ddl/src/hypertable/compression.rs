@@ -10,7 +10,8 @@ use crate::storage::{of_table, reset_parameters, set_parameters};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Compression, IndexColumn, Table};
-use trandb_sql_catalog::store::{Placement, check_type};
+use trandb_sql_catalog::encoding::check_type;
+use trandb_sql_catalog::store::Placement;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::NamedOption;
 use trandb_sql_types::parse::token::{Token, significant};
@@ -118,7 +119,7 @@ impl Schema<'_> {
         let hypertable = table.hypertable.as_mut().ok_or_else(|| not_a_hypertable(&before.name))?;
         let (old, mut new) = (hypertable.compression.take(), settings(&before, &own, resets)?);
         if old.as_ref().map(|old| &old.segment_by) != new.as_ref().map(|new| &new.segment_by) {
-            self.write_anew(&before, &mut table, &[]).await?;
+            self.rewrite_table(&before, &mut table, &[]).await?;
             table.statistics = before.statistics;
             self.keyspaces.dropped.extend(old.map(|old| old.keyspace.to_string()));
             if let Some(new) = &mut new {

@@ -4,7 +4,7 @@ use super::BAD_HYPERTABLE_INDEX;
 use crate::Schema;
 use crate::errors::fail;
 use trandb_sql_catalog::catalog::{Deferral, Index, Table};
-use trandb_sql_catalog::store::check_type;
+use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::types::Type;
 

@@ -127,7 +127,7 @@ impl Schema<'_> {
 
             if !table.has_primary_key() {
                 key_by_time(&mut table);
-                self.write_anew(&before, &mut table, &[]).await?;
+                self.rewrite_table(&before, &mut table, &[]).await?;
             } else if new.creates_index {
                 self.index_time(&mut table, time_column).await?;
             }

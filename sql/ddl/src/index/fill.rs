@@ -8,7 +8,7 @@ use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::store::{Begin, Lock, LockMode, Put, Range, Reading};
 use trandb_sql_catalog::stored::{read_row, row_value};
-use trandb_sql_exec::kv::{Database, Store};
+use trandb_sql_exec::kv::{Database, KvTransaction};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::computed;
@@ -73,7 +73,7 @@ async fn entries_of(
             });
         }
         for entry in trandb_sql_catalog::index::entries(table, index, &row.values, &row.key) {
-            trandb_sql_types::effort::reserve(size_of::<Put>() + entry.key.len())?;
+            trandb_sql_types::budget::reserve(size_of::<Put>() + entry.key.len())?;
             let is_new = entry.is_unique();
             puts.push(Put {
                 keyspace: index.keyspace.clone(),
@@ -86,7 +86,12 @@ async fn entries_of(
     Ok(puts)
 }
 
-async fn write_entries(store: &mut dyn Store, puts: Vec<Put>, table: &Table, index: &Index) -> Result<()> {
+async fn write_entries(
+    store: &mut dyn KvTransaction,
+    puts: Vec<Put>,
+    table: &Table,
+    index: &Index,
+) -> Result<()> {
     if !index.is_unique {
         return store.write_all(puts).await.map(drop);
     }
@@ -114,7 +119,7 @@ fn rows_from(table: &Table, start: Bytes, limit: usize) -> Range {
 ///
 /// The builder never waits while it holds a lock, because a client might lose the deadlock. So it waits only for a page of one row.
 async fn fill_locked(
-    store: &mut dyn Store,
+    store: &mut dyn KvTransaction,
     table: &Table,
     index: &Index,
     (start, limit): (Bytes, usize),

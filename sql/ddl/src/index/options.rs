@@ -1,7 +1,7 @@
 //! Resolves and checks the access method, operator classes and storage parameters of an index.
 
 use trandb_sql_catalog::catalog::{Index, IndexMethod, OperatorClass, Table};
-use trandb_sql_catalog::store::check_type;
+use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_exec::system::operator_class;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CreateIndex, NamedOption};

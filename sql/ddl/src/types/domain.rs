@@ -205,7 +205,7 @@ impl Schema<'_> {
                 how: Reading::Snapshot,
             };
             let page = trandb_sql_exec::kv::rows::scan_rows(&mut *self.store, table, range).await?;
-            trandb_sql_types::effort::spend(PAGE_ROWS * trandb_sql_types::effort::STEP)?;
+            trandb_sql_types::budget::spend(PAGE_ROWS * trandb_sql_types::budget::STEP)?;
             for (key, value) in page.entries {
                 let row = trandb_sql_catalog::stored::read_row(table, key, value)?;
                 check_domain(own, &row.values[place], self.environment).map_err(in_column)?;

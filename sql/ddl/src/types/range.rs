@@ -50,7 +50,7 @@ impl Schema<'_> {
         if ty.is_pseudo() {
             return Err(SqlError::new(state::DATATYPE_MISMATCH, format!("range subtype cannot be {ty}")));
         }
-        trandb_sql_catalog::store::check_type(ty)?;
+        trandb_sql_catalog::encoding::check_type(ty)?;
 
         let (schema, name) = place;
         if schema != new.schema {

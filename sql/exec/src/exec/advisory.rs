@@ -1,10 +1,10 @@
 //! Acquires [advisory locks](crate::locks).
 
 use super::Exec;
-use crate::kv::Store;
+use crate::kv::KvTransaction;
 use crate::locks::{EXCLUSIVE, Numbers, key_of};
 use std::time::Duration;
-use trandb_sql_catalog::store::{Begin, CATALOG, LockTarget, Patience};
+use trandb_sql_catalog::store::{Begin, CATALOG, LockTarget, LockTimeout};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 
@@ -19,21 +19,21 @@ pub(crate) async fn take(exec: &mut Exec<'_>, numbers: &Numbers, wait: LockWait)
 
 /// The same for another transaction.
 async fn take_in(
-    store: &mut dyn Store,
+    store: &mut dyn KvTransaction,
     exec: &mut Exec<'_>,
     numbers: &Numbers,
     wait: LockWait,
 ) -> Result<bool> {
     let _waiting = exec.locks.list.add(LockTarget::Advisory(numbers.clone()), false);
-    let mut patience = Patience::new(exec.environment.settings.get("lock_timeout"));
+    let mut lock_timeout = LockTimeout::new(exec.environment.settings.get("lock_timeout"));
     loop {
-        let step = if wait == LockWait::Wait { patience.step()? } else { Duration::ZERO };
+        let step = if wait == LockWait::Wait { lock_timeout.step()? } else { Duration::ZERO };
         let is_held = store.try_lock(&CATALOG.into(), &[key_of(numbers)], EXCLUSIVE, step).await?.is_some();
         exec.check()?;
         if is_held || wait != LockWait::Wait {
             return Ok(is_held);
         }
-        exec.stay().await;
+        exec.keep_alive().await;
     }
 }
 

@@ -1,7 +1,7 @@
 //! Recognizes joins that the partition leaders can run on their own rows.
 
 use crate::exec::pushdown::is_long;
-use trandb_sql_catalog::store::is_exact;
+use trandb_sql_catalog::encoding::is_exact;
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan, Scan};
 use trandb_sql_types::types::{Modifier, Type};
 

@@ -239,7 +239,7 @@ pub(crate) async fn rows_with(
     let mut state = ScanState::new(&scan, Arc::from([]));
     state.how = Reading::Current;
     // New keys are locked first: a lock taken between two pages would move the time that they show.
-    exec.store.settle_new().await?;
+    exec.store.flush_inserts().await?;
     let mut all = Vec::new();
     while let Some(mut rows) = state.next_stored(exec).await? {
         exec.charge(rows.iter().flat_map(|row| &row.values).map(Value::weight).sum())?;

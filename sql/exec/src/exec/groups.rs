@@ -4,10 +4,10 @@ use super::gather::{Each, compare_all};
 use super::pushdown::send_groups;
 use super::sent::Sent;
 use super::spill::Kept;
-use super::{BATCH, Exec, Outer, Running};
+use super::{BATCH, Exec, Operator, Outer};
 use trandb_sql_expr::eval::{Accumulator, order, ordered_set};
 use trandb_sql_expr::plan::{Aggregate, AggregateKind, Expr, Grouping, Kind};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::{ByHash, hash};
 
@@ -84,7 +84,7 @@ pub(super) struct Groups<'p> {
 
 /// Where rows come from.
 enum Source<'p> {
-    Plan(Running<'p>),
+    Plan(Operator<'p>),
     Disk(Kept),
     Sent(Sent<'p>),
 }
@@ -116,7 +116,7 @@ impl<'p> Groups<'p> {
 
     /// Has groups made where the rows lie, if there are many.
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<Source<'p>> {
-        let mut input = Running::new(&self.grouping.input, self.outer.clone());
+        let mut input = Operator::new(&self.grouping.input, self.outer.clone());
         let sent = send_groups(self.grouping, &mut input, &self.outer, exec).await?;
         self.in_parts = sent.is_some();
         Ok(sent.map_or(Source::Plan(input), Source::Sent))

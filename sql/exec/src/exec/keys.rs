@@ -3,10 +3,10 @@
 use super::{Exec, Outer};
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::encoding::{KeyBuilder, Part};
 use trandb_sql_catalog::index::kind_of;
-use trandb_sql_catalog::store::{KeyBuilder, Part};
 use trandb_sql_expr::plan::{Access, Bound, KeyValues};
-use trandb_sql_types::effort::{STEP, reserve};
+use trandb_sql_types::budget::{STEP, reserve};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Value, zone};

@@ -1,6 +1,6 @@
 //! Running plans.
 //!
-//! Each plan becomes a [`Running`] that answers its rows in batches when it is asked. Scans, filters, projections, joins and limits hand rows on
+//! Each plan becomes a [`Operator`] that answers its rows in batches when it is asked. Scans, filters, projections, joins and limits hand rows on
 //! as they come; sorts, groups and the like gather all of them first, within the statement's memory. What has no room there goes to disk
 //! (`spill.rs`).
 //!
@@ -22,11 +22,11 @@ mod keys;
 mod locking;
 mod lookup;
 mod nested;
+mod operator;
 mod postings;
 mod project;
 mod pushdown;
 mod recursive;
-mod running;
 mod scan;
 mod sent;
 mod sets;
@@ -42,7 +42,7 @@ pub use fetch::key_of;
 pub(crate) use fetch::{find_unique, rows_with};
 
 pub use nested::{Host, Invocation, TriggerCall};
-pub use running::Running;
+pub use operator::Operator;
 
 use crate::exec::dml::Written;
 use crate::kv::{Database, Scratch};
@@ -56,7 +56,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_sql_expr::eval::{Context, Slot, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
-use trandb_sql_types::effort::{Allowance, TURN, spend};
+use trandb_sql_types::budget::{Allowance, TURN, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, weight};
 
@@ -64,7 +64,7 @@ use trandb_sql_types::value::{Row, Value, weight};
 const ROWS_AT_ONCE: usize = 4096;
 
 /// How often a transaction is told that it goes on: it may wait at least a second for that.
-const STAY_MICROS: i64 = 500_000;
+const KEEP_ALIVE_MICROS: i64 = 500_000;
 
 /// The longest text that replaces the expression that computes it.
 const CONSTANT_BYTES_MAX: usize = 64 << 10;
@@ -201,7 +201,7 @@ impl<'a> Exec<'a> {
     /// # Errors
     /// Those of its expressions and of the database.
     pub(crate) async fn name_rows_of(&mut self, id: usize, plan: &Plan, outer: &Outer) -> Result<()> {
-        let mut running = Running::new(plan, outer.clone());
+        let mut running = Operator::new(plan, outer.clone());
         let mut all = Gathering::default();
         while let Some(rows) = running.next(self).await? {
             let weight = weight(&rows);
@@ -263,18 +263,18 @@ impl<'a> Exec<'a> {
                 std::task::Poll::Pending
             })
             .await;
-            self.stay().await;
+            self.keep_alive().await;
         }
         self.check()
     }
 
     /// Now and then tells the transaction and the session's locks that they are still wanted, while nothing is asked of them.
-    pub async fn stay(&mut self) {
+    pub async fn keep_alive(&mut self) {
         let now = self.database.now();
-        if now - self.stayed >= STAY_MICROS {
+        if now - self.stayed >= KEEP_ALIVE_MICROS {
             self.stayed = now;
-            self.locks.stay().await;
-            self.store.stay().await;
+            self.locks.keep_alive().await;
+            self.store.keep_alive().await;
         }
     }
 
@@ -331,7 +331,7 @@ impl<'a> Exec<'a> {
     /// Those of its expressions and of the database.
     pub fn collect<'f>(&'f mut self, plan: &'f Plan, outer: &'f Outer) -> BoxFuture<'f, Result<Vec<Row>>> {
         Box::pin(async move {
-            let mut running = Running::new(plan, outer.clone());
+            let mut running = Operator::new(plan, outer.clone());
             let mut all = Vec::new();
             while let Some(mut rows) = running.next(self).await? {
                 self.charge(weight(&rows))?;
@@ -343,7 +343,7 @@ impl<'a> Exec<'a> {
 
     /// The first rows of a plan.
     async fn first(&mut self, plan: &Plan, outer: &Outer, count: usize) -> Result<Vec<Row>> {
-        let mut running = Running::new(plan, outer.clone());
+        let mut running = Operator::new(plan, outer.clone());
         let mut all = Vec::new();
         running.compute_no_more_than_asked();
         while all.len() < count

@@ -1,7 +1,7 @@
 //! Calls of user-defined functions. Their statements re-enter the session, which is the executor's [`Host`].
 
 use super::Exec;
-use crate::kv::Store;
+use crate::kv::KvTransaction;
 use crate::sequences::Given;
 use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
@@ -50,9 +50,9 @@ impl<'a> Invocation<'a> {
 
 /// The session in which a statement runs.
 pub trait Host: Send + Sync {
-    fn store(&self) -> &(dyn Store + 'static);
+    fn store(&self) -> &(dyn KvTransaction + 'static);
 
-    fn store_mut(&mut self) -> &mut (dyn Store + 'static);
+    fn store_mut(&mut self) -> &mut (dyn KvTransaction + 'static);
 
     /// The numbers that sequences gave to the session.
     fn given(&mut self) -> &mut Given;
@@ -82,7 +82,7 @@ pub trait Host: Send + Sync {
 pub struct HostStore<'a>(pub(super) &'a mut dyn Host);
 
 impl Deref for HostStore<'_> {
-    type Target = dyn Store;
+    type Target = dyn KvTransaction;
 
     fn deref(&self) -> &Self::Target {
         self.0.store()

@@ -16,7 +16,7 @@ use trandb_sql_catalog::index::{TokenQuery, row_key_of};
 use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_expr::functions::trigram::threshold;
 use trandb_sql_expr::plan::Access;
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
 

@@ -1,18 +1,18 @@
 //! Rows that are computed: from other rows, and by functions that answer several. Both are made one batch at a time.
 
 use super::gather::Each;
-use super::{BATCH, Exec, Outer, Running};
+use super::{BATCH, Exec, Operator, Outer};
 use trandb_sql_expr::functions::cast;
 use trandb_sql_expr::functions::rows::{Rows, one};
 use trandb_sql_expr::plan::{Expr, Kind, RowsCall, RowsSource};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Modifier;
 use trandb_sql_types::value::{Row, Value};
 
 /// Computes expressions for each row of its input.
 pub(super) struct Project<'p> {
-    pub(super) input: Running<'p>,
+    pub(super) input: Operator<'p>,
     pub(super) exprs: &'p [Expr],
     /// Rows of the input that did not fit into the last batch.
     waiting: std::vec::IntoIter<Row>,
@@ -21,7 +21,7 @@ pub(super) struct Project<'p> {
 }
 
 impl<'p> Project<'p> {
-    pub(super) fn new(input: Running<'p>, exprs: &'p [Expr]) -> Self {
+    pub(super) fn new(input: Operator<'p>, exprs: &'p [Expr]) -> Self {
         Self { input, exprs, waiting: Vec::new().into_iter(), expanding: None }
     }
 

@@ -2,7 +2,7 @@
 
 use super::colocated::{Sides, sides};
 use super::sent::Sent;
-use super::{Exec, Outer, Running};
+use super::{Exec, Operator, Outer};
 use std::sync::Arc;
 use trandb_sql_catalog::store::is_temporary;
 use trandb_sql_catalog::stored::RowReader;
@@ -49,7 +49,7 @@ fn needs_version_7(part: &Expr) -> bool {
 fn is_bound(part: &Expr) -> bool {
     part.ty.is_catalog_name()
         || match &part.kind {
-            Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
+            Kind::Subplan(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
             Kind::Switch { .. } | Kind::Spread { .. } => true,
             Kind::Cast { .. } if part.modifier.domain().is_some() || has_constrained_members(part.ty) => true,
             Kind::Compare { left, .. } | Kind::Quantified { test: Test::Compare(_), left, .. } => {
@@ -210,7 +210,7 @@ fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
 /// Starts a fragment that returns partial groups. Otherwise `input` can still be run.
 pub(super) async fn send_groups<'p>(
     grouping: &Grouping,
-    input: &mut Running<'p>,
+    input: &mut Operator<'p>,
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Option<Sent<'p>>> {
@@ -223,7 +223,7 @@ pub(super) async fn send_groups<'p>(
 
 /// Starts a fragment that returns the first rows of each node. Otherwise `input` can still be run.
 pub(super) async fn send_top<'p>(
-    (plan, input): (&Plan, &mut Running<'p>),
+    (plan, input): (&Plan, &mut Operator<'p>),
     keys: &[SortKey],
     limit: usize,
     outer: &Outer,

@@ -1,7 +1,7 @@
 //! Queries that refer to themselves. Each round makes rows of those of the last one, which may be on disk.
 
 use super::spill::Gathering;
-use super::{Exec, Outer, Running};
+use super::{Exec, Operator, Outer};
 use trandb_sql_expr::plan::Plan;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::hashing::{ByHash, hash};
@@ -17,7 +17,7 @@ pub(super) struct Recursive<'p> {
     step: &'p Plan,
     outer: Outer,
     /// The present round.
-    running: Running<'p>,
+    running: Operator<'p>,
     rounds: usize,
     /// The step has CTEs, through which its subqueries may read the last round.
     has_ctes: bool,
@@ -34,7 +34,7 @@ impl<'p> Recursive<'p> {
         Self {
             id,
             step,
-            running: Running::new(start, outer.clone()),
+            running: Operator::new(start, outer.clone()),
             outer,
             rounds: 0,
             has_ctes: has_ctes(step),
@@ -77,7 +77,7 @@ impl<'p> Recursive<'p> {
         if self.has_ctes {
             exec.forget_subqueries(self.step);
         }
-        self.running = Running::new(self.step, self.outer.clone());
+        self.running = Operator::new(self.step, self.outer.clone());
         Ok(Some(Vec::new()))
     }
 }

@@ -67,7 +67,7 @@ pub(crate) struct ScanState<'p> {
 }
 
 impl<'p> ScanState<'p> {
-    pub fn new(scan: &'p Scan, outer: Outer) -> Self {
+    pub(super) fn new(scan: &'p Scan, outer: Outer) -> Self {
         Self {
             scan,
             outer,
@@ -100,7 +100,7 @@ impl<'p> ScanState<'p> {
         }
     }
 
-    /// See [`super::Running::add_runtime_filter`].
+    /// See [`super::Operator::add_runtime_filter`].
     pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
         if is_long(self.scan) && self.sent.is_none() {
             self.runtime_filters.extend(make().map(|runtime_filter| (column, runtime_filter)));
@@ -366,7 +366,7 @@ impl<'p> ScanState<'p> {
     }
 
     /// The next rows, perhaps none as yet. None at the end.
-    pub async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+    pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         if self.pages == PAGES_HERE {
             self.pages += 1;
             Box::pin(self.push_down(exec)).await?;

@@ -85,7 +85,7 @@ impl<'p> Sent<'p> {
         };
         exec.note(place_of(self.scan), |scan| scan.left_out += count.read - count.kept);
         exec.check()?;
-        exec.stay().await;
+        exec.keep_alive().await;
         Ok(Some(rows))
     }
 }
@@ -96,12 +96,12 @@ async fn receive(answers: &mut dyn Answers, exec: &mut Exec<'_>) -> Result<Optio
         let wait = Box::pin(async move { database.sleep(WAIT_MICROS).await });
         let Either::Left((found, _)) = select(answers.next(), wait).await else {
             exec.check()?;
-            exec.stay().await;
+            exec.keep_alive().await;
             continue;
         };
         if let Ok(Some(Found { rows, .. })) = &found {
             // Another task has made them. The last one stands for all: a large row ends its batch.
-            trandb_sql_types::effort::spend(
+            trandb_sql_types::budget::spend(
                 super::weight(&rows[rows.len().saturating_sub(1)..]) * rows.len(),
             )?;
         }

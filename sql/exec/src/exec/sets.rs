@@ -2,7 +2,7 @@
 
 use super::gather::Each;
 use super::groups::Groups;
-use super::{BATCH, Exec, Outer, Running};
+use super::{BATCH, Exec, Operator, Outer};
 use trandb_sql_expr::plan::{Expr, Grouping, Plan, SetOperation};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, equal};
@@ -66,7 +66,7 @@ impl<'p> Set<'p> {
 
 /// The first one of rows that have the same values and follow each other.
 pub(super) struct Distinct<'p> {
-    input: Running<'p>,
+    input: Operator<'p>,
     on: Each<'p>,
     outer: Outer,
     last: Option<Row>,
@@ -74,7 +74,7 @@ pub(super) struct Distinct<'p> {
 
 impl<'p> Distinct<'p> {
     pub(super) fn new(input: &'p Plan, on: &'p [Expr], outer: Outer) -> Self {
-        Self { input: Running::new(input, outer.clone()), on: Each::new(on), outer, last: None }
+        Self { input: Operator::new(input, outer.clone()), on: Each::new(on), outer, last: None }
     }
 
     /// The next rows; none at the end. There may be no rows in a batch.

@@ -3,10 +3,10 @@
 use super::gather::Each;
 use super::pushdown::send_top;
 use super::spill::{Held, Kept};
-use super::{BATCH, Exec, Outer, Running, computed_weight};
+use super::{BATCH, Exec, Operator, Outer, computed_weight};
 use trandb_sql_expr::eval::order;
 use trandb_sql_expr::plan::{Plan, SortKey};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 
 use trandb_sql_types::value::{Row, weight};
@@ -114,7 +114,7 @@ pub(super) async fn sort<'p>(
     exec: &mut Exec<'_>,
 ) -> Result<Sorted<'p>> {
     let by = Each::of_keys(keys);
-    let mut running = Running::new(input, outer.clone());
+    let mut running = Operator::new(input, outer.clone());
     let mut sent = None;
     if let Some(limit) = limit.filter(|_| presorted == 0) {
         sent = send_top((input, &mut running), keys, limit, outer, exec).await?;

@@ -4,7 +4,7 @@ use super::{BATCH, Exec};
 use crate::kv::Scratch;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value, pack, unpack};
 

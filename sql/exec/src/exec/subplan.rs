@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::SequenceFunction;
 use trandb_sql_expr::eval::{Slot, quantified};
-use trandb_sql_expr::plan::{Ahead, AheadKind, Expr, Fold, Kind, LockFunction, Plan, Test};
+use trandb_sql_expr::plan::{Expr, Fold, Kind, LockFunction, Plan, Subplan, SubplanKind, Test};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::hashing::{HashIndex, hash};
 use trandb_sql_types::value::{Array, Comparison, Row, Value, equal};
@@ -46,11 +46,11 @@ impl Exec<'_> {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.prepare_children(expr, row, outer).await?;
-            if let Kind::Ahead(ahead) = &expr.kind
-                && (ahead.is_correlated || !self.slots.contains_key(&ahead.slot))
+            if let Kind::Subplan(subplan) = &expr.kind
+                && (subplan.is_correlated || !self.slots.contains_key(&subplan.slot))
             {
-                let value = self.ahead(ahead, row, outer).await?;
-                self.slots.insert(ahead.slot, Slot(value));
+                let value = self.subplan(subplan, row, outer).await?;
+                self.slots.insert(subplan.slot, Slot(value));
             }
             Ok(())
         })
@@ -116,9 +116,9 @@ impl Exec<'_> {
         plans.into_iter().for_each(|(plan, _)| self.forget_subqueries(plan));
         for expr in exprs {
             expr.any(&mut |part| {
-                if let (Kind::Ahead(ahead), Some(plan)) = (&part.kind, part.subplan()) {
-                    self.slots.remove(&ahead.slot);
-                    self.sets.remove(&ahead.slot);
+                if let (Kind::Subplan(subplan), Some(plan)) = (&part.kind, part.subplan()) {
+                    self.slots.remove(&subplan.slot);
+                    self.sets.remove(&subplan.slot);
                     self.forget_subqueries(plan);
                 }
                 false
@@ -126,19 +126,19 @@ impl Exec<'_> {
         }
     }
 
-    async fn ahead(&mut self, ahead: &Ahead, row: &[Value], outer: &Outer) -> Result<Value> {
+    async fn subplan(&mut self, subplan: &Subplan, row: &[Value], outer: &Outer) -> Result<Value> {
         let before = self.memory;
-        let value = self.compute_ahead(ahead, row, outer).await?;
+        let value = self.compute_subplan(subplan, row, outer).await?;
         // What a subquery has gathered is gone, but for what is kept for other rows.
-        if !matches!(ahead.what, AheadKind::Quantified { .. }) {
+        if !matches!(subplan.what, SubplanKind::Quantified { .. }) {
             self.memory = before;
         }
         Ok(value)
     }
 
-    async fn compute_ahead(&mut self, ahead: &Ahead, row: &[Value], outer: &Outer) -> Result<Value> {
-        Ok(match &ahead.what {
-            AheadKind::Scalar(plan) => {
+    async fn compute_subplan(&mut self, subplan: &Subplan, row: &[Value], outer: &Outer) -> Result<Value> {
+        Ok(match &subplan.what {
+            SubplanKind::Scalar(plan) => {
                 let mut rows = self.first(plan, &within(outer, row), 2).await?;
                 if rows.len() > 1 {
                     let message = "more than one row returned by a subquery used as an expression";
@@ -146,51 +146,51 @@ impl Exec<'_> {
                 }
                 rows.pop().and_then(|mut row| row.pop()).unwrap_or(Value::Null)
             }
-            AheadKind::Exists(plan) => {
+            SubplanKind::Exists(plan) => {
                 Value::Bool(!self.first(plan, &within(outer, row), 1).await?.is_empty())
             }
-            AheadKind::Array(plan) => {
+            SubplanKind::Array(plan) => {
                 let rows = self.collect(plan, &within(outer, row)).await?;
                 Value::Array(Arc::new(Array::of(rows.into_iter().flatten().collect())))
             }
-            AheadKind::Quantified { left, plan, test, all } => {
-                let found = self.subquery_rows(ahead.slot, plan, row, outer).await?;
+            SubplanKind::Quantified { left, plan, test, all } => {
+                let found = self.subquery_rows(subplan.slot, plan, row, outer).await?;
                 let wanted =
                     left.iter().map(|expr| self.value(expr, row, outer)).collect::<Result<Vec<_>>>()?;
                 self.holds(&wanted, &found, test, *all)?
             }
-            AheadKind::Sequence { function, args } => {
+            SubplanKind::Sequence { function, args } => {
                 let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
                 self.sequence(*function, &args).await?
             }
-            AheadKind::Routine(call) => {
+            SubplanKind::Routine(call) => {
                 let args =
                     call.args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
                 Box::pin(self.call(call, &args)).await?
             }
-            AheadKind::Fold(fold) => Box::pin(self.fold(fold, row, outer)).await?,
-            AheadKind::Condition(exprs) => self.value(&exprs[0], row, outer)?,
-            AheadKind::Watermark(log, ty) => Box::pin(super::continuous::watermark(log, *ty, self)).await?,
-            AheadKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
-            AheadKind::Sleep { args } => {
+            SubplanKind::Fold(fold) => Box::pin(self.fold(fold, row, outer)).await?,
+            SubplanKind::Condition(exprs) => self.value(&exprs[0], row, outer)?,
+            SubplanKind::Watermark(log, ty) => Box::pin(super::continuous::watermark(log, *ty, self)).await?,
+            SubplanKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
+            SubplanKind::Sleep { args } => {
                 let Value::Float(seconds) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
                 let mut left = (seconds.clamp(0.0, 1e9) * 1e6) as u64;
                 while left > 0 {
                     self.check()?;
-                    self.stay().await;
+                    self.keep_alive().await;
                     let now = left.min(SLEEP_MICROS);
                     self.database.sleep(now).await;
                     left -= now;
                 }
                 Value::text("")
             }
-            AheadKind::Signal { signal, args } => {
+            SubplanKind::Signal { signal, args } => {
                 let Value::Int(pid) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
                 Value::Bool(
                     crate::system::signal(pid as i32, *signal, self.environment, &*self.database).await?,
                 )
             }
-            AheadKind::Lock { function, args } => {
+            SubplanKind::Lock { function, args } => {
                 let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
                 let Some(numbers) = args.iter().map(Value::as_int).collect::<Option<_>>() else {
                     return Ok(Value::Null);
@@ -200,7 +200,7 @@ impl Exec<'_> {
                     LockFunction::TakeForTransaction(wait) => take(self, &numbers, *wait).await?,
                     LockFunction::GiveBack => self.locks.give_back(&numbers).await,
                     LockFunction::GiveAllBack => {
-                        self.locks.give_all_back().await;
+                        self.locks.release_all().await;
                         true
                     }
                 };
@@ -247,10 +247,10 @@ impl Exec<'_> {
 
     /// The values of an uncorrelated `IN` subquery with one column.
     pub(super) async fn subquery_values(&mut self, subquery: &Expr, outer: &Outer) -> Result<Vec<Value>> {
-        let (Kind::Ahead(ahead), Some(plan)) = (&subquery.kind, subquery.subplan()) else {
+        let (Kind::Subplan(subplan), Some(plan)) = (&subquery.kind, subquery.subplan()) else {
             return Err(SqlError::internal("an access path has no subquery"));
         };
-        Ok(self.subquery_rows(ahead.slot, plan, &[], outer).await?.rows.iter().flatten().cloned().collect())
+        Ok(self.subquery_rows(subplan.slot, plan, &[], outer).await?.rows.iter().flatten().cloned().collect())
     }
 
     /// Whether a test holds for one of the rows, or for all of them.

@@ -4,7 +4,7 @@
 use super::frame::{At, Column, Peers};
 use super::gather::Each;
 use super::spill::{Gathering, Held, Pages};
-use super::{BATCH, Exec, Outer, Running};
+use super::{BATCH, Exec, Operator, Outer};
 use trandb_sql_expr::eval::order;
 use trandb_sql_expr::plan::{FrameBound, FrameUnit, Plan, SortKey, WindowCall};
 use trandb_sql_types::error::Result;
@@ -40,7 +40,7 @@ impl Members {
 
 /// Functions that look through the same window.
 pub(super) struct Windows<'p> {
-    input: Running<'p>,
+    input: Operator<'p>,
     outer: Outer,
     partition: Each<'p>,
     order: Order<'p>,
@@ -86,7 +86,7 @@ impl<'p> Windows<'p> {
                 && (is_offset(&call.frame.start) || is_offset(&call.frame.end))
         };
         Self {
-            input: Running::new(input, outer.clone()),
+            input: Operator::new(input, outer.clone()),
             partition: Each::new(partition),
             order: Order { keys, by: Each::of_keys(keys) },
             columns: calls.iter().map(Column::new).collect(),

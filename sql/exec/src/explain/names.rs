@@ -68,11 +68,13 @@ impl Names<'_> {
                     self.show(right)
                 )
             }
-            Kind::Ahead(ahead) if let trandb_sql_expr::plan::AheadKind::Routine(call) = &ahead.what => {
+            Kind::Subplan(subplan)
+                if let trandb_sql_expr::plan::SubplanKind::Routine(call) = &subplan.what =>
+            {
                 let args: Vec<String> = call.args.iter().map(|arg| self.show(arg)).collect();
                 format!("{}({})", call.routine.name, args.join(", "))
             }
-            Kind::Ahead(_) if expr.subplan().is_some() => "(subquery)".to_owned(),
+            Kind::Subplan(_) if expr.subplan().is_some() => "(subquery)".to_owned(),
             _ => "(expression)".to_owned(),
         }
     }

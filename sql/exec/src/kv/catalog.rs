@@ -1,6 +1,6 @@
 //! Reads and writes the records of the catalog.
 
-use super::Store;
+use super::KvTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -42,7 +42,7 @@ pub fn corrupt(what: impl std::fmt::Display) -> SqlError {
 /// # Errors
 /// The write failed.
 pub fn write_object<'f>(
-    store: &'f mut dyn Store,
+    store: &'f mut dyn KvTransaction,
     id: ObjectId,
     object: Option<&'f Object>,
 ) -> BoxFuture<'f, Result<()>> {
@@ -59,7 +59,7 @@ pub fn write_object<'f>(
 ///
 /// # Errors
 /// The read failed.
-pub fn read_version(store: &mut dyn Store) -> BoxFuture<'_, Result<i64>> {
+pub fn read_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
         version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), Reading::Snapshot).await?)
     })
@@ -69,7 +69,7 @@ pub fn read_version(store: &mut dyn Store) -> BoxFuture<'_, Result<i64>> {
 ///
 /// # Errors
 /// The lock could not be acquired.
-pub fn lock_version(store: &mut dyn Store) -> BoxFuture<'_, Result<i64>> {
+pub fn lock_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
         let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
         version_of(store.lock(&Arc::from(CATALOG), &keys, lock).await?.pop().flatten())
@@ -90,7 +90,7 @@ fn version_of(value: Option<Bytes>) -> Result<i64> {
 ///
 /// # Errors
 /// The lock could not be acquired, or the write failed.
-pub fn bump_version(store: &mut dyn Store) -> BoxFuture<'_, Result<i64>> {
+pub fn bump_version(store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
         let version = lock_version(store).await? + 1;
         let value = Bytes::from(version.to_string());
@@ -103,7 +103,7 @@ pub fn bump_version(store: &mut dyn Store) -> BoxFuture<'_, Result<i64>> {
 ///
 /// # Errors
 /// `XX001` for a damaged record, or the read failed.
-pub fn load<'f>(store: &'f mut dyn Store, earlier: &'f Catalog) -> BoxFuture<'f, Result<Catalog>> {
+pub fn load<'f>(store: &'f mut dyn KvTransaction, earlier: &'f Catalog) -> BoxFuture<'f, Result<Catalog>> {
     Box::pin(async move {
         let mut catalog = earlier.emptied(read_version(store).await?);
         let mut start = Some(Bytes::from_static(OBJECTS));

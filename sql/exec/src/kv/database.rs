@@ -1,6 +1,6 @@
 //! The services of the cluster that SQL needs, with one trait for each concern.
 
-use super::{Fault, Store};
+use super::{Fault, KvTransaction};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl<T> Database for T where
 /// Transactions, and bulk writes that bypass them.
 pub trait Transactions: Send + Sync {
     /// Begins a transaction.
-    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>>;
+    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn KvTransaction>>>;
     /// The configured size limits of a transaction.
     fn transaction_limits(&self) -> TransactionSize {
         TransactionSize { operations: u64::MAX, bytes: u64::MAX }

@@ -12,5 +12,4 @@ pub use database::{
     Scratch, TableKeyspaces, Transactions, VersionGates, repeat_if_unknown,
 };
 pub use fault::Fault;
-pub use transaction::Store;
-pub use transaction::scan_each;
+pub use transaction::{KvTransaction, scan_each};

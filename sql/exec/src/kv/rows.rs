@@ -1,6 +1,6 @@
 //! Reads all rows of a table without an executor, including the compressed ones.
 
-use super::Store;
+use super::KvTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::Table;
@@ -12,9 +12,9 @@ use trandb_sql_types::error::Result;
 /// Marks a cursor as the key of a batch. No row key begins with it.
 const IN_BATCHES: &[u8] = &[u8::MAX];
 
-/// [`Store::scan`] for an unbounded range of a table's rows. The compressed rows follow the others, in no order.
+/// [`KvTransaction::scan`] for an unbounded range of a table's rows. The compressed rows follow the others, in no order.
 pub fn scan_rows<'f>(
-    store: &'f mut dyn Store,
+    store: &'f mut dyn KvTransaction,
     table: &'f Table,
     range: Range,
 ) -> BoxFuture<'f, Result<Page>> {

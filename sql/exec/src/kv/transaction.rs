@@ -5,17 +5,17 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::store::{
-    Amendment, AutomaticWrites, Lease, Lock, Page, Patience, Put, Range, Reading, Snapshot, Taken, Values,
+    Amendment, AutomaticWrites, Lease, Lock, LockTimeout, Page, Put, Range, Reading, Snapshot, Taken, Values,
 };
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::{Result, SqlError};
 
 /// An open transaction.
-pub trait Store: Send + Sync {
+pub trait KvTransaction: Send + Sync {
     /// Starts a statement. At `READ COMMITTED` it gets a new snapshot.
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>>;
     /// Whether all statements share one snapshot, so that updating a row modified since then is a conflict.
-    fn sees_one_moment(&self) -> bool;
+    fn has_single_snapshot(&self) -> bool;
     /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
     fn try_lock<'a>(
         &'a mut self,
@@ -33,7 +33,7 @@ pub trait Store: Send + Sync {
     ) -> BoxFuture<'a, Result<Values>> {
         Box::pin(async move {
             loop {
-                if let Some(values) = self.try_lock(keyspace, keys, lock, Patience::STEP).await? {
+                if let Some(values) = self.try_lock(keyspace, keys, lock, LockTimeout::STEP).await? {
                     return Ok(values);
                 }
             }
@@ -81,7 +81,7 @@ pub trait Store: Send + Sync {
         let put = Put { keyspace: keyspace.clone(), key, value, is_new: false };
         Box::pin(async move { self.write_all(vec![put]).await.map(drop) })
     }
-    /// Buffers a write until [`Self::settle`] at the latest. With `taken`, the key must be new.
+    /// Buffers a write until [`Self::flush`] at the latest. With `taken`, the key must be new.
     ///
     /// # Errors
     /// This write or a buffered one failed.
@@ -104,22 +104,22 @@ pub trait Store: Send + Sync {
     ///
     /// # Errors
     /// A buffered write failed.
-    fn settle(&mut self) -> BoxFuture<'_, Result<()>> {
+    fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(std::future::ready(Ok(())))
     }
     /// Flushes them if one could be a duplicate key.
     ///
     /// # Errors
     /// A buffered write failed.
-    fn settle_new(&mut self) -> BoxFuture<'_, Result<()>> {
-        self.settle()
+    fn flush_inserts(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.flush()
     }
     /// Flushes them at the end of a statement. A commit that follows directly may do that instead.
     ///
     /// # Errors
     /// A buffered write failed.
-    fn settle_last(&mut self) -> BoxFuture<'_, Result<()>> {
-        self.settle_new()
+    fn flush_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.flush_inserts()
     }
     /// Closes a keyspace at commit, if all of it was read as [`Reading::Checked`]. A write that waited for the commit is then rejected,
     /// because it would be lost.
@@ -127,12 +127,12 @@ pub trait Store: Send + Sync {
         Box::pin(std::future::ready(Ok(())))
     }
     /// Keeps the transaction alive while it makes no other requests.
-    fn stay(&mut self) -> BoxFuture<'_, ()> {
+    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
     /// Commits a single write, if the transaction consists of nothing else. Returns false if a key that must be new exists,
     /// and None if the write needs a regular transaction.
-    fn write_alone(&mut self, _: Put) -> BoxFuture<'_, Result<Option<bool>>> {
+    fn write_autocommit(&mut self, _: Put) -> BoxFuture<'_, Result<Option<bool>>> {
         Box::pin(std::future::ready(Ok(None)))
     }
     /// The cluster's timestamp at which a single query has read. Zero before its first read, and where there are no timestamps.
@@ -159,8 +159,8 @@ pub trait Store: Send + Sync {
     fn abort(self: Box<Self>) -> BoxFuture<'static, ()>;
 }
 
-/// [`Store::scan_all`], one range after the other.
-pub async fn scan_each<S: Store + ?Sized>(store: &mut S, ranges: Vec<Range>) -> Result<Vec<Page>> {
+/// [`KvTransaction::scan_all`], one range after the other.
+pub async fn scan_each<S: KvTransaction + ?Sized>(store: &mut S, ranges: Vec<Range>) -> Result<Vec<Page>> {
     let mut pages = Vec::with_capacity(ranges.len());
     for range in ranges {
         pages.push(store.scan(range).await?);

@@ -8,7 +8,7 @@
 //!
 //! **Caveat:** a holder does not notice that another session took its expired lock and has released it again.
 
-use crate::kv::{Database, Store};
+use crate::kv::{Database, KvTransaction};
 use trandb_sql_catalog::store::{CATALOG, ListedLock, Lock, LockList, LockMode, LockTarget};
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -24,7 +24,7 @@ pub type Numbers = Vec<i64>;
 /// A lock of a session.
 struct Held {
     /// The transaction that holds it. None once the lock is lost.
-    store: Option<Box<dyn Store>>,
+    store: Option<Box<dyn KvTransaction>>,
     /// How often the session has taken it.
     times: usize,
     /// The [`Database::catalog_epoch`] in which it was last known to be held.
@@ -60,7 +60,7 @@ pub(super) fn lost() -> SqlError {
 }
 
 /// Takes locks again without waiting. False if another transaction holds one, or if this one has ended.
-pub(super) async fn is_held(store: &mut dyn Store, keys: &[Bytes], lock: Lock) -> Result<bool> {
+pub(super) async fn is_held(store: &mut dyn KvTransaction, keys: &[Bytes], lock: Lock) -> Result<bool> {
     // A leader that was frozen may grant the first request before it learns of its successor. Reading the keys' values tells it.
     for _ in 0..2 {
         match store.try_lock(&CATALOG.into(), keys, lock, Duration::ZERO).await {
@@ -97,7 +97,7 @@ impl Locks {
     }
 
     /// Adds a lock that `store` acquired in the catalog epoch `verified`.
-    pub async fn add(&self, numbers: Numbers, store: Box<dyn Store>, verified: u64) {
+    pub async fn add(&self, numbers: Numbers, store: Box<dyn KvTransaction>, verified: u64) {
         let listed = Some(self.list.add(LockTarget::Advisory(numbers.clone()), true));
         self.held.lock().await.insert(numbers, Held { store: Some(store), times: 1, verified, listed });
     }
@@ -116,7 +116,7 @@ impl Locks {
     }
 
     /// Gives all back.
-    pub async fn give_all_back(&self) {
+    pub async fn release_all(&self) {
         while let Some((_, mut held)) = self.held.lock().await.pop_first() {
             held.release().await;
         }
@@ -149,9 +149,9 @@ impl Locks {
     }
 
     /// Keeps them from being lost while the client does nothing.
-    pub async fn stay(&self) {
+    pub async fn keep_alive(&self) {
         for store in self.held.lock().await.values_mut().filter_map(|held| held.store.as_mut()) {
-            store.stay().await;
+            store.keep_alive().await;
         }
     }
 }

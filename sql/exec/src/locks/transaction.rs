@@ -2,7 +2,7 @@
 
 use super::advisory::{is_held, lost, numbers_of};
 use super::{EXCLUSIVE, Locks, table_keys};
-use crate::kv::Store;
+use crate::kv::KvTransaction;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::ObjectId;
@@ -20,7 +20,7 @@ pub struct TransactionLocks {
     advisory: BTreeMap<Bytes, Held>,
     tables: BTreeMap<(ObjectId, TableMode), Held>,
     /// A second transaction, which holds the table locks of one that is read-only, or must take its snapshot after it has waited.
-    pub companion: Option<Box<dyn Store>>,
+    pub companion: Option<Box<dyn KvTransaction>>,
     savepoints: usize,
     list: LockList,
 }
@@ -93,7 +93,7 @@ impl TransactionLocks {
     }
 
     /// Fails if a lock has expired, and another transaction has it now.
-    pub async fn require_held(&mut self, store: &mut dyn Store) -> Result<()> {
+    pub async fn require_held(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
         let keys: Vec<Bytes> = self.advisory.keys().cloned().collect();
         if !keys.is_empty() && !is_held(store, &keys, EXCLUSIVE).await? {
             return Err(lost());
@@ -102,7 +102,7 @@ impl TransactionLocks {
             self.tables.iter().filter(|((_, mode), _)| *mode >= TableMode::RowExclusive)
         {
             for (key, mode) in table_keys(table, mode) {
-                let holder: &mut dyn Store = match &mut self.companion {
+                let holder: &mut dyn KvTransaction = match &mut self.companion {
                     Some(companion) if held.depth.is_none() => &mut **companion,
                     _ => &mut *store,
                 };
@@ -118,9 +118,9 @@ impl TransactionLocks {
     }
 
     /// Keeps the companion alive.
-    pub async fn stay(&mut self) {
+    pub async fn keep_alive(&mut self) {
         if let Some(companion) = &mut self.companion {
-            companion.stay().await;
+            companion.keep_alive().await;
         }
     }
 

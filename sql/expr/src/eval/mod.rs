@@ -10,11 +10,11 @@ pub use accumulator::Accumulator;
 pub use order::order;
 pub use ordered_set::ordered_set;
 
-use trandb_sql_types::effort::{STEP, reserve, spend};
+use trandb_sql_types::budget::{STEP, reserve, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 use crate::functions::{Environment, Function, cast};
-use crate::plan::{AheadKind, Expr, Kind, Test};
+use crate::plan::{Expr, Kind, SubplanKind, Test};
 use trandb_sql_types::value::scalars::CallTypes;
 
 use containers::{array, compare_rows, slice, subscript};
@@ -254,10 +254,10 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             size::made(&record)?;
             record
         }
-        Kind::Ahead(ahead) => match context.slots.get(&ahead.slot) {
+        Kind::Subplan(subplan) => match context.slots.get(&subplan.slot) {
             Some(slot) => slot.0.clone(),
             // Index builds and constraint validation evaluate without an executor.
-            None if let AheadKind::Routine(call) = &ahead.what => {
+            None if let SubplanKind::Routine(call) = &subplan.what => {
                 let args = call.args.iter().map(value).collect::<Result<Vec<_>>>()?;
                 context.environment.call_detached(&call.routine, &call.types, &args)?
             }

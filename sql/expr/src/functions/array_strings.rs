@@ -1,7 +1,7 @@
 //! `array_to_string` and `string_to_array`.
 
 use super::{ANY_ARRAY, Environment, Function, call_types, lax, names, typed};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type::{self, Text};
 use trandb_sql_types::value::{Array, Value, size, to_text};

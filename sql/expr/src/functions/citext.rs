@@ -1,7 +1,7 @@
 //! The string functions that ignore case for `citext`. The binder maps its pattern operators to those for `text`.
 
 use super::{Function, f, int_at, invalid, text_at};
-use trandb_sql_types::effort::{reserve, spend};
+use trandb_sql_types::budget::{reserve, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type::{Citext, Int4, Text};
 use trandb_sql_types::value::{Value, scalars, size};

@@ -113,9 +113,9 @@ pub struct Environment {
     /// The state of the random number generator.
     pub random: AtomicU64,
     /// Pending `set_config` calls: the name, the new value, and whether it is local to the transaction.
-    pub wishes: Mutex<Vec<(String, Option<String>, bool)>>,
+    pub pending_settings: Mutex<Vec<(String, Option<String>, bool)>>,
     /// Pending `pg_notify` calls: channel and payload.
-    pub told: Mutex<Vec<(String, String)>>,
+    pub notifications: Mutex<Vec<(String, String)>>,
     /// The number of row IDs that the statement has generated.
     pub rows_made: Arc<AtomicU64>,
     /// The function in which the statement runs.
@@ -148,8 +148,8 @@ impl Environment {
             hypothetical: trandb_sql_catalog::advisor::Hypotheticals::default(),
             settings: Arc::default(),
             random: AtomicU64::default(),
-            wishes: Mutex::default(),
-            told: Mutex::default(),
+            pending_settings: Mutex::default(),
+            notifications: Mutex::default(),
             rows_made: Arc::default(),
             frame: Frame::default(),
             calls: Calls::default(),
@@ -166,10 +166,11 @@ impl Environment {
         if let Some(mode) = self.modes.setting(&name) {
             return Some(mode.to_owned());
         }
-        let wishes = self.wishes.lock().unwrap_or_else(PoisonError::into_inner);
-        let wish = wishes.iter().rfind(|(wanted, ..)| wanted.to_lowercase() == name);
+        let pending_settings = self.pending_settings.lock().unwrap_or_else(PoisonError::into_inner);
+        let setting = pending_settings.iter().rfind(|(wanted, ..)| wanted.to_lowercase() == name);
         let newer = self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner);
-        wish.and_then(|(_, value, _)| value.clone())
+        setting
+            .and_then(|(_, value, _)| value.clone())
             .or_else(|| newer.as_ref().unwrap_or(&self.settings).get(&name).cloned())
     }
 

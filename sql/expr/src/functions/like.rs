@@ -1,6 +1,6 @@
 //! `LIKE` patterns.
 
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The part of a pattern between two `%`: literals, each after a number of `_`.
@@ -46,7 +46,7 @@ fn find<'a>(segment: &Segment, mut text: &'a str) -> Result<Option<&'a str>> {
 impl LikePattern {
     /// # Errors
     /// `22025` if it ends with the escape character.
-    pub fn new(pattern: &str, escape: Option<char>) -> Result<Self> {
+    pub(crate) fn new(pattern: &str, escape: Option<char>) -> Result<Self> {
         let (mut first, mut others) = (Segment::new(), Vec::new());
         let mut characters = pattern.chars();
         while let Some(character) = characters.next() {
@@ -81,7 +81,7 @@ impl LikePattern {
 
     /// # Errors
     /// The statement was cancelled.
-    pub fn matches(&self, text: &str) -> Result<bool> {
+    pub(crate) fn matches(&self, text: &str) -> Result<bool> {
         let Some(mut rest) = strip(&self.first, text) else { return Ok(false) };
         let Some((last, middle)) = self.others.split_last() else { return Ok(rest.is_empty()) };
         for segment in middle {

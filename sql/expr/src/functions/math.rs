@@ -2,7 +2,7 @@
 
 use super::arithmetic::{decimal, numeric, out_of_range, quotient};
 use super::{Environment, Function, f, float_at, int_at};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type::{self, Float8, Int4, Int8, Numeric};
 use trandb_sql_types::value::{Decimal, Value, bounds};

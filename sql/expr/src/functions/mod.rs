@@ -59,14 +59,12 @@ pub mod variables;
 mod wire;
 
 pub(crate) use cast::Cast;
-pub use cast::{CastKind, can_cast, cast, fit};
-pub use cast::{common_type, has_constrained_members, with_object_names};
+pub use cast::{CastKind, can_cast, cast, common_type, fit, has_constrained_members, with_object_names};
 pub use environment::{Environment, Introspection};
 pub use legacy::{is_legacy_name, is_version_7_name};
 pub(crate) use like::LikePattern;
 use registry::named;
-pub use registry::{Extensions, register};
-pub use registry::{all, rows_named};
+pub use registry::{Extensions, all, register, rows_named};
 pub use resolve::resolve;
 pub use rows::RowsFunction;
 pub use tsvector_trigger::update_trigger;

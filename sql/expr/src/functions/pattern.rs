@@ -4,7 +4,7 @@ use super::regex::{Match, Regex};
 use super::{Environment, Function, LikePattern, f, invalid, local, text_at};
 use std::ops::Range;
 use std::sync::Arc;
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type::{self, Bool, Bytea, Int4, Name, Text};
 use trandb_sql_types::value::{Array, Value, size};

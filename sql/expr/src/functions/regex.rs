@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 use std::str::Chars;
-use trandb_sql_types::effort::{STEP, TURN, reserve, spend};
+use trandb_sql_types::budget::{STEP, TURN, reserve, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Bytes that a compiled expression may take.

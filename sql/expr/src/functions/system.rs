@@ -201,15 +201,15 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     volatile(lax("set_config", &[Text, Text, Bool], Text, |args, environment| {
         let value = args.get(1).filter(|value| !value.is_null()).map(|_| text_at(args, 1).to_owned());
-        let wish = (text_at(args, 0).to_owned(), value, args.get(2).is_some_and(Value::is_true));
-        environment.wishes.lock().unwrap_or_else(PoisonError::into_inner).push(wish);
+        let setting = (text_at(args, 0).to_owned(), value, args.get(2).is_some_and(Value::is_true));
+        environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner).push(setting);
         Ok(args[1].clone())
     })),
     volatile(lax("pg_notify", &[Text, Text], Type::Void, |args, environment| {
         let (channel, payload) = (text_at(args, 0), text_at(args, 1));
-        let mut told = environment.told.lock().unwrap_or_else(PoisonError::into_inner);
-        check_notification(channel, payload, told.len())?;
-        told.push((channel.to_owned(), payload.to_owned()));
+        let mut notifications = environment.notifications.lock().unwrap_or_else(PoisonError::into_inner);
+        check_notification(channel, payload, notifications.len())?;
+        notifications.push((channel.to_owned(), payload.to_owned()));
         Ok(Value::text(""))
     })),
     f("::text", &[ANY, Oid], Text, |args, environment| {

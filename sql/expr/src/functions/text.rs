@@ -3,7 +3,7 @@
 use super::bytes::{as_bytes, as_texts, bytes_at};
 use super::{ANY, Function, f, int_at, invalid, lax, text_at, variadic};
 use std::collections::{BTreeMap, BTreeSet};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::Type::{Bool, Bytea, Int4, Int8, Text};
 use trandb_sql_types::value::{Value, natural_type, size, to_text};

@@ -2,7 +2,7 @@
 
 use super::{ANY, Environment, Function, call_types, cast, f, local, stable, typed};
 use std::sync::Arc;
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Array, Decimal, Json, Value, natural_type, size, to_text, write_json_string};

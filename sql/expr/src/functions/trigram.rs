@@ -2,7 +2,7 @@
 
 use super::{Environment, Function, f, float_at, invalid, local, resolve, stable, text_at, volatile};
 use std::sync::Arc;
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type::{self, Bool, Float4, Text};
 use trandb_sql_types::value::text_search::trigram::Measure::{self, StrictWord, Whole, Word};

@@ -134,7 +134,7 @@ pub enum Kind {
     Row(Vec<Expr>),
     /// Something that is computed before the rest of the expression: a subquery, or a sequence's number.
     #[serde(skip)]
-    Ahead(Arc<Ahead>),
+    Subplan(Arc<Subplan>),
     /// An aggregate. Planning takes these out.
     #[serde(skip)]
     Aggregate(Box<Aggregate>),
@@ -167,25 +167,26 @@ pub enum Kind {
 
 /// What is computed before the rest of an expression, since it has to ask the database.
 #[derive(Debug, Clone)]
-pub struct Ahead {
+pub struct Subplan {
     /// Where its result is found.
     pub slot: usize,
     /// It depends on the present row, so it is computed for each row.
     pub is_correlated: bool,
     /// What it is.
-    pub what: AheadKind,
+    pub what: SubplanKind,
 }
 
 /// Two occurrences of one expression are equal, as `GROUP BY` and `ORDER BY` need.
-impl PartialEq for Ahead {
+impl PartialEq for Subplan {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
         self.what == other.what
     }
 }
 
-/// The kinds of [`Ahead`].
+/// The kinds of [`Subplan`].
 #[derive(Debug, Clone, PartialEq)]
-pub enum AheadKind {
+pub enum SubplanKind {
     /// The one value of a subquery.
     Scalar(Plan),
     /// Whether a subquery has rows.
@@ -254,16 +255,19 @@ pub struct SortKey {
 
 impl Expr {
     /// An expression of a type without a modifier.
+    #[inline]
     pub fn new(kind: Kind, ty: Type) -> Self {
         Self { kind, ty, modifier: Modifier::NONE }
     }
 
     /// A value.
+    #[inline]
     pub fn value(value: Value, ty: Type) -> Self {
         Self::new(Kind::Const(value), ty)
     }
 
     /// A column of the present row.
+    #[inline]
     pub fn column(index: usize, ty: Type, modifier: Modifier) -> Self {
         Self { kind: Kind::Column { level: 0, index }, ty, modifier }
     }
@@ -287,6 +291,7 @@ impl Expr {
     }
 
     /// Whether all of these hold; none if there are none.
+    #[inline]
     pub fn all(mut exprs: Vec<Self>) -> Option<Self> {
         match exprs.len() {
             0 | 1 => exprs.pop(),
@@ -296,6 +301,7 @@ impl Expr {
 }
 
 impl From<Comparison> for Test {
+    #[inline]
     fn from(comparison: Comparison) -> Self {
         Self::Compare(comparison)
     }

@@ -1,6 +1,6 @@
 //! Looking at expressions, and changing them, with all that is in them.
 
-use super::{AheadKind, Expr, Fold, Kind, Plan, RoutineCall, SortKey};
+use super::{Expr, Fold, Kind, Plan, RoutineCall, SortKey, SubplanKind};
 use trandb_sql_catalog::catalog::Volatility;
 
 use std::sync::Arc;
@@ -55,20 +55,20 @@ impl Expr {
                 visit(array);
                 bounds.iter().flatten().for_each(|bound| visit(bound));
             }
-            Kind::Ahead(ahead) => match &ahead.what {
-                AheadKind::Quantified { left: exprs, .. }
-                | AheadKind::Sequence { args: exprs, .. }
-                | AheadKind::Sleep { args: exprs }
-                | AheadKind::Condition(exprs)
-                | AheadKind::Fold(Fold { args: exprs, .. })
-                | AheadKind::Routine(RoutineCall { args: exprs, .. })
-                | AheadKind::Signal { args: exprs, .. }
-                | AheadKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
-                AheadKind::Scalar(_)
-                | AheadKind::Exists(_)
-                | AheadKind::Array(_)
-                | AheadKind::Watermark(..)
-                | AheadKind::Snapshot => {}
+            Kind::Subplan(subplan) => match &subplan.what {
+                SubplanKind::Quantified { left: exprs, .. }
+                | SubplanKind::Sequence { args: exprs, .. }
+                | SubplanKind::Sleep { args: exprs }
+                | SubplanKind::Condition(exprs)
+                | SubplanKind::Fold(Fold { args: exprs, .. })
+                | SubplanKind::Routine(RoutineCall { args: exprs, .. })
+                | SubplanKind::Signal { args: exprs, .. }
+                | SubplanKind::Lock { args: exprs, .. } => exprs.iter().for_each(visit),
+                SubplanKind::Scalar(_)
+                | SubplanKind::Exists(_)
+                | SubplanKind::Array(_)
+                | SubplanKind::Watermark(..)
+                | SubplanKind::Snapshot => {}
             },
             Kind::Aggregate(aggregate) => {
                 let order = aggregate.order.iter().map(|key| &key.expr);
@@ -82,33 +82,33 @@ impl Expr {
     /// [`Self::subplan`], to be changed.
     pub fn subplan_mut(&mut self) -> Option<&mut Plan> {
         self.subplan()?;
-        let Kind::Ahead(ahead) = &mut self.kind else { return None };
-        match &mut Arc::make_mut(ahead).what {
-            AheadKind::Scalar(plan)
-            | AheadKind::Exists(plan)
-            | AheadKind::Array(plan)
-            | AheadKind::Quantified { plan, .. } => Some(plan),
+        let Kind::Subplan(subplan) = &mut self.kind else { return None };
+        match &mut Arc::make_mut(subplan).what {
+            SubplanKind::Scalar(plan)
+            | SubplanKind::Exists(plan)
+            | SubplanKind::Array(plan)
+            | SubplanKind::Quantified { plan, .. } => Some(plan),
             _ => None,
         }
     }
 
     /// The plan of a subquery that stands in it directly.
     pub fn subplan(&self) -> Option<&Plan> {
-        let Kind::Ahead(ahead) = &self.kind else { return None };
-        match &ahead.what {
-            AheadKind::Scalar(plan)
-            | AheadKind::Exists(plan)
-            | AheadKind::Array(plan)
-            | AheadKind::Quantified { plan, .. } => Some(plan),
-            AheadKind::Sequence { .. }
-            | AheadKind::Sleep { .. }
-            | AheadKind::Condition(_)
-            | AheadKind::Fold(_)
-            | AheadKind::Routine(_)
-            | AheadKind::Watermark(..)
-            | AheadKind::Snapshot
-            | AheadKind::Signal { .. }
-            | AheadKind::Lock { .. } => None,
+        let Kind::Subplan(subplan) = &self.kind else { return None };
+        match &subplan.what {
+            SubplanKind::Scalar(plan)
+            | SubplanKind::Exists(plan)
+            | SubplanKind::Array(plan)
+            | SubplanKind::Quantified { plan, .. } => Some(plan),
+            SubplanKind::Sequence { .. }
+            | SubplanKind::Sleep { .. }
+            | SubplanKind::Condition(_)
+            | SubplanKind::Fold(_)
+            | SubplanKind::Routine(_)
+            | SubplanKind::Watermark(..)
+            | SubplanKind::Snapshot
+            | SubplanKind::Signal { .. }
+            | SubplanKind::Lock { .. } => None,
         }
     }
 
@@ -130,28 +130,28 @@ impl Expr {
     pub(super) fn waits(&self) -> bool {
         match &self.kind {
             Kind::Rows(call) => call.is_routine(),
-            kind => matches!(kind, Kind::Ahead(_)),
+            kind => matches!(kind, Kind::Subplan(_)),
         }
     }
 
     /// Whether it has an effect, or may have another value each time for the same row.
     pub fn is_volatile(&self) -> bool {
         self.any(&mut |expr| match &expr.kind {
-            Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => {
+            Kind::Subplan(subplan) if let SubplanKind::Routine(call) = &subplan.what => {
                 call.routine.volatility == Volatility::Volatile
             }
-            Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Watermark(..)) => false,
+            Kind::Subplan(subplan) if matches!(subplan.what, SubplanKind::Watermark(..)) => false,
             Kind::Rows(call) => call.is_volatile(),
-            Kind::Ahead(_) => expr.subplan().is_none_or(Plan::is_volatile),
+            Kind::Subplan(_) => expr.subplan().is_none_or(Plan::is_volatile),
             Kind::Call { function, .. } => function.is_volatile(),
             _ => false,
         })
     }
 
-    /// Whether it gives the same result each time once its [`Kind::Ahead`] parts are computed, and has no further effect.
+    /// Whether it gives the same result each time once its [`Kind::Subplan`] parts are computed, and has no further effect.
     pub fn is_repeatable(&self) -> bool {
         let mut is_repeatable = !matches!(&self.kind, Kind::Call { function, .. } if function.is_volatile());
-        if !matches!(self.kind, Kind::Ahead(_)) {
+        if !matches!(self.kind, Kind::Subplan(_)) {
             self.for_each_child(&mut |child| is_repeatable = is_repeatable && child.is_repeatable());
         }
         is_repeatable
@@ -160,7 +160,7 @@ impl Expr {
     /// Whether it may be evaluated elsewhere or repeatedly: it is not volatile and needs no other rows.
     pub fn is_movable(&self) -> bool {
         !self.any(&mut |expr| match &expr.kind {
-            Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) => true,
+            Kind::Subplan(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) => true,
             Kind::Call { function, .. } => function.is_volatile(),
             _ => false,
         })
@@ -204,10 +204,10 @@ impl Expr {
             expr.ty.has_time_zone() || expr.ty.is_record() && expr.any(&mut |part| part.ty.has_time_zone())
         };
         !self.any(&mut |expr| match &expr.kind {
-            Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => {
+            Kind::Subplan(subplan) if let SubplanKind::Routine(call) = &subplan.what => {
                 call.routine.volatility != Volatility::Immutable
             }
-            Kind::Ahead(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
+            Kind::Subplan(_) | Kind::Rows(_) | Kind::Window(_) | Kind::Aggregate(_) | Kind::Param(_) => true,
             Kind::Call { function, args } | Kind::Spread { function, args } => {
                 // PostgreSQL refuses this one too, but it is the same in every time zone.
                 let is_epoch = matches!(function.name, "extract" | "date_part")
@@ -309,20 +309,20 @@ impl Expr {
                 each(array);
                 bounds.iter_mut().flatten().for_each(|bound| each(bound));
             }
-            Kind::Ahead(ahead) => match &mut Arc::make_mut(ahead).what {
-                AheadKind::Scalar(_)
-                | AheadKind::Exists(_)
-                | AheadKind::Array(_)
-                | AheadKind::Watermark(..)
-                | AheadKind::Snapshot => {}
-                AheadKind::Quantified { left: args, .. }
-                | AheadKind::Sequence { args, .. }
-                | AheadKind::Sleep { args }
-                | AheadKind::Condition(args)
-                | AheadKind::Fold(Fold { args, .. })
-                | AheadKind::Routine(RoutineCall { args, .. })
-                | AheadKind::Signal { args, .. }
-                | AheadKind::Lock { args, .. } => args.iter_mut().for_each(each),
+            Kind::Subplan(subplan) => match &mut Arc::make_mut(subplan).what {
+                SubplanKind::Scalar(_)
+                | SubplanKind::Exists(_)
+                | SubplanKind::Array(_)
+                | SubplanKind::Watermark(..)
+                | SubplanKind::Snapshot => {}
+                SubplanKind::Quantified { left: args, .. }
+                | SubplanKind::Sequence { args, .. }
+                | SubplanKind::Sleep { args }
+                | SubplanKind::Condition(args)
+                | SubplanKind::Fold(Fold { args, .. })
+                | SubplanKind::Routine(RoutineCall { args, .. })
+                | SubplanKind::Signal { args, .. }
+                | SubplanKind::Lock { args, .. } => args.iter_mut().for_each(each),
             },
             Kind::Aggregate(aggregate) => {
                 aggregate.args.iter_mut().for_each(&mut each);

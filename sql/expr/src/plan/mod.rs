@@ -18,20 +18,16 @@ mod walk;
 mod window;
 
 pub use advisory::LockFunction;
-pub use aggregate::no_such_function;
-pub use aggregate::{Aggregate, AggregateKind, Fold, Ranking, Statistic};
+pub use aggregate::{Aggregate, AggregateKind, Fold, Ranking, Statistic, no_such_function};
 pub use change::*;
-pub use expr::{Ahead, AheadKind, Expr, Kind, SortKey, Test};
-pub use join::Join;
-pub use join::{JoinKind, Lookup};
+pub use expr::{Expr, Kind, SortKey, Subplan, SubplanKind, Test};
+pub use join::{Join, JoinKind, Lookup};
 pub use nested::RoutineCall;
 pub use rows::{RowsCall, RowsSource};
 
-pub use scan::Scan;
-pub use scan::{Access, Bound, Direction, KeyValues, Search};
+pub use scan::{Access, Bound, Direction, KeyValues, Scan, Search};
 pub use spatial::{Nearest, SpatialAccess, SpatialCondition, SpatialJoinKey, SpatialPredicate};
-pub use traverse::Traversal;
-pub use traverse::{Branch, Endpoint, Link, Walks};
+pub use traverse::{Branch, Endpoint, Link, Traversal, Walks};
 pub use window::{Frame, FrameBound, FrameUnit, WindowCall, WindowFunction};
 
 use std::sync::Arc;

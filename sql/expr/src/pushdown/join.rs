@@ -4,7 +4,7 @@
 use super::{PackedPage, Step};
 use crate::plan::Expr;
 use serde::{Deserialize, Serialize};
-use trandb_sql_catalog::store::SEPARATOR;
+use trandb_sql_catalog::encoding::SEPARATOR;
 use trandb_sql_catalog::stored::{Entry, RowReader};
 use trandb_sql_types::value::{Row, Value};
 

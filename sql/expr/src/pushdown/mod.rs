@@ -3,13 +3,13 @@
 //! A fragment filters, projects, joins and partially aggregates the rows of a scan. It is self-contained: an expression that needs the
 //! database or the catalog is not pushed down.
 
+mod batches;
 mod hash_join;
 mod join;
 mod page;
 mod run;
 mod runtime_filter;
 mod top;
-mod vectorized;
 
 pub use hash_join::{HashJoin, HashTable};
 pub use join::Parent;

@@ -1,18 +1,18 @@
 //! Runs a fragment on stored rows: in vectors where its expressions allow that, and row by row for the rest.
 
+use super::batches::{self, Residual};
 use super::join::{Cursor, covered, parent_key};
 use super::top::Top;
-use super::vectorized::{self, Residual};
 use super::{Count, Fragment, HashJoin, PackedPage, Parent, Step};
 use crate::eval::{Accumulator, Context, Slot, eval};
 use crate::functions::Environment;
 use crate::plan::{Aggregate, Expr};
-use crate::vector::{self, Batch};
+use crate::vectorized::{self, Batch};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Range, Reading};
-use trandb_sql_types::effort::{Allowance, TURN, reserve, spend};
+use trandb_sql_types::budget::{Allowance, TURN, reserve, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::{ByHash, hash};
 use trandb_sql_types::value::zone::within;
@@ -128,12 +128,12 @@ impl Run {
         if let Some((first, _)) = entries.first() {
             parents.seek(first);
         }
-        let residual = vectorized::apply(&fragment.steps, &mut batch, parents.rest);
+        let residual = batches::apply(&fragment.steps, &mut batch, parents.rest);
 
         let mut passed = Vec::new();
         match (&residual.predicates[..], &fragment.steps[residual.passed..], &fragment.groups) {
             ([], [], Some((keys, aggregates)))
-                if let Some(groups) = vector::aggregate(&mut batch, keys, aggregates) =>
+                if let Some(groups) = vectorized::aggregate(&mut batch, keys, aggregates) =>
             {
                 self.count.kept += batch.selection().len() as u64;
                 for (number, key) in groups.keys.iter().enumerate() {

@@ -2,7 +2,7 @@
 
 use crate::eval::order;
 use crate::plan::SortKey;
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, weight};
 

@@ -3,7 +3,7 @@
 use super::datetime::DateTime;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use trandb_sql_types::effort::{STEP, reserve, spend};
+use trandb_sql_types::budget::{STEP, reserve, spend};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::jsonpath::Node;
 use trandb_sql_types::value::{Decimal, Json};

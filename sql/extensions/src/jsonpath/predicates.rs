@@ -2,7 +2,7 @@
 
 use super::evaluator::{Evaluator, Flow, Operand, Stop};
 use trandb_sql_expr::functions::regex::Regex;
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::jsonpath::Node;
 use trandb_sql_types::value::{Comparison, Json};

@@ -2,7 +2,7 @@
 
 use super::datetime::DateTime;
 use super::evaluator::{Evaluator, Flow, Item, Operand, Sink, fail, state};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::value::jsonpath::{LAST_LEVEL, Method, Node, Step};
 use trandb_sql_types::value::{Decimal, Json};
 

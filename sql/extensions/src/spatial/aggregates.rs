@@ -5,7 +5,7 @@ use super::operands::{assemble, collection, coord, parts};
 use super::planar::Parts;
 use super::planar::overlay::unary_union;
 use trandb_sql_expr::functions::{Function, f, float_at, lax};
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::spatial::{Bounds, Box2d, Geometry, Kind, Position, Shape, spatial_error};

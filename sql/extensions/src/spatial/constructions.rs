@@ -4,7 +4,7 @@ use super::elevation::elevated;
 use super::operands::{check_range, flat, operand, parts, path, position};
 use super::planar::{centres, hull, simplify::kept_vertices};
 use trandb_sql_expr::functions::{Function, f, float_at};
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type::{Bool, Float8, Geometry};
 use trandb_sql_types::value::Value;

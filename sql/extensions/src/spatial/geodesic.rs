@@ -5,7 +5,7 @@ use super::planar::rings;
 use geo::{Coord, Distance, Geodesic, GeodesicArea, GeodesicMeasure, LineString, Point, Polygon};
 use std::f64::consts::{PI, TAU};
 use trandb_sql_expr::functions::{Function, f, float_at, invalid};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::types::Type::{self, Bool, Float8, Geography, Geometry};
 use trandb_sql_types::value::Value;

@@ -4,7 +4,7 @@ use super::planar::{Parts, Prepared};
 use geo::orient::Direction;
 use geo::{Coord, LineString, Orient, Polygon};
 use std::sync::OnceLock;
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::spatial::{Geometry, Kind, Position, Shape};
 use trandb_sql_types::value::{Scalar, Value};

@@ -6,7 +6,7 @@ use proj4rs::Proj;
 use std::cell::Cell;
 use std::rc::Rc;
 use trandb_sql_expr::functions::{Function, f, int_at};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Value;

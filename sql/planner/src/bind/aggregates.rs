@@ -3,7 +3,7 @@
 use super::select::refuse_aggregates;
 use super::{Binder, Scope};
 use trandb_sql_expr::plan::{
-    Aggregate, AggregateKind, AheadKind, Expr, Fold, Kind, Ranking, WindowFunction, no_such_function,
+    Aggregate, AggregateKind, Expr, Fold, Kind, Ranking, SubplanKind, WindowFunction, no_such_function,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
@@ -168,8 +168,8 @@ impl Binder<'_> {
         let (row, ty) = (Expr::new(Kind::Row(args), Type::Record), initial.ty);
         let inputs =
             self.with_clauses(call, (AggregateKind::Collect, Type::Array(&Type::Record)), vec![row], scope)?;
-        Ok(self.ahead(
-            AheadKind::Fold(Fold { args: vec![inputs, initial], step: Box::new(step), is_strict }),
+        Ok(self.subplan(
+            SubplanKind::Fold(Fold { args: vec![inputs, initial], step: Box::new(step), is_strict }),
             ty,
             Modifier::NONE,
         ))

@@ -2,7 +2,7 @@
 
 use super::Binder;
 use trandb_sql_expr::plan::Expr;
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Operators nested in each other, where a chain of `AND` or `OR` counts as one.

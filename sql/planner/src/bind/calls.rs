@@ -4,7 +4,7 @@ use super::{Binder, Field, Scope};
 use trandb_sql_catalog::catalog::SequenceFunction;
 use trandb_sql_catalog::store::Signal;
 use trandb_sql_expr::functions::{self, CastKind};
-use trandb_sql_expr::plan::{AheadKind, Expr, Kind, LockFunction, SortKey};
+use trandb_sql_expr::plan::{Expr, Kind, LockFunction, SortKey, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CallSyntax, SortBy};
 use trandb_sql_types::types::{Modifier, Type};
@@ -87,8 +87,8 @@ impl Binder<'_> {
             return call;
         }
         let call = self.plain_call(name, self.positional(function, args)?)?;
-        if let (Kind::Ahead(ahead), Some(written)) = (&call.kind, function.args.first())
-            && let AheadKind::Sequence { args, .. } = &ahead.what
+        if let (Kind::Subplan(subplan), Some(written)) = (&call.kind, function.args.first())
+            && let SubplanKind::Sequence { args, .. } = &subplan.what
             && let Some(sequence) = args.first()
         {
             self.mention_value(written, sequence, false);
@@ -122,7 +122,7 @@ impl Binder<'_> {
         let regclass =
             |binder: &Self, arg: Expr| binder.coerce(arg, Type::Regclass, Modifier::NONE, CastKind::Explicit);
         let sequence = |function, args| {
-            Ok(self.ahead(AheadKind::Sequence { function, args }, Type::Int8, Modifier::NONE))
+            Ok(self.subplan(SubplanKind::Sequence { function, args }, Type::Int8, Modifier::NONE))
         };
         match (name, args.len()) {
             ("coalesce", 1..) => {
@@ -174,17 +174,17 @@ impl Binder<'_> {
                 }
                 let args = args.into_iter().map(|arg| self.implicit(arg, wanted)).collect::<Result<_>>()?;
                 let ty = if function.answers() { Type::Bool } else { Type::Void };
-                Ok(self.ahead(AheadKind::Lock { function, args }, ty, Modifier::NONE))
+                Ok(self.subplan(SubplanKind::Lock { function, args }, ty, Modifier::NONE))
             }
             ("pg_cancel_backend" | "pg_terminate_backend", 1) => {
                 let signal = if name == "pg_cancel_backend" { Signal::Cancel } else { Signal::Terminate };
                 let args = vec![self.implicit(args.remove(0), Type::Int4)?];
-                Ok(self.ahead(AheadKind::Signal { signal, args }, Type::Bool, Modifier::NONE))
+                Ok(self.subplan(SubplanKind::Signal { signal, args }, Type::Bool, Modifier::NONE))
             }
-            ("pg_export_snapshot", 0) => Ok(self.ahead(AheadKind::Snapshot, Type::Text, Modifier::NONE)),
+            ("pg_export_snapshot", 0) => Ok(self.subplan(SubplanKind::Snapshot, Type::Text, Modifier::NONE)),
             ("pg_sleep", 1) => {
                 let args = vec![self.implicit(args.remove(0), Type::Float8)?];
-                Ok(self.ahead(AheadKind::Sleep { args }, Type::Void, Modifier::NONE))
+                Ok(self.subplan(SubplanKind::Sleep { args }, Type::Void, Modifier::NONE))
             }
             ("current_time", 0) => {
                 self.call_bound("current_time", vec![Expr::value(Value::Int(6), Type::Int4)])

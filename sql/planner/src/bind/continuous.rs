@@ -11,7 +11,7 @@ use trandb_sql_catalog::catalog::{Relation, Table, View};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::time::bucket::{TIME_BUCKET, grid_of};
-use trandb_sql_expr::plan::{AheadKind, Expr, Grouping, Kind, Plan, SortKey, pass_through};
+use trandb_sql_expr::plan::{Expr, Grouping, Kind, Plan, SortKey, SubplanKind, pass_through};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{self, Distinct, QueryBody, TableRef};
 use trandb_sql_types::types::{Modifier, Type};
@@ -64,8 +64,8 @@ fn source_of(query: &ast::Query, environment: &Environment) -> Result<Arc<Table>
 fn is_immutable(expr: &Expr) -> bool {
     let mut expr = expr.clone();
     expr.replace(0, &mut |part, _| match &part.kind {
-        Kind::Ahead(ahead)
-            if let AheadKind::Fold(fold) = &ahead.what
+        Kind::Subplan(subplan)
+            if let SubplanKind::Fold(fold) = &subplan.what
                 && fold.step.is_immutable() =>
         {
             Some(Expr::value(Value::Null, part.ty))
@@ -193,10 +193,13 @@ impl Binder<'_> {
         };
         // The optimizer uses an uncorrelated subquery as the bound of a scan.
         let against_watermark = |time: Expr, op| {
-            let read =
-                self.ahead(AheadKind::Watermark(continuous.log.clone(), time.ty), time.ty, Modifier::NONE);
+            let read = self.subplan(
+                SubplanKind::Watermark(continuous.log.clone(), time.ty),
+                time.ty,
+                Modifier::NONE,
+            );
             let watermark =
-                self.ahead(AheadKind::Scalar(Plan::Nothing.project(vec![read])), time.ty, Modifier::NONE);
+                self.subplan(SubplanKind::Scalar(Plan::Nothing.project(vec![read])), time.ty, Modifier::NONE);
             vec![compared(time, op, watermark)]
         };
         let recent =

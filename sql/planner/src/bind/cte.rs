@@ -176,7 +176,7 @@ SqlError::new(state::DATATYPE_MISMATCH, message).hint("Cast the output of the no
 /// The first query that needs none of the others; the very first if they form a cycle.
 fn next_to_bind(pending: &[&ast::Cte]) -> Result<usize> {
     for (at, cte) in pending.iter().enumerate() {
-        trandb_sql_types::effort::spend(pending.len() * cte.references.len())?;
+        trandb_sql_types::budget::spend(pending.len() * cte.references.len())?;
         let needs = |other: &&ast::Cte| {
             !std::ptr::eq(*other, *cte) && cte.references.contains(&other.alias.name.name)
         };

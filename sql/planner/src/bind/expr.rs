@@ -4,7 +4,7 @@ use super::records::is_null;
 use super::{Binder, Query, Scope, check_collation, offset, unknown};
 use std::sync::Arc;
 use trandb_sql_expr::functions::CastKind;
-use trandb_sql_expr::plan::{Ahead, AheadKind, Expr, Kind, Plan, Test, returns_sets};
+use trandb_sql_expr::plan::{Expr, Kind, Plan, Subplan, SubplanKind, Test, returns_sets};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, IsTest, LikeKind, Literal};
 use trandb_sql_types::types::{Modifier, Type};
@@ -125,7 +125,7 @@ impl Binder<'_> {
                         .filter(|expr| expr.is_volatile())
                         .for_each(|expr| *expr = Expr::value(Value::Null, expr.ty));
                 }
-                self.ahead(AheadKind::Exists(plan), Type::Bool, Modifier::NONE)
+                self.subplan(SubplanKind::Exists(plan), Type::Bool, Modifier::NONE)
             }
             E::Subquery(query) => {
                 let query = self.subquery(query, scope)?;
@@ -133,7 +133,7 @@ impl Binder<'_> {
                     return Err(SqlError::new(state::SYNTAX_ERROR, "subquery must return only one column"));
                 };
                 let (ty, modifier) = (field.ty, field.modifier);
-                self.ahead(AheadKind::Scalar(query.plan), ty, modifier)
+                self.subplan(SubplanKind::Scalar(query.plan), ty, modifier)
             }
             E::Indirection { base, accessors } => self.subscripts(bind(base)?, accessors, scope)?,
         })
@@ -223,8 +223,8 @@ impl Binder<'_> {
     ) {
         if results.any(Expr::needs_database) || conditions.iter().any(Expr::needs_database) {
             for condition in conditions.iter_mut().filter(|condition| !condition.is_repeatable()) {
-                *condition = self.ahead(
-                    AheadKind::Condition(vec![condition.clone()]),
+                *condition = self.subplan(
+                    SubplanKind::Condition(vec![condition.clone()]),
                     condition.ty,
                     condition.modifier,
                 );
@@ -247,12 +247,12 @@ impl Binder<'_> {
             return self.binary(
                 operator,
                 left,
-                self.ahead(AheadKind::Scalar(plan), field.ty, field.modifier),
+                self.subplan(SubplanKind::Scalar(plan), field.ty, field.modifier),
             );
         }
         let row = Expr::new(Kind::Row(super::scope::columns(&fields)), Type::Record);
         plan = plan.project(vec![self.binary(operator, left.deeper(), self.with_row_type(row))?]);
-        Ok(self.ahead(AheadKind::Scalar(plan), Type::Bool, Modifier::NONE))
+        Ok(self.subplan(SubplanKind::Scalar(plan), Type::Bool, Modifier::NONE))
     }
 
     pub(super) fn param(&self, number: usize) -> Result<Expr> {
@@ -368,28 +368,38 @@ impl Binder<'_> {
             true => query.plan,
             false => Plan::Project { input: Box::new(query.plan), exprs: found },
         };
-        Ok(self.ahead(AheadKind::Quantified { left: wanted, plan, test, all }, Type::Bool, Modifier::NONE))
+        Ok(self.subplan(
+            SubplanKind::Quantified { left: wanted, plan, test, all },
+            Type::Bool,
+            Modifier::NONE,
+        ))
     }
 
     /// Something that is computed before the expression around it.
-    pub(super) fn ahead(&self, what: AheadKind, ty: Type, modifier: Modifier) -> Expr {
+    pub(super) fn subplan(&self, what: SubplanKind, ty: Type, modifier: Modifier) -> Expr {
         let is_correlated = match &what {
-            AheadKind::Scalar(plan) | AheadKind::Exists(plan) | AheadKind::Array(plan) => plan.reaches(1),
-            AheadKind::Routine(call) => {
+            SubplanKind::Scalar(plan) | SubplanKind::Exists(plan) | SubplanKind::Array(plan) => {
+                plan.reaches(1)
+            }
+            SubplanKind::Routine(call) => {
                 call.routine.volatility == trandb_sql_catalog::catalog::Volatility::Volatile
                     || call.args.iter().any(|arg| !arg.is_movable() || arg.reaches(0))
             }
-            AheadKind::Quantified { .. }
-            | AheadKind::Sequence { .. }
-            | AheadKind::Condition(_)
-            | AheadKind::Fold(_)
-            | AheadKind::Sleep { .. }
-            | AheadKind::Watermark(..)
-            | AheadKind::Snapshot
-            | AheadKind::Signal { .. }
-            | AheadKind::Lock { .. } => true,
+            SubplanKind::Quantified { .. }
+            | SubplanKind::Sequence { .. }
+            | SubplanKind::Condition(_)
+            | SubplanKind::Fold(_)
+            | SubplanKind::Sleep { .. }
+            | SubplanKind::Watermark(..)
+            | SubplanKind::Snapshot
+            | SubplanKind::Signal { .. }
+            | SubplanKind::Lock { .. } => true,
         };
-        Expr { kind: Kind::Ahead(Arc::new(Ahead { slot: self.number(), is_correlated, what })), ty, modifier }
+        Expr {
+            kind: Kind::Subplan(Arc::new(Subplan { slot: self.number(), is_correlated, what })),
+            ty,
+            modifier,
+        }
     }
 }
 

@@ -38,7 +38,7 @@ impl Place<'_> {
         may_refer: bool,
         bind: impl FnOnce(Place<'_>) -> Result<Query>,
     ) -> Result<(Query, bool)> {
-        trandb_sql_types::effort::reserve(size_of_val(&left.fields[..]))?;
+        trandb_sql_types::budget::reserve(size_of_val(&left.fields[..]))?;
         if !may_refer {
             return Ok((bind(self)?, false));
         }

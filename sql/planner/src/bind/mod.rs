@@ -71,8 +71,10 @@ pub use query::settle;
 pub use references::{ColumnId, FromItem, References};
 
 pub use scope::{Field, NamedQuery, Scope};
-pub use stored::{Stored, edited, is_valid, with_absolute_times, with_new_names};
-pub use stored::{kept_default, kept_query, shown_expression, shown_query};
+pub use stored::{
+    Stored, edited, is_valid, kept_default, kept_query, shown_expression, shown_query, with_absolute_times,
+    with_new_names,
+};
 pub use type_name::{check_collation, is_bytewise};
 pub use window::Windows;
 

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Name, ObjectId, PolicyCommand, Relation, SequenceFunction, View};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
-use trandb_sql_expr::plan::{AheadKind, Expr, Kind};
+use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_types::error::Result;
 
 /// The stored definitions that the binder is expanding.
@@ -104,9 +104,9 @@ impl Binder<'_> {
 pub(super) fn mark_default(default: &mut Expr) {
     match &mut default.kind {
         Kind::Cast { expr, .. } => mark_default(expr),
-        Kind::Ahead(ahead) => {
-            if let AheadKind::Sequence { function: function @ SequenceFunction::Next, .. } =
-                &mut Arc::make_mut(ahead).what
+        Kind::Subplan(subplan) => {
+            if let SubplanKind::Sequence { function: function @ SequenceFunction::Next, .. } =
+                &mut Arc::make_mut(subplan).what
             {
                 *function = SequenceFunction::Default;
             }

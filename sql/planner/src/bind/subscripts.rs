@@ -3,7 +3,7 @@
 use super::{Binder, Scope};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::functions::overload::array_type;
-use trandb_sql_expr::plan::{AheadKind, Expr, Kind};
+use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Accessor};
 use trandb_sql_types::types::{Modifier, Type};
@@ -38,11 +38,11 @@ impl Binder<'_> {
         if let Type::Array(_) = field.ty {
             return self.call_bound(
                 "ARRAY()",
-                vec![self.ahead(AheadKind::Array(query.plan), field.ty, Modifier::NONE)],
+                vec![self.subplan(SubplanKind::Array(query.plan), field.ty, Modifier::NONE)],
             );
         }
         let modifier = self.environment.catalog.array_modifier(field.modifier);
-        Ok(self.ahead(AheadKind::Array(query.plan), array_type(field.ty)?, modifier))
+        Ok(self.subplan(SubplanKind::Array(query.plan), array_type(field.ty)?, modifier))
     }
 
     /// `ARRAY[…]`

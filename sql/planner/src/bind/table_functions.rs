@@ -5,7 +5,7 @@ use super::select::refuse_aggregates;
 use super::{Binder, Field, Query, Scope};
 use trandb_sql_expr::functions::overload::{Polymorphic, choose};
 use trandb_sql_expr::functions::{RowsFunction, rows_named};
-use trandb_sql_expr::plan::{AheadKind, Expr, Kind, Plan, RowsCall, RowsSource, no_such_function};
+use trandb_sql_expr::plan::{Expr, Kind, Plan, RowsCall, RowsSource, SubplanKind, no_such_function};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Alias, Ident, TypeName};
 use trandb_sql_types::types::{Modifier, Type};
@@ -136,7 +136,9 @@ impl Binder<'_> {
 /// The name of a function's only output parameter.
 fn output_name(result: &Expr) -> Option<&str> {
     match &result.kind {
-        Kind::Ahead(ahead) if let AheadKind::Routine(call) = &ahead.what => call.routine.output_name(),
+        Kind::Subplan(subplan) if let SubplanKind::Routine(call) = &subplan.what => {
+            call.routine.output_name()
+        }
         Kind::Rows(call) => match &call.source {
             RowsSource::Routine(call) => call.routine.output_name(),
             RowsSource::BuiltIn(function) => {

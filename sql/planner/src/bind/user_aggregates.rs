@@ -5,7 +5,7 @@ use trandb_sql_catalog::catalog::aggregates::{AggregateDefinition, Support};
 use trandb_sql_catalog::catalog::{Routine, Volatility};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::functions::overload::Polymorphic;
-use trandb_sql_expr::plan::{AheadKind, Expr, Kind};
+use trandb_sql_expr::plan::{Expr, Kind, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CallSyntax, CreateAggregate, ParameterMode, TypeName};
 use trandb_sql_types::types::{Modifier, Type};
@@ -141,7 +141,7 @@ impl Binder<'_> {
                     .ok_or_else(|| SqlError::internal("a function of an aggregate is missing"))?;
                 let call = self.call_of(routine, args)?;
                 let (ty, modifier) = call.types.returns;
-                Ok((self.ahead(AheadKind::Routine(call), ty, modifier), routine.is_strict))
+                Ok((self.subplan(SubplanKind::Routine(call), ty, modifier), routine.is_strict))
             }
         }
     }

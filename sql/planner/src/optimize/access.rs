@@ -7,7 +7,7 @@ use super::search::search;
 use super::selectivity::array_length;
 use trandb_sql_catalog::catalog::{Index, IndexColumn, IndexMethod};
 use trandb_sql_expr::plan::{Access, Bound, Direction, Estimate, Expr, KeyValues, Kind, Scan, SortKey};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 
 /// A whole table costs at least as much as this many rows. Statistics lag behind a growing table, and at `serializable` a scan of all
 /// rows conflicts with every writer.

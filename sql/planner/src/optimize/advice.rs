@@ -11,7 +11,7 @@ use super::predicate::strip_casts;
 use super::restriction::{Keys, restrictions};
 use super::search::Operation;
 use trandb_sql_catalog::catalog::{Column, IndexMethod, OperatorClass};
-use trandb_sql_catalog::store::check_type;
+use trandb_sql_catalog::encoding::check_type;
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Scan};
 use trandb_sql_types::types::Type;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{ObjectId, SystemTable, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Estimate, Expr, Grouping, Join, JoinKind, Kind, Plan, Scan};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::value::Value;
 
 /// Costs, in rows of a vectorized sequential scan.

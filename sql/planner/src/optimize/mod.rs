@@ -23,8 +23,8 @@ pub(crate) use predicate::implies;
 pub(crate) use rules::simplify;
 
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::plan::{AheadKind, Change, ChangeKind, Expr, Kind, Plan, Scan};
-use trandb_sql_types::effort::reserve;
+use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Kind, Plan, Scan, SubplanKind};
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::value::Value;
 
 /// The planner's inputs other than the catalog.
@@ -161,9 +161,9 @@ fn optimize_change(change: &mut Change, context: Context<'_>) {
 
 fn optimize_subqueries(expr: &mut Expr, context: Context<'_>) {
     expr.for_each_child_mut(&mut |child| optimize_subqueries(child, context));
-    let is_exists = matches!(&expr.kind, Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Exists(_)));
-    let is_quantified =
-        matches!(&expr.kind, Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Quantified { .. }));
+    let is_exists =
+        matches!(&expr.kind, Kind::Subplan(subplan) if matches!(subplan.what, SubplanKind::Exists(_)));
+    let is_quantified = matches!(&expr.kind, Kind::Subplan(subplan) if matches!(subplan.what, SubplanKind::Quantified { .. }));
     let context = Context { ignores_duplicates: is_exists || is_quantified, ..context };
     if let Some(plan) = expr.subplan_mut() {
         let (is_repeated, row_goal) = (plan.reaches(1), is_exists.then_some(1.0));

@@ -4,7 +4,7 @@ use super::predicate::{
     after_prefix, against_value, has_subqueries, is_row_independent, like_prefix, strip_casts,
 };
 use std::sync::Arc;
-use trandb_sql_expr::plan::{AheadKind, Bound, Expr, KeyValues, Kind, Scan, Test};
+use trandb_sql_expr::plan::{Bound, Expr, KeyValues, Kind, Scan, SubplanKind, Test};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
@@ -77,16 +77,16 @@ fn restrict(scan: &Scan, predicate: &Expr) -> Option<Vec<(usize, Keys)>> {
         {
             values(left, KeyValues::Array((**right).clone()))
         }
-        Kind::Ahead(ahead) => {
-            let AheadKind::Quantified { left, plan, test: Test::Compare(Comparison::Equal), all: false } =
-                &ahead.what
+        Kind::Subplan(subplan) => {
+            let SubplanKind::Quantified { left, plan, test: Test::Compare(Comparison::Equal), all: false } =
+                &subplan.what
             else {
                 return None;
             };
             let [tested] = &left[..] else { return None };
             let mut subquery = predicate.clone();
-            if let Kind::Ahead(ahead) = &mut subquery.kind
-                && let AheadKind::Quantified { left, .. } = &mut Arc::make_mut(ahead).what
+            if let Kind::Subplan(subplan) = &mut subquery.kind
+                && let SubplanKind::Quantified { left, .. } = &mut Arc::make_mut(subplan).what
             {
                 left.clear();
             }

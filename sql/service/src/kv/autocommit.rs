@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest};
 use trandb_cluster::{EncodedKey, Error, Timestamp};
-use trandb_sql::kv::Store;
+use trandb_sql::kv::KvTransaction;
 use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{Amendment, Lock, Once, Page, Put, Range, Reading, Values};
 use trandb_sql::{Result, SqlError};
@@ -60,7 +60,7 @@ fn only_reads<T>() -> Result<T> {
     Err(SqlError::internal("a read-only query attempted an operation other than a read"))
 }
 
-impl Store for Autocommit {
+impl KvTransaction for Autocommit {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(std::future::ready(Ok(())))
     }
@@ -69,7 +69,7 @@ impl Store for Autocommit {
         self.at.map_or(0, |at| at.0)
     }
 
-    fn sees_one_moment(&self) -> bool {
+    fn has_single_snapshot(&self) -> bool {
         true
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use trandb_cluster::Timestamp;
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 use trandb_sql::Result;
-use trandb_sql::kv::Store;
+use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{Page, Range, Reading, Values};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl Snapshots {
 pub(super) struct Past<'a> {
     pub(super) committed: Autocommit,
     /// The transaction, if it has written to the keyspace.
-    pub(super) own: Option<&'a mut dyn Store>,
+    pub(super) own: Option<&'a mut dyn KvTransaction>,
 }
 
 impl Past<'_> {

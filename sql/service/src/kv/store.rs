@@ -25,10 +25,9 @@ use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
 use trandb_sql::kv::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, Resources, Runtime,
-    Transactions, VersionGates,
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, Fault, Keyspaces, KvTransaction,
+    Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, repeat_if_unknown,
 };
-use trandb_sql::kv::{Database, Fault, Scratch, Store, TableKeyspaces, repeat_if_unknown};
 use trandb_sql::privileges::{Authority, RoleChange};
 use trandb_sql::store::{
     Activity, Begin, CATALOG, Notification, Once, Placement, Put, ReadAt, Reading, Signal, Snapshot,
@@ -172,7 +171,7 @@ impl Source {
     async fn write(&self, key: Bytes, value: Option<Bytes>, change: Option<Change>) -> Result<i64> {
         self.catalog().await?;
         let write = Write { change, ..self.one(CATALOG, key, value, Condition::Any)? };
-        match self.write_alone(write).await? {
+        match self.write_autocommit(write).await? {
             WriteOutcome::Changed { result, .. } => Ok(result),
             WriteOutcome::Done { .. } => Ok(0),
             other => Err(unexpected(other)),
@@ -193,7 +192,7 @@ impl Source {
     }
 
     /// Writes one key, outside of any transaction.
-    pub(crate) async fn write_alone(&self, write: Write) -> Result<WriteOutcome> {
+    pub(crate) async fn write_autocommit(&self, write: Write) -> Result<WriteOutcome> {
         let write = async |context| {
             let replies = self.backend.execute(vec![KeyOp::Write(write.clone())], context).await;
             replies.into_iter().next().map(|reply| reply.result).transpose()
@@ -206,14 +205,13 @@ impl Source {
 }
 
 impl Transactions for Source {
-    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>> {
+    fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<dyn KvTransaction>>> {
         let source = self.clone();
         Box::pin(async move {
             source.catalog().await?;
             Ok(match begin.once {
-                Some(once) => {
-                    Box::new(Autocommit::new(source, once, begin.at.map(timestamp_of))) as Box<dyn Store>
-                }
+                Some(once) => Box::new(Autocommit::new(source, once, begin.at.map(timestamp_of)))
+                    as Box<dyn KvTransaction>,
                 None => Box::new(Transaction::new(source, begin)),
             })
         })

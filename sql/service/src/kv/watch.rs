@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::time::Instant;
 use trandb_backend::Backend;
-use trandb_sql::effort::{Watch, watched};
+use trandb_sql::budget::{Watch, watched};
 use trandb_sql::session::Session;
 use trandb_sql::{Result, SqlError, state};
 

@@ -15,7 +15,7 @@ use ractor::ActorRef;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep_until, timeout};
 use trandb_backend::Place;
-use trandb_sql::effort::{Watch, watched};
+use trandb_sql::budget::{Watch, watched};
 use trandb_sql::session::{Prepared, Settings, Status};
 use trandb_sql::value::zone::OwnZone;
 use trandb_sql::{Result, SqlError, state};
@@ -290,7 +290,7 @@ impl ClientSession {
     #[inline(never)]
     fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
         self.keep_alive_at = None;
-        Box::pin(self.runner.session.stay())
+        Box::pin(self.runner.session.keep_alive())
     }
 
     /// Returns false if the step is to be skipped.

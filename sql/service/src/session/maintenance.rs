@@ -26,7 +26,7 @@ pub(super) fn start_due(backend: &Arc<dyn Backend>, session: &Session) {
             }
         });
     }
-    if let Some(analyzing) = session.looking() {
+    if let Some(analyzing) = session.auto_analyze() {
         let analyzing = Limits::of(backend).run(Box::pin(analyzing));
         tokio::spawn(async move {
             if let Err(error) = analyzing.await {

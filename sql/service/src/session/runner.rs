@@ -19,8 +19,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::Instrument;
-use trandb_backend::Backend;
-use trandb_backend::request_span;
+use trandb_backend::{Backend, request_span};
 use trandb_cluster::wire::TraceContext;
 use trandb_sql::session::{Answer, CopyIn, Prepared, Receiver, Session, Settings, StatementKey, Status};
 use trandb_sql::value::Value;
@@ -253,7 +252,7 @@ impl Runner {
         loop {
             match timeout(KEEP_ALIVE, &mut input).await {
                 Ok(input) => return input.and_then(|input| self.check_terminated().map(|()| input)),
-                Err(_) => self.session.stay().await,
+                Err(_) => self.session.keep_alive().await,
             }
         }
     }

@@ -62,7 +62,7 @@ impl SessionTask {
                 .boxed()
             });
 
-            let arguments = SessionArguments { pump, close, door: protocol, peer };
+            let arguments = SessionArguments { pump, close, protocol, peer };
             let spawned = Actor::spawn_linked(None, Session, arguments, listener).await;
             let (actor, _) = spawned.map_err(|error| Error::unavailable(error.to_string()))?;
             Ok(Self { actor, fatal })

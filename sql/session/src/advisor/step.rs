@@ -13,7 +13,7 @@ use trandb_sql_catalog::catalog::auto_index::{Decision, Reason, State};
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode, Once};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::{VERSION, bump_version, lock_key, write_object};
 use trandb_sql_types::error::Result;
 
@@ -140,7 +140,12 @@ impl Session {
 /// Writes a table's record. False if a lock is taken, or the catalog no longer has this version.
 ///
 /// A removed index gets its marker in the same transaction. Its keyspace is left to the search for orphans, which outwaits all transactions.
-async fn write_table(store: &mut dyn Store, version: i64, old: &Table, new: &Arc<Table>) -> Result<bool> {
+async fn write_table(
+    store: &mut dyn KvTransaction,
+    version: i64,
+    old: &Table,
+    new: &Arc<Table>,
+) -> Result<bool> {
     let keys = [lock_key(&Resource::Object(old.id)), Bytes::from_static(VERSION)];
     let locked =
         store.try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO).await?;

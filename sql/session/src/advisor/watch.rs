@@ -14,12 +14,12 @@ use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, TriggerEvent};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::statistics::{query_id, without_constants};
 use trandb_sql_catalog::store::Amendment;
-use trandb_sql_exec::kv::{Fault, Store};
+use trandb_sql_exec::kv::{Fault, KvTransaction};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Change, Plan};
 use trandb_sql_planner::optimize::advice::{candidates, each_index, each_scan_mut};
 use trandb_sql_planner::optimize::{Optimizer, bind_parameters};
-use trandb_sql_types::effort::{Allowance, TURN};
+use trandb_sql_types::budget::{Allowance, TURN};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{DmlKind, Statement};
 use trandb_sql_types::value::Value;
@@ -105,7 +105,7 @@ fn text_of(prepared: &Prepared) -> Arc<str> {
 }
 
 /// None if an automatic index is complete at the store's snapshot.
-pub(super) async fn first_marker(store: &mut dyn Store, index: &Index) -> Result<Option<Bytes>> {
+pub(super) async fn first_marker(store: &mut dyn KvTransaction, index: &Index) -> Result<Option<Bytes>> {
     let mut range = markers::range(index);
     loop {
         let page = store.scan(range.clone()).await?;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::continuous::Continuous;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
-use trandb_sql_catalog::store::{Isolation, Patience};
+use trandb_sql_catalog::store::{Isolation, LockTimeout};
 use trandb_sql_exec::exec::continuous::{LockedState, Times, materialize};
 use trandb_sql_expr::functions::time::bucket::value_at;
 use trandb_sql_planner::bind::continuous::refresh_plan;
@@ -92,8 +92,8 @@ impl Refresh {
     async fn step(mut self, session: &mut Session) -> Result<Self> {
         session.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
         let brief = self.window.is_none().then(|| MERGE_WAIT_MS.to_string());
-        session.transaction().store.patience =
-            Patience::new(brief.as_ref().or(session.settings.all().get("lock_timeout")));
+        session.transaction().store.lock_timeout =
+            LockTimeout::new(brief.as_ref().or(session.settings.all().get("lock_timeout")));
         let open = session.transaction();
         let mut state = LockedState::lock(aggregate(self.id, &open.catalog)?.1, &mut *open.store).await?;
         if state.is_new() && self.window.is_some() {
@@ -145,7 +145,7 @@ impl Refresh {
             let bounds = |ty| [value_at(*times.start(), ty), value_at(*times.end(), ty)];
             let mut plan = refresh_plan(table, bounds, &environment)?;
             Optimizer::new(&environment, options).query(&mut plan);
-            trandb_sql_types::effort::check_refused().map(|()| plan)
+            trandb_sql_types::budget::check_refused().map(|()| plan)
         };
         session.describe_statement(vec![table.id], true, false);
         let done = materialize(table, first..=last, plan, state, &mut session.exec(&environment, &[])).await;

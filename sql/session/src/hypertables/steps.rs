@@ -4,9 +4,9 @@ use super::hypertable;
 use crate::Session;
 use crate::migration::replaced;
 use trandb_sql_catalog::catalog::{Table, TimeSpan};
-use trandb_sql_catalog::store::{Isolation, Patience};
+use trandb_sql_catalog::store::{Isolation, LockTimeout};
 use trandb_sql_exec::exec::chunks::{Operation, Task};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -60,29 +60,29 @@ impl Session {
             return Err(replaced(&table.name));
         }
         let is_last = task.step(&current, &mut self.exec(&environment, &[])).await?;
-        self.transaction().store.settle().await.map(|()| is_last)
+        self.transaction().store.flush().await.map(|()| is_last)
     }
 
     async fn commit_chunk_step(
         &mut self,
         table: &Table,
         task: &mut Task,
-        patience: Patience,
+        lock_timeout: LockTimeout,
     ) -> Result<bool> {
         self.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
-        self.transaction().store.patience = patience;
+        self.transaction().store.lock_timeout = lock_timeout;
         let is_last = self.run_chunk_step(table, task).await?;
         self.commit().await.map(|()| is_last)
     }
 
     async fn run_detached_step(&mut self, worker: &mut Self, table: &Table, task: &mut Task) -> Result<bool> {
         let timeout = self.settings.all().get("lock_timeout").filter(|ms| *ms != "0").cloned();
-        let patience = Patience::new(timeout.as_ref().or(Some(&WAIT_MS.to_owned())));
+        let lock_timeout = LockTimeout::new(timeout.as_ref().or(Some(&WAIT_MS.to_owned())));
         for attempt in 0..ATTEMPTS_MAX {
             self.go_on().await?;
-            self.transaction().store.stay().await;
+            self.transaction().store.keep_alive().await;
             task.wait = if attempt < YIELDING_ATTEMPTS { LockWait::Fail } else { LockWait::Wait };
-            let error = match worker.commit_chunk_step(table, task, patience).await {
+            let error = match worker.commit_chunk_step(table, task, lock_timeout).await {
                 Err(error) => error,
                 done => return done,
             };

@@ -2,8 +2,7 @@
 
 use crate::Session;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use futures_util::future::{Either, select};
+use futures_util::future::{BoxFuture, Either, select};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::jobs::{Job, Period, Timing};

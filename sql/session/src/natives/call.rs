@@ -7,7 +7,7 @@ use crate::routines::{Demand, Outcome, Typed};
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::ObjectId;
 use trandb_sql_ddl::Schema;
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::RoutineCall;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -78,7 +78,7 @@ impl Session {
         let args = args.iter().cloned().zip(call.types.parameters.iter().map(|(ty, _)| *ty)).collect();
         self.begin_statement().await?;
         let value = (native.body)(Call { session: self, native, args }).await?;
-        self.transaction().store.settle_new().await?;
+        self.transaction().store.flush_inserts().await?;
         Ok(value)
     }
 

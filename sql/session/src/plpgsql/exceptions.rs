@@ -177,7 +177,7 @@ impl<'a> Interpreter<'a> {
             let mut message = first.clone();
             for (arg, part) in raise.args.iter().zip(parts) {
                 let text = self.evaluate_text(arg).await?;
-                trandb_sql_types::effort::reserve(text.as_ref().map_or(0, String::len))?;
+                trandb_sql_types::budget::reserve(text.as_ref().map_or(0, String::len))?;
                 message.extend([text.as_deref().unwrap_or("<NULL>"), part]);
             }
             options.insert("MESSAGE", message);

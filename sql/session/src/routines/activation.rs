@@ -15,7 +15,7 @@ use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::variables::{Declared, Variables};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_planner::bind::{Binder, Scope};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
 use trandb_sql_types::parse::plpgsql::Sql;
@@ -32,7 +32,7 @@ const STEPS_AT_ONCE: usize = 1024;
 const STEP_UNITS: usize = 256;
 
 /// How often the transaction is kept alive while a function only computes.
-const STAY_MICROS: i64 = 500_000;
+const KEEP_ALIVE_MICROS: i64 = 500_000;
 
 pub(crate) type Typed = (Value, Type);
 
@@ -223,7 +223,7 @@ impl<'a> Activation<'a> {
             .routines
             .record_type
             .take()
-            .filter(|_| expr.ty == Type::Record && matches!(expr.kind, Kind::Ahead(_)));
+            .filter(|_| expr.ty == Type::Record && matches!(expr.kind, Kind::Subplan(_)));
         Ok(Some((value, returned.unwrap_or(expr.ty))))
     }
 
@@ -293,11 +293,11 @@ impl<'a> Activation<'a> {
 
     async fn end_turn(&mut self) -> Result<()> {
         self.session.routines.steps = 0;
-        trandb_sql_types::effort::yield_now().await;
+        trandb_sql_types::budget::yield_now().await;
         let now = self.session.shared.database.now();
-        if now - self.session.routines.stayed >= STAY_MICROS {
+        if now - self.session.routines.stayed >= KEEP_ALIVE_MICROS {
             self.session.routines.stayed = now;
-            self.session.stay().await;
+            self.session.keep_alive().await;
         }
         if self.session.is_cancelled.load(std::sync::atomic::Ordering::Relaxed) {
             Err(SqlError::canceled())

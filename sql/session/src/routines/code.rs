@@ -7,7 +7,7 @@ use trandb_sql_catalog::catalog::routines::{Language, Mode};
 use trandb_sql_catalog::catalog::{ObjectId, Routine};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::routines::identity;
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::plpgsql::{self, Conflict, Header, Name, Program, Returns, Sql};
 use trandb_sql_types::types::Type;

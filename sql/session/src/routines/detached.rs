@@ -2,7 +2,7 @@
 //!
 //! The function runs in a session of its own whose database refuses every request, so it never waits.
 
-use super::unavailable::{NoStore, REFUSED, Unavailable};
+use super::unavailable::{NoTransaction, REFUSED, Unavailable};
 use crate::{Session, Shared};
 use futures_util::FutureExt;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(crate) fn detached_session(environment: &Environment) -> Box<dyn DetachedSes
     session.acting = Some(environment.authority.clone());
     (session.nesting.frame.depth, session.nesting.is_catalog_fixed) = (environment.frame.depth, true);
     session.adopt(
-        Box::new(NoStore),
+        Box::new(NoTransaction),
         Begin { read_only: true, ..Begin::default() },
         environment.catalog.clone(),
         false,

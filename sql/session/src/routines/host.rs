@@ -7,18 +7,18 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table, Volatility};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::exec::{Host, Invocation};
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::sequences::Given;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::Value;
 
 impl Host for Session {
-    fn store(&self) -> &(dyn Store + 'static) {
+    fn store(&self) -> &(dyn KvTransaction + 'static) {
         &*self.open.as_ref().expect("a statement runs in a transaction").store
     }
 
-    fn store_mut(&mut self) -> &mut (dyn Store + 'static) {
+    fn store_mut(&mut self) -> &mut (dyn KvTransaction + 'static) {
         &mut *self.transaction().store
     }
 

@@ -98,7 +98,7 @@ impl Session {
         let mut outcome = Outcome::default();
         for (position, (statement, _)) in self.parse(text).await?.into_iter().enumerate() {
             if position > 0 {
-                trandb_sql_types::effort::yield_now().await;
+                trandb_sql_types::budget::yield_now().await;
                 self.go_on().await?;
             }
             let prepared = Prepared::new(Some(statement), Vec::new(), None);

@@ -6,13 +6,11 @@ use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use trandb_sql_catalog::privileges::Authority;
-use trandb_sql_catalog::privileges::RoleChange;
+use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{Amendment, Begin, Lock, Page, Placement, Put, Range, Reading, Values};
-use trandb_sql_exec::kv::Store;
 use trandb_sql_exec::kv::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, Resources, Runtime,
-    Transactions, VersionGates,
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, KvTransaction, Resources,
+    Runtime, Transactions, VersionGates,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -31,7 +29,7 @@ pub(super) struct Unavailable {
 }
 
 impl Transactions for Unavailable {
-    fn begin(&self, _: Begin) -> BoxFuture<'static, Result<Box<dyn Store>>> {
+    fn begin(&self, _: Begin) -> BoxFuture<'static, Result<Box<dyn KvTransaction>>> {
         refuse()
     }
 }
@@ -123,13 +121,13 @@ impl Runtime for Unavailable {
     }
 }
 
-pub(super) struct NoStore;
+pub(super) struct NoTransaction;
 
-impl Store for NoStore {
+impl KvTransaction for NoTransaction {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(ready(Ok(())))
     }
-    fn sees_one_moment(&self) -> bool {
+    fn has_single_snapshot(&self) -> bool {
         false
     }
     fn amend(&mut self, _: Amendment) -> BoxFuture<'_, Result<()>> {

@@ -198,7 +198,7 @@ impl Settings {
     }
 
     /// Those that clients are told of.
-    pub fn told(&self) -> impl Iterator<Item = (&'static str, &str)> {
+    pub fn reported(&self) -> impl Iterator<Item = (&'static str, &str)> {
         REPORTED.iter().filter_map(|name| Some((*name, self.get(name)?)))
     }
 

@@ -104,6 +104,7 @@ impl Type {
     }
 
     /// The OIDs and name of an enum, composite or range type.
+    #[inline]
     pub fn identity(self) -> Option<&'static TypeIdentity> {
         match self {
             Self::Enum(own) => Some(&own.identity),
@@ -115,6 +116,7 @@ impl Type {
     }
 
     /// Its OID.
+    #[inline]
     pub fn oid(self) -> u32 {
         let oids = |ty: Self| match ty.identity() {
             Some(identity) => (identity.id, identity.array_id),
@@ -150,6 +152,7 @@ impl Type {
     }
 
     /// Arrays of it.
+    #[inline]
     pub fn array(self) -> Option<Self> {
         match self {
             Self::Enum(own) => Some(own.element.array_of(self)),
@@ -161,6 +164,7 @@ impl Type {
     }
 
     /// What it is an array of.
+    #[inline]
     pub fn element(self) -> Option<Self> {
         match self {
             Self::Array(element) => Some(*element),
@@ -171,11 +175,13 @@ impl Type {
     }
 
     /// Bytes that a value takes, as clients are told; -1 where that depends on the value.
+    #[inline]
     pub fn size(self) -> i16 {
         if let Self::Enum(_) = self { 4 } else { self.facts().map_or(-1, |facts| facts.size) }
     }
 
     /// PostgreSQL's letter for the kind of type.
+    #[inline]
     pub fn category(self) -> char {
         match self {
             Self::Array(_) => 'A',
@@ -188,6 +194,7 @@ impl Type {
     }
 
     /// All types but arrays.
+    #[inline]
     pub fn all() -> impl Iterator<Item = Self> {
         FACTS.iter().map(|facts| facts.ty).chain(range::built_in())
     }
@@ -208,6 +215,7 @@ impl Type {
     }
 
     /// The built-in type with this name, as a statement would write it in one word.
+    #[inline]
     pub fn named(name: &str) -> Option<Self> {
         if let Some(element) = name.strip_prefix('_').or_else(|| name.strip_suffix("[]")) {
             return Self::named(element).and_then(Self::array);

@@ -205,11 +205,13 @@ impl TypeIdentity {
 
 impl Type {
     /// The schema that it or its element type is in.
+    #[inline]
     pub fn schema(self) -> ObjectId {
         self.element().unwrap_or(self).identity().map_or(BUILT_IN_SCHEMA, |identity| identity.schema)
     }
 
     /// Whether `test` holds for it or for a type nested in it.
+    #[inline]
     pub fn contains(self, test: &dyn Fn(Self) -> bool) -> bool {
         test(self)
             || match self {
@@ -221,6 +223,7 @@ impl Type {
     }
 
     /// The extension that it or its element type belongs to.
+    #[inline]
     pub fn extension(self) -> Option<&'static str> {
         match self.element().unwrap_or(self) {
             Self::Citext => Some("citext"),
@@ -229,21 +232,25 @@ impl Type {
     }
 
     /// The character between the elements in the text of its arrays.
+    #[inline]
     pub fn delimiter(self) -> char {
         if matches!(self.element().unwrap_or(self), Self::Geometry | Self::Geography) { ':' } else { ',' }
     }
 
     /// Whether no column can have it.
+    #[inline]
     pub fn is_pseudo(self) -> bool {
         matches!(self.element().unwrap_or(self).category(), 'P' | 'X')
     }
 
     /// Whether it stands for a type that the arguments of a call determine.
+    #[inline]
     pub fn is_polymorphic(self) -> bool {
         (Self::AnyElement..=Self::AnyCompatibleMultirange).contains(&self)
     }
 
     /// Whether it needs cluster version 6.
+    #[inline]
     pub fn is_extended(self) -> bool {
         let ty = self.element().unwrap_or(self);
         ty > Self::Void && !matches!(ty, Self::Enum(_)) && !ty.is_anonymous_record()
@@ -268,6 +275,7 @@ impl Type {
     ///
     /// # Errors
     /// `42883`.
+    #[inline]
     pub fn check_equality(self) -> Result<()> {
         self.check_operator("equality", &Self::lacks_equality)
     }
@@ -276,10 +284,12 @@ impl Type {
     ///
     /// # Errors
     /// `42883`.
+    #[inline]
     pub fn check_ordering(self) -> Result<()> {
         self.check_operator("ordering", &|ty| ty.lacks_equality() || ty == Self::Xid)
     }
 
+    #[inline]
     pub fn lacks_equality(self) -> bool {
         matches!(self, Self::Json | Self::Jsonpath | Self::Point | Self::Box2d | Self::Box3d | Self::Spheroid)
     }
@@ -295,26 +305,31 @@ impl Type {
     }
 
     /// Whether only a catalog can resolve its OID.
+    #[inline]
     pub fn is_user_defined(self) -> bool {
         self.element().unwrap_or(self).identity().is_some_and(|identity| identity.id >= FIRST_USER_OID)
     }
 
     /// Whether it is a number.
+    #[inline]
     pub fn is_number(self) -> bool {
         self.is_integer() || matches!(self, Self::Float4 | Self::Float8 | Self::Numeric)
     }
 
     /// Whether its text depends on the session's time zone.
+    #[inline]
     pub fn has_time_zone(self) -> bool {
         self.contains(&|ty| ty == Self::Timestamptz)
     }
 
     /// Whether it is a whole number to count with.
+    #[inline]
     pub fn is_integer(self) -> bool {
         matches!(self, Self::Int2 | Self::Int4 | Self::Int8)
     }
 
     /// Whether a value alone tells its text. One of a time zone or of several labels does not.
+    #[inline]
     pub fn is_plain(self) -> bool {
         !self.contains(&|ty| {
             matches!(ty, Self::Timestamptz | Self::Enum(_)) || ty.is_object_number() && ty != Self::Oid
@@ -322,11 +337,13 @@ impl Type {
     }
 
     /// Whether its values are texts.
+    #[inline]
     pub fn is_text(self) -> bool {
         matches!(self, Self::Text | Self::Varchar | Self::Char | Self::Name | Self::OneChar)
     }
 
     /// Whether its values are OIDs whose text is a name in the catalog.
+    #[inline]
     pub fn is_catalog_name(self) -> bool {
         self.is_object_number() && !matches!(self, Self::Oid | Self::Regconfig | Self::Regdictionary)
     }

@@ -1,7 +1,7 @@
 //! The text format of arrays.
 
 use super::{Array, Value, from_text, size, to_text};
-use crate::effort::reserve;
+use crate::budget::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 

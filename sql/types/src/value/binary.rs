@@ -156,7 +156,7 @@ fn array(mut bytes: Bytes, element: Type) -> Result<Array> {
     super::size::announce(count * size_of::<Value>())?;
     let mut elements = Vec::with_capacity(count);
     for _ in 0..count {
-        crate::effort::spend(elements.last().map_or(0, Value::weight))?;
+        crate::budget::spend(elements.last().map_or(0, Value::weight))?;
         elements.push(read_sized(&mut bytes, element)?);
     }
     if elements.is_empty() {

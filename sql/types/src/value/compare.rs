@@ -47,6 +47,7 @@ pub fn compare(left: &Value, right: &Value) -> Ordering {
 
 impl Value {
     /// Whether two values that are not NULL have the same kind of type.
+    #[inline]
     pub fn is_comparable_with(&self, other: &Self) -> bool {
         self.rank() == other.rank()
     }
@@ -76,11 +77,13 @@ impl Value {
 }
 
 /// What counts of a `character(n)`.
+#[inline]
 pub fn without_blanks(text: &str) -> &str {
     text.trim_end_matches(' ')
 }
 
 /// What a text is compared as with the values of a column of that type: a foreign key may lead from one text type to another.
+#[inline]
 pub fn as_in_column(value: &Value, ty: Type) -> Value {
     match value {
         Value::Text(text) if ty == Type::Char => Value::Character(text.clone()),
@@ -100,6 +103,7 @@ fn compare_all(left: &[Value], right: &[Value]) -> Ordering {
 }
 
 /// Whether two rows of values are the same where NULL is taken for one value: for groups and sets.
+#[inline]
 pub fn equal(left: &[Value], right: &[Value]) -> bool {
     left.len() == right.len() && compare_all(left, right).is_eq()
 }
@@ -164,6 +168,7 @@ pub enum Comparison {
 
 impl Comparison {
     /// Whether it holds where the left value stands so to the right one.
+    #[inline]
     pub fn holds(self, order: Ordering) -> bool {
         match self {
             Self::Equal => order.is_eq(),
@@ -176,6 +181,7 @@ impl Comparison {
     }
 
     /// The same with its sides exchanged.
+    #[inline]
     pub fn turned(self) -> Self {
         match self {
             Self::Less => Self::Greater,
@@ -187,6 +193,7 @@ impl Comparison {
     }
 
     /// As it is written.
+    #[inline]
     pub fn sign(self) -> &'static str {
         match self {
             Self::Equal => "=",

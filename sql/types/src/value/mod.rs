@@ -27,21 +27,18 @@ pub mod zone;
 
 pub use array::Array;
 pub use binary::{from_binary, to_binary};
-pub use compare::{Comparison, compare, equal, hash_into};
-pub use compare::{as_in_column, without_blanks};
+pub use compare::{Comparison, as_in_column, compare, equal, hash_into, without_blanks};
 pub use date_order::DateOrder;
 pub use datetime::{DateParts, date_of, days_from_civil, timestamp_text};
 pub use decimal::Decimal;
 pub use interval::Interval;
-pub use json::Json;
-pub use json::{JsonParts, write_text as write_json_string};
+pub use json::{Json, JsonParts, write_text as write_json_string};
 pub use packed::{pack, unpack};
 pub use range::{Cut, Range};
 pub use record::typed_fields;
 pub use scalar::{AnyScalar, Scalar};
 pub use style::OutputStyle;
-pub use text::{bounds, natural_type};
-pub use text::{from_text, to_text};
+pub use text::{bounds, from_text, natural_type, to_text};
 
 use std::sync::Arc;
 
@@ -96,21 +93,25 @@ pub type Row = Vec<Value>;
 
 impl Value {
     /// Whether it is NULL.
+    #[inline]
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
 
     /// A text.
+    #[inline]
     pub fn text(text: impl Into<Arc<str>>) -> Self {
         Self::Text(text.into())
     }
 
     /// A number of `numeric`.
+    #[inline]
     pub fn numeric(number: Decimal) -> Self {
         Self::Numeric(number)
     }
 
     /// The text in it.
+    #[inline]
     pub fn as_text(&self) -> Option<&str> {
         match self {
             Self::Text(text) | Self::Character(text) => Some(text),
@@ -119,16 +120,19 @@ impl Value {
     }
 
     /// The whole number in it.
+    #[inline]
     pub fn as_int(&self) -> Option<i64> {
         if let Self::Int(number) = self { Some(*number) } else { None }
     }
 
     /// Whether it is true: NULL is not.
+    #[inline]
     pub fn is_true(&self) -> bool {
         matches!(self, Self::Bool(true))
     }
 
     /// The bytes of a text or a `bytea`; zero for other values.
+    #[inline]
     pub fn text_bytes(&self) -> usize {
         match self {
             Self::Text(text) | Self::Character(text) => text.len(),
@@ -160,18 +164,21 @@ impl Value {
 }
 
 impl From<bool> for Value {
+    #[inline]
     fn from(value: bool) -> Self {
         Self::Bool(value)
     }
 }
 
 impl From<i64> for Value {
+    #[inline]
     fn from(value: i64) -> Self {
         Self::Int(value)
     }
 }
 
 impl From<&str> for Value {
+    #[inline]
     fn from(value: &str) -> Self {
         Self::text(value)
     }
@@ -184,6 +191,7 @@ impl From<String> for Value {
 }
 
 /// About how many bytes rows take.
+#[inline]
 pub fn weight(rows: &[Row]) -> usize {
     rows.len() * (size_of::<Row>() + 16) + rows.iter().flatten().map(Value::weight).sum::<usize>()
 }

@@ -44,6 +44,7 @@ fn take_text<'a>(from: &mut &'a [u8]) -> Result<&'a str> {
 }
 
 /// Writes values behind each other, with their number in front.
+#[inline]
 pub fn pack(values: &[Value], out: &mut Vec<u8>) {
     out.extend((values.len() as u32).to_le_bytes());
     values.iter().for_each(|value| pack_one(value, out));
@@ -154,6 +155,7 @@ fn unpack_scalar(from: &mut &[u8]) -> Result<Value> {
 ///
 /// # Errors
 /// `XX001` for other bytes.
+#[inline]
 pub fn unpack(from: &mut &[u8]) -> Result<Vec<Value>> {
     let count = take_count(from)?;
     // Each has a byte at least.

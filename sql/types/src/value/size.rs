@@ -2,7 +2,7 @@
 
 use super::Value;
 use super::range::{Cut, cuts};
-use crate::effort::{reserve, spend};
+use crate::budget::{reserve, spend};
 use crate::error::{Result, SqlError, state};
 
 /// Bytes of memory that the result of a function or a cast may take. Beyond it: `54000`.
@@ -18,6 +18,7 @@ pub fn check(bytes: usize) -> Result<()> {
 }
 
 /// Call this before making a value that can be much larger than its sources.
+#[inline]
 pub fn announce(bytes: usize) -> Result<()> {
     check(bytes).and_then(|()| reserve(bytes))
 }

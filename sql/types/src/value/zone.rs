@@ -118,6 +118,7 @@ impl Zone {
     }
 
     /// Seconds that local time is ahead of UTC, at a moment in microseconds since 2000.
+    #[inline]
     pub fn ahead(&self, utc: i64) -> i32 {
         match self {
             Self::Fixed(ahead) => *ahead,
@@ -126,6 +127,7 @@ impl Zone {
     }
 
     /// Local time.
+    #[inline]
     pub fn to_local(&self, utc: i64) -> i64 {
         if is_endless(utc) { utc } else { utc.saturating_add(i64::from(self.ahead(utc)) * 1_000_000) }
     }
@@ -187,6 +189,7 @@ pub struct Clock {
 }
 
 impl Clock {
+    #[inline]
     pub fn set(now: i64) -> Self {
         Self { before: NOW.replace(Some(now)) }
     }
@@ -202,6 +205,7 @@ impl Clock {
     }
 
     /// Returns the start of the running transaction.
+    #[inline]
     pub fn now() -> Option<i64> {
         NOW.get()
     }
@@ -214,6 +218,7 @@ impl Drop for Clock {
 }
 
 /// The zone of the running statement.
+#[inline]
 pub fn present() -> Zone {
     PRESENT.with_borrow(Clone::clone)
 }
@@ -234,6 +239,7 @@ pub struct OwnZone(Arc<Mutex<SessionState>>);
 
 impl OwnZone {
     /// It is this one from now on, also for the rest of the running statement.
+    #[inline]
     pub fn set(&self, zone: Zone, date_order: DateOrder, style: OutputStyle) {
         style.make_current();
         date_order.make_current();
@@ -243,6 +249,7 @@ impl OwnZone {
     }
 
     /// Sets the start of the running transaction.
+    #[inline]
     pub fn set_now(&self, now: i64) {
         NOW.set(Some(now));
         self.0.lock().unwrap_or_else(PoisonError::into_inner).3 = Some(now);

@@ -22,7 +22,7 @@ pub use window::WindowSearch;
 pub type KeyRange = std::ops::Range<Bytes>;
 
 use super::kind::{Entry, IndexKind, IndexedRow};
-use crate::store::Part;
+use crate::encoding::Part;
 use bytes::Bytes;
 use trandb_sql_types::error::Result;
 

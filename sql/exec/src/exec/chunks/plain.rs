@@ -10,7 +10,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::{Hypertable, Table, TimeSpan};
-use trandb_sql_catalog::store::{KeyBuilder, Range, Reading};
+use trandb_sql_catalog::encoding::KeyBuilder;
+use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Value;
@@ -102,7 +103,7 @@ pub fn list_chunks<'f>(
     exec: &'f mut Exec<'_>,
 ) -> BoxFuture<'f, Result<BTreeMap<TimeSpan, bool>>> {
     Box::pin(async move {
-        exec.store.settle().await?;
+        exec.store.flush().await?;
         let compressed = compressed_chunks(table, within, Reading::Current, exec).await?;
         let mut chunks: BTreeMap<TimeSpan, bool> =
             compressed.into_iter().map(|chunk| (chunk, true)).collect();

@@ -5,10 +5,8 @@
 use super::pack::{Group, OpenGroups, write_batches};
 use super::plain::RowCursor;
 use super::unpack::unpack;
-use crate::exec::Exec;
-use crate::exec::continuous;
-use crate::exec::dml::changed_meanwhile;
-use crate::exec::dml::write;
+use crate::exec::dml::{concurrent_update, write};
+use crate::exec::{Exec, continuous};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::VecDeque;
@@ -83,11 +81,11 @@ impl Task {
                     .lock(keyspace, std::slice::from_ref(&marker), Lock::Any(LockMode::Exclusive), exec)
                     .await?[0]
                     .is_some();
-                if exec.store.sees_one_moment()
+                if exec.store.has_single_snapshot()
                     && exec.store.get(keyspace, marker.clone(), Reading::Current).await?.is_some()
                         != is_marked
                 {
-                    return Err(changed_meanwhile());
+                    return Err(concurrent_update());
                 }
                 if is_marked && self.operation != Operation::Compress {
                     // Others may decompress rows behind the cursor.
@@ -132,7 +130,7 @@ impl Task {
         lock: Lock,
         exec: &mut Exec<'_>,
     ) -> Result<Values> {
-        exec.try_lock_all(keyspace, keys, lock, self.wait).await?.ok_or_else(changed_meanwhile)
+        exec.try_lock_all(keyspace, keys, lock, self.wait).await?.ok_or_else(concurrent_update)
     }
 
     /// Drops or decompresses some batches. If none is left, it removes the marker and returns true.
@@ -152,8 +150,8 @@ impl Task {
         }
 
         let values = self.lock(keyspace, &keys, Lock::Present(LockMode::Exclusive), exec).await?;
-        if exec.store.sees_one_moment() && values.contains(&None) {
-            return Err(changed_meanwhile());
+        if exec.store.has_single_snapshot() && values.contains(&None) {
+            return Err(concurrent_update());
         }
         for key in keys {
             if drops {
@@ -201,11 +199,11 @@ impl Task {
         keys.sort_unstable();
         keys.dedup();
         let values = self.lock(&table.rows.keyspace, &keys, Lock::Present(LockMode::Exclusive), exec).await?;
-        if exec.store.sees_one_moment()
+        if exec.store.has_single_snapshot()
             && !keys.is_empty()
             && exec.store.get_all(&table.rows.keyspace, keys.clone(), Reading::Checked).await? != values
         {
-            return Err(changed_meanwhile());
+            return Err(concurrent_update());
         }
 
         let mut rows = Vec::with_capacity(keys.len());

@@ -6,7 +6,7 @@
 use super::unpack::{column_ids, find_compressed, time_in, unpack};
 use crate::exec::Exec;
 use crate::exec::compressed::compressed_chunks;
-use crate::exec::dml::changed_meanwhile;
+use crate::exec::dml::concurrent_update;
 use crate::exec::dml::write::duplicate;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,10 +62,10 @@ pub(super) fn note_new_keys(table: &Arc<Table>, old: Option<&Row>, row: &Row, ex
 
 pub(super) async fn check_new_keys(exec: &mut Exec<'_>) -> Result<()> {
     // A transaction with one snapshot cannot see later batches, so its commit must fail if there are any.
-    let how = if exec.store.sees_one_moment() { Reading::Checked } else { Reading::Current };
+    let how = if exec.store.has_single_snapshot() { Reading::Checked } else { Reading::Current };
     let queue = std::mem::take(new_keys(exec));
     for (table, rows) in queue.rows.values() {
-        exec.store.settle().await?;
+        exec.store.flush().await?;
         let rows: Vec<&[Value]> = rows.iter().map(Vec::as_slice).collect();
         for index in table.all_indexes().filter(|index| index.is_unique) {
             if let Some((_, row)) =
@@ -73,7 +73,7 @@ pub(super) async fn check_new_keys(exec: &mut Exec<'_>) -> Result<()> {
             {
                 let entry = entry_of(table, index, &row.values).unwrap_or_default();
                 let is_race = queue.arbitrated.contains(&(index.id, entry));
-                return Err(if is_race { changed_meanwhile() } else { duplicate(table, index, &row.values) });
+                return Err(if is_race { concurrent_update() } else { duplicate(table, index, &row.values) });
             }
         }
     }

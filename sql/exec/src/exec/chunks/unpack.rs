@@ -2,9 +2,7 @@
 
 use crate::exec::Exec;
 use crate::exec::compressed::{Batches, Selection, compressed_chunks};
-use crate::exec::dml::changed_concurrently;
-use crate::exec::dml::changed_meanwhile;
-use crate::exec::dml::{Seen, write};
+use crate::exec::dml::{Seen, changed_concurrently, concurrent_update, write};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -76,7 +74,7 @@ pub(super) async fn unpack(
     let Some(keyspace) = table.batch_keyspace() else { return Ok(true) };
     let value = match exec.try_lock(keyspace, key, Lock::Present(LockMode::Exclusive), wait).await? {
         Some(Some(value)) => value,
-        Some(None) if exec.store.sees_one_moment() => return Err(changed_meanwhile()),
+        Some(None) if exec.store.has_single_snapshot() => return Err(concurrent_update()),
         locked => return Ok(locked.is_some()),
     };
     let batch = Batch::parse(&value)?;
@@ -88,7 +86,7 @@ pub(super) async fn unpack(
     for row in batch.select(table, 0..table.columns.len())? {
         write::insert(table, &row, exec).await?;
     }
-    exec.store.settle().await?;
+    exec.store.flush().await?;
     exec.pause(batch.rows).await.map(|()| true)
 }
 
@@ -100,7 +98,7 @@ async fn unpack_rows<'r>(
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Seen<'r>>>> {
     // All reads below must have one timestamp, which the locks of a flush would advance.
-    exec.store.settle().await?;
+    exec.store.flush().await?;
     let keys = rows.iter().map(|(key, _)| Bytes::clone(key)).collect();
     let plain = exec.store.get_all(&table.rows.keyspace, keys, Reading::Current).await?;
     let mut missing: BTreeMap<_, _> =
@@ -137,7 +135,7 @@ pub(super) async fn lock_movable(
     // The snapshot may show a row in a batch. Scans that are still running must not also find it in the table.
     exec.hide_own_writes();
     let (mut pending, mut locked, has_one_snapshot) =
-        (rows.to_vec(), BTreeMap::new(), exec.store.sees_one_moment());
+        (rows.to_vec(), BTreeMap::new(), exec.store.has_single_snapshot());
     for attempt in 0..MOVES_MAX {
         if attempt > 0 || has_one_snapshot {
             let Some(existing) = unpack_rows(table, pending, wait, exec).await? else { return Ok(None) };
@@ -153,5 +151,5 @@ pub(super) async fn lock_movable(
             return Ok(Some(rows.iter().map(|(key, _)| locked.get(*key).cloned()).collect()));
         }
     }
-    Err(changed_meanwhile())
+    Err(concurrent_update())
 }

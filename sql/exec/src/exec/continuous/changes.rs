@@ -62,7 +62,7 @@ impl WriteObserver for Invalidation {
 }
 
 /// Notes an inserted row, or one version of an updated row.
-pub fn note_row(table: &Table, row: &[Value], exec: &mut Exec<'_>) {
+pub(super) fn note_row(table: &Table, row: &[Value], exec: &mut Exec<'_>) {
     let Some(time) = table.time_dimension().and_then(|id| time_of(&row[table.place(id)?])) else { return };
     let environment = exec.environment;
     let if_needed = || environment.catalog.aggregates_of(table.id).next().map(|_| Vec::new());
@@ -96,7 +96,7 @@ async fn follow_catalog(then: &Catalog, table: &Table, exec: &mut Exec<'_>) -> R
     }
     for created in Vec::from_iter(now.aggregates_not_in(then, table.id)) {
         append(&created.log, &Ranges::of([ALL_TIME]), exec).await?;
-        exec.store.settle().await?;
+        exec.store.flush().await?;
     }
     Ok(())
 }

@@ -4,11 +4,12 @@ use super::changes::{log_changes, note_row};
 use super::ranges::Times;
 use super::state::LockedState;
 use crate::exec::dml::write;
-use crate::exec::{Exec, Outer, Running};
+use crate::exec::{Exec, Operator, Outer};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Table;
-use trandb_sql_catalog::store::{KeyBuilder, Part, Range, Reading};
+use trandb_sql_catalog::encoding::{KeyBuilder, Part};
+use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::functions::time::bucket::{time_of, value_at};
 use trandb_sql_expr::plan::Plan;
@@ -91,7 +92,7 @@ impl Batch<'_> {
 
     async fn new_rows(&mut self, plan: &Plan, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let (mut rows, mut taken) = (Vec::new(), Taken::default());
-        let mut running = Running::new(plan, Outer::default());
+        let mut running = Operator::new(plan, Outer::default());
         while let Some(more) = running.next(exec).await? {
             for row in more {
                 if !self.admits(&row, &mut taken, exec)? {

@@ -2,7 +2,7 @@
 
 use super::ranges::{ALL_TIME, Ranges, Times};
 use crate::exec::Exec;
-use crate::kv::Store;
+use crate::kv::KvTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -72,7 +72,7 @@ pub(super) async fn append(log: &Arc<str>, ranges: &Ranges, exec: &mut Exec<'_>)
 }
 
 /// Whether a log may have records to merge.
-pub fn has_records<'f>(log: &'f Arc<str>, store: &'f mut dyn Store) -> BoxFuture<'f, Result<bool>> {
+pub fn has_records<'f>(log: &'f Arc<str>, store: &'f mut dyn KvTransaction) -> BoxFuture<'f, Result<bool>> {
     Box::pin(async move {
         let page = store.scan(records(log, Bytes::new(), 1)).await?;
         Ok(!page.entries.is_empty() || page.next.is_some())
@@ -113,7 +113,10 @@ pub struct LockedState {
 }
 
 impl LockedState {
-    pub fn lock<'f>(aggregate: &'f Continuous, store: &'f mut dyn Store) -> BoxFuture<'f, Result<Self>> {
+    pub fn lock<'f>(
+        aggregate: &'f Continuous,
+        store: &'f mut dyn KvTransaction,
+    ) -> BoxFuture<'f, Result<Self>> {
         Box::pin(async move {
             let mut values = store
                 .lock(&aggregate.log, std::slice::from_ref(&STATE_KEY), Lock::Any(LockMode::Exclusive))
@@ -128,12 +131,12 @@ impl LockedState {
         })
     }
 
-    pub fn save(self, store: &mut dyn Store) -> BoxFuture<'_, Result<()>> {
+    pub fn save(self, store: &mut dyn KvTransaction) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             if self.state != self.stored {
                 store.put(&self.log, STATE_KEY.clone(), Some(encode(&self.state)?), None).await?;
             }
-            store.settle().await
+            store.flush().await
         })
     }
 
@@ -159,7 +162,7 @@ impl LockedState {
     pub fn merge_log<'f>(
         &'f mut self,
         start: Bytes,
-        store: &'f mut dyn Store,
+        store: &'f mut dyn KvTransaction,
     ) -> BoxFuture<'f, Result<Option<Bytes>>> {
         Box::pin(async move {
             let page = store.scan(records(&self.log, start, MERGED_AT_ONCE)).await?;

@@ -75,5 +75,5 @@ pub(super) async fn append(
             exec.store.put(&keyspace, key, value, None).await?;
         }
     }
-    exec.store.settle().await
+    exec.store.flush().await
 }

@@ -4,7 +4,7 @@ use super::references::{ParentChange, Reference, note_child, referencing_tables}
 use super::statement::run_queues;
 use super::{automatic, unique, write};
 use crate::exec::{Exec, WRITE_OBSERVERS};
-use crate::kv::Store;
+use crate::kv::KvTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -69,7 +69,7 @@ pub fn catch_up<'f>(
             for &place in &indexes {
                 automatic::abandon(&table.indexes[place], exec).await?;
             }
-            return exec.store.settle().await;
+            return exec.store.flush().await;
         }
         let rules = trandb_sql_planner::bind::write_rules(table, true, exec.environment)?;
         // The rows are locked, so what is committed is what they were before.
@@ -103,7 +103,7 @@ pub fn catch_up<'f>(
                 }
             }
         }
-        exec.store.settle().await?;
+        exec.store.flush().await?;
 
         // Foreign keys may read the new indexes.
         let has_new_keys =
@@ -161,7 +161,7 @@ async fn written_keys(
 }
 
 /// The rows of those keys that have one.
-async fn rows(store: &mut dyn Store, table: &Table, keys: Vec<Bytes>) -> Result<Vec<StoredRow>> {
+async fn rows(store: &mut dyn KvTransaction, table: &Table, keys: Vec<Bytes>) -> Result<Vec<StoredRow>> {
     let values = store.get_all(&table.rows.keyspace, keys.clone(), Reading::Snapshot).await?;
     keys.into_iter().zip(values).filter_map(|(key, value)| Some(read_row(table, key, value?))).collect()
 }

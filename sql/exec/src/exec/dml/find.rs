@@ -1,6 +1,6 @@
 //! Finds and locks the rows of `UPDATE` and `DELETE`.
 
-use super::lock::look_again;
+use super::lock::recheck_row;
 use super::member::{Member, Members, locate};
 use super::writer::Locked;
 use crate::exec::{Exec, Outer, key_of, table_access};
@@ -51,7 +51,7 @@ impl ToChange {
             Plan::Scan(scan)
                 if members.kind == TargetKind::Table
                     && scan.reads_one_key()
-                    && !exec.store.sees_one_moment() =>
+                    && !exec.store.has_single_snapshot() =>
             {
                 only = lock_one(scan, mode, exec).await?.map(|row| Locked { member: root, row, rewrites });
             }
@@ -97,7 +97,7 @@ impl ToChange {
                     others: Vec::new(),
                 }),
                 Some(_) if exec.pending().has_touched(member.table(), &key) => None,
-                Some(_) => look_again(&member.layout, &mut found, (key, value), condition, exec).await?,
+                Some(_) => recheck_row(&member.layout, &mut found, (key, value), condition, exec).await?,
             };
             if let Some(row) = row {
                 return Ok(Some((found, Locked { member, row, rewrites: self.rewrites })));

@@ -3,7 +3,7 @@
 use super::append;
 use super::part::{Part, assigned};
 use super::writer::Locked;
-use crate::exec::{BATCH, Exec, Outer, Running, table_access};
+use crate::exec::{BATCH, Exec, Operator, Outer, table_access};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Index, ObjectId, Table, TriggerEvent};
 use trandb_sql_catalog::stored::StoredRow;
@@ -39,7 +39,7 @@ pub(super) async fn insert(
         part.writer.may_move = false;
     }
 
-    let mut running = Running::new(source, Outer::default());
+    let mut running = Operator::new(source, Outer::default());
     let mut next = Some(std::mem::take(&mut part.incoming));
     let mut appends = None;
     while let Some(mut rows) = next {

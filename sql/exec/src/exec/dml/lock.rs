@@ -4,7 +4,7 @@ use super::access::Seen;
 use super::member::{Layout, locate};
 use super::movement::require_deleted;
 use super::references::columns;
-use crate::exec::{Exec, Outer, Running, find_unique, rows_with, table_access};
+use crate::exec::{Exec, Operator, Outer, find_unique, rows_with, table_access};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
@@ -26,12 +26,12 @@ pub(super) async fn lock(
 ) -> Result<Option<StoredRow>> {
     let key = row_key(table, found);
     let value = lock_row(table, (&key, found), mode, exec).await?;
-    look_again(&Layout::plain(table), found, (key, value), None, exec).await
+    recheck_row(&Layout::plain(table), found, (key, value), None, exec).await
 }
 
 /// The same with the key and value of a row that is locked. `found` begins with the target's row as it was seen, which is brought up
 /// to date. None also if the row has changed and no longer meets the condition.
-pub(super) async fn look_again(
+pub(super) async fn recheck_row(
     layout: &Layout,
     found: &mut [Value],
     (key, value): (Bytes, Option<Bytes>),
@@ -42,7 +42,7 @@ pub(super) async fn look_again(
         if layout.is_tree || table_access(&layout.table).partitioning_column(&layout.table).is_some() {
             Box::pin(require_deleted(&layout.table, &key, exec)).await?;
         }
-        return if exec.store.sees_one_moment() { Err(changed_meanwhile()) } else { Ok(None) };
+        return if exec.store.has_single_snapshot() { Err(concurrent_update()) } else { Ok(None) };
     };
     let now = read_row(&layout.table, key, value)?;
     let current = layout.in_target(&now.values);
@@ -51,8 +51,8 @@ pub(super) async fn look_again(
         return Ok(Some(now));
     }
     // `NaN` differs from itself above, but not here.
-    if exec.store.sees_one_moment() && !equal(&current, seen) {
-        return Err(changed_meanwhile());
+    if exec.store.has_single_snapshot() && !equal(&current, seen) {
+        return Err(concurrent_update());
     }
     seen.clone_from_slice(&current);
     Ok(exec.is_met(condition, found).await?.then_some(now))
@@ -90,14 +90,14 @@ pub(super) async fn find_in_index(
     }
     let entry_of = |row: &[Value]| entry_key(table, index, row, &Bytes::new()).0;
     let (entry, is_primary) = (entry_of(new), index.id == table.rows.id);
-    let sees_one_moment = exec.store.sees_one_moment();
-    if updates && is_primary && !sees_one_moment {
+    let has_single_snapshot = exec.store.has_single_snapshot();
+    if updates && is_primary && !has_single_snapshot {
         let value = exec.lock(&index.keyspace, &entry, Lock::Any(LockMode::Update)).await?;
         return value.map(|value| read_row(table, entry, value)).transpose();
     }
     let still_conflicts =
         |row: &StoredRow| is_alone(table, index, &row.values) && entry_of(&row.values) == entry;
-    let how = if sees_one_moment { Reading::Checked } else { Reading::Current };
+    let how = if has_single_snapshot { Reading::Checked } else { Reading::Current };
     let mut has_entry = false;
     loop {
         if let Some(mut seen) = find_unique(exec, table, index, new, how).await?.filter(still_conflicts) {
@@ -110,14 +110,14 @@ pub(super) async fn find_in_index(
             }
         } else if has_entry {
             // The entry has no row: the index was dropped, and other nodes maintain it no more.
-            return Err(changed_meanwhile());
+            return Err(concurrent_update());
         }
         has_entry = exec.lock(&index.keyspace, &entry, Lock::Absent).await?.is_some();
         if !has_entry {
             return Ok(None);
         }
-        if sees_one_moment {
-            return Err(changed_meanwhile());
+        if has_single_snapshot {
+            return Err(concurrent_update());
         }
     }
 }
@@ -146,13 +146,13 @@ pub(super) async fn find_unindexed(
     Ok(None)
 }
 
-pub(in crate::exec) fn changed_meanwhile() -> SqlError {
+pub(in crate::exec) fn concurrent_update() -> SqlError {
     SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
 }
 
 /// `FOR UPDATE` at work. It locks one row each time it is asked, so that rows behind a `LIMIT` stay free.
 pub(crate) struct Locking<'p> {
-    pub input: Running<'p>,
+    pub input: Operator<'p>,
     pub tables: &'p [LockedTable],
     /// A row that changed while its lock was awaited must still meet this condition.
     pub condition: Option<&'p Expr>,
@@ -166,7 +166,7 @@ impl Locking<'_> {
     ///
     /// # Errors
     /// As of [`lock`], and `55P03` where another transaction holds a lock and the statement says `NOWAIT`.
-    pub async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+    pub(crate) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         let Some(mut row) = self.found.next() else {
             let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
             self.found = rows.into_iter();
@@ -193,7 +193,7 @@ impl Locking<'_> {
                 table_access(table).lock_rows(table, &[(&key, part)], (*mode, self.wait), exec).await?;
             let value = match values.and_then(|mut values| values.pop()) {
                 // `SKIP LOCKED` may leave out a row that has just moved.
-                Some(None) if self.wait == LockWait::Skip && !exec.store.sees_one_moment() => {
+                Some(None) if self.wait == LockWait::Skip && !exec.store.has_single_snapshot() => {
                     return Ok(false);
                 }
                 Some(value) => value,
@@ -204,10 +204,10 @@ impl Locking<'_> {
                 }
             };
             // This mode allows changes of the row's other columns.
-            if *mode == LockMode::KeyShare && value.is_some() && exec.store.sees_one_moment() {
+            if *mode == LockMode::KeyShare && value.is_some() && exec.store.has_single_snapshot() {
                 continue;
             }
-            if look_again(&Layout::new(root, *target, table), &mut row[*place..], (key, value), None, exec)
+            if recheck_row(&Layout::new(root, *target, table), &mut row[*place..], (key, value), None, exec)
                 .await?
                 .is_none()
             {

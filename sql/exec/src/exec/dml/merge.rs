@@ -1,7 +1,6 @@
 //! `MERGE`.
 
-use super::lock::lock_row;
-use super::lock::look_again;
+use super::lock::{lock_row, recheck_row};
 use super::member::locate;
 use super::part::{Part, assigned};
 use super::writer::Locked;
@@ -77,7 +76,7 @@ async fn lock_match(
     let (table, key) = locate(&part.change.table, part.change.target, found, &exec.environment.catalog)?;
     let (member, rewrites) = (part.writer.members.get(table, exec.environment)?, exec.nested_rewrites());
     let value = lock_row(table, (&key, found), LockMode::Update, exec).await?;
-    let row = look_again(&member.layout, found, (key, value), Some(condition), exec).await?;
+    let row = recheck_row(&member.layout, found, (key, value), Some(condition), exec).await?;
     if row.is_none() {
         found[..width].fill(Value::Null);
     }

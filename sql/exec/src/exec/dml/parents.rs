@@ -1,6 +1,6 @@
 //! Finds and locks the rows that foreign keys refer to.
 
-use super::lock::{changed_meanwhile, find_unindexed};
+use super::lock::{concurrent_update, find_unindexed};
 use crate::exec::Exec;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,16 +108,16 @@ async fn exist_in_table(key: &ForeignKey, wanted: &[&[Value]], exec: &mut Exec<'
     };
     let all: Vec<Bytes> = wanted.iter().map(|wanted| entry_of(key, to, index, wanted)).collect();
     let mut entries = Vec::from_iter(BTreeSet::from_iter(all.clone()));
-    let sees_one_moment = exec.store.sees_one_moment();
+    let has_single_snapshot = exec.store.has_single_snapshot();
     if index.id != to.rows.id {
         entries = lock_rows_of(entries, to, index, exec).await?;
-    } else if sees_one_moment {
+    } else if has_single_snapshot {
         let seen = exec.store.get_all(&index.keyspace, entries.clone(), Reading::Snapshot).await?;
         entries = present(entries, seen);
     }
     let found = exec.store.lock(&index.keyspace, &entries, KEY_SHARE).await?;
-    if sees_one_moment && found.contains(&None) {
-        return Err(changed_meanwhile());
+    if has_single_snapshot && found.contains(&None) {
+        return Err(concurrent_update());
     }
     let found = present(entries, found);
     let mut exist: Vec<bool> = all.iter().map(|entry| found.binary_search(entry).is_ok()).collect();

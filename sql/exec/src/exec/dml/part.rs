@@ -4,7 +4,7 @@ use super::find::ToChange;
 use super::writer::{Locked, Writer};
 use crate::exec::Exec;
 use trandb_sql_catalog::store::LockMode;
-use trandb_sql_expr::plan::{AheadKind, Assignments, Change, Expr, Kind, Plan};
+use trandb_sql_expr::plan::{Assignments, Change, Expr, Kind, Plan, SubplanKind};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
@@ -111,7 +111,7 @@ impl<'a> Part<'a> {
 }
 
 fn is_volatile_call(expr: &Expr) -> bool {
-    matches!(&expr.kind, Kind::Ahead(ahead) if matches!(ahead.what, AheadKind::Routine(_)))
+    matches!(&expr.kind, Kind::Subplan(subplan) if matches!(subplan.what, SubplanKind::Routine(_)))
         && expr.is_volatile()
 }
 

@@ -59,7 +59,7 @@ pub fn run_copy_batch<'f>(
         if is_last || done.is_err() {
             return finish(done, exec).await;
         }
-        exec.store.settle_new().await?;
+        exec.store.flush_inserts().await?;
         unique::check_queued(exec).await?;
         references::check_children(false, exec).await?;
         *written = exec.written.take().unwrap_or_default();

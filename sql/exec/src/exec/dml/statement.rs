@@ -112,7 +112,7 @@ pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T>
     let has_work = !exec.pending().is_empty();
     if done.is_err() || has_work {
         // The first of two errors counts, and the buffered writes came first.
-        exec.store.settle_new().await?;
+        exec.store.flush_inserts().await?;
     }
     let done = done?;
     if has_work {
@@ -124,7 +124,7 @@ pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T>
         }
     }
     exec.written = None;
-    exec.store.settle_last().await?;
+    exec.store.flush_statement().await?;
     Ok(done)
 }
 

@@ -182,7 +182,7 @@ async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>)
             continue;
         }
         // The backfill may have written the entry after the snapshot. With the lock, that is no conflict.
-        if index.is_building && exec.store.sees_one_moment() {
+        if index.is_building && exec.store.has_single_snapshot() {
             exec.lock(&index.keyspace, &entry.key, Lock::Any(LockMode::Update)).await?;
         }
         // Until a unique index is filled, the entry may be that of another row with the same values.

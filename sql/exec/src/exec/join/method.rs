@@ -6,13 +6,12 @@ use super::{JoinState, Left, Right};
 use crate::exec::colocated::sides;
 use crate::exec::fetch::look_up_all;
 use crate::exec::keys::keys_of;
-use crate::exec::pushdown::is_long;
-use crate::exec::pushdown::{Pipeline, all_portable, driving_scan};
+use crate::exec::pushdown::{Pipeline, all_portable, driving_scan, is_long};
 use crate::exec::scan::ScanState;
 use crate::exec::sent::Sent;
 use crate::exec::spatial::look_up_windows;
 use crate::exec::spill::Kept;
-use crate::exec::{Exec, Running, place_of};
+use crate::exec::{Exec, Operator, place_of};
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_expr::pushdown::{HashJoin, Step};
 use trandb_sql_types::error::Result;
@@ -32,7 +31,7 @@ const LOOKUP_PAGE: usize = 64;
 const EXISTENCE_PAGE: usize = 4;
 
 impl<'p> JoinState<'p> {
-    /// See [`Running::pipeline`].
+    /// See [`Operator::pipeline`].
     pub(in crate::exec) async fn pipeline(&mut self, exec: &mut Exec<'_>) -> Result<Option<Pipeline<'p>>> {
         let join = self.join;
         if let Some(mut pipeline) = Pipeline::of_colocated(join, exec) {
@@ -172,7 +171,7 @@ impl<'p> JoinState<'p> {
         keys.dedup();
         exec.note(place_of(self.join), |join| join.has_switched = true);
         let scan = ScanState::of_keys(scan, &lookup.access, keys, self.outer.clone());
-        self.left = Left::Plan(Running::of_scan(&self.join.left, scan, self.outer.clone()));
+        self.left = Left::Plan(Operator::of_scan(&self.join.left, scan, self.outer.clone()));
         Ok(())
     }
 }

@@ -7,13 +7,13 @@ use super::fetch::Matches;
 use super::sent::Sent;
 use super::spatial::JoinTree;
 use super::spill::Kept;
-use super::{Exec, Outer, Running, computed_weight, within};
+use super::{Exec, Operator, Outer, computed_weight, within};
 use std::sync::Arc;
+use trandb_sql_catalog::encoding::is_exact;
 use trandb_sql_catalog::index::spatial::RTree;
-use trandb_sql_catalog::store::is_exact;
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, SpatialJoinKey};
 use trandb_sql_expr::pushdown::{HashTable, RuntimeFilter, Step};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, equal, weight};
 
@@ -25,7 +25,7 @@ const TESTED_MAX: usize = 8;
 
 /// Where left rows come from.
 enum Left<'p> {
-    Plan(Running<'p>),
+    Plan(Operator<'p>),
     Disk(Kept),
 }
 
@@ -56,7 +56,7 @@ pub(super) struct JoinState<'p> {
     /// It has built its hash table, or decided against one.
     has_method: bool,
     /// The right rows until they are read. None for a lateral join.
-    unread: Option<Running<'p>>,
+    unread: Option<Operator<'p>>,
     /// Rows that are still to be joined.
     parts: Vec<Part>,
     /// The left rows come again for other right ones.
@@ -112,13 +112,13 @@ struct Right {
 
 impl<'p> JoinState<'p> {
     pub(super) fn new(join: &'p Join, outer: Outer) -> Self {
-        let left = Left::Plan(Running::new(&join.left, outer.clone()));
+        let left = Left::Plan(Operator::new(&join.left, outer.clone()));
         Self {
             join,
             left,
             has_begun: false,
             has_method: false,
-            unread: (!join.is_lateral).then(|| Running::new(&join.right, outer.clone())),
+            unread: (!join.is_lateral).then(|| Operator::new(&join.right, outer.clone())),
             parts: Vec::new(),
             comes_again: false,
             had_pair: Vec::new(),
@@ -150,7 +150,7 @@ impl<'p> JoinState<'p> {
     }
 
     /// Reads the right rows, or splits both sides if these are too many.
-    async fn gather_right(&mut self, mut running: Running<'p>, exec: &mut Exec<'_>) -> Result<()> {
+    async fn gather_right(&mut self, mut running: Operator<'p>, exec: &mut Exec<'_>) -> Result<()> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(more) = running.next(exec).await? {
             let added = weight(&more);
@@ -185,7 +185,7 @@ impl<'p> JoinState<'p> {
         Ok(())
     }
 
-    /// See [`Running::add_runtime_filter`].
+    /// See [`Operator::add_runtime_filter`].
     pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
         let (Left::Plan(left), false) = (&mut self.left, self.join.kind.preserves_right()) else {
             return;

@@ -5,7 +5,7 @@
 
 use super::{JoinState, Left, Part};
 use crate::exec::spill::Kept;
-use crate::exec::{Exec, Running};
+use crate::exec::{Exec, Operator};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::hash;
 use trandb_sql_types::value::{Row, Value, weight};
@@ -18,7 +18,7 @@ impl<'p> JoinState<'p> {
     pub(super) async fn split(
         &mut self,
         rights: Vec<Row>,
-        mut rest: Running<'p>,
+        mut rest: Operator<'p>,
         exec: &mut Exec<'_>,
     ) -> Result<()> {
         self.parts.resize_with(PARTS, Default::default);

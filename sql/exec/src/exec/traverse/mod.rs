@@ -6,7 +6,7 @@ mod search;
 mod walks;
 
 use super::gather::{Each, compare_all};
-use super::{BATCH, Exec, Outer, Running};
+use super::{BATCH, Exec, Operator, Outer};
 use crate::kv::Fault;
 use graph::{Aspect, VertexId};
 use reader::Reader;
@@ -14,7 +14,7 @@ use search::{Search, shortest_walk};
 use std::collections::BTreeSet;
 use trandb_sql_expr::eval::Accumulator;
 use trandb_sql_expr::plan::{Aggregate, Endpoint, Traversal, Walks};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, equal};
 use walks::Enumeration;
@@ -28,7 +28,7 @@ enum Cursor {
 
 pub(super) struct Traverse<'p> {
     plan: &'p Traversal,
-    input: Running<'p>,
+    input: Operator<'p>,
     outer: Outer,
     reader: Reader<'p>,
     /// The input rows after the current one.
@@ -44,7 +44,7 @@ impl<'p> Traverse<'p> {
     pub(super) fn new(plan: &'p Traversal, outer: Outer) -> Self {
         Self {
             plan,
-            input: Running::new(&plan.input, outer.clone()),
+            input: Operator::new(&plan.input, outer.clone()),
             reader: Reader::new(plan, outer.clone()),
             outer,
             waiting: Vec::new().into_iter(),

@@ -4,8 +4,9 @@ use super::graph::{Aspect, Graph, Role, VertexId};
 use crate::exec::fetch::{Entries, KEYS_AT_ONCE, rows_of};
 use crate::exec::gather::Each;
 use crate::exec::keys::after;
-use crate::exec::{Exec, Outer, Running, place_of};
-use trandb_sql_catalog::store::{KeyBuilder, Range, Reading};
+use crate::exec::{Exec, Operator, Outer, place_of};
+use trandb_sql_catalog::encoding::KeyBuilder;
+use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_expr::plan::{Access, Branch, Expr, Plan, Traversal};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, equal};
@@ -168,7 +169,7 @@ impl<'p> Reader<'p> {
 
     /// Reads a whole table.
     async fn scan(&mut self, source: usize, exec: &mut Exec<'_>) -> Result<()> {
-        let mut running = Running::new(self.sources[source].plan, self.outer.clone());
+        let mut running = Operator::new(self.sources[source].plan, self.outer.clone());
         while let Some(rows) = running.next(exec).await? {
             let role = &self.sources[source].role;
             for row in rows {

@@ -2,7 +2,7 @@
 
 use super::fit;
 use crate::functions::Environment;
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;

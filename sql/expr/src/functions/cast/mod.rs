@@ -11,7 +11,7 @@ pub(crate) use rules::{Cast, is_implicit};
 pub use rules::{CastKind, can_cast};
 
 use super::{Environment, bits, names};
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::zone::present;

@@ -98,7 +98,7 @@ fn pretty(args: &[Value], _: &Environment) -> Result<Value> {
         let closes = matches!(token, "]" | "}");
         depth -= usize::from(closes);
         if closes || out.ends_with(['[', '{', ',']) {
-            trandb_sql_types::effort::reserve(4 * depth)?;
+            trandb_sql_types::budget::reserve(4 * depth)?;
             size::check(out.len())?;
             out.push('\n');
             out.extend(std::iter::repeat_n("    ", depth));

@@ -3,7 +3,7 @@
 use super::{as_text, plain_as_text, shown};
 use crate::functions::rows::{Rows, f, one, rows};
 use crate::functions::{RowsFunction, invalid};
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::types::Type::{Json as Plain, Jsonb, Text};
 use trandb_sql_types::value::{Json, JsonParts, Value};

@@ -7,7 +7,7 @@ use crate::functions::{
     typed,
 };
 use std::sync::Arc;
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Array, Json, JsonParts, Value};

@@ -10,7 +10,7 @@ use super::prepared::Prepared;
 use super::{areas, grid, simplify};
 use geo::{Coord, LineString, OpType, Polygon};
 use std::f64::consts::{FRAC_PI_2, PI, TAU};
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
 
 /// Longer paths are buffered in sections, because an offset curve can cross itself quadratically often.

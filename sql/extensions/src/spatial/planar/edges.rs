@@ -1,10 +1,12 @@
 //! Segments, and a static R-tree of them.
+//!
+//! A tree is built for each operand of each call, where `rstar` is too slow: see `docs/decisions.md`.
 
 use super::parts::{Parts, rings};
 use geo::kernels::RobustKernel;
 use geo::{Coord, Kernel, Orientation};
 use std::ops::Range;
-use trandb_sql_types::effort::{STEP, reserve, spend};
+use trandb_sql_types::budget::{STEP, reserve, spend};
 use trandb_sql_types::error::Result;
 
 /// The most edges in a leaf of the tree.

@@ -2,7 +2,7 @@
 
 use super::edges::EdgeTree;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The most segments and intersections in one call, which then takes a few seconds.

@@ -10,7 +10,7 @@ use super::prepared::Prepared;
 use geo::coordinate_position::CoordPos;
 use geo::{Coord, OpType};
 use std::collections::BTreeMap;
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::Result;
 
 /// A segment and its position relative to each operand.

@@ -2,7 +2,7 @@
 
 use super::edges::{cross, dot};
 use geo::Coord;
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 
 /// The places of the vertices that remain. At least `fewest` do, if the path has so many.

@@ -5,7 +5,7 @@ use crate::bind::select::refuse_aggregates;
 use crate::bind::{Binder, Scope, offset, scope};
 use trandb_sql_catalog::catalog::{Column, Identity, Table};
 use trandb_sql_expr::functions::CastKind;
-use trandb_sql_expr::plan::{AheadKind, Assignments, Expr, Kind, Plan};
+use trandb_sql_expr::plan::{Assignments, Expr, Kind, Plan, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Accessor, Assignment, Ident};
 use trandb_sql_types::types::Type;
@@ -176,7 +176,7 @@ impl Binder<'_> {
 
         let (ty, modifier) = (value.ty, value.modifier);
         let plan = Plan::Project { input: Box::new(query.plan), exprs: vec![value] };
-        let found = self.ahead(AheadKind::Scalar(plan), ty, modifier);
+        let found = self.subplan(SubplanKind::Scalar(plan), ty, modifier);
         Ok((places, Expr { kind: Kind::Coalesce(vec![found, nulls]), ty, modifier }))
     }
 }

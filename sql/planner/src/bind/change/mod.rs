@@ -12,8 +12,7 @@ mod rules;
 mod target;
 mod views;
 
-pub use rules::write_rules;
-pub use rules::{computed, default_value, of_row, rules};
+pub use rules::{computed, default_value, of_row, rules, write_rules};
 pub use views::{check_updatable, updatability, view_as_table};
 
 use super::select::refuse_aggregates;

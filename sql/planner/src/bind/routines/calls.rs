@@ -8,7 +8,7 @@ use trandb_sql_catalog::catalog::{Catalog, Routine, Volatility};
 use trandb_sql_expr::functions::overload::{Polymorphic, choose};
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::{CastKind, Environment, is_legacy_name, resolve};
-use trandb_sql_expr::plan::{AheadKind, Expr, Kind, RoutineCall, RowsCall, RowsSource};
+use trandb_sql_expr::plan::{Expr, Kind, RoutineCall, RowsCall, RowsSource, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
 use trandb_sql_types::types::Type;
@@ -25,7 +25,7 @@ fn undefined(kind: &str, call: &ast::Call, args: &[Expr]) -> SqlError {
 }
 
 pub fn is_stable_call(expr: &Expr) -> bool {
-    matches!(&expr.kind, Kind::Ahead(ahead) if matches!(&ahead.what, AheadKind::Routine(call) if call.routine.volatility == Volatility::Stable))
+    matches!(&expr.kind, Kind::Subplan(subplan) if matches!(&subplan.what, SubplanKind::Routine(call) if call.routine.volatility == Volatility::Stable))
 }
 
 fn may_be_built_in(call: &ast::Call, catalog: &Catalog) -> bool {
@@ -280,7 +280,7 @@ impl<'a> Binder<'a> {
         }
         let (ty, modifier) = bound.types.returns;
         if !bound.routine.returns_set {
-            return Ok(Some(self.ahead(AheadKind::Routine(bound), ty, modifier)));
+            return Ok(Some(self.subplan(SubplanKind::Routine(bound), ty, modifier)));
         }
         let args = std::mem::take(&mut bound.args);
         Ok(Some(Expr {

@@ -9,7 +9,7 @@ use crate::optimize::spatial::{JoinCondition, join_by_tree};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use trandb_sql_expr::plan::{Estimate, Expr, JoinKind, Lookup, Plan, SpatialPredicate};
-use trandb_sql_types::effort::{STEP, spend};
+use trandb_sql_types::budget::{STEP, spend};
 
 /// A predicate of the graph or of a relation, with its estimates.
 struct Edge<'a> {

@@ -8,7 +8,7 @@ use crate::optimize::predicate::{
 };
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan, returns_sets};
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Comparison;
 

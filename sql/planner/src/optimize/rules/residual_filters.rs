@@ -5,7 +5,7 @@ use crate::optimize::Context;
 use crate::optimize::access::index_predicate;
 use crate::optimize::restriction::{Keys, restrictions};
 use crate::optimize::search::search;
-use trandb_sql_catalog::store::is_exact;
+use trandb_sql_catalog::encoding::is_exact;
 use trandb_sql_expr::plan::{Expr, KeyValues, Plan, Scan};
 
 pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {

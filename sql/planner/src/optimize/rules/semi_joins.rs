@@ -7,7 +7,7 @@ use crate::optimize::estimate::rows_read_by_limit;
 use crate::optimize::predicate::{comparison, equality, nests, strip_casts, substitute};
 use crate::optimize::{Context, optimize};
 use trandb_sql_expr::plan::{
-    AheadKind, Expr, Join, JoinKind, Kind, Plan, SpatialPredicate, Test, pass_through,
+    Expr, Join, JoinKind, Kind, Plan, SpatialPredicate, SubplanKind, Test, pass_through,
 };
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Comparison;
@@ -61,15 +61,15 @@ pub(super) fn apply(plan: &mut Plan, context: Context<'_>) {
 
 /// The kind, right input and condition of the join that replaces a predicate on rows of this width.
 fn to_join(predicate: &Expr, width: usize, context: Context<'_>) -> Option<(JoinKind, Plan, Vec<Expr>)> {
-    let (kind, ahead) = match &predicate.kind {
-        Kind::Ahead(ahead) => (JoinKind::Semi, ahead),
-        Kind::Not(inner) if let Kind::Ahead(ahead) = &inner.kind => (JoinKind::Anti, ahead),
+    let (kind, subplan) = match &predicate.kind {
+        Kind::Subplan(subplan) => (JoinKind::Semi, subplan),
+        Kind::Not(inner) if let Kind::Subplan(subplan) = &inner.kind => (JoinKind::Anti, subplan),
         _ => return None,
     };
-    let (plan, tested) = match &ahead.what {
-        AheadKind::Exists(plan) if is_correlated(plan) => (without_output(plan), &[][..]),
+    let (plan, tested) = match &subplan.what {
+        SubplanKind::Exists(plan) if is_correlated(plan) => (without_output(plan), &[][..]),
         // The recheck of a changed row must find the rows that the subquery has cached.
-        AheadKind::Quantified { left, plan, test: Test::Compare(Comparison::Equal), all: false }
+        SubplanKind::Quantified { left, plan, test: Test::Compare(Comparison::Equal), all: false }
             if kind == JoinKind::Semi && (!context.is_rechecked || is_correlated(plan)) =>
         {
             (plan, &left[..])

@@ -19,7 +19,7 @@ use trandb_cluster::txn::{
 };
 use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, Timestamp, TxnId};
-use trandb_sql::kv::Store;
+use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{
     Begin, CATALOG, Isolation, Lease, Lock, LockMode, Once, Page, Put, Range, Reading, Values,
 };
@@ -120,7 +120,10 @@ impl Transaction {
             TxnOp::Writes(writes) => writes.iter().any(|write| write.condition != Condition::Any),
             _ => true,
         };
-        if goes_by_snapshot && self.snapshots.get() == StatementSnapshot::Pending && !self.sees_one_moment() {
+        if goes_by_snapshot
+            && self.snapshots.get() == StatementSnapshot::Pending
+            && !self.has_single_snapshot()
+        {
             if self.snapshots.is_current_in_use() {
                 Box::pin(self.pin_snapshot(txn)).await?;
             }
@@ -213,7 +216,7 @@ impl Transaction {
             count += page.entries.len();
             newest = page.entries.iter().map(|entry| entry.version).fold(newest, Ord::max);
             next = page_of(page).next;
-            self.stay().await;
+            self.keep_alive().await;
         }
         Ok((count, newest))
     }

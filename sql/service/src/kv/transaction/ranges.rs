@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_cluster::txn::TxnOp;
 use trandb_sql::Result;
-use trandb_sql::kv::Store;
+use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{Isolation, Page, Range, Reading};
 
 /// Fewer ranges do not repay a list of the written keys.
@@ -40,7 +40,7 @@ impl Transaction {
             let has_writes = self.keyspaces.contains_key(&range.keyspace)
                 && written.get(&range.keyspace).is_none_or(|keys| overlaps(&range, keys));
             if is_validated || has_writes || range.how != Reading::Snapshot {
-                trandb_sql::effort::spend(REQUEST_EFFORT)?;
+                trandb_sql::budget::spend(REQUEST_EFFORT)?;
                 let limit = if bytes > NODE_BYTES_MAX { 1 } else { range.limit };
                 let page = self.scan(Range { limit, ..range }).await?;
                 bytes += bytes_of(&page);

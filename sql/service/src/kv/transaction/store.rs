@@ -1,4 +1,4 @@
-//! Translates the operations of [`Store`] to requests.
+//! Translates the operations of [`KvTransaction`] to requests.
 
 use super::{
     Transaction, catalog_lease, condition, lease_end, lock_op, named, reverse_page_of, scan_of, upto, values,
@@ -13,7 +13,7 @@ use trandb_cluster::ErrorCode;
 use trandb_cluster::command::{Write, WriteOutcome};
 use trandb_cluster::txn::{SqlOp, TxnOp, TxnRequest, TxnResponse};
 use trandb_cluster::wire::ScanRequest;
-use trandb_sql::kv::Store;
+use trandb_sql::kv::KvTransaction;
 use trandb_sql::pushdown::{Answers, Fragment};
 use trandb_sql::store::{Amendment, Isolation, Lease, Lock, Page, Put, Range, Reading, Snapshot, Values};
 use trandb_sql::{Result, SqlError, state};
@@ -24,19 +24,19 @@ const COMMIT_MAX_EACH: Duration = Duration::from_micros(100);
 /// A range with fewer keys is not pushed down.
 const PROBE_KEYS: usize = 256;
 
-impl Store for Transaction {
+impl KvTransaction for Transaction {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         self.snapshots.begin_statement();
         Box::pin(std::future::ready(Ok(())))
     }
 
-    fn sees_one_moment(&self) -> bool {
-        self.begin.read_only || self.begin.isolation.sees_one_moment()
+    fn has_single_snapshot(&self) -> bool {
+        self.begin.read_only || self.begin.isolation.has_single_snapshot()
     }
 
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
         Box::pin(async move {
-            if !self.sees_one_moment() {
+            if !self.has_single_snapshot() {
                 return self.source.fresh_timestamp().await.map(|now| Snapshot(now.0));
             }
             if self.txn.is_none() {
@@ -191,7 +191,7 @@ impl Store for Transaction {
         })
     }
 
-    fn stay(&mut self) -> BoxFuture<'_, ()> {
+    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if self.txn.is_some() {
                 // An empty write leaves a running statement's snapshot as it is. If the transaction has ended, the next request tells.
@@ -209,7 +209,7 @@ impl Store for Transaction {
         })
     }
 
-    fn write_alone(&mut self, put: Put) -> BoxFuture<'_, Result<Option<bool>>> {
+    fn write_autocommit(&mut self, put: Put) -> BoxFuture<'_, Result<Option<bool>>> {
         Box::pin(async move {
             if self.txn.is_some() || self.begin.read_only {
                 return Ok(None);
@@ -217,7 +217,7 @@ impl Store for Transaction {
             let Put { keyspace, key, value, is_new } = put;
             let write = self.source.one(&keyspace, key, value, condition(is_new))?;
             let before = self.lease.as_ref().map(|lease| lease_end(lease.verified_at));
-            match self.source.write_alone(Write { unless_locked: is_new, before, ..write }).await {
+            match self.source.write_autocommit(Write { unless_locked: is_new, before, ..write }).await {
                 Ok(WriteOutcome::Done { .. }) => Ok(Some(true)),
                 Ok(WriteOutcome::ConditionFailed { .. }) => Ok(Some(false)),
                 Ok(other) => Err(unexpected(other)),

@@ -17,10 +17,9 @@ mod unit;
 
 pub use abbreviations::{all_abbreviations, zone_named};
 pub use calendar::{
-    DAYS_TO_2000, HOUR, JULIAN_2000, MINUTE, SECOND, checked_date, checked_timestamp, civil_from_days,
-    days_of_month, iso_week, rounded_micros, weekday,
+    DAYS_TO_2000, DateParts, HOUR, JULIAN_2000, MINUTE, SECOND, checked_date, checked_timestamp,
+    civil_from_days, date_of, days_from_civil, days_of_month, iso_week, rounded_micros, weekday,
 };
-pub use calendar::{DateParts, date_of, days_from_civil};
 pub(crate) use input::{parse_date, parse_time, parse_timestamp};
 pub use output::timestamp_text;
 pub(crate) use output::{date_text, seconds_text, styled_date, styled_timestamp, time_text};

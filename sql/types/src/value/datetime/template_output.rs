@@ -4,7 +4,7 @@ use super::calendar::{
     HOUR, JULIAN_2000, MINUTE, MONTHS, SECOND, WEEKDAYS, civil_from_days, days_from_civil, iso_week, weekday,
 };
 use super::template::{Item, Pattern, ROMAN, Template};
-use crate::effort::reserve;
+use crate::budget::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::value::DAY;
 use crate::value::zone::Zone;

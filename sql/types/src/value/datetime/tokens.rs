@@ -51,7 +51,7 @@ impl Invalid {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Token<'a> {
+pub(crate) enum Token<'a> {
     /// Digits, perhaps with a decimal point.
     Number(&'a str),
     /// Digits with colons.
@@ -144,7 +144,7 @@ fn alphabetic(text: &str) -> Token<'_> {
 }
 
 /// Splits a text in lower case.
-pub fn tokens(text: &str) -> Decoded<Vec<Token<'_>>> {
+pub(crate) fn tokens(text: &str) -> Decoded<Vec<Token<'_>>> {
     let (mut all, mut rest) = (Vec::new(), text);
     while let Some(first) = rest.bytes().next() {
         let token = match first {

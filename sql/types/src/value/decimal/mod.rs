@@ -61,6 +61,7 @@ fn divide_rounding(dividend: i128, divisor: i128) -> i128 {
 }
 
 impl From<Long> for Decimal {
+    #[inline]
     fn from(long: Long) -> Self {
         match long.digits.to_i64() {
             Some(digits) => Self(Form::Short(digits, long.scale)),
@@ -71,27 +72,32 @@ impl From<Long> for Decimal {
 
 impl Decimal {
     /// A number of these digits, as many of which as `scale` says stand behind the point.
+    #[inline]
     pub fn new(digits: i64, scale: u32) -> Self {
         Self(Form::Short(digits, scale))
     }
 
     /// Its digits, as if there were no point, if they fit.
+    #[inline]
     pub fn digits(&self) -> Option<i64> {
         if let Form::Short(digits, _) = self.0 { Some(digits) } else { None }
     }
 
     /// The same in as few bytes as they need, the last ones first.
+    #[inline]
     pub fn to_bytes(&self) -> Vec<u8> {
         self.special().map_or_else(|| self.long().digits.to_signed_bytes_le(), Special::to_bytes)
     }
 
     /// A number of digits as [`Self::to_bytes`] writes them.
+    #[inline]
     pub fn from_bytes(digits: &[u8], scale: u32) -> Self {
         Special::from_bytes(digits)
             .unwrap_or_else(|| Long::new(BigInt::from_signed_bytes_le(digits), scale).into())
     }
 
     /// The same as [`Self::new`] for more digits.
+    #[inline]
     pub fn wide(digits: i128, scale: u32) -> Self {
         match i64::try_from(digits) {
             Ok(digits) => Self::new(digits, scale),
@@ -109,11 +115,13 @@ impl Decimal {
     }
 
     /// About how many bytes it takes beside its own.
+    #[inline]
     pub fn weight(&self) -> usize {
         if let Form::Long(long) = &self.0 { 64 + long.weight() } else { 0 }
     }
 
     /// How many digits stand behind the point.
+    #[inline]
     pub fn scale(&self) -> u32 {
         match &self.0 {
             Form::Short(_, scale) => *scale,
@@ -123,11 +131,13 @@ impl Decimal {
     }
 
     /// Whether it is zero.
+    #[inline]
     pub fn is_zero(&self) -> bool {
         matches!(self.0, Form::Short(0, _))
     }
 
     /// -1, 0 or 1. NaN sorts last, so it counts as positive.
+    #[inline]
     pub fn signum(&self) -> i64 {
         match &self.0 {
             Form::Short(digits, _) => digits.signum(),
@@ -139,6 +149,7 @@ impl Decimal {
 
     /// The same with that many digits behind the point; where they are fewer, rounded.
     #[must_use]
+    #[inline]
     pub fn with_scale(&self, scale: u32) -> Self {
         if let Form::Short(digits, own) = self.0
             && let Some(power) = power(scale.abs_diff(own))
@@ -154,6 +165,7 @@ impl Decimal {
 
     /// Rounded to that many digits behind the point, or before it where that is negative.
     #[must_use]
+    #[inline]
     pub fn round(&self, scale: i64) -> Self {
         match u32::try_from(scale) {
             Ok(scale) => self.with_scale(scale.min(SCALE_MAX)),
@@ -163,24 +175,28 @@ impl Decimal {
 
     /// Without the digits that are further behind the point.
     #[must_use]
+    #[inline]
     pub fn truncate(&self, scale: u32) -> Self {
         self.map_finite(|long| long.truncate(scale))
     }
 
     /// The largest whole number that is not above it.
     #[must_use]
+    #[inline]
     pub fn floor(&self) -> Self {
         self.map_finite(Long::floor)
     }
 
     /// The smallest whole number that is not below it.
     #[must_use]
+    #[inline]
     pub fn ceil(&self) -> Self {
         self.map_finite(Long::ceil)
     }
 
     /// The same on the other side of zero.
     #[must_use]
+    #[inline]
     pub fn negate(&self) -> Self {
         match self.0 {
             Form::Short(digits, scale) => Self::wide(-i128::from(digits), scale),
@@ -191,6 +207,7 @@ impl Decimal {
 
     /// Without its sign.
     #[must_use]
+    #[inline]
     pub fn abs(&self) -> Self {
         if self.signum() < 0 { self.negate() } else { self.clone() }
     }
@@ -211,6 +228,7 @@ impl Decimal {
 
     /// The sum.
     #[must_use]
+    #[inline]
     pub fn add(&self, other: &Self) -> Self {
         match self.aligned(other) {
             Some((left, right, scale)) => Self::wide(left + right, scale),
@@ -221,6 +239,7 @@ impl Decimal {
 
     /// The difference.
     #[must_use]
+    #[inline]
     pub fn subtract(&self, other: &Self) -> Self {
         match self.aligned(other) {
             Some((left, right, scale)) => Self::wide(left - right, scale),
@@ -231,6 +250,7 @@ impl Decimal {
 
     /// The product.
     #[must_use]
+    #[inline]
     pub fn multiply(&self, other: &Self) -> Self {
         match (&self.0, &other.0) {
             (&Form::Short(left, left_scale), &Form::Short(right, right_scale))
@@ -279,6 +299,7 @@ impl Decimal {
     ///
     /// # Errors
     /// `22012`.
+    #[inline]
     pub fn remainder(&self, other: &Self) -> Result<Self> {
         match self.aligned(other) {
             Some((left, right, scale)) if right != 0 => Ok(Self::wide(left % right, scale)),
@@ -289,11 +310,13 @@ impl Decimal {
     }
 
     /// Its square root, with as many digits as PostgreSQL gives it. None if it is negative.
+    #[inline]
     pub fn square_root(&self) -> Option<Self> {
         self.square_root_to(transcendental::result_scale(2 * self.first_group().0 + 1, self.scale()))
     }
 
     /// The same with that many digits behind the point.
+    #[inline]
     pub fn square_root_to(&self, scale: u32) -> Option<Self> {
         if !self.is_finite() {
             return (self.signum() > 0).then(|| self.clone());
@@ -302,6 +325,7 @@ impl Decimal {
     }
 
     /// The nearest floating-point number.
+    #[inline]
     pub fn to_f64(&self) -> f64 {
         match self.0 {
             // Both are exact, so the quotient is rounded once.
@@ -313,6 +337,7 @@ impl Decimal {
     }
 
     /// The number that is written with that many digits.
+    #[inline]
     pub fn from_f64(number: f64, digits: usize) -> Option<Self> {
         if !number.is_finite() {
             return Some(Self::of_limit(number));
@@ -321,6 +346,7 @@ impl Decimal {
     }
 
     /// Rounded to a whole number that fits.
+    #[inline]
     pub fn to_i64(&self) -> Option<i64> {
         self.with_scale(0).digits()
     }
@@ -329,6 +355,7 @@ impl Decimal {
     ///
     /// # Errors
     /// `22003`.
+    #[inline]
     pub fn fit(&self, precision: u32, scale: i32) -> Result<Self> {
         if let Ok(scale) = u32::try_from(scale)
             && let Form::Short(digits, _) = self.with_scale(scale).0
@@ -346,6 +373,7 @@ impl Decimal {
     ///
     /// # Errors
     /// `22003`.
+    #[inline]
     pub fn checked(self) -> Result<Self> {
         match self.0 {
             Form::Short(..) | Form::Special(_) => Ok(self),
@@ -374,6 +402,7 @@ impl Decimal {
 }
 
 impl From<i64> for Decimal {
+    #[inline]
     fn from(number: i64) -> Self {
         Self::new(number, 0)
     }
@@ -386,6 +415,7 @@ impl PartialOrd for Decimal {
 }
 
 impl Ord for Decimal {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match self.aligned(other) {
             Some((left, right, _)) => left.cmp(&right),

@@ -4,7 +4,7 @@
 
 use super::Decimal;
 use super::long::{Long, QUOTIENT_DIGITS_MIN, QUOTIENT_SCALE_MAX, divide_rounding, overflow, power_of_ten};
-use crate::effort::spend;
+use crate::budget::spend;
 use crate::error::{Result, SqlError, state};
 use num_bigint::BigInt;
 use num_traits::{One, Pow, Signed, Zero};

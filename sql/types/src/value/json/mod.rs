@@ -5,7 +5,7 @@ mod parser;
 pub use parser::JsonParts;
 
 use super::Decimal;
-use crate::effort::{STEP, spend};
+use crate::budget::{STEP, spend};
 use crate::error::{Result, SqlError, state};
 use std::cmp::Ordering;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! Parses JSON text in one pass. Rows store `jsonb` as text, so every read of a document comes through here.
 
 use super::{DEPTH_MAX, Json, too_deep};
-use crate::effort::spend;
+use crate::budget::spend;
 use crate::error::{Result, SqlError, state};
 use crate::value::Decimal;
 

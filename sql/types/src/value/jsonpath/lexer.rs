@@ -1,7 +1,7 @@
 //! Splits a JSON path into tokens.
 
 use super::syntax_error;
-use crate::effort::reserve;
+use crate::budget::reserve;
 use crate::error::{Result, SqlError, state};
 use crate::value::Decimal;
 

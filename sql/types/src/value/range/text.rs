@@ -1,7 +1,7 @@
 //! The text formats of ranges and multiranges.
 
 use super::{Cut, Range, union};
-use crate::effort::{STEP, spend};
+use crate::budget::{STEP, spend};
 use crate::error::{Result, SqlError, state};
 use crate::types::{RangeType, Type};
 use crate::value::record::{quoted, take_field};

@@ -20,10 +20,12 @@ pub struct Bounds {
 }
 
 impl Bounds {
+    #[inline]
     pub fn of_point(x: f64, y: f64) -> Self {
         Self { min_x: x, min_y: y, max_x: x, max_y: y }
     }
 
+    #[inline]
     pub fn union(self, other: Self) -> Self {
         Self {
             min_x: self.min_x.min(other.min_x),
@@ -33,6 +35,7 @@ impl Bounds {
         }
     }
 
+    #[inline]
     pub fn intersects(self, other: Self) -> bool {
         self.min_x <= other.max_x
             && other.min_x <= self.max_x
@@ -40,6 +43,7 @@ impl Bounds {
             && other.min_y <= self.max_y
     }
 
+    #[inline]
     pub fn contains(self, other: Self) -> bool {
         self.min_x <= other.min_x
             && other.max_x <= self.max_x
@@ -115,6 +119,7 @@ impl Box3d {
     }
 
     /// None if the geometry is empty.
+    #[inline]
     pub fn around(geometry: &Geometry) -> Option<Self> {
         let mut found = None;
         geometry.shape().for_each(&mut |&vertex| {
@@ -172,6 +177,7 @@ impl Box3d {
 }
 
 impl From<Box2d> for Box3d {
+    #[inline]
     fn from(flat: Box2d) -> Self {
         let [min, max] = flat.bounds.corners();
         Self { min, max, srid: 0 }
@@ -179,6 +185,7 @@ impl From<Box2d> for Box3d {
 }
 
 impl From<Box3d> for Box2d {
+    #[inline]
     fn from(Box3d { min, max, .. }: Box3d) -> Self {
         Self { bounds: Bounds { min_x: min.x, min_y: min.y, max_x: max.x, max_y: max.y } }
     }
@@ -206,6 +213,7 @@ impl Scalar for Box3d {
         read().ok_or_else(|| binary::invalid(Self::TYPE))
     }
 
+    #[inline]
     fn write_binary(&self, out: &mut Vec<u8>) {
         out.push(FORMAT_VERSION);
         out.extend(self.min.ordinates(true).chain(self.max.ordinates(true)).flat_map(f64::to_be_bytes));
@@ -213,6 +221,7 @@ impl Scalar for Box3d {
     }
 
     /// Boxes have no order in SQL.
+    #[inline]
     fn write_key(&self, out: &mut Vec<u8>) {
         self.write_binary(out);
     }
@@ -233,10 +242,12 @@ impl Scalar for Box2d {
         Box3d::read_binary(bytes).map(Self::from).map_err(|_| binary::invalid(Self::TYPE))
     }
 
+    #[inline]
     fn write_binary(&self, out: &mut Vec<u8>) {
         Box3d::from(*self).write_binary(out);
     }
 
+    #[inline]
     fn write_key(&self, out: &mut Vec<u8>) {
         self.write_binary(out);
     }

@@ -3,7 +3,7 @@
 use super::number::{POSITION_TEXT_BYTES, write_position};
 use super::shape::check_depth;
 use super::{Box3d, Geometry, Kind, Position, Shape, reference_system, spatial_error};
-use crate::effort::reserve;
+use crate::budget::reserve;
 use crate::error::{Result, SqlError};
 use crate::types::spatial::WGS84;
 use crate::value::{Json, JsonParts};

@@ -2,7 +2,7 @@
 
 use super::shape::check_depth;
 use super::{Geometry, Kind, Position, Shape, spatial_error};
-use crate::effort::reserve;
+use crate::budget::reserve;
 use crate::error::{Result, SqlError};
 use crate::types::spatial::{checked_srid, measures_unsupported};
 use crate::value::bytes;

@@ -3,7 +3,7 @@
 use super::number::{POSITION_TEXT_BYTES, write_position};
 use super::shape::check_depth;
 use super::{Geometry, Kind, Position, Shape, spatial_error};
-use crate::effort::reserve;
+use crate::budget::reserve;
 use crate::error::{Result, SqlError};
 use crate::types::spatial::{checked_srid, measures_unsupported, split_dimensions};
 

@@ -4,7 +4,7 @@ use super::literal::LEXEME_BYTES_MAX;
 use super::parser::{Kind, Token, tokens};
 use super::trigram::lower;
 use super::vector::{Position, TsVector, VectorBuilder};
-use crate::effort::{STEP, spend};
+use crate::budget::{STEP, spend};
 use crate::error::{Result, SqlError, state};
 use frostem::{Algorithm, Stemmer};
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,7 @@ use super::matching::Hit;
 use super::parser::{Kind, Token, tokens};
 use super::query::{Query, Term, TsQuery};
 use super::vector::Position;
-use crate::effort::{STEP, spend};
+use crate::budget::{STEP, spend};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use crate::value::{from_text, size};

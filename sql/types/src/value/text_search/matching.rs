@@ -2,7 +2,7 @@
 
 use super::query::{Operator, Query, Term, TsQuery};
 use super::vector::{Lexeme, Position, TsVector};
-use crate::effort::{STEP, spend};
+use crate::budget::{STEP, spend};
 use crate::error::Result;
 use crate::value::Scalar;
 

@@ -1,6 +1,6 @@
 //! Splits a text into tokens, like PostgreSQL's default parser. A hyphenated word or a URL is followed by its parts.
 
-use crate::effort::{reserve, spend};
+use crate::budget::{reserve, spend};
 use crate::error::Result;
 use regex::Regex;
 use std::sync::LazyLock;

@@ -3,7 +3,7 @@
 use super::matching::{Document, Hit};
 use super::query::{Operator, Query, Term};
 use super::vector::{Lexeme, POSITION_MAX, Position, TsVector};
-use crate::effort::{STEP, reserve, spend};
+use crate::budget::{STEP, reserve, spend};
 use crate::error::Result;
 
 /// The sum of 1/n², which bounds the score of a repeated word.

@@ -1,7 +1,7 @@
 //! `ts_rewrite`: replaces a part of a query. The order of the operands of `&` and `|` does not matter.
 
 use super::query::{Operator, Query, Term, TsQuery, check_nodes};
-use crate::effort::{STEP, spend};
+use crate::budget::{STEP, spend};
 use crate::error::Result;
 
 impl Query {

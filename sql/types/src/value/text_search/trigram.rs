@@ -1,7 +1,7 @@
 //! Trigrams as `pg_trgm` defines them: those of each word in lower case, with two spaces before it and one after.
 
 use super::parser::is_word_character;
-use crate::effort::{STEP, reserve, spend};
+use crate::budget::{STEP, reserve, spend};
 use crate::error::Result;
 use std::collections::BTreeMap;
 

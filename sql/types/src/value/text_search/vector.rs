@@ -3,7 +3,7 @@
 use super::literal::{
     LEXEME_BYTES_MAX, check_lexeme, eat, take_bytes, take_lexeme, take_number, take_terminated, write_lexeme,
 };
-use crate::effort::{STEP, reserve};
+use crate::budget::{STEP, reserve};
 use crate::error::{Result, SqlError, state};
 use crate::types::Type;
 use crate::value::Scalar;

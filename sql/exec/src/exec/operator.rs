@@ -24,7 +24,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
 
 /// A plan that has begun to run.
-pub struct Running<'p> {
+pub struct Operator<'p> {
     /// Where its plan is.
     place: usize,
     has_begun: bool,
@@ -50,7 +50,7 @@ enum State<'p> {
     System(SystemScan<'p>),
     Scan(Box<ScanState<'p>>),
     Compressed(Box<CompressedScan<'p>>),
-    Filter(Box<Running<'p>>, &'p Expr),
+    Filter(Box<Operator<'p>>, &'p Expr),
     Project(Box<Project<'p>>),
     Join(Box<JoinState<'p>>),
     Groups(Box<Groups<'p>>),
@@ -60,17 +60,17 @@ enum State<'p> {
     Set(Box<Set<'p>>),
     Lock(Box<Locking<'p>>),
     /// Hands the rows of its input on one at a time.
-    Singly(Box<Running<'p>>, std::vec::IntoIter<Row>),
+    Singly(Box<Operator<'p>>, std::vec::IntoIter<Row>),
     /// The plan whose rows come next, and the one behind it.
-    Append(Box<Running<'p>>, Option<&'p Plan>),
+    Append(Box<Operator<'p>>, Option<&'p Plan>),
     Limit {
-        input: Box<Running<'p>>,
+        input: Box<Operator<'p>>,
         plan: (&'p Option<Expr>, &'p Option<Expr>),
         left: Option<(usize, usize)>,
     },
 }
 
-impl<'p> Running<'p> {
+impl<'p> Operator<'p> {
     /// Begins a plan within these rows.
     pub fn new(plan: &'p Plan, outer: Outer) -> Self {
         let input = |plan: &'p Plan| Box::new(Self::new(plan, outer.clone()));
@@ -261,7 +261,7 @@ impl<'p> Running<'p> {
                     }
                     State::Append(input, next) => match (input.next(exec).await?, next.take()) {
                         (None, Some(second)) => {
-                            **input = Running::new(second, self.outer.clone());
+                            **input = Operator::new(second, self.outer.clone());
                             continue;
                         }
                         (rows, second) => {
@@ -339,7 +339,7 @@ impl<'p> Running<'p> {
                     exec.forget_subqueries(input);
                 }
                 exec.name_rows_of(*id, rows, outer).await?;
-                return Ok(Running::new(input, outer.clone()).state);
+                return Ok(Operator::new(input, outer.clone()).state);
             }
             Plan::Named { id, .. } => {
                 return match exec.named.get(id).cloned() {

@@ -1,4 +1,4 @@
-//! A door: the actor above one listener and the sessions that came in through it.
+//! A listener: the actor above one listener and the sessions that came in through it.
 //!
 //! ```text
 //! listener ── accept task ── Accepted ──▶ Door ── spawns, supervises ──▶ Session ── owns ──▶ pump task
@@ -31,9 +31,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Connections over the limit that are being told so; beyond it they are closed without a word.
 const REFUSALS_MAX: usize = 64;
 
-/// What is spoken through a door.
+/// What is spoken through a listener.
 pub(crate) trait Protocol: Send + Sync + 'static {
-    /// The door's name in logs and metrics.
+    /// The listener's name in logs and metrics.
     fn name(&self) -> &'static str;
     /// Serves one connection to its end, as the pump of `actor`.
     fn serve(&self, connection: Connection, actor: ActorRef<SessionMessage>) -> BoxFuture<'static, Closed>;
@@ -42,10 +42,10 @@ pub(crate) trait Protocol: Send + Sync + 'static {
 }
 
 /// See the module.
-pub(crate) struct Door;
+pub(crate) struct ListenerActor;
 
-/// What a door is told.
-pub(crate) enum DoorMessage {
+/// What a listener is told.
+pub(crate) enum ListenerMessage {
     /// By the accept task: a connection within the limit.
     Accepted { client: Accepted, slot: Slot },
     /// By the accept task: the node stops.
@@ -54,10 +54,10 @@ pub(crate) enum DoorMessage {
     DrainExpired,
 }
 
-impl ractor::Message for DoorMessage {}
+impl ractor::Message for ListenerMessage {}
 
-/// What a door starts with.
-pub(crate) struct DoorArguments {
+/// What a listener starts with.
+pub(crate) struct ListenerArguments {
     pub(crate) listener: Box<dyn Listener>,
     pub(crate) protocol: Arc<dyn Protocol>,
     pub(crate) connections_max: usize,
@@ -65,7 +65,7 @@ pub(crate) struct DoorArguments {
     pub(crate) shutdown: CancellationToken,
 }
 
-pub(crate) struct DoorState {
+pub(crate) struct ListenerState {
     protocol: Arc<dyn Protocol>,
     slots: Arc<Slots>,
     drain: Duration,
@@ -73,23 +73,23 @@ pub(crate) struct DoorState {
     accept: JoinHandle<()>,
 }
 
-impl Drop for DoorState {
+impl Drop for ListenerState {
     fn drop(&mut self) {
         self.accept.abort();
     }
 }
 
-impl Actor for Door {
-    type Msg = DoorMessage;
-    type State = DoorState;
-    type Arguments = DoorArguments;
+impl Actor for ListenerActor {
+    type Msg = ListenerMessage;
+    type State = ListenerState;
+    type Arguments = ListenerArguments;
 
     async fn pre_start(
         &self,
-        myself: ActorRef<DoorMessage>,
-        arguments: DoorArguments,
-    ) -> Result<DoorState, ActorProcessingErr> {
-        let DoorArguments { listener, protocol, connections_max, drain_ms, shutdown } = arguments;
+        myself: ActorRef<ListenerMessage>,
+        arguments: ListenerArguments,
+    ) -> Result<ListenerState, ActorProcessingErr> {
+        let ListenerArguments { listener, protocol, connections_max, drain_ms, shutdown } = arguments;
         // Where descriptors are short, clients of one protocol must not lock out health probes and operators.
         let of_all = descriptors::connections_max();
         let connections_max = connections_max.min(of_all - (of_all / 8).min(64));
@@ -97,39 +97,39 @@ impl Actor for Door {
             Slots::new(connections_max, metrics::gauge!("trandb_connections", "door" => protocol.name()));
         let accept =
             tokio::spawn(accept(listener, myself, Arc::clone(&protocol), Arc::clone(&slots), shutdown));
-        Ok(DoorState { protocol, slots, drain: Duration::from_millis(drain_ms), draining: false, accept })
+        Ok(ListenerState { protocol, slots, drain: Duration::from_millis(drain_ms), draining: false, accept })
     }
 
     async fn handle(
         &self,
-        myself: ActorRef<DoorMessage>,
-        message: DoorMessage,
-        state: &mut DoorState,
+        myself: ActorRef<ListenerMessage>,
+        message: ListenerMessage,
+        state: &mut ListenerState,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            DoorMessage::Accepted { client: (stream, peer, certified), slot } => {
+            ListenerMessage::Accepted { client: (stream, peer, certified), slot } => {
                 let (close, closed) = oneshot::channel();
                 let connection = Connection { stream, from: peer.ip(), certified, close: closed, slot };
                 let protocol = state.protocol.clone();
                 let pump = Box::new(move |actor| protocol.serve(connection, actor));
                 let arguments =
-                    SessionArguments { pump, close, door: state.protocol.name(), peer: peer.to_string() };
+                    SessionArguments { pump, close, protocol: state.protocol.name(), peer: peer.to_string() };
                 // A session has no way to fail its start; were it so, its connection ends here and others go on.
                 if let Err(error) = Actor::spawn_linked(None, Session, arguments, myself.get_cell()).await {
                     tracing::error!(door = state.protocol.name(), %error, "session did not start");
                 }
             }
-            DoorMessage::Drain => {
+            ListenerMessage::Drain => {
                 state.draining = true;
                 for session in myself.get_cell().get_children() {
                     // One that has just ended needs no telling.
                     let _ = session
                         .send_message(SessionMessage::Close(Error::unavailable("the node is stopping")));
                 }
-                myself.send_after(state.drain, || DoorMessage::DrainExpired);
+                myself.send_after(state.drain, || ListenerMessage::DrainExpired);
                 stop_if_drained(&myself, state);
             }
-            DoorMessage::DrainExpired => {
+            ListenerMessage::DrainExpired => {
                 tracing::warn!(
                     door = state.protocol.name(),
                     connections = state.slots.used(),
@@ -143,9 +143,9 @@ impl Actor for Door {
 
     async fn handle_supervisor_evt(
         &self,
-        myself: ActorRef<DoorMessage>,
+        myself: ActorRef<ListenerMessage>,
         event: SupervisionEvent,
-        state: &mut DoorState,
+        state: &mut ListenerState,
     ) -> Result<(), ActorProcessingErr> {
         match event {
             SupervisionEvent::ActorFailed(_, reason) => {
@@ -160,7 +160,7 @@ impl Actor for Door {
 }
 
 /// A pump gives its place back before its session ends, so the last session's end finds none taken.
-fn stop_if_drained(myself: &ActorRef<DoorMessage>, state: &DoorState) {
+fn stop_if_drained(myself: &ActorRef<ListenerMessage>, state: &ListenerState) {
     if state.draining && state.slots.used() == 0 {
         myself.stop(None);
     }
@@ -169,7 +169,7 @@ fn stop_if_drained(myself: &ActorRef<DoorMessage>, state: &DoorState) {
 /// Accepts until the node stops; the listener closes with it.
 async fn accept(
     listener: Box<dyn Listener>,
-    door: ActorRef<DoorMessage>,
+    actor: ActorRef<ListenerMessage>,
     protocol: Arc<dyn Protocol>,
     slots: Arc<Slots>,
     shutdown: CancellationToken,
@@ -184,7 +184,7 @@ async fn accept(
         match accepted {
             Ok(client) => match slots.take() {
                 Some(slot) => {
-                    if door.cast(DoorMessage::Accepted { client, slot }).is_err() {
+                    if actor.cast(ListenerMessage::Accepted { client, slot }).is_err() {
                         return;
                     }
                 }
@@ -202,9 +202,9 @@ async fn accept(
             }
         }
     }
-    // Closed before the door is told, so that nobody comes in behind it.
+    // Closed before the listener is told, so that nobody comes in behind it.
     drop(listener);
-    let _ = door.cast(DoorMessage::Drain);
+    let _ = actor.cast(ListenerMessage::Drain);
 }
 
 /// Turns a connection over the limit away.
@@ -231,21 +231,21 @@ fn refuse(
     }
 }
 
-/// Runs a door until `shutdown` and the drain after it. Dropping the future cuts everything off at once.
-pub(crate) async fn run(arguments: DoorArguments) {
-    struct StopOnDrop(ActorRef<DoorMessage>);
+/// Runs a listener until `shutdown` and the drain after it. Dropping the future cuts everything off at once.
+pub(crate) async fn run(arguments: ListenerArguments) {
+    struct StopOnDrop(ActorRef<ListenerMessage>);
     impl Drop for StopOnDrop {
         fn drop(&mut self) {
             self.0.stop(None);
         }
     }
     let name = arguments.protocol.name();
-    match Actor::spawn(None, Door, arguments).await {
-        Ok((door, ended)) => {
+    match Actor::spawn(None, ListenerActor, arguments).await {
+        Ok((actor, ended)) => {
             #[cfg(debug_assertions)]
-            listeners().insert(name, door.get_cell());
-            let _stop = StopOnDrop(door);
-            // It is an error only when the actor's task was cancelled, which ends the door as well.
+            listeners().insert(name, actor.get_cell());
+            let _stop = StopOnDrop(actor);
+            // It is an error only when the actor's task was cancelled, which ends the listener as well.
             let _ = ended.await;
         }
         Err(error) => tracing::error!(door = name, %error, "door did not start"),

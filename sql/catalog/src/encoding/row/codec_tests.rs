@@ -1,6 +1,6 @@
 //! Fuzzes the input formats, and checks that all encodings of a value agree.
 
-use crate::store::{Cell, KeyBuilder, Part, decode_key, decode_row, encode_row};
+use crate::encoding::{Cell, KeyBuilder, Part, decode_key, decode_row, encode_row};
 use bytes::Bytes;
 use trandb_sql_types::types::{Attribute, Modifier, RangeType, Type, TypeIdentity};
 use trandb_sql_types::value::{Value, compare, from_binary, from_text, pack, to_binary, to_text, unpack};

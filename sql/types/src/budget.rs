@@ -103,6 +103,7 @@ pub fn reserve(bytes: usize) -> Result<()> {
 ///
 /// # Errors
 /// Those of [`Watch::check`].
+#[inline]
 pub fn check_refused() -> Result<()> {
     spend(0)
 }
@@ -138,10 +139,12 @@ fn ask_watch(spent: u64, bytes: usize) -> Result<()> {
 pub struct Allowance(u64);
 
 impl Allowance {
+    #[inline]
     pub fn of(units: usize) -> Self {
         Self(COUNT.get().0.saturating_add(units as u64))
     }
 
+    #[inline]
     pub fn is_left(self) -> bool {
         COUNT.get().0 <= self.0
     }

@@ -8,7 +8,7 @@ use crate::functions::{Function, LikePattern};
 use crate::plan::{Expr, Kind, Test};
 use std::iter::zip;
 use std::rc::Rc;
-use trandb_sql_types::effort::{Allowance, TURN, spend};
+use trandb_sql_types::budget::{Allowance, TURN, spend};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, DAY, Value, bounds};
 

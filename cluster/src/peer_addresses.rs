@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// What a node was told of where others are.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Whereabouts {
+pub struct PeerAddresses {
     /// By another node: the peer address, and the epoch of the map that has it, or an earlier one. It counts for as long as the
     /// state is older than that, or does not know the member at all.
     told: BTreeMap<NodeId, (Epoch, String)>,
@@ -18,7 +18,7 @@ pub struct Whereabouts {
     moved: BTreeMap<NodeId, (String, String)>,
 }
 
-impl Whereabouts {
+impl PeerAddresses {
     /// Of a node that begins with these peers.
     pub fn new(peers: BTreeMap<NodeId, String>) -> Self {
         let mut new = Self::default();
@@ -89,16 +89,16 @@ mod tests {
     fn others_are_where_the_state_has_them() {
         let mut state = state(5, &["a:1", "b:1", "c:1", "d:1", ""]);
         state.nodes.get_mut(&NodeId(4)).expect("is there").removed = true;
-        assert_eq!(Whereabouts::default().peers(&state, ME), members(&[(1, "a:1"), (2, "b:1")]));
+        assert_eq!(PeerAddresses::default().peers(&state, ME), members(&[(1, "a:1"), (2, "b:1")]));
     }
 
     #[test]
     fn a_node_begins_with_its_peers_until_the_state_knows_them() {
-        let mut whereabouts = Whereabouts::new(members(&[(1, "a:1"), (2, "b:1")]));
-        assert_eq!(whereabouts.peers(&state(0, &[]), ME), members(&[(1, "a:1"), (2, "b:1")]));
-        assert_eq!(whereabouts.peers(&state(1, &["a:2"]), ME), members(&[(1, "a:2"), (2, "b:1")]));
+        let mut peer_addresses = PeerAddresses::new(members(&[(1, "a:1"), (2, "b:1")]));
+        assert_eq!(peer_addresses.peers(&state(0, &[]), ME), members(&[(1, "a:1"), (2, "b:1")]));
+        assert_eq!(peer_addresses.peers(&state(1, &["a:2"]), ME), members(&[(1, "a:2"), (2, "b:1")]));
         assert_eq!(
-            whereabouts.peers(&state(0, &[]), ME),
+            peer_addresses.peers(&state(0, &[]), ME),
             members(&[(2, "b:1")]),
             "what was known is forgotten"
         );
@@ -106,13 +106,13 @@ mod tests {
 
     #[test]
     fn what_a_newer_map_says_counts_until_the_state_is_as_new() {
-        let mut whereabouts = Whereabouts::default();
-        whereabouts.tell(Epoch(7), members(&[(1, "a:2"), (4, "d:1")]));
+        let mut peer_addresses = PeerAddresses::default();
+        peer_addresses.tell(Epoch(7), members(&[(1, "a:2"), (4, "d:1")]));
         let told = members(&[(1, "a:2"), (2, "b:1"), (4, "d:1")]);
-        assert_eq!(whereabouts.peers(&state(6, &["a:1", "b:1"]), ME), told);
+        assert_eq!(peer_addresses.peers(&state(6, &["a:1", "b:1"]), ME), told);
         let known = members(&[(1, "a:1"), (2, "b:1"), (4, "d:1")]);
         assert_eq!(
-            whereabouts.peers(&state(7, &["a:1", "b:1"]), ME),
+            peer_addresses.peers(&state(7, &["a:1", "b:1"]), ME),
             known,
             "it does not know the fourth one"
         );
@@ -121,28 +121,28 @@ mod tests {
     #[test]
     fn a_member_is_where_it_says_until_the_state_has_it_somewhere_else_than_before() {
         let before = state(5, &["a:1", "b:1"]);
-        let mut whereabouts = Whereabouts::default();
-        assert!(!whereabouts.moves(&before, NodeId(9), "z:1".into()), "it is none of them");
-        assert!(whereabouts.moves(&before, NodeId(1), "a:2".into()));
-        assert!(!whereabouts.moves(&before, NodeId(1), "a:2".into()), "it is known");
-        assert_eq!(whereabouts.peers(&before, ME), members(&[(1, "a:2"), (2, "b:1")]));
-        assert!(whereabouts.moves(&before, NodeId(1), "a:1".into()), "it is back");
-        assert_eq!(whereabouts.peers(&before, ME), members(&[(1, "a:1"), (2, "b:1")]));
+        let mut peer_addresses = PeerAddresses::default();
+        assert!(!peer_addresses.moves(&before, NodeId(9), "z:1".into()), "it is none of them");
+        assert!(peer_addresses.moves(&before, NodeId(1), "a:2".into()));
+        assert!(!peer_addresses.moves(&before, NodeId(1), "a:2".into()), "it is known");
+        assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:2"), (2, "b:1")]));
+        assert!(peer_addresses.moves(&before, NodeId(1), "a:1".into()), "it is back");
+        assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:1"), (2, "b:1")]));
 
-        assert!(whereabouts.moves(&before, NodeId(1), "a:2".into()));
-        assert_eq!(whereabouts.peers(&state(6, &["a:3", "b:1"]), ME), members(&[(1, "a:3"), (2, "b:1")]));
+        assert!(peer_addresses.moves(&before, NodeId(1), "a:2".into()));
+        assert_eq!(peer_addresses.peers(&state(6, &["a:3", "b:1"]), ME), members(&[(1, "a:3"), (2, "b:1")]));
     }
 
     #[test]
     fn of_a_member_that_has_moved_others_count_who_know_that() {
         let before = state(5, &["a:1", "b:1"]);
-        let mut whereabouts = Whereabouts::default();
-        assert!(whereabouts.moves(&before, NodeId(1), "a:2".into()));
-        whereabouts.tell(Epoch(6), members(&[(1, "a:1"), (2, "b:2")]));
-        assert_eq!(whereabouts.peers(&before, ME), members(&[(1, "a:2"), (2, "b:2")]));
-        whereabouts.tell(Epoch(7), members(&[(1, "a:3")]));
-        assert_eq!(whereabouts.peers(&before, ME), members(&[(1, "a:3"), (2, "b:2")]));
-        assert!(whereabouts.moves(&before, NodeId(1), "a:1".into()), "it is back, which they do not know");
-        assert_eq!(whereabouts.peers(&before, ME), members(&[(1, "a:1"), (2, "b:2")]));
+        let mut peer_addresses = PeerAddresses::default();
+        assert!(peer_addresses.moves(&before, NodeId(1), "a:2".into()));
+        peer_addresses.tell(Epoch(6), members(&[(1, "a:1"), (2, "b:2")]));
+        assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:2"), (2, "b:2")]));
+        peer_addresses.tell(Epoch(7), members(&[(1, "a:3")]));
+        assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:3"), (2, "b:2")]));
+        assert!(peer_addresses.moves(&before, NodeId(1), "a:1".into()), "it is back, which they do not know");
+        assert_eq!(peer_addresses.peers(&before, ME), members(&[(1, "a:1"), (2, "b:2")]));
     }
 }

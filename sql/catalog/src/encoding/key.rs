@@ -109,16 +109,19 @@ impl KeyBuilder {
     }
 
     /// How many columns it has.
+    #[inline]
     pub fn columns(&self) -> usize {
         self.columns
     }
 
     /// Adds the key of the row that an index entry is for.
+    #[inline]
     pub fn push_row(&mut self, row: &[u8]) {
         self.bytes.extend_from_slice(row);
     }
 
     /// The key.
+    #[inline]
     pub fn finish(self) -> Bytes {
         self.bytes.into()
     }

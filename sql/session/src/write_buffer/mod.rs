@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_catalog::store::{
-    AutomaticWrites, ListedLock, Lock, LockTarget, Patience, Put, Taken, Values,
+    AutomaticWrites, ListedLock, Lock, LockTarget, LockTimeout, Put, Taken, Values,
 };
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::locks::{Locks, TransactionLocks};
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -41,10 +41,10 @@ const NEW_MAX: usize = 1024;
 pub(super) type Key = (Arc<str>, Bytes);
 
 /// See the [module](self).
-pub(super) struct Recorded {
-    inner: Box<dyn Store>,
+pub(super) struct WriteBuffer {
+    inner: Box<dyn KvTransaction>,
     /// How long the present statement waits for a lock.
-    pub(super) patience: Patience,
+    pub(super) lock_timeout: LockTimeout,
     pub(super) views: Views,
     is_cancelled: Arc<AtomicBool>,
     session_locks: Locks,
@@ -68,12 +68,16 @@ pub(super) struct Recorded {
     automatic: AutomaticWrites,
 }
 
-impl Recorded {
-    pub(super) fn new(inner: Box<dyn Store>, is_cancelled: Arc<AtomicBool>, session_locks: Locks) -> Self {
+impl WriteBuffer {
+    pub(super) fn new(
+        inner: Box<dyn KvTransaction>,
+        is_cancelled: Arc<AtomicBool>,
+        session_locks: Locks,
+    ) -> Self {
         let (waiting, places, new, written, read_whole) = Default::default();
         Self {
             inner,
-            patience: Patience::new(None),
+            lock_timeout: LockTimeout::new(None),
             views: Views::default(),
             is_cancelled,
             locks: TransactionLocks::new(&session_locks),
@@ -136,12 +140,12 @@ impl Recorded {
     }
 
     /// Writes what waits, unless the commit can do that. Closes those among keyspaces that are dropped after it whose rows were written to
-    /// another place: see [`Store::close`].
+    /// another place: see [`KvTransaction::close`].
     pub(super) async fn prepare_commit(&mut self, dropped: &[String]) -> Result<()> {
         for keyspace in dropped.iter().filter(|name| self.read_whole.contains(&***name)) {
             self.inner.close(keyspace).await?;
         }
-        if self.has_one_statement { Ok(()) } else { self.settle().await }
+        if self.has_one_statement { Ok(()) } else { self.flush().await }
     }
 
     /// Whether it has written to a keyspace.
@@ -171,13 +175,13 @@ impl Recorded {
     /// Writes what waits, together with the commit where that is possible.
     async fn write_last(&mut self) -> Result<()> {
         if self.is_one_write() {
-            let done = self.inner.write_alone(self.waiting[0].0.clone()).await?;
+            let done = self.inner.write_autocommit(self.waiting[0].0.clone()).await?;
             if let Some(done) = done {
                 let (_, keys) = self.take_waiting();
                 return self.note_written(keys, usize::from(done));
             }
         }
-        self.settle().await
+        self.flush().await
     }
 
     /// What waits is not wanted any more: its statement has failed.
@@ -243,17 +247,17 @@ impl Recorded {
     }
 
     /// Writes all that waits, if one of these keys is among it.
-    async fn settle_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
+    async fn flush_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
         self.check_access(keyspace)?;
         let waits = |key: &Bytes| self.places.contains_key(&(keyspace.clone(), key.clone()));
-        if self.places.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.settle().await }
+        if self.places.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.flush().await }
     }
 
     /// Flushes the buffered writes if a scan of this keyspace has to see some of them.
     async fn prepare_scan(&mut self, keyspace: &Arc<str>) -> Result<()> {
         self.check_access(keyspace)?;
         let has_unwritten = self.waiting.iter().any(|(put, _)| put.keyspace == *keyspace);
-        if has_unwritten { self.settle().await } else { Ok(()) }
+        if has_unwritten { self.flush().await } else { Ok(()) }
     }
 
     /// Keys that were new, with the errors where they are not any more.
@@ -278,10 +282,10 @@ impl Recorded {
     }
 
     async fn wait_for(&mut self, keyspace: &Arc<str>, keys: &[Bytes], lock: Lock) -> Result<Values> {
-        let mut patience = self.patience;
+        let mut lock_timeout = self.lock_timeout;
         let mut listed: Option<ListedLock> = None;
         loop {
-            let values = self.inner.try_lock(keyspace, keys, lock, patience.step()?).await?;
+            let values = self.inner.try_lock(keyspace, keys, lock, lock_timeout.step()?).await?;
             if self.is_cancelled.load(Ordering::Relaxed) {
                 return Err(SqlError::canceled());
             }
@@ -292,8 +296,8 @@ impl Recorded {
                         listed = LockTarget::row(keyspace, lock)
                             .map(|row| self.session_locks.list.add(row, false));
                     }
-                    self.session_locks.stay().await;
-                    self.locks.stay().await;
+                    self.session_locks.keep_alive().await;
+                    self.locks.keep_alive().await;
                 }
             }
         }

@@ -6,7 +6,7 @@ use crate::plan::{Aggregate, AggregateKind, Expr};
 use foldhash::quality::FixedState;
 use std::hash::BuildHasher;
 use std::rc::Rc;
-use trandb_sql_types::effort::reserve;
+use trandb_sql_types::budget::reserve;
 use trandb_sql_types::value::{Decimal, Row, Value};
 
 /// The groups of a batch, in order of their first rows.

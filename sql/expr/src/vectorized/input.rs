@@ -1,9 +1,9 @@
 //! The sources of a batch's columns: stored rows, or the rows of a hash table.
 
 use super::{Layout, Vector};
-use trandb_sql_catalog::store::{decode_decimal, decode_int};
+use trandb_sql_catalog::encoding::{decode_decimal, decode_int};
 use trandb_sql_catalog::stored::{Entry, RowReader, Source};
-use trandb_sql_types::effort::spend;
+use trandb_sql_types::budget::spend;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Row;
 
@@ -21,7 +21,7 @@ pub(crate) enum Input<'a> {
 }
 
 impl<'a> Input<'a> {
-    pub fn stored(reader: &'a RowReader, entries: &'a [Entry<'a>]) -> Self {
+    pub(crate) fn stored(reader: &'a RowReader, entries: &'a [Entry<'a>]) -> Self {
         Self::Stored { reader, entries, cells: Vec::new() }
     }
 

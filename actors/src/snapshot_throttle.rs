@@ -15,7 +15,7 @@ const SAMPLE_FOR: Duration = Duration::from_secs(1);
 
 /// See the [module](self). Clones share it.
 #[derive(Clone)]
-pub(crate) struct Lending(Arc<Shared>);
+pub(crate) struct SnapshotThrottle(Arc<Shared>);
 
 struct Shared {
     began: Instant,
@@ -24,7 +24,7 @@ struct Shared {
     is_sampled: AtomicBool,
 }
 
-impl Lending {
+impl SnapshotThrottle {
     pub(crate) fn new() -> Self {
         let began = Instant::now();
         let (catch_up, sent) = (Mutex::default(), Mutex::new(began));
@@ -63,11 +63,11 @@ impl Lending {
     }
 }
 
-async fn sample(lending: Lending) {
-    while lending.0.sent.lock().unwrap_or_else(PoisonError::into_inner).elapsed() < SAMPLE_FOR {
+async fn sample(snapshot_throttle: SnapshotThrottle) {
+    while snapshot_throttle.0.sent.lock().unwrap_or_else(PoisonError::into_inner).elapsed() < SAMPLE_FOR {
         let due = Instant::now() + SAMPLE;
         tokio::time::sleep_until(due).await;
-        lending.catch_up().sample(due.elapsed().as_millis() as u64);
+        snapshot_throttle.catch_up().sample(due.elapsed().as_millis() as u64);
     }
-    lending.0.is_sampled.store(false, Ordering::Release);
+    snapshot_throttle.0.is_sampled.store(false, Ordering::Release);
 }

@@ -95,7 +95,7 @@ impl Partition {
             LendCall::Close { loan } => {
                 if let Some(loan) = self.loans.open.remove(&loan) {
                     self.release(&loan);
-                    self.context.lending.ended(loan.sending);
+                    self.context.snapshot_throttle.ended(loan.sending);
                     self.loans.closed.push_back((Instant::now(), loan.index));
                 }
                 reply.send(Ok(LendAnswer::Closed));
@@ -138,7 +138,7 @@ impl Partition {
         };
         self.loans.given += 1;
         let (loan, index, sending) =
-            (self.loans.given, header.index, self.context.lending.begin(self.id, by));
+            (self.loans.given, header.index, self.context.snapshot_throttle.begin(self.id, by));
         let opened = Box::new(Opened { loan, header, at });
         let answer = match &runs {
             Some(last) => LendAnswer::Runs(opened, last.manifest.clone()),
@@ -162,7 +162,7 @@ impl Partition {
         let (versions, resume) = self.state(|state| state.snapshot_chunk(index, after, CHUNK_BYTES));
         let bytes: usize = versions.iter().map(StoredVersion::weight).sum();
         count_sent(self.id, bytes);
-        let rest_ms = self.context.lending.sent(sending, bytes).as_millis() as u64;
+        let rest_ms = self.context.snapshot_throttle.sent(sending, bytes).as_millis() as u64;
         Ok(LendAnswer::Chunk { versions, resume, rest_ms })
     }
 
@@ -190,7 +190,7 @@ impl Partition {
             };
             let bytes: usize = blocks.iter().map(Bytes::len).sum();
             count_sent(id, bytes);
-            let rest_ms = context.lending.sent(sending, bytes / BLOCKS_DISCOUNT).as_millis() as u64;
+            let rest_ms = context.snapshot_throttle.sent(sending, bytes / BLOCKS_DISCOUNT).as_millis() as u64;
             reply.send(Ok(LendAnswer::Blocks { blocks, rest_ms }));
         });
     }

@@ -1,11 +1,11 @@
-//! Waiting out what passes, for commands that run for long: a node that is started again, a leader that is elected.
+//! Retries transient errors in long-running commands, such as a node restart or an election.
 
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_client::{Error, ErrorCode};
 
 /// How long something is tried again, beyond what the client does by itself.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Between two tries.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -16,7 +16,7 @@ pub(super) async fn patiently<T>(
     passing: &[ErrorCode],
     mut attempt: impl AsyncFnMut() -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + RETRY_TIMEOUT;
     loop {
         match attempt().await {
             Err(error) if passing.contains(&error.code) && !error.out_of_memory && Instant::now() < until => {

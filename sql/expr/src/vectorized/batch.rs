@@ -39,7 +39,7 @@ pub(crate) struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     /// Selects as many of the first entries as fit in a batch.
-    pub fn new(reader: &'a RowReader, entries: &'a [Entry<'a>], environment: &'a Environment) -> Self {
+    pub(crate) fn new(reader: &'a RowReader, entries: &'a [Entry<'a>], environment: &'a Environment) -> Self {
         let mut bytes = 0;
         let fitting = entries.iter().take(ROWS_MAX).take_while(|(key, value)| {
             let fits = bytes < BYTES_MAX;
@@ -57,7 +57,7 @@ impl<'a> Batch<'a> {
         batch
     }
 
-    pub fn entries(&self) -> &'a [Entry<'a>] {
+    pub(crate) fn entries(&self) -> &'a [Entry<'a>] {
         self.entries
     }
 
@@ -75,7 +75,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Replaces the current columns by expressions on them.
-    pub fn project(&mut self, exprs: &'a [Expr]) {
+    pub(crate) fn project(&mut self, exprs: &'a [Expr]) {
         let before = self.current.clone();
         let column = |expr: &'a Expr| match expr.as_column() {
             Some(index) => before[index],
@@ -124,7 +124,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Keeps the rows for which a predicate is true. Returns `None` and changes nothing if it needs row-wise evaluation.
-    pub fn filter(&mut self, predicate: &'a Expr) -> Option<()> {
+    pub(crate) fn filter(&mut self, predicate: &'a Expr) -> Option<()> {
         let result = kernels::predicate(predicate, self)?;
         self.retain(|row| result.is_true(row));
         Some(())

@@ -1,6 +1,6 @@
 //! Reads and writes through the write buffer and the statement's view.
 
-use super::{Recorded, WAITING_BYTES_MAX, WAITING_MAX};
+use super::{WAITING_BYTES_MAX, WAITING_MAX, WriteBuffer};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -8,18 +8,18 @@ use std::time::Duration;
 use trandb_sql_catalog::store::{
     Amendment, AutomaticWrites, Lease, Lock, Page, Put, Range, Reading, Snapshot, Taken, Values,
 };
-use trandb_sql_exec::kv::Store;
+use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::Result;
 
-impl Store for Recorded {
+impl KvTransaction for WriteBuffer {
     fn begin_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         self.views.reset();
         self.inner.begin_statement()
     }
 
-    fn sees_one_moment(&self) -> bool {
-        self.inner.sees_one_moment()
+    fn has_single_snapshot(&self) -> bool {
+        self.inner.has_single_snapshot()
     }
 
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Snapshot>> {
@@ -34,7 +34,7 @@ impl Store for Recorded {
         wait: Duration,
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         Box::pin(async move {
-            self.settle_keys(keyspace, keys).await?;
+            self.flush_keys(keyspace, keys).await?;
             let values = self.inner.try_lock(keyspace, keys, lock, wait).await?;
             if values.is_some() {
                 self.locks.note(keyspace, keys);
@@ -50,7 +50,7 @@ impl Store for Recorded {
         lock: Lock,
     ) -> BoxFuture<'a, Result<Values>> {
         Box::pin(async move {
-            self.settle_keys(keyspace, keys).await?;
+            self.flush_keys(keyspace, keys).await?;
             let values = self.wait_for(keyspace, keys, lock).await?;
             self.locks.note(keyspace, keys);
             Ok(values)
@@ -61,7 +61,7 @@ impl Store for Recorded {
         Box::pin(async move {
             self.locks.amend(&amendment);
             match &amendment {
-                Amendment::Savepoints(_) => self.settle().await?,
+                Amendment::Savepoints(_) => self.flush().await?,
                 Amendment::RollBack => {
                     self.forget_waiting();
                     self.automatic.abandoned.clear();
@@ -84,7 +84,7 @@ impl Store for Recorded {
 
     fn written(&mut self, range: Range) -> BoxFuture<'_, Result<Page>> {
         Box::pin(async move {
-            self.settle().await?;
+            self.flush().await?;
             self.inner.written(range).await
         })
     }
@@ -105,7 +105,7 @@ impl Store for Recorded {
                 if let (put, None) = &self.waiting[place] {
                     return Ok(put.value.clone());
                 }
-                self.settle().await?;
+                self.flush().await?;
             }
             self.inner.get(keyspace, key.1, how).await
         })
@@ -118,7 +118,7 @@ impl Store for Recorded {
         how: Reading,
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
         Box::pin(async move {
-            self.settle_keys(keyspace, &keys).await?;
+            self.flush_keys(keyspace, &keys).await?;
             let Some(images) = self.views.images(keyspace, how) else {
                 return self.inner.get_all(keyspace, keys, how).await;
             };
@@ -172,7 +172,7 @@ impl Store for Recorded {
             if let Some(keyspace) = fragment.joined_keyspace() {
                 self.check_access(&Arc::from(keyspace))?;
             }
-            self.settle().await?;
+            self.flush().await?;
             if [&*range.keyspace]
                 .into_iter()
                 .chain(fragment.joined_keyspace())
@@ -186,7 +186,7 @@ impl Store for Recorded {
 
     fn write_all(&mut self, puts: Vec<Put>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move {
-            self.settle().await?;
+            self.flush().await?;
             self.inner.write_all(puts).await
         })
     }
@@ -224,7 +224,7 @@ impl Store for Recorded {
             }
             let is_full = self.waiting.len() >= WAITING_MAX || self.bytes >= WAITING_BYTES_MAX;
             if is_full || place.is_some() {
-                self.settle().await?;
+                self.flush().await?;
             }
             self.places.insert(known, self.waiting.len());
             let put = Put { keyspace: keyspace.clone(), key, value, is_new: taken.is_some() };
@@ -234,25 +234,25 @@ impl Store for Recorded {
         })
     }
 
-    fn settle(&mut self) -> BoxFuture<'_, Result<()>> {
+    fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
         match self.waiting.is_empty() {
             true => Box::pin(std::future::ready(Ok(()))),
             false => Box::pin(self.write_waiting()),
         }
     }
 
-    fn settle_new(&mut self) -> BoxFuture<'_, Result<()>> {
+    fn flush_inserts(&mut self) -> BoxFuture<'_, Result<()>> {
         match self.waiting.iter().any(|(_, taken)| taken.is_some()) {
             true if self.defers_flush() => Box::pin(self.check_new()),
-            true => self.settle(),
+            true => self.flush(),
             false => Box::pin(std::future::ready(Ok(()))),
         }
     }
 
-    fn settle_last(&mut self) -> BoxFuture<'_, Result<()>> {
+    fn flush_statement(&mut self) -> BoxFuture<'_, Result<()>> {
         match self.is_one_write() {
             true => Box::pin(std::future::ready(Ok(()))),
-            false => self.settle_new(),
+            false => self.flush_inserts(),
         }
     }
 
@@ -268,10 +268,10 @@ impl Store for Recorded {
         self.inner.set_lease(lease);
     }
 
-    fn stay(&mut self) -> BoxFuture<'_, ()> {
+    fn keep_alive(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            self.locks.stay().await;
-            self.inner.stay().await;
+            self.locks.keep_alive().await;
+            self.inner.keep_alive().await;
         })
     }
 

@@ -3,7 +3,7 @@
 use super::join::parent_key;
 use super::{HashJoin, Parent, Step};
 use crate::plan::Expr;
-use crate::vector::{Batch, Input, NO_ROW};
+use crate::vectorized::{Batch, Input, NO_ROW};
 use trandb_sql_catalog::stored::Entry;
 
 /// The filtering that remains for row-wise evaluation.
