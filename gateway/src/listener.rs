@@ -24,6 +24,9 @@ use trandb_cluster::Error;
 use trandb_runtime::descriptors::{self, Descriptor};
 use trandb_sql_service::connection::{Session, SessionArguments, SessionMessage};
 
+/// The released name of this module in logs and `RUST_LOG`.
+const LOG_TARGET: &str = "trandb_gateway::door";
+
 /// Pause after a failed accept: at the end of the file descriptors it fails at once and for as long as no
 /// connection goes.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -116,7 +119,7 @@ impl Actor for ListenerActor {
                     SessionArguments { pump, close, protocol: state.protocol.name(), peer: peer.to_string() };
                 // A session has no way to fail its start; were it so, its connection ends here and others go on.
                 if let Err(error) = Actor::spawn_linked(None, Session, arguments, myself.get_cell()).await {
-                    tracing::error!(door = state.protocol.name(), %error, "session did not start");
+                    tracing::error!(target: LOG_TARGET, door = state.protocol.name(), %error, "session did not start");
                 }
             }
             ListenerMessage::Drain => {
@@ -131,7 +134,7 @@ impl Actor for ListenerActor {
             }
             ListenerMessage::DrainExpired => {
                 tracing::warn!(
-                    door = state.protocol.name(),
+                    target: LOG_TARGET, door = state.protocol.name(),
                     connections = state.slots.used(),
                     "time to drain is up, connections are cut"
                 );
@@ -149,7 +152,7 @@ impl Actor for ListenerActor {
     ) -> Result<(), ActorProcessingErr> {
         match event {
             SupervisionEvent::ActorFailed(_, reason) => {
-                tracing::error!(door = state.protocol.name(), %reason, "session failed");
+                tracing::error!(target: LOG_TARGET, door = state.protocol.name(), %reason, "session failed");
                 stop_if_drained(&myself, state);
             }
             SupervisionEvent::ActorTerminated(..) => stop_if_drained(&myself, state),
@@ -197,7 +200,7 @@ async fn accept(
                     io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
                 ) => {}
             Err(error) => {
-                tracing::warn!(door = protocol.name(), %error, "accept failed");
+                tracing::warn!(target: LOG_TARGET, door = protocol.name(), %error, "accept failed");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -218,7 +221,7 @@ fn refuse(
     let connections_max =
         if slots.used() < slots.max() { descriptors::connections_max() } else { slots.max() };
     metrics::counter!("trandb_connections_refused_total", "door" => protocol.name()).increment(1);
-    tracing::warn!(door = protocol.name(), %peer, connections_max, "connection over the limit refused");
+    tracing::warn!(target: LOG_TARGET, door = protocol.name(), %peer, connections_max, "connection over the limit refused");
     if let (Ok(permit), Some(descriptor)) =
         (Arc::clone(refusals).try_acquire_owned(), Descriptor::for_refusal())
     {
@@ -248,7 +251,7 @@ pub(crate) async fn run(arguments: ListenerArguments) {
             // It is an error only when the actor's task was cancelled, which ends the listener as well.
             let _ = ended.await;
         }
-        Err(error) => tracing::error!(door = name, %error, "door did not start"),
+        Err(error) => tracing::error!(target: LOG_TARGET, door = name, %error, "door did not start"),
     }
 }
 

@@ -118,7 +118,7 @@ pub const GROUP: &str = "storm";
 pub struct Host {
     name: String,
     index: usize,
-    process: PeerPorts,
+    peer_ports: PeerPorts,
     founders: std::ops::Range<usize>,
     partitions: u32,
     replication: u32,
@@ -155,16 +155,22 @@ pub struct Host {
 }
 
 impl Host {
-    /// The machine in that place of the plan, with an empty disk. `process` are those of all; its node waits for [`Host::arrive`] if
+    /// The machine in that place of the plan, with an empty disk. `peer_ports` are those of all; its node waits for [`Host::arrive`] if
     /// it is none of the first members.
-    pub fn new(plan: &Plan, index: usize, process: PeerPorts, weather: &Weather, park: SocketAddr) -> Self {
+    pub fn new(
+        plan: &Plan,
+        index: usize,
+        peer_ports: PeerPorts,
+        weather: &Weather,
+        park: SocketAddr,
+    ) -> Self {
         let seed = plan.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(index as u32 * 8)
             ^ (index as u64 / 8) << 32;
         let is_of_second = plan.has_second_cluster && index >= plan.founders();
         Self {
-            name: process.0[index].0.clone(),
+            name: peer_ports.0[index].0.clone(),
             index,
-            process,
+            peer_ports,
             founders: if is_of_second { plan.founders()..plan.nodes } else { 0..plan.founders() },
             partitions: plan.partitions,
             replication: plan.replication,
@@ -314,12 +320,12 @@ impl Host {
     /// From its next boot on, the node's peer door is at another port. Nodes that boot after that have it among their seeds, unless
     /// they keep theirs.
     pub fn move_peer_port(&self) {
-        self.process.0[self.index].1.fetch_add(1, Ordering::Relaxed);
+        self.peer_ports.0[self.index].1.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Where the node's peer door is from its next boot on, if not yet.
     pub fn peer_port(&self) -> String {
-        self.process.of(self.index)
+        self.peer_ports.of(self.index)
     }
 
     /// Whether its peer door may be somewhere else: one seed at least has to be right, and a machine that has lost its disk is known by
@@ -416,8 +422,9 @@ impl Host {
 
     fn config(&self, boot: u64) -> Config {
         let mut config = Config::default();
-        let seed =
-            |index| if self.keeps_seeds { self.process.first_of(index) } else { self.process.of(index) };
+        let seed = |index| {
+            if self.keeps_seeds { self.peer_ports.first_of(index) } else { self.peer_ports.of(index) }
+        };
         config.node.seeds = self.founders.clone().map(seed).collect();
         if self.invited.load(Ordering::Relaxed) {
             config.node.join = Secret::new(JOIN_TOKEN);
@@ -430,7 +437,7 @@ impl Host {
         // Else what a node does at once would depend on the machine's cores.
         config.node.threads = 1;
         config.native.addr = format!("{}:{NATIVE_PORT}", self.name);
-        config.peer.addr = self.process.of(self.index);
+        config.peer.addr = self.peer_ports.of(self.index);
         config.http.addr = format!("{}:{HTTP_PORT}", self.name);
         config.grpc.addr = "off".to_owned();
         config.postgres.addr =

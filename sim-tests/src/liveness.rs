@@ -101,18 +101,18 @@ impl Liveness {
     ///
     /// # Errors
     /// What is known instead after `WHOLE_MAX`.
-    pub async fn found_at(&self, process: &BTreeSet<String>) -> turmoil::Result {
+    pub async fn found_at(&self, addresses: &BTreeSet<String>) -> turmoil::Result {
         let deadline = Instant::now() + WHOLE_MAX;
         for client in &self.clients {
             loop {
                 let known = client.cluster_status().await;
                 let known =
                     known.map(|view| members(&view).map(|node| node.peer.clone()).collect::<BTreeSet<_>>());
-                if known.as_ref().is_ok_and(|known| known == process) {
+                if known.as_ref().is_ok_and(|known| known == addresses) {
                     break;
                 }
                 if Instant::now() >= deadline {
-                    return Err(format!("{known:?} are known after {WHOLE_MAX:?}, not {process:?}").into());
+                    return Err(format!("{known:?} are known after {WHOLE_MAX:?}, not {addresses:?}").into());
                 }
                 sleep(Duration::from_millis(5)).await;
             }

@@ -1,7 +1,7 @@
 """Compares ST_Transform with PostGIS, from and to WGS 84, at five points in each reference system's area of use.
 
 quick: every 100th system.
-full:  all systems. Those that it reports belong in sql/src/functions/spatial/inaccurate_srids.rs.
+full:  all systems. Those that it reports belong in sql/extensions/src/spatial/inaccurate_srids.rs.
 """
 
 import contextlib

@@ -138,7 +138,7 @@ pub struct RunningNode {
     status: Arc<NodeStatus>,
     parts: Parts,
     failed: watch::Receiver<Option<Fatal>>,
-    process: Vec<JoinHandle<()>>,
+    listeners: Vec<JoinHandle<()>>,
     closing: CancellationToken,
     // Held for its lock; the last thing to go.
     storage: Storage,
@@ -270,7 +270,7 @@ impl OpenedNode {
                     status,
                     parts,
                     failed,
-                    process: Vec::new(),
+                    listeners: Vec::new(),
                     closing: CancellationToken::new(),
                     storage,
                 }),
@@ -309,7 +309,7 @@ impl RunningNode {
 
     /// Reports to probes and the log that the node serves. [`Self::shutdown`] waits for the listeners' tasks before it stops the actors.
     pub fn set_serving(&mut self, tasks: Vec<JoinHandle<()>>) {
-        self.process = tasks;
+        self.listeners = tasks;
         self.status.set_serving();
         let Self { context, addresses, cluster, .. } = &*self;
         beginning::log_serving(context.node, *cluster, addresses);
@@ -369,7 +369,7 @@ impl RunningNode {
         }
         hand_over(&self.context).await;
         self.closing.cancel();
-        for protocol in self.process {
+        for protocol in self.listeners {
             // A listener that panicked has nothing left to drain.
             let _ = protocol.await;
         }

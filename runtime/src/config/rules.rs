@@ -361,14 +361,14 @@ impl Config {
     /// Keys and values of the addresses that other machines can reach although nobody is authenticated there, as
     /// `node.insecure` allows.
     pub fn exposed(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let process = [
+        let listeners = [
             ("native.addr", &self.native.addr),
             ("http.addr", &self.http.addr),
             ("peer.addr", &self.peer.addr),
         ];
         let reachable = |addr: &str| split_address(addr).is_some_and(|(host, _)| !is_loopback(host));
         let exposed =
-            process.into_iter().filter(move |(key, addr)| reachable(addr) && !self.is_authenticated(key));
+            listeners.into_iter().filter(move |(key, addr)| reachable(addr) && !self.is_authenticated(key));
         exposed.map(|(key, addr)| (key, addr.as_str()))
     }
 
@@ -429,7 +429,7 @@ impl Config {
     }
 
     fn validate_addresses(&self) -> Result<(), Violation> {
-        let process = [
+        let listeners = [
             ("native.addr", &self.native.addr),
             ("peer.addr", &self.peer.addr),
             ("http.addr", &self.http.addr),
@@ -438,19 +438,19 @@ impl Config {
             ("probe.addr", &self.probe.addr),
         ];
         // PostgreSQL and gRPC default to the host of the native protocol.
-        let process = process.into_iter().filter(|(key, addr)| {
+        let listeners = listeners.into_iter().filter(|(key, addr)| {
             !matches!((*key, addr.as_str()), ("postgres.addr" | "grpc.addr" | "probe.addr", "" | "off"))
         });
-        let process: Vec<(&'static str, &String)> = process.collect();
+        let listeners: Vec<(&'static str, &String)> = listeners.collect();
         let advertise = &self.node.advertise;
         if !advertise.is_empty() && !is_host(advertise) {
             return Err(Violation::AdvertiseInvalid { host: advertise.clone() });
         }
-        for (at, &(key, addr)) in process.iter().enumerate() {
+        for (at, &(key, addr)) in listeners.iter().enumerate() {
             let Some((host, port)) = split_address(addr) else {
                 return Err(Violation::AddressInvalid { key, addr: addr.clone() });
             };
-            if let Some((first, _)) = process[..at].iter().find(|(_, other)| *other == addr && port != 0) {
+            if let Some((first, _)) = listeners[..at].iter().find(|(_, other)| *other == addr && port != 0) {
                 return Err(Violation::AddressTwice { first, second: key, addr: addr.clone() });
             }
             // It serves no data, and is not advertised.

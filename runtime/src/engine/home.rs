@@ -108,6 +108,8 @@ impl HomeError {
 /// Hears how far a conversion is.
 pub type Told = Arc<dyn Fn(&Conversion) + Send + Sync>;
 
+type OpenedEngine = (DataDir, Arc<dyn Engine>);
+
 /// Opens the engine of `directory` on a thread of its own, as [`open`] does, with a cache of at most so many bytes. The thread holds on to the directory, so that
 /// nobody else gets at it should the caller go away meanwhile.
 ///
@@ -119,7 +121,7 @@ pub fn open_aside(
     kind: Option<EngineKind>,
     cache_bytes: Option<u64>,
     told: Told,
-) -> BoxFuture<'static, Result<(DataDir, Arc<dyn Engine>), HomeError>> {
+) -> BoxFuture<'static, Result<OpenedEngine, HomeError>> {
     Box::pin(async move {
         let (reply, opened) = tokio::sync::oneshot::channel();
         let thread = std::thread::Builder::new().name("trandb-open".into());

@@ -149,6 +149,9 @@ impl Open {
     }
 }
 
+/// A statement, with its position in the text.
+pub type Parsed = (Statement, Range<usize>);
+
 /// See the [module](self).
 pub struct Session {
     shared: Arc<Shared>,
@@ -396,7 +399,7 @@ impl Session {
     ///
     /// # Errors
     /// `42601`.
-    pub fn parse<'f>(&'f mut self, text: &'f str) -> BoxFuture<'f, Result<Vec<(Statement, Range<usize>)>>> {
+    pub fn parse<'f>(&'f mut self, text: &'f str) -> BoxFuture<'f, Result<Vec<Parsed>>> {
         Box::pin(async move {
             let mut script = trandb_sql_types::parse::script(text, &|_| false)?;
             if !script.long_names.is_empty() {

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use trandb_sql::kv::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, Keyspaces, KvTransaction,
-    Resources, Runtime, Scratch, Transactions, VersionGates,
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, KvTransaction, Resources,
+    Runtime, Scratch, Transactions, VersionGates,
 };
 use trandb_sql::privileges::{Authority, RoleChange, Roles};
 use trandb_sql::pushdown::{Answers, Count, Found, Fragment, Run, rows_from_bytes, rows_to_bytes};

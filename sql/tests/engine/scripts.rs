@@ -7,13 +7,7 @@
 //! A line that begins with `-- differs:` says why TranDB's result for the statement below it differs.
 //! The following `-- trandb:` lines hold that result.
 
-use crate::harness::{now, run, shared, shown};
-use crate::memory::Memory;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use trandb_sql::session::{Answer, Session, Shared};
-use trandb_sql::value::Value;
 
 const ALL_BUT_JOINS: &str = "simplify, semi_joins, inline_ctes, outer_joins, push_limits, access_paths, min_max, index_order, \
                              build_side, residual_filters, prune_columns, index_only";

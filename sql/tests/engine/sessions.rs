@@ -2,7 +2,6 @@
 
 use crate::harness::{now, run, shared, shown};
 use crate::memory::Memory;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql::session::{Answer, Session, Shared};

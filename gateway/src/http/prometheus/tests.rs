@@ -1,4 +1,4 @@
-//! `bin/tests/models/prometheus.py` compares both protocols with Prometheus, and fuzzes their parsers.
+//! `tests/models/prometheus.py` compares both protocols with Prometheus, and fuzzes their parsers.
 
 use super::*;
 

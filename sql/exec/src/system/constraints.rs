@@ -12,7 +12,7 @@ use trandb_sql_planner::bind::columns_in;
 use trandb_sql_types::types::Type::{Bool, Int4, Name, Oid, OneChar, Text};
 
 /// The values of a constraint in `pg_constraint`.
-pub(super) trait ConstraintRow<'a> {
+pub(super) trait ConstraintRow<'a>: Copy {
     /// Returns the index that enforces it, or that a foreign key refers to.
     fn index(self, catalog: &'a Catalog) -> Option<&'a Index>;
     /// Returns the constraint of the partitioned table from which it was cloned.

@@ -25,7 +25,7 @@ use trandb_cluster::wire::{self, KeyOp, KeyResult};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, Key, Timestamp};
 use trandb_runtime::telemetry::current_trace_context;
 use trandb_sql::kv::{
-    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Database, Fault, Keyspaces, KvTransaction,
+    AccessControl, CatalogInvalidation, ClusterSessions, Counters, Fault, Keyspaces, KvTransaction,
     Resources, Runtime, Scratch, TableKeyspaces, Transactions, VersionGates, repeat_if_unknown,
 };
 use trandb_sql::privileges::{Authority, RoleChange};

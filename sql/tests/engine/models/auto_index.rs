@@ -1,4 +1,4 @@
-//! The index advisor in one session. `bin/tests/models/auto_index.py` tests it on a cluster.
+//! The index advisor in one session. `tests/models/auto_index.py` tests it on a cluster.
 
 use super::{Client, Random, with_client};
 use crate::harness::now;
