@@ -96,9 +96,14 @@ impl Release {
 
     /// Checks every expected answer, through all nodes in turn.
     fn check(&self) {
+        self.check_values(true);
+    }
+
+    fn check_values(&self, with_versions: bool) {
         assert!(self.expected.http.len() > 100);
         for (at, (path, expected)) in self.expected.http.iter().enumerate() {
             let (status, body, version) = self.http(at % self.nodes.len(), "ada", "GET", path);
+            let version = if with_versions { json!(version) } else { expected[2].clone() };
             let found = if status == 200 { json!([status, body, version]) } else { json!([status]) };
             assert_eq!(&found, expected, "{path}");
         }
@@ -267,6 +272,50 @@ fn three_nodes_of_7e9e899_open_and_are_finalized_only_by_an_administrator() {
         assert_eq!(release.json(node, "/admin/upgrade")["version"], LEVEL);
     }
     assert_eq!(release.http(1, "ada", "POST", "/admin/upgrade/finalize").0, 200, "it can be repeated");
+}
+
+/// Restores an archive's backup into empty nodes. Restored values get new versions.
+fn restores(name: &str) {
+    let mut release = Release::start_after(name, |folder| {
+        for data in (0..).map(|at| folder.join(format!("n{at}"))).take_while(|data| data.exists()) {
+            fs::remove_dir_all(&data).and_then(|()| fs::create_dir(&data)).expect("is ours");
+        }
+    });
+    release.wait_ready();
+    let backup = release.folder.path().join("backup");
+    let (code, _, error) =
+        trandb(&release.nodes[0].ports.native, &["restore", backup.to_str().expect("is text")]);
+    assert_eq!(code, 0, "{name}: {error}");
+    release.check_values(false);
+}
+
+#[test]
+fn one_node_of_1595379_opens() {
+    opens_alone("1595379-one");
+}
+
+#[test]
+#[ignore = "ci"]
+fn sled_and_encrypted_nodes_of_1595379_open() {
+    opens_alone("1595379-sled");
+    opens_alone("1595379-encrypted");
+}
+
+#[test]
+#[ignore = "ci"]
+fn three_nodes_of_1595379_open() {
+    Release::start("1595379-three").check_across_a_restart();
+}
+
+#[test]
+fn a_backup_of_1595379_restores() {
+    restores("1595379-one");
+}
+
+#[test]
+#[ignore = "ci"]
+fn the_other_backups_of_1595379_restore() {
+    ["1595379-sled", "1595379-encrypted", "1595379-three"].into_iter().for_each(restores);
 }
 
 #[test]
