@@ -6,7 +6,7 @@ import statistics
 from pathlib import Path
 from typing import NamedTuple
 
-from workloads import WORKLOADS, Workload, argument_parser, cluster, positive, require, require_tools
+from workloads import WORKLOADS, Workload, argument_parser, cluster, positive, require, require_tools, run_script
 
 
 class Measurement(NamedTuple):
@@ -71,4 +71,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    run_script(main)

@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -42,9 +42,19 @@ def argument_parser(description: str | None) -> argparse.ArgumentParser:
     return parser
 
 
+def run_script(main: Callable[[], None]) -> None:
+    try:
+        main()
+    except OSError as error:
+        sys.exit(str(error))
+    except json.JSONDecodeError:
+        sys.exit("the load generator printed no report: is it the trandb program?")
+
+
 def require(program: str | Path, advice: str) -> None:
     if not shutil.which(program):
-        sys.exit(f"cannot find {program}: {advice}")
+        problem = "is not an executable file" if Path(program).exists() else "was not found"
+        sys.exit(f"{program} {problem}: {advice}")
 
 
 def require_tools(workload: str) -> None:
