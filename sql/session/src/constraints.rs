@@ -148,6 +148,6 @@ impl Session {
         let catalog = self.without_later_indexes(&catalog).unwrap_or(catalog);
         let environment = self.environment(catalog);
         let mut exec: Exec<'_> = self.exec(&environment, &[]);
-        Box::pin(check_deferred(&mut exec, all)).await
+        check_deferred(&mut exec, all).await
     }
 }

@@ -300,7 +300,7 @@ impl Session {
     /// Fills a table that was made for a query.
     async fn insert_query(&mut self, query: Box<ast::Query>, table: &ast::QualifiedName) -> Result<Answer> {
         let statement = Statement::Dml(Box::new(Dml::insert(table.clone(), query)));
-        let prepared = Box::pin(self.prepare_statement(Some(statement.clone()), Vec::new())).await?;
+        let prepared = self.prepare_statement(Some(statement.clone()), Vec::new()).await?;
         match Box::pin(self.run(&prepared, &statement, &[], None)).await? {
             Answer::Done(tag) => Ok(Answer::Done(tag.replace("INSERT 0", "SELECT"))),
             other => Ok(other),
@@ -339,7 +339,7 @@ impl Definition<'_> {
     async fn apply(&self, schema: &mut Schema<'_>) -> Result<Option<Fill>> {
         match self {
             Self::Statement(ddl) | Self::Element(ddl, _) => {
-                let fill = Box::pin(schema.run(ddl)).await?;
+                let fill = schema.run(ddl).await?;
                 schema.reconcile_access(ddl).await?;
                 return Ok(fill);
             }

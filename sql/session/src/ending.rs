@@ -12,12 +12,10 @@ impl Session {
     /// # Errors
     /// As of a commit.
     pub fn end_implicit(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            match &self.open {
-                Some(open) if open.is_implicit => self.commit().await,
-                _ => Ok(()),
-            }
-        })
+        match &self.open {
+            Some(open) if open.is_implicit => Box::pin(self.commit()),
+            _ => Box::pin(std::future::ready(Ok(()))),
+        }
     }
 
     /// Makes everything durable.

@@ -1,6 +1,5 @@
 //! What sessions of a node share.
 
-use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -110,8 +109,8 @@ impl Shared {
     ///
     /// # Errors
     /// Those of the database.
-    pub fn catalog(&self, now: bool) -> BoxFuture<'_, Result<Arc<Catalog>>> {
-        Box::pin(async move { Ok(self.verified_catalog(now).await?.0) })
+    pub(crate) async fn catalog(&self, now: bool) -> Result<Arc<Catalog>> {
+        Ok(self.verified_catalog(now).await?.0)
     }
 
     /// The same, with a timestamp of the cluster at which it was current.
@@ -128,7 +127,7 @@ impl Shared {
             .await?;
         let found = match read_version(&mut *store).await {
             Ok(version) if version == known.version => Ok(known),
-            Ok(_) => Box::pin(load(&mut *store, &known)).await.map(Arc::new),
+            Ok(_) => load(&mut *store, &known).await.map(Arc::new),
             Err(error) => Err(error),
         };
         let at = store.read_at();

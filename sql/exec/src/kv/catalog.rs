@@ -49,7 +49,7 @@ pub fn write_object<'f>(
     Box::pin(async move {
         let record = match object {
             None => None,
-            Some(object) => Some(Bytes::from(rmp_serde::to_vec_named(object).map_err(corrupt)?)),
+            Some(object) => Some(Bytes::from(object.encode().map_err(corrupt)?)),
         };
         store.write(&Arc::from(CATALOG), key_of(id), record).await
     })
@@ -117,7 +117,7 @@ pub fn load<'f>(store: &'f mut dyn KvTransaction, earlier: &'f Catalog) -> BoxFu
             };
             let page = store.scan(range).await?;
             for (_, record) in page.entries {
-                catalog.put(rmp_serde::from_slice(&record).map_err(corrupt)?);
+                catalog.put(Object::decode(&record).map_err(corrupt)?);
             }
             start = page.next;
         }

@@ -11,7 +11,7 @@ const LOG_TARGET: &str = "trandb_gateway::postgres::connection";
 /// Resumes abandoned index builds, drops orphaned keyspaces and analyzes changed tables, if any is due.
 pub(super) fn start_due(backend: &Arc<dyn Backend>, session: &Session) {
     if let Some(building) = session.abandoned_builds() {
-        let building = Limits::of(backend).run(Box::pin(building));
+        let building = Limits::of(backend).run(building);
         tokio::spawn(async move {
             if let Err(error) = building.await {
                 tracing::info!(target: LOG_TARGET, state = error.state(), "could not resume an index build");
@@ -19,7 +19,7 @@ pub(super) fn start_due(backend: &Arc<dyn Backend>, session: &Session) {
         });
     }
     if let Some(dropping) = session.orphaned_keyspaces() {
-        let dropping = Limits::of(backend).run(Box::pin(dropping));
+        let dropping = Limits::of(backend).run(dropping);
         tokio::spawn(async move {
             if let Err(error) = dropping.await {
                 tracing::info!(target: LOG_TARGET, state = error.state(), "could not drop orphaned keyspaces");
@@ -27,7 +27,7 @@ pub(super) fn start_due(backend: &Arc<dyn Backend>, session: &Session) {
         });
     }
     if let Some(analyzing) = session.auto_analyze() {
-        let analyzing = Limits::of(backend).run(Box::pin(analyzing));
+        let analyzing = Limits::of(backend).run(analyzing);
         tokio::spawn(async move {
             if let Err(error) = analyzing.await {
                 tracing::debug!(target: LOG_TARGET, %error, "nothing was found out about the rows of a table");

@@ -130,13 +130,13 @@ impl Session {
         exec.name_rows(INCOMING, planned);
         // The statement reads no table.
         exec.end_scans();
-        let count = Box::pin(run_copy_batch(
+        let count = run_copy_batch(
             (&copy.change, copy.condition.as_ref()),
             direct,
             &mut copy.written,
             is_last,
             &mut exec,
-        ))
+        )
         .await?;
         drop(exec);
 

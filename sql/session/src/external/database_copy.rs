@@ -89,8 +89,7 @@ impl CatalogSnapshot {
         }
         objects.extend(access.finish(catalog.find_database(name)?, &mut copy));
         for object in objects {
-            copy.entries
-                .push((key_of(object.id()), rmp_serde::to_vec_named(&object).map_err(corrupt)?.into()));
+            copy.entries.push((key_of(object.id()), object.encode().map_err(corrupt)?.into()));
         }
         Ok(copy)
     }

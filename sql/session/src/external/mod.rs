@@ -31,7 +31,7 @@ impl CatalogSnapshot {
         static EMPTY: LazyLock<Catalog> = LazyLock::new(trandb_sql_exec::system::empty_catalog);
         let mut catalog = EMPTY.emptied(0);
         for (_, record) in entries.into_iter().filter(|(key, _)| key.starts_with(OBJECTS)) {
-            catalog.put(rmp_serde::from_slice(record).map_err(corrupt)?);
+            catalog.put(Object::decode(record).map_err(corrupt)?);
         }
         Ok(Self(catalog))
     }

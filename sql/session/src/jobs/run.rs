@@ -171,7 +171,7 @@ impl Session {
         };
         let mut attempts = 1;
         loop {
-            match Box::pin(self.execute(&call, &[], true, None)).await {
+            match self.execute(&call, &[], true, None).await {
                 Err(error) if is_transient(&error) && attempts < ATTEMPTS_MAX => attempts += 1,
                 result => return result.map(drop),
             }
