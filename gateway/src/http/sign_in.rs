@@ -38,7 +38,7 @@ pub(super) fn shown<B>(request: &Request<B>) -> Result<Shown, Failure> {
 /// The user of a request.
 ///
 /// # Errors
-/// Those of [`super::Backend::sign_in`].
+/// Those of `super::Backend::sign_in`.
 pub(super) async fn user_of(
     http: &Http,
     shown: Shown,

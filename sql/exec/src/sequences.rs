@@ -5,7 +5,7 @@
 //! skipped when a node stops.
 //!
 //! `setval` raises the sequence's generation and expires the catalog copies of all nodes. A node checks the generation of its block once in each
-//! [`Database::catalog_epoch`].
+//! `CatalogInvalidation::catalog_epoch`.
 
 use crate::kv::Database;
 use crate::row_ids::RowIds;

@@ -17,7 +17,7 @@ const LOOKED_AT_ONCE_IN: i64 = 60_000_000;
 /// When a copy of the catalog was last found to be current.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Verified {
-    /// The copy may be used during this [`Database::catalog_epoch`].
+    /// The copy may be used during this `CatalogInvalidation::catalog_epoch`.
     epoch: u64,
     /// The cluster's timestamp.
     at: u64,

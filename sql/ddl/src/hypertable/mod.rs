@@ -68,7 +68,7 @@ fn chunk_width(interval: &Value, ty: Type) -> Result<i64> {
     }
 }
 
-/// Puts the time in front of the hidden key of a hypertable. See [`trandb_sql_exec::row_ids`] for the rest.
+/// Puts the time in front of the hidden key of a hypertable. See `trandb_sql_exec::row_ids` for the rest.
 pub(super) fn key_by_time(table: &mut Table) {
     if let Some(hypertable) = &table.hypertable
         && let Some(row_id) = table.place(table.rows.columns[0].column)

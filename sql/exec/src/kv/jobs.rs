@@ -27,7 +27,7 @@ pub fn state_key(object: ObjectId, job: impl std::fmt::Display) -> Bytes {
     format!("job/{object}/{job}").into()
 }
 
-/// Times are those of [`Database::cluster_time`].
+/// Times are those of `Runtime::cluster_time`.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct JobState {
     /// The number of the last run that has started. It identifies the holder of the lease.

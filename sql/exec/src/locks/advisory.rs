@@ -27,7 +27,7 @@ struct Held {
     store: Option<Box<dyn KvTransaction>>,
     /// How often the session has taken it.
     times: usize,
-    /// The [`Database::catalog_epoch`] in which it was last known to be held.
+    /// The `CatalogInvalidation::catalog_epoch` in which it was last known to be held.
     verified: u64,
     listed: Option<ListedLock>,
 }

@@ -25,7 +25,7 @@ fn is_of_table(name: &str) -> bool {
 }
 
 impl Source {
-    /// See [`Database::ingest`](trandb_sql::kv::Database::ingest).
+    /// See `Transactions::ingest`.
     pub(super) async fn write_batch(&self, puts: Vec<Put>) -> Result<usize> {
         let mut first_refused = puts.len();
         let mut pending: Vec<(usize, Write)> = Vec::with_capacity(puts.len());

@@ -1,4 +1,4 @@
-//! Decides whether heavy work for a statement may go on. See [`trandb_sql::effort`].
+//! Decides whether heavy work for a statement may go on. See `trandb_sql::budget`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

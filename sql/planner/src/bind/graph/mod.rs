@@ -148,7 +148,7 @@ fn matches(quantified: &Quantified<'_, '_>, assignment: &Assignment, mut groups:
     Ok(parts.plan_of(0).take().project(columns))
 }
 
-/// Like [`matches`], for a pattern that no tables can match. Its conditions must still be valid.
+/// Like `matches`, for a pattern that no tables can match. Its conditions must still be valid.
 fn no_matches(quantified: &Quantified<'_, '_>, groups: &Groups<'_>) -> Result<Plan> {
     for hop in quantified.pattern.hops.iter().filter(|hop| hop.quantifier.is_some()) {
         quantified.conditions(hop)?;
