@@ -1,4 +1,4 @@
-//! What a node is started with: its settings, and the listeners to the outside world.
+//! A node's startup options: its configuration, and its network, clock and storage.
 
 use super::status::NodeStatus;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,7 +12,7 @@ use trandb_runtime::memory::{Meter, SystemMeter, available};
 use trandb_runtime::net::{Net, RealNet};
 use trandb_runtime::random::Random;
 
-/// What a node is started with.
+/// The startup options of a node.
 pub struct NodeOptions {
     /// Its settings, validated.
     pub config: Config,
@@ -33,7 +33,7 @@ pub struct NodeOptions {
     pub conversion: Told,
     /// Where ractor_cluster parks a listener that nothing connects to; port 0 takes any.
     pub park: SocketAddr,
-    /// What the listeners show of the process.
+    /// The host name, version and metrics that the HTTP listener reports.
     pub process: ProcessInfo,
     /// Where the node publishes its state for probes.
     pub status: Arc<NodeStatus>,
@@ -67,7 +67,7 @@ pub enum DiskWork {
     Slow(Arc<dyn Fn() -> Duration + Send + Sync>),
 }
 
-/// What the listeners show of the process.
+/// The host name, version and metrics that the HTTP listener reports.
 #[derive(Clone)]
 pub struct ProcessInfo {
     /// The machine's name, under which the node may be asked for over HTTP; empty if that is not known.

@@ -14,11 +14,11 @@ async fn a_read_only_disk_stops_writes_with_the_reason_and_nothing_else() {
     for (calls, is_lost) in [(0, false), (1, true)] {
         let disk = SimDisk::new();
         let options = testing::options(&disk, |_| ());
-        let StorageSource::Given { disk: door, engine, identity, .. } = options.storage else {
+        let StorageSource::Given { disk: given_disk, engine, identity, .. } = options.storage else {
             unreachable!()
         };
         let begin = || {
-            let (disk, engine, identity) = (door.clone(), engine.clone(), identity.clone());
+            let (disk, engine, identity) = (given_disk.clone(), engine.clone(), identity.clone());
             let storage = StorageSource::Given { disk, engine, identity, work: DiskWork::Threads };
             testing::start(NodeOptions { storage, ..testing::options(&SimDisk::new(), |_| ()) })
         };

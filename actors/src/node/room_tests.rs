@@ -86,9 +86,11 @@ async fn a_full_disk_stops_writes_with_the_reason_and_nothing_else() {
 async fn a_failed_sync_ends_the_node_which_is_to_be_rebuilt_from_its_disk() {
     let disk = SimDisk::new();
     let options = options(&disk);
-    let StorageSource::Given { disk: door, engine, identity, .. } = &options.storage else { unreachable!() };
+    let StorageSource::Given { disk: given_disk, engine, identity, .. } = &options.storage else {
+        unreachable!()
+    };
     let storage = || StorageSource::Given {
-        disk: door.clone(),
+        disk: given_disk.clone(),
         engine: engine.clone(),
         identity: identity.clone(),
         work: DiskWork::Threads,
@@ -165,10 +167,12 @@ impl Engine for Tight {
 async fn an_engine_without_room_while_partitions_load_is_to_be_opened_anew() {
     let disk = SimDisk::new();
     let engine = Arc::new(Tight { engine: MemoryEngine::new(), full: AtomicBool::new(false) });
-    let StorageSource::Given { disk: door, identity, .. } = options(&disk).storage else { unreachable!() };
+    let StorageSource::Given { disk: given_disk, identity, .. } = options(&disk).storage else {
+        unreachable!()
+    };
     let begin = || {
         let storage = StorageSource::Given {
-            disk: door.clone(),
+            disk: given_disk.clone(),
             engine: engine.clone(),
             identity: identity.clone(),
             work: DiskWork::Threads,

@@ -67,14 +67,14 @@ pub(super) struct Storage {
 impl Storage {
     pub(super) async fn open(
         config: &Config,
-        door: StorageSource,
+        storage_source: StorageSource,
         conversion: Told,
         random: &Random,
         memory_bytes: Option<u64>,
     ) -> Result<Self, StartError> {
         let plain =
             |disk, engine, work| Media { disk, wal: "wal".into(), engine, cold: None, cipher: None, work };
-        let (keeper, media) = match door {
+        let (keeper, media) = match storage_source {
             StorageSource::Configured if config.node.ephemeral => {
                 let media = plain(
                     Arc::new(SimDisk::volatile()) as Arc<dyn Disk>,

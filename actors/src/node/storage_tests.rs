@@ -23,13 +23,13 @@ fn purged_log(group: PartitionId) -> SimDisk {
 
 async fn open(disk: &SimDisk, engine: &MemoryEngine) -> Result<Storage, StartError> {
     let identity = Arc::new(Mutex::new(Identity::fresh(trandb_cluster::InstanceId(5))));
-    let door = StorageSource::Given {
+    let storage_source = StorageSource::Given {
         disk: Arc::new(disk.clone()),
         engine: Arc::new(engine.clone()),
         identity,
         work: DiskWork::Callers,
     };
-    Storage::open(&Config::default(), door, Arc::new(|_| ()), &Random::seeded(1), None).await
+    Storage::open(&Config::default(), storage_source, Arc::new(|_| ()), &Random::seeded(1), None).await
 }
 
 /// Why it is refused; none when it opens.
@@ -112,14 +112,15 @@ async fn what_the_log_says_of_the_cluster_is_known_without_a_checkpoint() {
 async fn the_longest_lease_is_owed_until_all_are_over() {
     let identity = Arc::new(Mutex::new(Identity::fresh(trandb_cluster::InstanceId(5))));
     let start = async || {
-        let door = StorageSource::Given {
+        let storage_source = StorageSource::Given {
             disk: Arc::new(SimDisk::new()),
             engine: Arc::new(MemoryEngine::new()),
             identity: identity.clone(),
             work: DiskWork::Callers,
         };
         let opened =
-            Storage::open(&Config::default(), door, Arc::new(|_| ()), &Random::seeded(1), None).await;
+            Storage::open(&Config::default(), storage_source, Arc::new(|_| ()), &Random::seeded(1), None)
+                .await;
         opened.unwrap_or_else(|error| panic!("{error}"))
     };
     assert_eq!(start().await.promise(1_500).ok(), Some(1_500));

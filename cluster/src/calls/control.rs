@@ -15,7 +15,7 @@ crate::messages!(ControlCall);
 // Answers.
 crate::messages!(Result<ControlAnswer, String>);
 
-/// What one node asks of another.
+/// A control request to another node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ControlCall {
     /// Of the system leader: put this into the system log.
@@ -49,7 +49,7 @@ pub enum ControlCall {
     Transfer {
         /// The group.
         group: PartitionId,
-        /// Who should lead.
+        /// The intended leader.
         to: NodeId,
     },
     /// Of every member, before an upgrade is finalized: refuse releases that do not support this version.
@@ -87,14 +87,14 @@ pub struct FragmentCall {
     pub from: Option<IpAddr>,
 }
 
-/// What came of a [`ControlCall`].
+/// The response to a [`ControlCall`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ControlAnswer {
     /// The SQL sessions that a request concerns.
     Sessions(Vec<crate::activity::Activity>),
     /// Done.
     Done,
-    /// What applying the system command answered.
+    /// The result of applying the system command.
     Applied(SystemApplied),
     /// The rows that a fragment has found.
     #[serde(rename = "Errand")]

@@ -16,7 +16,7 @@ crate::messages!(Result<TxnResponse, Error>, Vec<HeldLock>, Vec<Claim>, Option<u
 /// A request that another node took in.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TxnAsk {
-    /// What is asked. Shared, since it may be sent again.
+    /// The request. Shared, since it may be sent again.
     pub request: Arc<TxnRequest>,
     /// How long its client waits.
     pub within_ms: u64,
@@ -28,12 +28,12 @@ pub struct TxnAsk {
     pub user: Option<SignedIn>,
 }
 
-/// What nodes tell each other about waits.
+/// A message between nodes about lock waits.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum DeadlockCall {
     /// A transaction of the node that is told waits behind others.
     Waits {
-        /// Who waits.
+        /// The waiting transaction.
         txn: TxnId,
         /// The transactions in its way.
         behind: Vec<TxnId>,

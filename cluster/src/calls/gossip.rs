@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 crate::messages!(Gossip);
 
-/// What a node tells the others with its heartbeats.
+/// The state that a node sends with its heartbeats.
 #[derive(Debug, Default, Clone, Serialize, Deserialize)]
 pub struct Gossip {
     /// Group, term, last applied index, voters.

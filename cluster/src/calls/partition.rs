@@ -31,7 +31,7 @@ crate::messages!(
 // Answers.
 crate::messages!(Answer<Vec<Result<KeyResult, Error>>>, Answer<RangePage>, Answer<HistoryPage>, Answer<TxnApplied>, Answer<LockAnswer>, Option<(u64, Timestamp)>, DigestReply, Result<LendAnswer, String>);
 
-/// What a replica says to another.
+/// A message between replicas.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct PeerCall {
     /// The sender.
@@ -76,12 +76,12 @@ pub struct TxnCall {
     pub trace: Option<TraceContext>,
 }
 
-/// What a transaction asks about key locks.
+/// A transaction's request about key locks.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LockCall {
     /// The transaction.
     pub txn: TxnId,
-    /// What it asks.
+    /// The request.
     pub ask: LockAsk,
 }
 
@@ -114,7 +114,7 @@ pub struct SuspectCall {
     pub lenders: Vec<NodeId>,
 }
 
-/// What a borrower asks.
+/// A request from a snapshot's receiver.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum LendCall {
     /// Freeze the state as it is.
@@ -145,7 +145,7 @@ pub enum LendCall {
     },
 }
 
-/// What a lender answers.
+/// A response from a snapshot's sender.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum LendAnswer {
     /// Frozen.

@@ -35,7 +35,7 @@ pub enum Closed {
 /// See the module.
 pub struct Session;
 
-/// What a session is told.
+/// A message to a session's actor.
 pub enum SessionMessage {
     /// By the listener when the node stops: answer what is in flight, then close for this reason.
     Close(Error),
@@ -75,7 +75,7 @@ pub type CreatePump = Box<dyn FnOnce(ActorRef<SessionMessage>) -> BoxFuture<'sta
 
 impl ractor::Message for SessionMessage {}
 
-/// What a session starts with.
+/// The startup arguments of a session's actor.
 pub struct SessionArguments {
     /// Creates the task that serves the connection.
     pub pump: CreatePump,
