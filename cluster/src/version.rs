@@ -28,11 +28,13 @@ pub enum ClusterVersion {
     V6 = 6,
     /// Property graphs, spatial types and indexes, hypertables, SQL jobs and automatic indexes.
     V7 = 7,
+    /// SQL definitions that are bound by identity, shared advisory locks, login restrictions and maintenance jobs.
+    V8 = 8,
 }
 
 impl ClusterVersion {
     /// The newest version that this release supports.
-    pub const CURRENT: Self = Self::V7;
+    pub const CURRENT: Self = Self::V8;
 
     /// Its number.
     pub const fn number(self) -> u32 {
@@ -63,6 +65,7 @@ impl TryFrom<u32> for ClusterVersion {
             5 => Ok(Self::V5),
             6 => Ok(Self::V6),
             7 => Ok(Self::V7),
+            8 => Ok(Self::V8),
             _ => Err(format!(
                 "cluster version {number} is unknown, this release supports up to {}",
                 Self::CURRENT

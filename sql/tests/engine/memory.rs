@@ -59,6 +59,7 @@ pub(crate) struct Memory {
     /// The cluster has version 5.
     lacks_extended_catalog: bool,
     lacks_data_models: bool,
+    lacks_version_8: bool,
 }
 
 impl Default for Memory {
@@ -71,6 +72,7 @@ impl Default for Memory {
             is_old: false,
             lacks_extended_catalog: false,
             lacks_data_models: false,
+            lacks_version_8: false,
         }
     }
 }
@@ -92,6 +94,12 @@ impl Memory {
     #[allow(dead_code, reason = "only some test programs use it")]
     pub(crate) fn at_version_6(&self) -> Self {
         Self { lacks_data_models: true, ..self.clone() }
+    }
+
+    /// The same data in a cluster of version 7.
+    #[allow(dead_code, reason = "only some test programs use it")]
+    pub(crate) fn at_version_7(&self) -> Self {
+        Self { lacks_version_8: true, ..self.clone() }
     }
 
     /// The number of stored records that contain this text.
@@ -444,6 +452,10 @@ impl VersionGates for Memory {
 
     fn has_data_models(&self) -> bool {
         self.has_extended_catalog() && !self.lacks_data_models
+    }
+
+    fn has_version_8(&self) -> bool {
+        self.has_data_models() && !self.lacks_version_8
     }
 }
 

@@ -115,6 +115,8 @@ pub trait VersionGates: Send + Sync {
     fn has_extended_catalog(&self) -> bool;
     /// Whether all nodes understand those of cluster version 7: graphs, spatial data, time series and automatic indexes.
     fn has_data_models(&self) -> bool;
+    /// Whether all nodes understand the records, messages and plan fragments of cluster version 8.
+    fn has_version_8(&self) -> bool;
 }
 
 /// Privileges, roles and the audit log. No method has a default, so an implementation cannot skip one by omission.

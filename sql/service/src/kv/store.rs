@@ -323,6 +323,10 @@ impl VersionGates for Source {
     fn has_data_models(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V7
     }
+
+    fn has_version_8(&self) -> bool {
+        self.backend.cluster_version() >= ClusterVersion::V8
+    }
 }
 
 impl AccessControl for Source {

@@ -88,6 +88,10 @@ impl VersionGates for Unavailable {
     fn has_data_models(&self) -> bool {
         self.has_extended_catalog()
     }
+
+    fn has_version_8(&self) -> bool {
+        self.has_extended_catalog()
+    }
 }
 
 impl AccessControl for Unavailable {
