@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use trandb_backend::{Activity, Backend, CatalogSnapshot, RequestContext, SessionRequest, SqlService};
 use trandb_cluster::access::Rules;
 use trandb_cluster::command::{Condition, Write};
+use trandb_cluster::jobs::JobView;
 use trandb_cluster::wire::KeyOp;
 use trandb_cluster::{EncodedKey, Error, InstanceId, KeyspaceId};
 use trandb_runtime::config::Config;
@@ -80,6 +81,14 @@ impl SqlService for NoSql {
     }
 
     fn serve_sessions(&self, _request: SessionRequest) -> BoxFuture<'_, Vec<Activity>> {
+        Box::pin(async { Vec::new() })
+    }
+
+    fn list_jobs(
+        &self,
+        _backend: Arc<dyn Backend>,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Vec<JobView>> {
         Box::pin(async { Vec::new() })
     }
 

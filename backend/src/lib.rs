@@ -18,7 +18,7 @@ pub use request::{LARGE_BYTES, RequestContext};
 pub use sql_catalog::{
     CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, TableRows,
 };
-pub use sql_service::{SqlJobs, SqlService};
+pub use sql_service::{FIRST_SQL_JOB_ID, SqlJobs, SqlService};
 pub use startup::Startup;
 pub use trace::request_span;
 pub use traits::{

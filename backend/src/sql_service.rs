@@ -11,6 +11,10 @@ use std::sync::Arc;
 use trandb_cluster::Error;
 use trandb_cluster::access::Rules;
 use trandb_cluster::activity::{Activity, SessionRequest};
+use trandb_cluster::jobs::JobView;
+
+/// The IDs of SQL jobs start here. Those of the system group's jobs are epochs, which stay far below.
+pub const FIRST_SQL_JOB_ID: u64 = 1_000_000_000_000;
 
 /// The SQL layer of a node. The node owns it, so it must not keep a [`Backend`]: neither would ever be freed.
 pub trait SqlService: Send + Sync {
@@ -24,6 +28,13 @@ pub trait SqlService: Send + Sync {
 
     /// Lists or signals this node's sessions.
     fn serve_sessions(&self, request: SessionRequest) -> BoxFuture<'_, Vec<Activity>>;
+
+    /// The SQL jobs of all databases. If they cannot be read in time, one entry gives the reason.
+    fn list_jobs(
+        &self,
+        backend: Arc<dyn Backend>,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Vec<JobView>>;
 
     /// This node's statements, encoded for another node's index advisor.
     fn workload(&self, is_under_pressure: bool) -> Bytes;

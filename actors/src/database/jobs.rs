@@ -5,8 +5,9 @@ use super::{Database, RequestContext};
 use crate::mailboxes::{ControlCall, ControlMessage};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt};
+use std::sync::Arc;
 use std::time::Duration;
-use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION};
+use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION, FIRST_SQL_JOB_ID};
 use trandb_cluster::access::{Need, is_sql_keyspace};
 use trandb_cluster::jobs::{
     BackupView, Destination, JobCommand, JobRequest, JobResponse, JobSpec, JobState, JobView, Progress,
@@ -103,7 +104,14 @@ impl Database {
                 self.job_status(token, context).await
             }
             JobRequest::Status(token) => self.job_status(token, context).await,
-            JobRequest::List => Ok(JobResponse::Jobs(all_views(&self.context.system()))),
+            JobRequest::List => {
+                let backend = Arc::new(Self { is_sql: true, ..self.clone() });
+                let sql_jobs = self.context.sql.list_jobs(backend, *context).await;
+                Ok(JobResponse::Jobs([all_views(&self.context.system()), sql_jobs].concat()))
+            }
+            JobRequest::Cancel(id) if id >= FIRST_SQL_JOB_ID => Err(Error::invalid(format!(
+                "{id} is the ID of a SQL job: a policy is paused with alter_job, and maintenance cannot be canceled"
+            ))),
             JobRequest::Cancel(id) => {
                 let state = self.change_jobs(JobCommand::Cancel(id), context).await?;
                 self.until_heard(state.epoch, context).await;

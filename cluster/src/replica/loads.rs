@@ -295,7 +295,9 @@ impl<C: Caller> Replica<C> {
             },
             (Purpose::Scan { scan, caller }, Ok(_)) => {
                 // Memory may have lost versions of the snapshot while the page was read.
-                let is_dropped = self.state.is_dropped(&scan.rest().start);
+                // The remaining range of a finished scan starts in the next keyspace.
+                let is_dropped =
+                    matches!(&*load, Load::Range { scan: read, .. } if self.state.is_dropped(&read.start));
                 match (self.check_snapshot(scan.rest().at), page) {
                     _ if !self.state.serves_reads() => {
                         effects.answer(caller, Reply::Page(Refusal::Moved.answer()))

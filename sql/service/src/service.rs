@@ -9,6 +9,7 @@ use std::sync::Arc;
 use trandb_backend::{Activity, Backend, CatalogSnapshot, RequestContext, SessionRequest, SqlService};
 use trandb_cluster::Error;
 use trandb_cluster::access::Rules;
+use trandb_cluster::jobs::JobView;
 
 /// The SQL service of the node that has these sessions.
 #[inline(never)]
@@ -33,6 +34,14 @@ impl SqlService for Service {
 
     fn serve_sessions(&self, request: SessionRequest) -> BoxFuture<'_, Vec<Activity>> {
         Box::pin(async move { self.sessions.serve(request).await.iter().map(activity::to_message).collect() })
+    }
+
+    fn list_jobs(
+        &self,
+        _backend: Arc<dyn Backend>,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Vec<JobView>> {
+        Box::pin(async { Vec::new() })
     }
 
     fn workload(&self, is_under_pressure: bool) -> Bytes {
