@@ -38,6 +38,8 @@ pub(super) struct Plans {
     pub(super) calls_stable: bool,
     /// It calls a built-in routine that runs in the session.
     pub(super) calls_native: bool,
+    /// It holds the value of a literal such as `'now'`, so it must not be cached.
+    pub(super) reads_clock: bool,
     /// If set, each execution must call [`Session::begin_watched`].
     pub(super) watch: Option<Watch>,
 }
@@ -87,6 +89,7 @@ impl Plans {
             logical: None,
             calls_stable: false,
             calls_native: false,
+            reads_clock: false,
             watch: None,
         }
     }
@@ -200,7 +203,11 @@ impl Session {
         });
         let watch = Watch::of(&generic, logical.is_none(), &environment.catalog);
         let (calls_stable, calls_native) = (binder.body.calls_stable.get(), binder.body.calls_native.get());
-        Ok((Plans { generic: Arc::new(generic), logical, calls_stable, calls_native, watch }, params))
+        let reads_clock = binder.body.reads_clock.get();
+        Ok((
+            Plans { generic: Arc::new(generic), logical, calls_stable, calls_native, reads_clock, watch },
+            params,
+        ))
     }
 
     /// The plan for one execution.

@@ -15,7 +15,7 @@ use trandb_sql_planner::optimize::RuleSet;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{DmlKind, NamedOption, Statement, Transaction};
 use trandb_sql_types::types::Type;
-use trandb_sql_types::value::OutputStyle;
+use trandb_sql_types::value::{DateOrder, OutputStyle};
 
 /// The message of a prepared statement whose columns have changed since it was described.
 pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
@@ -27,6 +27,9 @@ pub(super) struct PlanKey {
     authority: Weak<Authority>,
     disabled_rules: RuleSet,
     style: OutputStyle,
+    /// The meaning of literals depends on these two.
+    zone: String,
+    date_order: DateOrder,
     row_security: bool,
     reads_past: bool,
 }
@@ -295,7 +298,8 @@ impl Session {
                 Planned::Other => None,
             };
             let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
-            let plan = (!is_new).then(|| (self.plan_key(&catalog, &authority), Arc::new(planned)));
+            let plan = (!is_new && !planned.reads_clock)
+                .then(|| (self.plan_key(&catalog, &authority), Arc::new(planned)));
             Ok(Prepared {
                 plan: Mutex::new(plan),
                 plans: AtomicU64::new(1),
@@ -312,6 +316,8 @@ impl Session {
             authority: Arc::downgrade(authority),
             disabled_rules: self.settings.known().disabled_rules,
             style: self.settings.known().style,
+            zone: self.settings.known().zone.clone(),
+            date_order: self.settings.known().date_order,
             row_security: self.settings.known().row_security,
             reads_past: self.settings.known().as_of.is_some(),
         }
@@ -346,7 +352,7 @@ impl Session {
         if !prepared.answers_as(&plans.generic) {
             return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, OTHER_COLUMNS));
         }
-        if !is_new {
+        if !is_new && !plans.reads_clock {
             prepared.is_replanned.store(true, Ordering::Relaxed);
             *prepared.plan.lock().unwrap_or_else(PoisonError::into_inner) =
                 Some((self.plan_key(catalog, &authority), plans.clone()));
@@ -364,6 +370,7 @@ impl Session {
         let known = self.settings.known();
         key.authority.as_ptr() == Arc::as_ptr(&self.authority())
             && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
+            && (&key.zone, key.date_order) == (&known.zone, known.date_order)
             && (key.stamp, key.row_security, key.reads_past)
                 == (catalog.stamp(), known.row_security, known.as_of.is_some())
     }

@@ -31,12 +31,9 @@ impl<'p> Each<'p> {
 
     /// Their values for a row.
     pub(super) async fn values(&self, row: &[Value], outer: &Outer, exec: &mut Exec<'_>) -> Result<Row> {
-        if self.needs_database {
-            for expr in &self.exprs {
-                exec.prepare(expr, row, outer).await?;
-            }
-        }
-        self.exprs.iter().map(|expr| exec.value(expr, row, outer)).collect()
+        let mut values = Row::with_capacity(self.exprs.len());
+        self.compute(row, outer, exec, &mut values).await?;
+        Ok(values)
     }
 
     /// The same into a row that was used before.
@@ -49,7 +46,9 @@ impl<'p> Each<'p> {
     ) -> Result<()> {
         into.clear();
         if self.needs_database {
-            into.append(&mut self.values(row, outer, exec).await?);
+            for expr in &self.exprs {
+                into.push(exec.compute(expr, row, outer).await?);
+            }
             return Ok(());
         }
         self.exprs.iter().try_for_each(|expr| {
@@ -61,10 +60,12 @@ impl<'p> Each<'p> {
     /// Whether all of them are true.
     pub(super) async fn hold(&self, row: &[Value], outer: &Outer, exec: &mut Exec<'_>) -> Result<bool> {
         for expr in &self.exprs {
-            if self.needs_database {
-                exec.prepare(expr, row, outer).await?;
-            }
-            if !exec.value(expr, row, outer)?.is_true() {
+            let value = if self.needs_database {
+                exec.compute(expr, row, outer).await?
+            } else {
+                exec.value(expr, row, outer)?
+            };
+            if !value.is_true() {
                 return Ok(false);
             }
         }

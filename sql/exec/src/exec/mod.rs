@@ -4,13 +4,13 @@
 //! as they come; sorts, groups and the like gather all of them first, within the statement's memory. What has no room there goes to disk
 //! (`spill.rs`).
 //!
-//! Expressions are computed without waiting for anything. What they need of the database, such as subqueries, is computed before them, for
-//! each row if need be ([`Exec::prepare`]).
+//! Most expressions are evaluated without waiting. Those with subqueries, sequences or user-defined functions go through [`Exec::compute`].
 
 mod advisory;
 pub mod chunks;
 mod colocated;
 pub mod compressed;
+mod compute;
 pub mod continuous;
 pub mod dml;
 mod fetch;
@@ -100,7 +100,11 @@ pub struct Exec<'a> {
     worked: usize,
     /// Work until they have the next one.
     turn: Allowance,
+    /// The results of uncorrelated subqueries and stable functions.
     slots: BTreeMap<usize, Slot>,
+    /// The slots of the functions, which are valid while [`Environment::setting_changes`] has this value.
+    function_slots: Vec<usize>,
+    setting_changes: u64,
     sets: BTreeMap<usize, Arc<subplan::Found>>,
     named: BTreeMap<usize, Shared>,
     system_rows: BTreeMap<trandb_sql_catalog::catalog::ObjectId, system_scan::SystemRows>,
@@ -165,6 +169,8 @@ impl<'a> Exec<'a> {
             worked: 0,
             turn: Allowance::of(TURN),
             slots: BTreeMap::new(),
+            function_slots: Vec::new(),
+            setting_changes: 0,
             sets: BTreeMap::new(),
             named: BTreeMap::new(),
             lookups: BTreeMap::new(),
@@ -289,32 +295,24 @@ impl<'a> Exec<'a> {
         }
     }
 
-    /// Computes an expression; what it needs of the database was [prepared](Self::prepare).
+    /// Evaluates an expression that does not wait for the database.
     ///
     /// # Errors
     /// Those of the expression.
     pub fn value(&self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
-        let context =
-            Context { params: self.params, outer, slots: &self.slots, environment: self.environment };
-        eval(expr, row, context)
+        eval(expr, row, self.context(outer))
     }
 
-    /// Computes an expression with all that it needs.
-    ///
-    /// # Errors
-    /// Those of the expression and of the database.
-    pub async fn compute(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
-        if expr.needs_database() {
-            self.prepare(expr, row, outer).await?;
-        }
-        self.value(expr, row, outer)
+    fn context<'c>(&'c self, outer: &'c Outer) -> Context<'c> {
+        Context { params: self.params, outer, slots: &self.slots, environment: self.environment }
     }
 
     /// The same expression, with the parts computed that do not depend on the row. Worth it where there are many rows.
     pub(crate) fn computed_once(&self, expr: &Expr) -> Expr {
         let mut known = expr.clone();
-        known.replace(0, &mut |part, _| {
-            if matches!(part.kind, Kind::Const(_)) || !is_same_for_all_rows(part) {
+        known.replace(0, &mut |part, depth| {
+            let is_cached = depth == 0 && matches!(&part.kind, Kind::Subplan(subplan) if !subplan.is_correlated && self.slots.contains_key(&subplan.slot));
+            if matches!(part.kind, Kind::Const(_)) || !is_cached && !is_same_for_all_rows(part) {
                 return None;
             }
             // What fails here may never be asked for.

@@ -28,6 +28,8 @@ pub struct Operator<'p> {
     /// Where its plan is.
     place: usize,
     has_begun: bool,
+    /// See [`Self::evaluate_on_demand`]. It is passed on to the inputs that begin later.
+    is_deferred: Option<fn(&Expr) -> bool>,
     outer: Outer,
     state: State<'p>,
 }
@@ -45,6 +47,8 @@ enum State<'p> {
     Made(SideBySide),
     /// They are on disk.
     Kept(Kept),
+    /// The rows of a `VALUES` list, which are evaluated one at a time.
+    Values(std::slice::Iter<'p, Vec<Expr>>),
     Recursive(Box<Recursive<'p>>),
     Traverse(Box<Traverse<'p>>),
     System(SystemScan<'p>),
@@ -120,26 +124,68 @@ impl<'p> Operator<'p> {
             })),
             other => State::Waiting(other),
         };
-        Self { place: place_of(plan), has_begun: false, outer, state }
+        let mut operator = Self { place: place_of(plan), has_begun: false, is_deferred: None, outer, state };
+        if let Some((input, exprs)) = operator.row_expressions()
+            && exprs.iter().any(Expr::observes_effects)
+        {
+            input.evaluate_on_demand(Expr::has_effects);
+        }
+        operator
     }
 
     /// Runs the scan that `plan` is, with keys other than its own.
     pub(super) fn of_scan(plan: &'p Plan, scan: ScanState<'p>, outer: Outer) -> Self {
-        Self { place: place_of(plan), has_begun: false, outer, state: State::Scan(Box::new(scan)) }
+        Self {
+            place: place_of(plan),
+            has_begun: false,
+            is_deferred: None,
+            outer,
+            state: State::Scan(Box::new(scan)),
+        }
     }
 
-    /// Below a `LIMIT` or `EXISTS`: subqueries, sequences and advisory locks must not be used for rows that nobody asks for.
+    /// The input of a filter or projection, and the expressions that it evaluates for each row.
+    fn row_expressions(&mut self) -> Option<(&mut Self, &'p [Expr])> {
+        match &mut self.state {
+            State::Filter(input, condition) => Some((&mut **input, std::slice::from_ref(*condition))),
+            State::Project(project) => Some((&mut project.input, project.exprs)),
+            _ => None,
+        }
+    }
+
+    /// Below a `LIMIT` or `EXISTS`: subqueries and functions with effects must not run for rows that nobody asks for.
     pub(super) fn compute_no_more_than_asked(&mut self) {
-        let (input, exprs) = match &mut self.state {
-            State::Filter(input, condition) => (&mut **input, std::slice::from_ref(*condition)),
-            State::Project(project) => (&mut project.input, project.exprs),
-            _ => return,
-        };
-        input.compute_no_more_than_asked();
-        if exprs.iter().any(Expr::needs_database) {
-            let rows = std::mem::replace(input, Self::new(&Plan::Nothing, self.outer.clone()));
+        self.evaluate_on_demand(|expr| expr.needs_database() || expr.has_effects());
+    }
+
+    /// Evaluates the expressions that `is_deferred` selects for one row at a time, when its consumer asks for that row.
+    pub(super) fn evaluate_on_demand(&mut self, is_deferred: fn(&Expr) -> bool) {
+        self.is_deferred = Some(is_deferred);
+        match &mut self.state {
+            State::Singly(input, _) | State::Append(input, _) => input.evaluate_on_demand(is_deferred),
+            State::Join(join) => join.evaluate_on_demand(),
+            State::Waiting(Plan::Values(rows)) if rows.iter().flatten().any(is_deferred) => {
+                self.state = State::Values(rows.iter());
+            }
+            _ => {}
+        }
+
+        let Some((input, exprs)) = self.row_expressions() else { return };
+        input.evaluate_on_demand(is_deferred);
+        if !matches!(input.state, State::Singly(..) | State::Waiting(Plan::Nothing))
+            && exprs.iter().any(is_deferred)
+        {
+            let nothing = Self::new(&Plan::Nothing, input.outer.clone());
+            let rows = std::mem::replace(input, nothing);
             input.state = State::Singly(Box::new(rows), Vec::new().into_iter());
         }
+    }
+
+    /// Begins a plan that is a part of this one.
+    fn begin_input(&self, plan: &'p Plan) -> Self {
+        let mut input = Self::new(plan, self.outer.clone());
+        self.is_deferred.into_iter().for_each(|is_deferred| input.evaluate_on_demand(is_deferred));
+        input
     }
 
     /// Adds a runtime filter on this column: later rows that fail it may be skipped. The filter is created only if a long
@@ -156,6 +202,15 @@ impl<'p> Operator<'p> {
                     project.input.add_runtime_filter(index, make);
                 }
             }
+            _ => {}
+        }
+    }
+
+    /// See [`ScanState::add_late_filter`].
+    fn add_late_filter(&mut self, condition: &Expr, exec: &Exec<'_>) {
+        match &mut self.state {
+            State::Scan(scan) => scan.add_late_filter(condition, exec),
+            State::Singly(input, rows) if rows.len() == 0 => input.add_late_filter(condition, exec),
             _ => {}
         }
     }
@@ -228,6 +283,10 @@ impl<'p> Operator<'p> {
                         let batch: Vec<Row> = rows.take(BATCH).collect();
                         if batch.is_empty() { None } else { Some(batch) }
                     }
+                    State::Values(rows) => match rows.next() {
+                        Some(exprs) => Some(vec![Box::pin(exec.compute_all(exprs, &[], &self.outer)).await?]),
+                        None => None,
+                    },
                     State::Made(functions) => functions.next(exec)?,
                     State::Held(held) => held.next(exec),
                     State::Shared(rows, next) => {
@@ -241,10 +300,13 @@ impl<'p> Operator<'p> {
                     State::Traverse(traverse) => Box::pin(traverse.next(exec)).await?,
                     State::Scan(scan) => scan.next(exec).await?,
                     State::Compressed(scan) => Box::pin(scan.next(exec)).await?,
-                    State::Filter(input, condition) => match input.next(exec).await? {
-                        Some(rows) => Some(filter(rows, condition, &self.outer, exec).await?),
-                        None => None,
-                    },
+                    State::Filter(input, condition) => {
+                        input.add_late_filter(condition, exec);
+                        match input.next(exec).await? {
+                            Some(rows) => Some(filter(rows, condition, &self.outer, exec).await?),
+                            None => None,
+                        }
+                    }
                     State::Project(project) => project.next(&self.outer, exec).await?,
                     State::Join(join) => Box::pin(join.next(exec)).await?,
                     State::Groups(groups) => Box::pin(groups.next(exec)).await?,
@@ -261,7 +323,7 @@ impl<'p> Operator<'p> {
                     }
                     State::Append(input, next) => match (input.next(exec).await?, next.take()) {
                         (None, Some(second)) => {
-                            **input = Operator::new(second, self.outer.clone());
+                            self.state = State::Append(Box::new(self.begin_input(second)), None);
                             continue;
                         }
                         (rows, second) => {
@@ -310,11 +372,7 @@ impl<'p> Operator<'p> {
             Plan::Values(list) => {
                 let mut rows = Vec::with_capacity(list.len());
                 for exprs in list {
-                    let mut row = Vec::with_capacity(exprs.len());
-                    for expr in exprs {
-                        row.push(exec.compute(expr, &[], outer).await?);
-                    }
-                    rows.push(row);
+                    rows.push(exec.compute_all(exprs, &[], outer).await?);
                 }
                 rows
             }
@@ -339,7 +397,7 @@ impl<'p> Operator<'p> {
                     exec.forget_subqueries(input);
                 }
                 exec.name_rows_of(*id, rows, outer).await?;
-                return Ok(Operator::new(input, outer.clone()).state);
+                return Ok(self.begin_input(input).state);
             }
             Plan::Named { id, .. } => {
                 return match exec.named.get(id).cloned() {

@@ -31,7 +31,7 @@ impl<'p> Project<'p> {
             let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
             self.waiting = rows.into_iter();
         }
-        let needs: Vec<&Expr> = self.exprs.iter().filter(|expr| expr.needs_database()).collect();
+        let needs_database = self.exprs.iter().any(Expr::needs_database);
         let answers_rows = self.exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
         let (mut made, room) = (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_room());
         while made.len() < BATCH && room.is_left() {
@@ -43,12 +43,11 @@ impl<'p> Project<'p> {
                 continue;
             }
             let Some(row) = self.waiting.next() else { break };
-            for expr in &needs {
-                exec.prepare(expr, &row, outer).await?;
-            }
             if answers_rows {
                 self.expanding =
                     Some(Box::pin(SideBySide::of_selected(self.exprs, &row, outer, exec)).await?);
+            } else if needs_database {
+                made.push(exec.compute_all(self.exprs, &row, outer).await?);
             } else {
                 made.push(
                     self.exprs.iter().map(|expr| exec.value(expr, &row, outer)).collect::<Result<_>>()?,
@@ -74,17 +73,16 @@ enum Part {
 }
 
 impl SideBySide {
-    /// For a select list whose subqueries were prepared.
+    /// For a select list.
     async fn of_selected(exprs: &[Expr], row: &[Value], outer: &Outer, exec: &mut Exec<'_>) -> Result<Self> {
         let mut parts = Vec::with_capacity(exprs.len());
         for expr in exprs {
             parts.push(match &expr.kind {
                 Kind::Rows(call) => {
-                    let args =
-                        call.args.iter().map(|arg| exec.value(arg, row, outer)).collect::<Result<Row>>()?;
+                    let args = exec.compute_all(&call.args, row, outer).await?;
                     Part::Selected(start(call, args, exec).await?.fuse())
                 }
-                _ => Part::Fixed(exec.value(expr, row, outer)?),
+                _ => Part::Fixed(exec.compute(expr, row, outer).await?),
             });
         }
         Ok(Self(parts))

@@ -4,7 +4,7 @@ use super::fetch::{Entries, KEYS_AT_ONCE, RANGES_AT_ONCE, get, rows_of};
 use super::gather::Each;
 use super::keys::{Keys, keys_of};
 use super::postings::Postings;
-use super::pushdown::Pipeline;
+use super::pushdown::{Pipeline, portable};
 use super::sent::Sent;
 use super::spatial::{NearestScan, WindowScan};
 use super::{Exec, Outer, place_of};
@@ -64,6 +64,8 @@ pub(crate) struct ScanState<'p> {
     sent: Option<Sent<'p>>,
     /// Runtime filters of joins above, by column. They apply to the part that is pushed down.
     runtime_filters: Vec<(usize, RuntimeFilter)>,
+    /// The condition of a filter above, with the results of its subqueries. It applies to that part too.
+    late_filter: Option<Expr>,
 }
 
 impl<'p> ScanState<'p> {
@@ -83,6 +85,7 @@ impl<'p> ScanState<'p> {
             required: Vec::new(),
             sent: None,
             runtime_filters: Vec::new(),
+            late_filter: None,
         }
     }
 
@@ -104,6 +107,13 @@ impl<'p> ScanState<'p> {
     pub(super) fn add_runtime_filter(&mut self, column: usize, make: &dyn Fn() -> Option<RuntimeFilter>) {
         if is_long(self.scan) && self.sent.is_none() {
             self.runtime_filters.extend(make().map(|runtime_filter| (column, runtime_filter)));
+        }
+    }
+
+    /// Offers the condition of a filter above. Once its subqueries have run, it can be pushed down with the rest of a long scan.
+    pub(super) fn add_late_filter(&mut self, condition: &Expr, exec: &Exec<'_>) {
+        if self.pages == PAGES_HERE && is_long(self.scan) {
+            self.late_filter = portable(condition, exec);
         }
     }
 
@@ -356,6 +366,7 @@ impl<'p> ScanState<'p> {
         let filters =
             self.runtime_filters.iter().map(|(column, filter)| Step::RuntimeFilter(*column, filter.clone()));
         pipeline.steps.splice(0..0, filters);
+        pipeline.steps.extend(self.late_filter.clone().map(Step::Keep));
         Some(pipeline)
     }
 

@@ -2,10 +2,9 @@
 
 use super::advisory::{take, take_for_session};
 use super::{Exec, Outer, within};
-use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::SequenceFunction;
-use trandb_sql_expr::eval::{Slot, quantified};
+use trandb_sql_expr::eval::quantified;
 use trandb_sql_expr::plan::{Expr, Fold, Kind, LockFunction, Plan, Subplan, SubplanKind, Test};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::hashing::{HashIndex, hash};
@@ -34,82 +33,6 @@ impl Found {
 }
 
 impl Exec<'_> {
-    /// Computes what an expression needs of the database for a row.
-    ///
-    /// # Errors
-    /// Those of subqueries, of sequences and of the database.
-    pub fn prepare<'a>(
-        &'a mut self,
-        expr: &'a Expr,
-        row: &'a [Value],
-        outer: &'a Outer,
-    ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            self.prepare_children(expr, row, outer).await?;
-            if let Kind::Subplan(subplan) = &expr.kind
-                && (subplan.is_correlated || !self.slots.contains_key(&subplan.slot))
-            {
-                let value = self.subplan(subplan, row, outer).await?;
-                self.slots.insert(subplan.slot, Slot(value));
-            }
-            Ok(())
-        })
-    }
-
-    /// Prepares the parts of an expression that will be computed. A subquery or `nextval` in a branch that is not taken must not run.
-    async fn prepare_children(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<()> {
-        match &expr.kind {
-            Kind::Case { branches, otherwise } if branches.iter().all(|(when, _)| when.is_repeatable()) => {
-                let mut taken = otherwise.as_deref();
-                for (when, then) in branches {
-                    if self.compute(when, row, outer).await?.is_true() {
-                        taken = Some(then);
-                        break;
-                    }
-                }
-                if let Some(taken) = taken.filter(|taken| taken.needs_database()) {
-                    self.prepare(taken, row, outer).await?;
-                }
-            }
-            Kind::Switch { operand, branches, otherwise }
-                if operand.is_repeatable() && branches.iter().all(|(value, _)| value.is_repeatable()) =>
-            {
-                let (operand, mut taken) = ([self.compute(operand, row, outer).await?], otherwise.as_deref());
-                for (candidate, result) in branches {
-                    if !operand[0].is_null() && equal(&operand, &[self.compute(candidate, row, outer).await?])
-                    {
-                        taken = Some(result);
-                        break;
-                    }
-                }
-                if let Some(taken) = taken.filter(|taken| taken.needs_database()) {
-                    self.prepare(taken, row, outer).await?;
-                }
-            }
-            Kind::And(parts) | Kind::Or(parts) | Kind::Coalesce(parts)
-                if parts.iter().all(Expr::is_repeatable) =>
-            {
-                for part in parts {
-                    let value = self.compute(part, row, outer).await?;
-                    let decides = match expr.kind {
-                        Kind::And(_) => value == Value::Bool(false),
-                        Kind::Or(_) => value.is_true(),
-                        _ => !value.is_null(),
-                    };
-                    if decides {
-                        break;
-                    }
-                }
-            }
-            _ => {
-                for child in expr.children().into_iter().filter(|child| child.needs_database()) {
-                    self.prepare(child, row, outer).await?;
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// Forgets what the subqueries in a plan have found: rows that they may read are others now.
     pub(super) fn forget_subqueries(&mut self, plan: &Plan) {
         let (exprs, plans) = plan.parts();
@@ -126,7 +49,7 @@ impl Exec<'_> {
         }
     }
 
-    async fn subplan(&mut self, subplan: &Subplan, row: &[Value], outer: &Outer) -> Result<Value> {
+    pub(super) async fn subplan(&mut self, subplan: &Subplan, row: &[Value], outer: &Outer) -> Result<Value> {
         let before = self.memory;
         let value = self.compute_subplan(subplan, row, outer).await?;
         // What a subquery has gathered is gone, but for what is kept for other rows.
@@ -155,25 +78,27 @@ impl Exec<'_> {
             }
             SubplanKind::Quantified { left, plan, test, all } => {
                 let found = self.subquery_rows(subplan.slot, plan, row, outer).await?;
-                let wanted =
-                    left.iter().map(|expr| self.value(expr, row, outer)).collect::<Result<Vec<_>>>()?;
+                if found.rows.is_empty() {
+                    return Ok(Value::Bool(*all));
+                }
+                let wanted = self.compute_all(left, row, outer).await?;
                 self.holds(&wanted, &found, test, *all)?
             }
             SubplanKind::Sequence { function, args } => {
-                let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
+                let args = self.compute_all(args, row, outer).await?;
                 self.sequence(*function, &args).await?
             }
             SubplanKind::Routine(call) => {
-                let args =
-                    call.args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
+                let args = self.compute_all(&call.args, row, outer).await?;
                 Box::pin(self.call(call, &args)).await?
             }
             SubplanKind::Fold(fold) => Box::pin(self.fold(fold, row, outer)).await?,
-            SubplanKind::Condition(exprs) => self.value(&exprs[0], row, outer)?,
             SubplanKind::Watermark(log, ty) => Box::pin(super::continuous::watermark(log, *ty, self)).await?,
             SubplanKind::Snapshot => Value::text(self.store.snapshot().await?.to_string()),
             SubplanKind::Sleep { args } => {
-                let Value::Float(seconds) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
+                let Value::Float(seconds) = self.compute(&args[0], row, outer).await? else {
+                    return Ok(Value::Null);
+                };
                 let mut left = (seconds.clamp(0.0, 1e9) * 1e6) as u64;
                 while left > 0 {
                     self.check()?;
@@ -185,13 +110,15 @@ impl Exec<'_> {
                 Value::text("")
             }
             SubplanKind::Signal { signal, args } => {
-                let Value::Int(pid) = self.value(&args[0], row, outer)? else { return Ok(Value::Null) };
+                let Value::Int(pid) = self.compute(&args[0], row, outer).await? else {
+                    return Ok(Value::Null);
+                };
                 Value::Bool(
                     crate::system::signal(pid as i32, *signal, self.environment, &*self.database).await?,
                 )
             }
             SubplanKind::Lock { function, args } => {
-                let args = args.iter().map(|arg| self.value(arg, row, outer)).collect::<Result<Vec<_>>>()?;
+                let args = self.compute_all(args, row, outer).await?;
                 let Some(numbers) = args.iter().map(Value::as_int).collect::<Option<_>>() else {
                     return Ok(Value::Null);
                 };
@@ -210,8 +137,8 @@ impl Exec<'_> {
     }
 
     async fn fold(&mut self, fold: &Fold, row: &[Value], outer: &Outer) -> Result<Value> {
-        let mut state = self.value(&fold.args[1], row, outer)?;
-        let Value::Array(inputs) = self.value(&fold.args[0], row, outer)? else { return Ok(state) };
+        let mut state = self.compute(&fold.args[1], row, outer).await?;
+        let Value::Array(inputs) = self.compute(&fold.args[0], row, outer).await? else { return Ok(state) };
         let mut awaits_first = fold.is_strict && state.is_null();
         for input in &inputs.elements {
             let Value::Record(args) = input else { continue };
@@ -255,9 +182,6 @@ impl Exec<'_> {
 
     /// Whether a test holds for one of the rows, or for all of them.
     fn holds(&self, wanted: &[Value], found: &Found, test: &Test, all: bool) -> Result<Value> {
-        if found.rows.is_empty() {
-            return Ok(Value::Bool(all));
-        }
         let is_equality = matches!((test, all), (Test::Compare(Comparison::Equal), false));
         if is_equality && !wanted.iter().any(Value::is_null) {
             if found.has(wanted) {

@@ -1,6 +1,5 @@
 //! Evaluates array constructors, subscripts and row comparisons.
 
-use super::{Context, eval};
 use crate::plan::Expr;
 use std::sync::Arc;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -10,10 +9,8 @@ use trandb_sql_types::value::{Array, Comparison, Value, compare, size};
 pub(super) fn subscript(
     array: &Expr,
     numbers: &[Expr],
-    row: &[Value],
-    context: Context<'_>,
+    value: &impl Fn(&Expr) -> Result<Value>,
 ) -> Result<Value> {
-    let value = |expr: &Expr| eval(expr, row, context);
     Ok(match value(array)? {
         Value::Array(array) => {
             let mut at = Vec::with_capacity(numbers.len());
@@ -25,7 +22,7 @@ pub(super) fn subscript(
             }
             array.at(&at)
         }
-        Value::Record(fields) => match numbers.first().map(&value).transpose()? {
+        Value::Record(fields) => match numbers.first().map(value).transpose()? {
             Some(Value::Int(number)) => {
                 let place = usize::try_from(number - 1).ok();
                 place.and_then(|place| fields.get(place)).cloned().unwrap_or(Value::Null)
@@ -42,10 +39,8 @@ pub(super) fn subscript(
 pub(super) fn slice(
     array: &Expr,
     bounds: &[Option<Box<Expr>>; 2],
-    row: &[Value],
-    context: Context<'_>,
+    value: &impl Fn(&Expr) -> Result<Value>,
 ) -> Result<Value> {
-    let value = |expr: &Expr| eval(expr, row, context);
     let Value::Array(array) = value(array)? else { return Ok(Value::Null) };
     let mut limits = [i64::MIN, i64::MAX];
     for (limit, bound) in limits.iter_mut().zip(bounds) {
@@ -91,8 +86,8 @@ pub(super) fn compare_rows(op: Comparison, left: &[Value], right: &[Value]) -> R
 }
 
 /// An array of values; of arrays, one with a dimension more.
-pub(super) fn array(exprs: &[Expr], row: &[Value], context: Context<'_>) -> Result<Value> {
-    let values = size::collect(exprs.iter().map(|expr| eval(expr, row, context)))?;
+pub(super) fn array(exprs: &[Expr], value: &impl Fn(&Expr) -> Result<Value>) -> Result<Value> {
+    let values = size::collect(exprs.iter().map(value))?;
     let is_nested = exprs.first().is_some_and(|expr| matches!(expr.ty, Type::Array(_)));
     Ok(if is_nested { Array::stack(&values)? } else { Array::of(values) }.into())
 }

@@ -1,4 +1,4 @@
-//! Evaluates expressions and aggregates. Nothing here waits: the executor computes subqueries beforehand.
+//! Evaluates expressions and aggregates. Nothing here waits: the executor supplies the values of the operands that do.
 
 mod accumulator;
 mod containers;
@@ -22,6 +22,7 @@ use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Value, compare, size};
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use std::sync::Arc;
@@ -48,11 +49,15 @@ fn column(row: &[Value], index: usize) -> Result<&Value> {
 }
 
 /// The value of an expression, where it stands if it stands anywhere.
-fn look<'a>(expr: &'a Expr, row: &'a [Value], context: Context<'a>) -> Result<Cow<'a, Value>> {
+fn look<'a>(
+    expr: &'a Expr,
+    row: &'a [Value],
+    value: &impl Fn(&Expr) -> Result<Value>,
+) -> Result<Cow<'a, Value>> {
     Ok(match &expr.kind {
         Kind::Const(value) => Cow::Borrowed(value),
         Kind::Column { level: 0, index } => Cow::Borrowed(column(row, *index)?),
-        _ => Cow::Owned(eval(expr, row, context)?),
+        _ => Cow::Owned(value(expr)?),
     })
 }
 
@@ -70,8 +75,38 @@ pub(crate) fn call(function: &Function, args: &[Value], environment: &Environmen
 /// # Errors
 /// Those of functions and casts.
 pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
-    let value = |expr: &Expr| eval(expr, row, context);
-    let look = |expr| look(expr, row, context);
+    apply(expr, row, context, &|operand| eval(operand, row, context))
+}
+
+/// The same, if some of its operands have been evaluated already. These are given in their order.
+///
+/// # Errors
+/// The same.
+pub fn eval_with(
+    expr: &Expr,
+    computed: &[(&Expr, Value)],
+    row: &[Value],
+    context: Context<'_>,
+) -> Result<Value> {
+    let rest = Cell::new(computed);
+    apply(expr, row, context, &|operand| match rest.get() {
+        [(next, value), others @ ..] if std::ptr::eq(*next, operand) => {
+            rest.set(others);
+            Ok(value.clone())
+        }
+        _ => eval(operand, row, context),
+    })
+}
+
+/// Evaluates the outermost node of an expression. It asks `value` for its operands from left to right.
+#[inline]
+fn apply(
+    expr: &Expr,
+    row: &[Value],
+    context: Context<'_>,
+    value: &impl Fn(&Expr) -> Result<Value>,
+) -> Result<Value> {
+    let look = |expr| look(expr, row, value);
     Ok(match &expr.kind {
         Kind::Const(value) => value.clone(),
         Kind::Param(number) => context.params.get(*number).cloned().ok_or_else(|| {
@@ -246,9 +281,9 @@ pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
             let is_same = !left.is_null() && !right.is_null() && compare(&left, &right).is_eq();
             if is_same { Value::Null } else { left }
         }
-        Kind::Array(exprs) => array(exprs, row, context)?,
-        Kind::Subscript { array, numbers } => subscript(array, numbers, row, context)?,
-        Kind::Slice { array, bounds } => slice(array, bounds, row, context)?,
+        Kind::Array(exprs) => array(exprs, value)?,
+        Kind::Subscript { array, numbers } => subscript(array, numbers, value)?,
+        Kind::Slice { array, bounds } => slice(array, bounds, value)?,
         Kind::Row(exprs) => {
             let record = Value::Record(size::collect(exprs.iter().map(value))?.into());
             size::made(&record)?;

@@ -77,6 +77,8 @@ pub struct Calls {
     detached: Mutex<Option<Box<dyn DetachedSession>>>,
     /// The session's settings after the last call.
     settings: Mutex<Option<Arc<BTreeMap<String, String>>>>,
+    /// How often `set_config` or a function has changed them.
+    setting_changes: AtomicU64,
 }
 
 impl Calls {
@@ -176,7 +178,23 @@ impl Environment {
 
     /// Makes [`Self::setting`] show the changes of a function that the statement has called.
     pub fn follow_settings(&self, settings: &Arc<BTreeMap<String, String>>) {
-        *self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner) = Some(settings.clone());
+        let before =
+            self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner).replace(settings.clone());
+        let before = before.as_ref().unwrap_or(&self.settings);
+        if !Arc::ptr_eq(before, settings) && before != settings {
+            self.calls.setting_changes.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Records a call of `set_config`.
+    pub(crate) fn change_setting(&self, setting: (String, Option<String>, bool)) {
+        self.pending_settings.lock().unwrap_or_else(PoisonError::into_inner).push(setting);
+        self.calls.setting_changes.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// A number that changes whenever the statement changes a setting.
+    pub fn setting_changes(&self) -> u64 {
+        self.calls.setting_changes.load(Ordering::Relaxed)
     }
 
     /// Calls a user-defined function without an executor. It fails if it uses the database.

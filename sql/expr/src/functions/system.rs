@@ -202,7 +202,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     volatile(lax("set_config", &[Text, Text, Bool], Text, |args, environment| {
         let value = args.get(1).filter(|value| !value.is_null()).map(|_| text_at(args, 1).to_owned());
         let setting = (text_at(args, 0).to_owned(), value, args.get(2).is_some_and(Value::is_true));
-        environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner).push(setting);
+        environment.change_setting(setting);
         Ok(args[1].clone())
     })),
     volatile(lax("pg_notify", &[Text, Text], Type::Void, |args, environment| {

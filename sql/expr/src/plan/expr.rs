@@ -132,7 +132,7 @@ pub enum Kind {
     },
     /// Several values together.
     Row(Vec<Expr>),
-    /// Something that is computed before the rest of the expression: a subquery, or a sequence's number.
+    /// A part that waits for the database, such as a subquery or a sequence's number.
     #[serde(skip)]
     Subplan(Arc<Subplan>),
     /// An aggregate. Planning takes these out.
@@ -165,7 +165,7 @@ pub enum Kind {
     },
 }
 
-/// What is computed before the rest of an expression, since it has to ask the database.
+/// A part of an expression that waits for the database.
 #[derive(Debug, Clone)]
 pub struct Subplan {
     /// Where its result is found.
@@ -215,8 +215,6 @@ pub enum SubplanKind {
     Routine(RoutineCall),
     /// An aggregate with a transition function.
     Fold(Fold),
-    /// A volatile condition that decides whether another of these is computed. It is read twice, and evaluated once.
-    Condition(Vec<Expr>),
     /// `pg_export_snapshot`
     Snapshot,
     /// The first time that a real-time aggregate computes from its source, as a value of this type. The keyspace is its log.

@@ -59,7 +59,6 @@ impl Expr {
                 SubplanKind::Quantified { left: exprs, .. }
                 | SubplanKind::Sequence { args: exprs, .. }
                 | SubplanKind::Sleep { args: exprs }
-                | SubplanKind::Condition(exprs)
                 | SubplanKind::Fold(Fold { args: exprs, .. })
                 | SubplanKind::Routine(RoutineCall { args: exprs, .. })
                 | SubplanKind::Signal { args: exprs, .. }
@@ -102,7 +101,6 @@ impl Expr {
             | SubplanKind::Quantified { plan, .. } => Some(plan),
             SubplanKind::Sequence { .. }
             | SubplanKind::Sleep { .. }
-            | SubplanKind::Condition(_)
             | SubplanKind::Fold(_)
             | SubplanKind::Routine(_)
             | SubplanKind::Watermark(..)
@@ -148,13 +146,22 @@ impl Expr {
         })
     }
 
-    /// Whether it gives the same result each time once its [`Kind::Subplan`] parts are computed, and has no further effect.
-    pub fn is_repeatable(&self) -> bool {
-        let mut is_repeatable = !matches!(&self.kind, Kind::Call { function, .. } if function.is_volatile());
-        if !matches!(self.kind, Kind::Subplan(_)) {
-            self.for_each_child(&mut |child| is_repeatable = is_repeatable && child.is_repeatable());
-        }
-        is_repeatable
+    /// Whether it may change the database or the session.
+    pub fn has_effects(&self) -> bool {
+        self.any(&mut |expr| match &expr.kind {
+            Kind::Call { function, .. } => {
+                function.is_volatile() && matches!(function.name, "set_config" | "set_limit" | "pg_notify")
+            }
+            _ => expr.waits() && expr.is_volatile(),
+        })
+    }
+
+    /// Whether it matters if it is evaluated before or after an expression that [has effects](Self::has_effects).
+    pub fn observes_effects(&self) -> bool {
+        self.any(&mut |expr| match &expr.kind {
+            Kind::Call { function, .. } => function.is_volatile() || function.name == "current_setting",
+            _ => expr.waits(),
+        })
     }
 
     /// Whether it may be evaluated elsewhere or repeatedly: it is not volatile and needs no other rows.
@@ -318,7 +325,6 @@ impl Expr {
                 SubplanKind::Quantified { left: args, .. }
                 | SubplanKind::Sequence { args, .. }
                 | SubplanKind::Sleep { args }
-                | SubplanKind::Condition(args)
                 | SubplanKind::Fold(Fold { args, .. })
                 | SubplanKind::Routine(RoutineCall { args, .. })
                 | SubplanKind::Signal { args, .. }

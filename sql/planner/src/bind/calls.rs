@@ -126,8 +126,7 @@ impl Binder<'_> {
         };
         match (name, args.len()) {
             ("coalesce", 1..) => {
-                let (mut args, ty) = self.unify(args, "COALESCE")?;
-                self.fix_conditions(&mut args, std::iter::empty());
+                let (args, ty) = self.unify(args, "COALESCE")?;
                 Ok(Expr::new(Kind::Coalesce(args), ty))
             }
             ("greatest" | "least", 1..) => {

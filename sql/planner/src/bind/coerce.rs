@@ -1,5 +1,6 @@
 //! Type names, coercion, and the common type of several expressions.
 
+use super::literals::reads_clock;
 use super::{Binder, object_name, type_name};
 use trandb_sql_expr::functions::{
     CastKind, Environment, can_cast, cast, common_type, has_constrained_members,
@@ -59,11 +60,13 @@ impl Binder<'_> {
                     cast(literal.clone(), Type::Text, ty, base, is_explicit, Some(self.environment))
                 })?;
                 self.mention_constant(literal, &value, ty);
+                if reads_clock(literal, ty) {
+                    self.body.reads_clock.set(true);
+                }
                 Kind::Const(value)
             }
             (Kind::Param(number), Type::Unknown, _) => {
-                self.set_param(*number, ty);
-                return self.coerce(Expr::new(Kind::Param(*number), ty), ty, modifier, kind);
+                return self.coerce(self.infer_parameter(*number, ty)?, ty, modifier, kind);
             }
             // A constructor passes the type on to its parts.
             (Kind::Array(elements), from, Type::Array(&element)) if from != ty => {
@@ -150,6 +153,7 @@ impl Binder<'_> {
 
     /// Gives all of these their common type.
     pub(super) fn unify(&self, exprs: Vec<Expr>, what: &str) -> Result<(Vec<Expr>, Type)> {
+        let exprs: Vec<Expr> = exprs.into_iter().map(|expr| self.with_inferred_type(expr)).collect();
         let ty = self.common_type(&exprs, what)?;
         let exprs = exprs.into_iter().map(|expr| self.implicit(expr, ty)).collect::<Result<_>>()?;
         Ok((exprs, ty))

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use trandb_sql_expr::plan::{Expr, Plan, SetOperation};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CteBody, QueryBody, SetOperator};
+use trandb_sql_types::types::Modifier;
 
 /// A query of a `WITH` clause.
 pub(super) struct Cte {
@@ -124,15 +125,17 @@ impl Binder<'_> {
         mut scope: Scope<'_>,
     ) -> Result<Query> {
         let (name, id) = (&cte.alias.name.name, self.number());
-        let mut start = settle(self.set_expr(start, &scope)?);
+        let mut start = settle(self.settle_parameters(self.set_expr(start, &scope)?)?);
         rename(&mut start.fields, Some(&cte.alias), None)?;
         let width = start.fields.len();
-        let start = self.start_search(cte, start)?;
+        let mut start = self.start_search(cte, start)?;
 
+        // The recursive term may produce values beyond the lengths and precisions of the other one.
         let mut fields = start.fields.clone();
+        fields.iter_mut().for_each(|field| field.modifier = field.modifier.only_domain());
         fields[width..].iter_mut().for_each(|field| (field.is_hidden, field.is_nameable) = (true, true));
         Rc::make_mut(&mut scope.named).push(NamedQuery { name: name.clone(), id, fields });
-        let step = self.set_expr(&*with_carried_columns(step, name, &start.fields[width..])?, &scope)?;
+        let mut step = self.set_expr(&*with_carried_columns(step, name, &start.fields[width..])?, &scope)?;
         let misplaced = match step.plan.cte_references(id) {
             0 => return self.combine(SetOperator::Union, all, start, step),
             1 => misplaced_reference(&step.plan, id),
@@ -145,6 +148,14 @@ impl Binder<'_> {
             ));
         }
 
+        for (column, field) in start.fields.iter_mut().enumerate().take(width.min(step.fields.len())) {
+            self.infer_column(&mut step, column, field.ty)?;
+            let is_same =
+                (step.fields[column].ty, step.fields[column].modifier) == (field.ty, field.modifier);
+            if !is_same && working_column(&step.plan, column, id) != Some(column) {
+                field.modifier = Modifier::NONE;
+            }
+        }
         let step =
             self.continue_search(cte, self.conform(step, &start.fields, name)?, &start.fields, width)?;
         Ok(Query {
@@ -170,6 +181,20 @@ SqlError::new(state::DATATYPE_MISMATCH, message).hint("Cast the output of the no
 })?);
         }
         Ok(Plan::Project { input: Box::new(step.plan), exprs })
+    }
+}
+
+/// The column of the working table that a column of the recursive term passes on unchanged.
+fn working_column(plan: &Plan, column: usize, cte: usize) -> Option<usize> {
+    match plan {
+        Plan::Named { id, .. } if *id == cte => Some(column),
+        Plan::Project { input, exprs } => working_column(input, exprs[column].as_column()?, cte),
+        Plan::Filter { input, .. } => working_column(input, column, cte),
+        Plan::Join(join) => match column.checked_sub(join.left_width) {
+            Some(column) => working_column(&join.right, column, cte),
+            None => working_column(&join.left, column, cte),
+        },
+        _ => None,
     }
 }
 

@@ -202,7 +202,6 @@ impl Binder<'_> {
             tests.insert(0, operand);
             tests = self.unify_for_comparison(tests)?.0;
         }
-        self.fix_conditions(&mut tests, values.iter().chain(otherwise.as_deref()));
         let operand = is_switch.then(|| Box::new(tests.remove(0)));
         let branches = tests.into_iter().zip(values).collect();
         Ok(Expr::new(
@@ -212,24 +211,6 @@ impl Binder<'_> {
             },
             ty,
         ))
-    }
-
-    /// The executor reads conditions before it decides which subqueries and calls to run, and again afterwards. Volatile ones must not
-    /// change in between.
-    pub(super) fn fix_conditions<'e>(
-        &self,
-        conditions: &mut [Expr],
-        mut results: impl Iterator<Item = &'e Expr>,
-    ) {
-        if results.any(Expr::needs_database) || conditions.iter().any(Expr::needs_database) {
-            for condition in conditions.iter_mut().filter(|condition| !condition.is_repeatable()) {
-                *condition = self.subplan(
-                    SubplanKind::Condition(vec![condition.clone()]),
-                    condition.ty,
-                    condition.modifier,
-                );
-            }
-        }
     }
 
     /// `(a, b) = (SELECT …)`
@@ -301,8 +282,9 @@ impl Binder<'_> {
         if let Some(call) = self.quantified_call(operator, &left, &right, all)? {
             return Ok(call);
         }
-        if right.ty == Type::Unknown {
-            let element = if left.ty == Type::Unknown { Type::Text } else { left.ty };
+        let is_inferred = right.ty == Type::Unknown;
+        if is_inferred {
+            let element = if matches!(left.ty, Type::Unknown | Type::Varchar) { Type::Text } else { left.ty };
             right = self.implicit(right, element.array().unwrap_or(Type::Array(&Type::Text)))?;
         }
         let Some(element) = right.ty.element() else {
@@ -314,7 +296,7 @@ impl Binder<'_> {
         // The array takes the type of what is looked for, so that an index on that can be used.
         let (left, right) = if left.ty == Type::Unknown {
             (self.implicit(left, element)?, right)
-        } else if left.ty == element {
+        } else if left.ty == element || is_inferred && left.ty == Type::Varchar {
             (left, right)
         } else {
             let of_array = Expr::new(Kind::Const(Value::Null), element);
@@ -375,7 +357,7 @@ impl Binder<'_> {
         ))
     }
 
-    /// Something that is computed before the expression around it.
+    /// A part of an expression that waits for the database.
     pub(super) fn subplan(&self, what: SubplanKind, ty: Type, modifier: Modifier) -> Expr {
         let is_correlated = match &what {
             SubplanKind::Scalar(plan) | SubplanKind::Exists(plan) | SubplanKind::Array(plan) => {
@@ -387,7 +369,6 @@ impl Binder<'_> {
             }
             SubplanKind::Quantified { .. }
             | SubplanKind::Sequence { .. }
-            | SubplanKind::Condition(_)
             | SubplanKind::Fold(_)
             | SubplanKind::Sleep { .. }
             | SubplanKind::Watermark(..)

@@ -20,7 +20,13 @@ impl Binder<'_> {
         let number = |expr: &ast::Expr| {
             let expr = self.expr(expr, scope)?;
             refuse_aggregates(std::slice::from_ref(&expr), "LIMIT")?;
-            self.coerce(expr, Type::Int8, Modifier::NONE, CastKind::Assignment)
+            // Another clause may have made `text` of a parameter.
+            let kind = if matches!(expr.kind, Kind::Param(_)) && expr.ty == Type::Text {
+                CastKind::Explicit
+            } else {
+                CastKind::Assignment
+            };
+            self.coerce(expr, Type::Int8, Modifier::NONE, kind)
         };
         Ok(Limit {
             count: query.limit.as_ref().map(number).transpose()?,

@@ -18,6 +18,20 @@ pub(super) fn depends_on_session(ty: Type) -> bool {
     }
 }
 
+/// Whether a literal may mean another value of this type at another time.
+pub(super) fn reads_clock(literal: &Value, ty: Type) -> bool {
+    let Some(text) = literal.as_text().filter(|_| depends_on_session(ty)) else { return false };
+    // The offset of a time without a date is that of the current day.
+    if ty.contains(&|ty| ty == Type::Timetz) {
+        return true;
+    }
+    // Arrays, ranges and records may have quotes and backslashes within a word.
+    text.contains(['w', 'W', 'y', 'Y']) && {
+        let word = text.replace(['"', '\\'], "").to_ascii_lowercase();
+        ["now", "today", "tomorrow", "yesterday"].iter().any(|keyword| word.contains(keyword))
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn typed_literal(&self, written: &TypedLiteral) -> Result<Expr> {
         // A unit such as `WEEK` or `DAYS`, which PostgreSQL does not have, is part of the text.

@@ -38,6 +38,7 @@ mod lock;
 mod named_arguments;
 mod operator_functions;
 mod operators;
+mod parameters;
 mod partition;
 mod policies;
 mod privileges;

@@ -59,6 +59,7 @@ impl Binder<'_> {
 
     /// An operator that is a function.
     fn operate(&self, sign: &str, left: Expr, right: Expr) -> Result<Expr> {
+        let (left, right) = (self.with_inferred_type(left), self.with_inferred_type(right));
         if left.ty.is_number()
             && right.ty.is_number()
             && matches!(sign, "+" | "-" | "*" | "/" | "%" | "&" | "|" | "#" | "^")
@@ -75,7 +76,7 @@ impl Binder<'_> {
             }
             return self.call_bound(sign, vec![self.implicit(left, ty)?, self.implicit(right, ty)?]);
         }
-        // Beside an array, a literal in braces is an array too, and so is NULL.
+        // Beside an array, an untyped parameter, NULL or a literal in braces is an array too.
         let is_array_literal = |expr: &Expr| match &expr.kind {
             Kind::Const(value) => {
                 expr.ty == Type::Unknown
@@ -83,7 +84,7 @@ impl Binder<'_> {
                         text.starts_with('{') || text.starts_with('[') && text.contains("]={")
                     })
             }
-            _ => false,
+            _ => expr.ty == Type::Unknown,
         };
         if sign == "||"
             && [(&left, &right), (&right, &left)]

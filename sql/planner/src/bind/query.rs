@@ -44,10 +44,19 @@ impl Binder<'_> {
         parent: Option<&Scope<'_>>,
         named: &Rc<Vec<NamedQuery>>,
     ) -> Result<Query> {
+        self.settle_parameters(self.open_query(query, parent, named)?)
+    }
+
+    /// The same, but its consumer decides the types of the untyped parameters that it selects.
+    pub(super) fn open_query(
+        &self,
+        query: &ast::Query,
+        parent: Option<&Scope<'_>>,
+        named: &Rc<Vec<NamedQuery>>,
+    ) -> Result<Query> {
         let mut scope = Names { parent, named: named.clone(), ..Names::default() };
         let with = self.with(query.with.as_ref(), &mut scope)?;
         let order = &query.order_by;
-        let limit = self.limit(query, &scope)?;
         let mut result = match &query.body {
             QueryBody::Select(select) => self.select(select, order, &query.locks, &scope)?,
             body => {
@@ -58,7 +67,7 @@ impl Binder<'_> {
                 self.sort_outputs(combined, order, &scope)?
             }
         };
-        result.plan = self.limited(result.plan, limit, query.with_ties)?;
+        result.plan = self.limited(result.plan, self.limit(query, &scope)?, query.with_ties)?;
         result.plan = with_ctes(with, result.plan, &[]);
         Ok(result)
     }
@@ -66,7 +75,7 @@ impl Binder<'_> {
     pub(super) fn set_expr(&self, body: &QueryBody, scope: &Names<'_>) -> Result<Query> {
         match body {
             QueryBody::Select(select) => self.select(select, &[], &[], scope),
-            QueryBody::Paren(query) => self.nested(|| self.query_in(query, scope.parent, &scope.named)),
+            QueryBody::Paren(query) => self.nested(|| self.open_query(query, scope.parent, &scope.named)),
             QueryBody::Values(values) => self.values(values, scope),
             QueryBody::SetOperation { operator, all, left, right } => {
                 let (left, right) =

@@ -36,15 +36,16 @@ impl Binder<'_> {
         let from = self.from(&select.from, scope)?;
         let windows = Rc::new(super::window::windows(&select.windows)?);
         let names = Names { fields: from.fields, windows, ..scope.clone() };
-        let mut conditions = Vec::new();
-        if let Some(selection) = &select.condition {
-            conditions = self.boolean(self.expr(selection, &names)?, "WHERE")?.conjuncts();
-            refuse_aggregates(&conditions, "WHERE")?;
-        }
+        let selection = || {
+            let Some(selection) = &select.condition else { return Ok(Vec::new()) };
+            let conditions = self.boolean(self.expr(selection, &names)?, "WHERE")?.conjuncts();
+            refuse_aggregates(&conditions, "WHERE").map(|()| conditions)
+        };
+        let (conditions, (outputs, fields)) =
+            self.in_clause_order(selection, || self.outputs(&select.items, &names))?;
         let rechecked =
             (!locks.is_empty()).then(|| [join_conditions(&from.plan), conditions.clone()].concat());
         let input = from.plan.filter(conditions);
-        let (outputs, fields) = self.outputs(&select.items, &names)?;
         let mut selected = Selected { input, scope_fields: names.fields.clone(), outputs, fields };
         // What is sorted by, and what stands in `DISTINCT ON`, may need other columns than those selected.
         let mut keys = Vec::new();

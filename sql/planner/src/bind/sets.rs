@@ -13,8 +13,8 @@ impl Binder<'_> {
         &self,
         operator: SetOperator,
         all: bool,
-        left: Query,
-        right: Query,
+        mut left: Query,
+        mut right: Query,
     ) -> Result<Query> {
         let (what, operation) = match operator {
             SetOperator::Union => ("UNION", None),
@@ -27,14 +27,25 @@ impl Binder<'_> {
                 format!("each {what} query must have the same number of columns"),
             ));
         }
+        for column in 0..left.fields.len() {
+            let known =
+                [&left, &right].iter().map(|side| side.fields[column].ty).find(|ty| *ty != Type::Unknown);
+            for side in [&mut left, &mut right] {
+                self.infer_column(side, column, known.unwrap_or(Type::Text))?;
+            }
+        }
+
         let (mut lefts, mut rights, mut fields) = (Vec::new(), Vec::new(), Vec::new());
         for (index, (left, right)) in left.fields.iter().zip(&right.fields).enumerate() {
             let column = |field: &Field| Expr::column(index, field.ty, field.modifier);
             let (mut pair, ty) = self.unify(vec![column(left), column(right)], what)?;
             rights.extend(pair.pop());
             lefts.extend(pair.pop());
-            let modifier =
-                if left.modifier == right.modifier && left.ty == ty { left.modifier } else { Modifier::NONE };
+            let modifier = if (left.ty, left.modifier) == (right.ty, right.modifier) {
+                left.modifier
+            } else {
+                Modifier::NONE
+            };
             fields.push(Field::new(left.name.clone(), ty, modifier));
         }
         let groups: Vec<Expr> = columns(&fields);

@@ -14,16 +14,22 @@ struct Window {
 }
 
 /// Puts plans for window functions over `input`, if there are any, and has `exprs` refer to their columns. Answers how many columns there are.
-pub(super) fn plan_windows(input: &mut Plan, exprs: &mut [&mut Expr], width: usize) -> Result<usize> {
+pub(super) fn plan_windows(input: &mut Plan, exprs: &mut [&mut Expr], mut width: usize) -> Result<usize> {
     let calls = calls_in(exprs)?;
     if calls.is_empty() {
         return Ok(width);
     }
     super::bounds::check_columns(calls.len())?;
+    let mut guarded = calls.clone();
+    let filters: Vec<Expr> =
+        guarded.iter_mut().filter_map(|call| guard_arguments(call, &mut width)).collect();
+    if !filters.is_empty() {
+        *input = input.take().project([pass_through(0..width - filters.len()), filters].concat());
+    }
+
     let mut computed = Vec::new();
     let mut windows: Vec<Window> = Vec::new();
-    for (number, call) in calls.iter().enumerate() {
-        let mut own = call.clone();
+    for (number, (call, mut own)) in calls.iter().zip(guarded).enumerate() {
         let same = windows.iter_mut().find(|window| {
             let first = &calls[window.calls[0].0];
             first.partition == call.partition && first.order == call.order
@@ -88,6 +94,22 @@ fn calls_in(exprs: &mut [&mut Expr]) -> Result<Vec<WindowCall>> {
         true => Err(SqlError::new(state::WINDOWING_ERROR, "window function calls cannot be nested")),
         false => Ok(calls),
     }
+}
+
+/// Makes an aggregate evaluate its arguments only for the rows that pass its `FILTER`. Returns the filter if it has to become the next column.
+fn guard_arguments(call: &mut WindowCall, width: &mut usize) -> Option<Expr> {
+    let WindowFunction::Aggregate { filter: Some(filter), .. } = &mut call.function else { return None };
+    let is_computed = |arg: &Expr| !matches!(arg.kind, Kind::Column { .. } | Kind::Const(_) | Kind::Param(_));
+    if !call.args.iter().any(is_computed) {
+        return None;
+    }
+
+    let passes = Expr::column(*width, filter.ty, filter.modifier);
+    *width += 1;
+    for arg in call.args.iter_mut().filter(|arg| is_computed(arg)) {
+        arg.kind = Kind::Case { branches: vec![(passes.clone(), arg.clone())], otherwise: None };
+    }
+    Some(std::mem::replace(&mut **filter, passes))
 }
 
 /// Has a call look at columns and constants alone: what it looks at otherwise becomes a column behind the others. So it is computed once for

@@ -198,7 +198,10 @@ impl<'a> Activation<'a> {
 
     /// An error is left to the statement, which reports it.
     fn bind_simple(&mut self, sql: &Sql, expr: &ast::Expr) -> Option<(Expr, bool)> {
-        let bound = self.bind(sql, |binder| binder.expr(expr, &Scope::default())).ok()?;
+        // A statement with a literal such as `'now'` is planned for each execution.
+        let bound = self.bind(sql, |binder| {
+            binder.expr(expr, &Scope::default()).ok().filter(|_| !binder.body.reads_clock.get())
+        })?;
         let is_query = bound.any(&mut |part| {
             part.subplan().is_some()
                 || matches!(part.kind, Kind::Rows(_) | Kind::Aggregate(_) | Kind::Window(_))

@@ -73,6 +73,8 @@ pub(super) struct JoinState<'p> {
     /// None for rows that are looked up.
     right: Option<Right>,
     is_over: bool,
+    /// It evaluates volatile expressions, and its consumer wants their effects row by row.
+    is_lazy: bool,
     /// Those of joins above, if this one may be co-located.
     runtime_filters: Vec<Step>,
     /// The results, if the partition leaders run the join.
@@ -129,6 +131,7 @@ impl<'p> JoinState<'p> {
             outer,
             right: None,
             is_over: false,
+            is_lazy: false,
             runtime_filters: Vec::new(),
             sent: None,
         }
@@ -256,6 +259,16 @@ impl<'p> JoinState<'p> {
         Ok(Right { table: Arc::new(HashTable::new(rows, keys)), tree, met, bytes })
     }
 
+    /// See [`Operator::evaluate_on_demand`]. A join with effects returns the pairs of each left row before it reads the next one.
+    pub(super) fn evaluate_on_demand(&mut self) {
+        if let Left::Plan(left) = &mut self.left {
+            left.evaluate_on_demand(Expr::has_effects);
+        }
+        self.is_lazy = self.join.left.is_volatile()
+            || self.join.is_lateral && self.join.right.is_volatile()
+            || self.join.on.as_ref().is_some_and(Expr::has_effects);
+    }
+
     /// The next pairs; none at the end. There may be no pairs in a batch.
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         if self.is_over {
@@ -307,6 +320,9 @@ impl<'p> JoinState<'p> {
             }
             let tried = self.pair(&mut pairs, exec).await?;
             exec.pause(tried).await?;
+            if self.is_lazy && !pairs.is_empty() {
+                break;
+            }
         }
         Ok(Some(pairs))
     }
@@ -353,12 +369,8 @@ impl<'p> JoinState<'p> {
             pair.extend_from_slice(other);
             let holds = match &self.join.on {
                 None => true,
-                Some(on) => {
-                    if needs {
-                        exec.prepare(on, &pair, &self.outer).await?;
-                    }
-                    exec.value(on, &pair, &self.outer)?.is_true()
-                }
+                Some(on) if needs => exec.compute(on, &pair, &self.outer).await?.is_true(),
+                Some(on) => exec.value(on, &pair, &self.outer)?.is_true(),
             };
             if holds {
                 current.has_pair = true;

@@ -42,7 +42,7 @@ async fn regions_of(
     for condition in &search.conditions {
         for expr in [Some(&condition.operand), condition.distance.as_ref()] {
             if let Some(expr) = expr.filter(|expr| expr.needs_database()) {
-                exec.prepare(expr, row, outer).await?;
+                exec.cache_subplans(expr, row, outer).await?;
             }
         }
         regions.push(region_of(condition, row, outer, exec));

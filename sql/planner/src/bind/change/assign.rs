@@ -91,6 +91,8 @@ impl Binder<'_> {
         }
 
         whole.append(&mut parts);
+        // PostgreSQL evaluates them in the order of the columns.
+        whole.sort_by_key(|(places, _)| places.iter().min().copied());
         let mut is_assigned = vec![false; table.columns.len()];
         match whole
             .iter()
@@ -115,7 +117,11 @@ impl Binder<'_> {
 
     /// Casts a value for a column. None stands for its default.
     pub(super) fn assigned(&self, column: &Column, value: Option<Expr>) -> Result<Expr> {
-        let Some(value) = value else { return self.default_or_null(column) };
+        let Some(mut value) = value else { return self.default_or_null(column) };
+        // A stored value is checked against its column's modifier, whatever its expression claims.
+        if !matches!(value.kind, Kind::Const(_) | Kind::Cast { .. }) {
+            value.modifier = value.modifier.only_domain();
+        }
         let (ty, from) = (column.ty(), value.ty);
         self.coerce(value, ty, column.modifier(), CastKind::Assignment).map_err(|error| {
             if error.state() != state::DATATYPE_MISMATCH {

@@ -106,7 +106,13 @@ impl Binder<'_> {
                 self.insert_values(&list, rows)?
             }
             Some(query) => {
-                let found = self.query(query, None)?;
+                let mut found = self.open_query(query, None, &self.base().named)?;
+                for (column, &(place, path)) in list.items.iter().enumerate().take(found.fields.len()) {
+                    if path.is_empty() {
+                        self.infer_column(&mut found, column, target.table.columns[place].ty())?;
+                    }
+                }
+                let found = self.settle_parameters(found)?;
                 let values = scope::columns(&found.fields).into_iter().map(Some).collect();
                 let (places, exprs) = self.new_row(&list, values, &self.base())?.into_iter().unzip();
                 (places, found.plan.project(exprs))

@@ -2,6 +2,7 @@
 
 use super::number_type;
 use crate::bind::Binder;
+use crate::bind::parameters::untyped_parameter;
 use crate::bind::subscripts::integer;
 use trandb_sql_expr::functions::{CastKind, can_cast, common_type};
 use trandb_sql_expr::plan::{Expr, Kind};
@@ -39,6 +40,7 @@ fn has_common_record_type(left: Type, right: Type) -> bool {
 impl Binder<'_> {
     /// The types that two values are compared as.
     pub(crate) fn unify_for_comparison(&self, exprs: Vec<Expr>) -> Result<(Vec<Expr>, Type)> {
+        let exprs: Vec<Expr> = exprs.into_iter().map(|expr| self.with_inferred_type(expr)).collect();
         let mut ty = Type::Unknown;
         for expr in &exprs {
             let next = expr.ty;
@@ -76,7 +78,15 @@ impl Binder<'_> {
             }
             ty => ty,
         };
-        Ok((exprs.into_iter().map(|expr| self.implicit(expr, ty)).collect::<Result<_>>()?, ty))
+        let is_pair = exprs.len() == 2;
+        let operand = |expr: Expr| match untyped_parameter(&expr) {
+            // PostgreSQL compares `varchar` as `text`. The values are the same.
+            Some(number) if is_pair && ty == Type::Varchar => {
+                Ok(Expr { ty, ..self.infer_parameter(number, Type::Text)? })
+            }
+            _ => self.implicit(expr, ty),
+        };
+        Ok((exprs.into_iter().map(operand).collect::<Result<_>>()?, ty))
     }
 
     /// The fields of two rows, each with the type that it is compared as.

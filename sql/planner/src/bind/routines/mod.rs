@@ -27,6 +27,8 @@ pub struct Body<'a> {
     pub calls_stable: Cell<bool>,
     /// It calls a built-in routine that the session runs.
     pub calls_native: Cell<bool>,
+    /// It has a literal such as `'now'`, so its plan is valid for one execution.
+    pub reads_clock: Cell<bool>,
     /// The cursor's name in the outermost statement's `WHERE CURRENT OF`.
     pub cursor: Cell<Option<trandb_sql_types::parse::ast::Span>>,
 }

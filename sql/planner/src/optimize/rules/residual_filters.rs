@@ -1,12 +1,15 @@
 //! Removes from the filter of a scan the lists and index predicates that its access path guarantees, and moves subqueries above it, so
-//! that the rest can be pushed down to the partitions.
+//! that the rest can be pushed down to the partitions. A predicate that may fail stays behind a subquery that guards it.
 
 use crate::optimize::Context;
 use crate::optimize::access::index_predicate;
+use crate::optimize::barrier::is_leakproof;
 use crate::optimize::restriction::{Keys, restrictions};
 use crate::optimize::search::search;
+use trandb_sql_catalog::catalog::routines::Language;
 use trandb_sql_catalog::encoding::is_exact;
-use trandb_sql_expr::plan::{Expr, KeyValues, Plan, Scan};
+use trandb_sql_expr::plan::{Expr, KeyValues, Kind, Plan, Scan, SubplanKind};
+use trandb_sql_types::types::Type;
 
 pub(super) fn apply(plan: &mut Plan, _: Context<'_>) {
     reduce(plan);
@@ -22,7 +25,7 @@ fn reduce(plan: &mut Plan) {
             let mut predicates: Vec<Expr> =
                 scan.filter.take().into_iter().flat_map(Expr::conjuncts).collect();
             predicates.retain(|predicate| !is_guaranteed(scan, predicate));
-            let subqueries = predicates.extract_if(.., |predicate| predicate.needs_database()).collect();
+            let subqueries = extract_subqueries(&mut predicates);
             scan.filter = Expr::all(predicates);
             *plan = plan.take().filter(subqueries);
         }
@@ -32,6 +35,41 @@ fn reduce(plan: &mut Plan) {
         }
         _ => plan.for_each_input(&mut reduce),
     }
+}
+
+/// Removes the predicates that wait for the database, and those that must be evaluated after them.
+fn extract_subqueries(predicates: &mut Vec<Expr>) -> Vec<Expr> {
+    let (mut follows_constant, mut follows_guard) = (false, false);
+    let mut is_extracted = |predicate: &Expr| {
+        if !predicate.needs_database() {
+            return follows_constant && !is_leakproof(predicate)
+                || follows_guard && converts_or_divides(predicate);
+        }
+        // The executor pushes a filter down once its uncorrelated subqueries have run, so the written order costs nothing.
+        follows_constant |=
+            !predicate.any(&mut |part| matches!(&part.kind, Kind::Subplan(subplan) if subplan.is_correlated));
+        follows_guard |= !predicate.any(&mut is_expensive);
+        true
+    };
+    predicates.extract_if(.., |predicate| is_extracted(predicate)).collect()
+}
+
+/// Whether PostgreSQL would evaluate it after ordinary predicates: it neither hashes nor inlines it.
+fn is_expensive(expr: &Expr) -> bool {
+    let Kind::Subplan(subplan) = &expr.kind else { return false };
+    match &subplan.what {
+        SubplanKind::Routine(call) => call.routine.language == Language::PlPgSql,
+        _ => expr.subplan().is_none_or(|plan| plan.reaches(1)),
+    }
+}
+
+/// Whether a predicate fails for ordinary data unless it is guarded.
+fn converts_or_divides(predicate: &Expr) -> bool {
+    predicate.any(&mut |part| match &part.kind {
+        Kind::Cast { expr, .. } => (expr.ty.is_text() || expr.ty == Type::Jsonb) && !part.ty.is_text(),
+        Kind::Call { function, args } => matches!(function.name, "/" | "%") && args[1].as_const().is_none(),
+        _ => false,
+    })
 }
 
 fn is_guaranteed(scan: &Scan, predicate: &Expr) -> bool {
