@@ -62,7 +62,7 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
             Ok(ControlAnswer::Done)
         }
         ControlCall::Sessions(request) => {
-            Ok(ControlAnswer::Sessions(context.sql.serve_sessions(request).await))
+            Ok(ControlAnswer::Sessions(crate::database::serve_sessions(context, request).await))
         }
         ControlCall::Workload => {
             Ok(ControlAnswer::Workload(context.sql.workload(context.is_under_pressure())))

@@ -1,5 +1,6 @@
 //! The messages between nodes about SQL sessions. They have the same encoding as the types of these names in the SQL engine.
 
+use crate::{NodeId, Timestamp, TxnId};
 use serde::{Deserialize, Serialize};
 
 /// A question to one node about its sessions. The answer lists the sessions concerned.
@@ -48,6 +49,28 @@ pub struct Activity {
     state_changed: i64,
     query: Option<String>,
     locks: Vec<(LockTarget, bool)>,
+    /// The timestamp and the node of each of its open transactions. Since cluster version 8, like the next field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    transactions: Vec<(u64, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    blockers: Vec<(u64, u64)>,
+}
+
+impl Activity {
+    /// Adds the transactions that the session waits for, given those that each of its transactions waits for.
+    pub fn add_blockers<'a>(&mut self, blockers_of: impl Fn(TxnId) -> &'a [TxnId]) {
+        let own = self
+            .transactions
+            .iter()
+            .map(|&(begin, node)| TxnId { begin: Timestamp(begin), node: NodeId(node) });
+        self.blockers.extend(own.flat_map(blockers_of).map(|txn| (txn.begin.0, txn.node.0)));
+    }
+
+    /// Removes the fields of cluster version 8.
+    pub fn downgrade(&mut self) {
+        self.transactions.clear();
+        self.blockers.clear();
+    }
 }
 
 /// The object and mode of a lock.
@@ -56,4 +79,6 @@ enum LockTarget {
     Advisory(Vec<i64>),
     Table(u32, String),
     Row(u32, String),
+    /// Since cluster version 8.
+    SharedAdvisory(Vec<i64>),
 }

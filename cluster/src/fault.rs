@@ -128,6 +128,8 @@ pub enum Planted {
     JobsRunUnclaimed,
     /// Statements that read an automatic index become slower.
     AutomaticIndexRegresses,
+    /// Deadlock detection does not know which transactions belong to the same SQL session.
+    ProbesIgnoreSiblings,
 }
 
 /// All of them, by name.
@@ -190,6 +192,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("traversal-skips-last-level", Planted::TraversalSkipsLastLevel),
     ("jobs-run-unclaimed", Planted::JobsRunUnclaimed),
     ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
+    ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
 ];
 
 #[cfg(debug_assertions)]

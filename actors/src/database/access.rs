@@ -335,6 +335,7 @@ impl Database {
             TxnOp::Sql(SqlOp::DoubleBounds) => {
                 Err(Error::denied("only SQL raises the limits of a transaction"))
             }
+            TxnOp::Sql(op) if op.needs_session() => Err(Error::denied("only SQL requests this operation")),
             TxnOp::Sql(SqlOp::Discard(keyspace)) => rules.protect_sql(*keyspace),
             TxnOp::Sql(op) => {
                 let rights: &[Right] = if op.blocks_updates() { &[Read, Write] } else { &[Read] };

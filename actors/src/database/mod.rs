@@ -44,6 +44,7 @@ pub(crate) use pushdown::serve_fragment;
 pub(crate) use removal::remove;
 pub(crate) use replication::{STANDBY_POSITION, StandbyPosition};
 pub(crate) use scan::Range;
+pub(crate) use sessions::serve_sessions;
 pub(crate) use txn::ended;
 
 use crate::context::{NodeContext, Routes};

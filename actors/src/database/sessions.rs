@@ -1,6 +1,7 @@
 //! Requests about the SQL sessions of any node.
 
 use super::{Database, RequestContext};
+use crate::context::NodeContext;
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
 use bytes::Bytes;
 use std::time::Duration;
@@ -11,6 +12,17 @@ use trandb_cluster::{Error, NodeId};
 
 /// What a request counts against a link's budget, in bytes.
 const REQUEST_WEIGHT: usize = 64;
+
+/// Answers a request about this node's sessions, and adds the transactions that they wait for.
+pub(crate) async fn serve_sessions(context: &NodeContext, request: SessionRequest) -> Vec<Activity> {
+    let mut sessions = context.sql.serve_sessions(request).await;
+    if context.cluster_version() < ClusterVersion::V8 {
+        sessions.iter_mut().for_each(Activity::downgrade);
+    }
+    let locking = context.transactions.locking();
+    sessions.iter_mut().for_each(|session| session.add_blockers(|txn| locking.waits.blockers(txn)));
+    sessions
+}
 
 impl Database {
     /// Asks another node for the statements that its sessions have run.
@@ -33,7 +45,7 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Vec<Activity>, Error> {
         if node == self.node() {
-            return Ok(self.context.sql.serve_sessions(request).await);
+            return Ok(serve_sessions(&self.context, request).await);
         }
         if self.context.system().version() < ClusterVersion::V2 {
             return Err(Error::unavailable(format!(

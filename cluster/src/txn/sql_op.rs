@@ -1,7 +1,8 @@
 //! Operations of an open transaction that only SQL needs: for row locks, foreign keys, savepoints and schema changes.
 
-use super::{LockMode, TxnKey};
+use super::{LockMode, TxnId, TxnKey};
 use crate::ids::KeyspaceId;
+use crate::timestamp::Timestamp;
 use crate::wire::ScanRequest;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,9 @@ pub enum SqlOp {
         keep: Keep,
         /// How long to wait for locks that others hold; zero: not at all.
         wait_ms: u32,
+        /// The other transactions of the same session, for deadlock detection.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        siblings: Vec<TxnId>,
     },
     /// Values as constraints must see them: with the commits that the statement has waited for.
     GetCurrent(Vec<TxnKey>),
@@ -47,6 +51,10 @@ pub enum SqlOp {
     Discard(KeyspaceId),
     /// Doubles the size limits, to make room for automatic indexes. Repeating it has no effect.
     DoubleBounds,
+    /// Weakens locks, releases those without a mode, and ends waits for them. It is for a transaction that only holds locks and never commits.
+    Unlock(Vec<(TxnKey, Option<LockMode>)>),
+    /// The commit fails if another transaction has written to the keyspace after this time.
+    ForbidWrites(String, Timestamp),
 }
 
 impl SqlOp {
@@ -60,7 +68,17 @@ impl SqlOp {
             | Self::RollBack
             | Self::Written(_)
             | Self::Discard(_)
-            | Self::DoubleBounds => &[],
+            | Self::DoubleBounds
+            | Self::Unlock(_)
+            | Self::ForbidWrites(..) => &[],
+        }
+    }
+
+    /// Whether only an SQL session may request it. A session's coordinators run on its own node, so it is never sent to a peer.
+    pub fn needs_session(&self) -> bool {
+        match self {
+            Self::Lock { siblings, .. } => !siblings.is_empty(),
+            other => matches!(other, Self::Unlock(_) | Self::ForbidWrites(..)),
         }
     }
 

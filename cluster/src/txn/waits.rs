@@ -6,8 +6,12 @@
 //!
 //! A waiter that is queued behind another waiter depends on it only while that one keeps its place. Each place has a [ticket](Tickets), and a
 //! probe follows such an edge only if the ticket is still current. Otherwise a waiter that left the queue and joined it again would close a cycle.
+//!
+//! An SQL session may hold locks in several transactions. While one of them waits, its *siblings* release nothing, so a probe that reaches a
+//! sibling follows the waiter's edges. They all run on one node, and other nodes need not know of them.
 
 use super::TxnId;
+use crate::fault::{Planted, is_planted};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -22,6 +26,10 @@ const BRANCHES_MAX: usize = 4096;
 #[derive(Debug, Default)]
 pub struct Waits {
     behind: BTreeMap<TxnId, (Vec<TxnId>, Tickets)>,
+    /// For the siblings of a transaction that requests a lock, that transaction.
+    requesters: BTreeMap<TxnId, TxnId>,
+    /// The latest edges of each waiter. Unlike `behind`, they outlast the pause between two steps of a wait.
+    blockers: BTreeMap<TxnId, Vec<TxnId>>,
 }
 
 /// Identifies a waiter's place in the queue of a key.
@@ -57,6 +65,7 @@ pub enum Probed {
 impl Waits {
     /// A transaction of this node waits behind others from now on.
     pub fn set(&mut self, txn: TxnId, behind: Vec<TxnId>, tickets: Tickets) -> Probed {
+        self.blockers.insert(txn, behind.clone());
         self.behind.insert(txn, (behind, tickets));
         self.probe(Probe { path: vec![txn], branches: BRANCHES_MAX, ticket: None })
     }
@@ -66,12 +75,39 @@ impl Waits {
         self.behind.remove(&txn);
     }
 
+    /// Records that the siblings of a transaction wait for its lock request. Without a requester, that request has ended.
+    pub fn set_requester(&mut self, siblings: &[TxnId], requester: Option<TxnId>) {
+        for sibling in siblings {
+            match requester.filter(|_| !is_planted(Planted::ProbesIgnoreSiblings)) {
+                Some(requester) => self.requesters.insert(*sibling, requester),
+                None => self.requesters.remove(sibling),
+            };
+        }
+    }
+
+    /// The transaction whose wait holds up this one: a sibling, or itself.
+    pub fn waiter_for(&self, txn: TxnId) -> TxnId {
+        self.requesters.get(&txn).copied().unwrap_or(txn)
+    }
+
+    /// The transactions that a waiter was last known to wait for.
+    pub fn blockers(&self, txn: TxnId) -> &[TxnId] {
+        self.blockers.get(&txn).map_or(&[], Vec::as_slice)
+    }
+
+    /// No further step of a transaction's wait follows.
+    pub fn forget_blockers(&mut self, txn: TxnId) {
+        self.blockers.remove(&txn);
+    }
+
     /// A probe has come whose last transaction is of this node.
     pub fn probe(&self, Probe { path, branches, ticket }: Probe) -> Probed {
         let ended = Probed::Forward(Vec::new());
         let Some((last, before)) = path.split_last() else { return ended };
         let is_current = |(_, tickets): &&(_, Tickets)| ticket.is_none_or(|ticket| ticket == tickets.own);
-        let Some((next, tickets)) = self.behind.get(last).filter(is_current) else { return ended };
+        let Some((next, tickets)) = self.behind.get(&self.waiter_for(*last)).filter(is_current) else {
+            return ended;
+        };
 
         if let Some(place) = before.iter().position(|txn| txn == last) {
             return if next.contains(&path[place + 1]) { deadlock(&before[place..]) } else { ended };
@@ -95,7 +131,9 @@ impl Waits {
     /// Whether the first of a cycle, a transaction of this node, still waits as the cycle says.
     pub fn confirms(&self, cycle: &[TxnId]) -> bool {
         match cycle {
-            [victim, next, ..] => self.behind.get(victim).is_some_and(|(behind, _)| behind.contains(next)),
+            [victim, next, ..] => {
+                self.behind.get(&self.waiter_for(*victim)).is_some_and(|(behind, _)| behind.contains(next))
+            }
             _ => false,
         }
     }
@@ -188,6 +226,21 @@ mod tests {
         let mut nodes = BTreeMap::new();
         let probes = wait(&mut nodes, &[(1, 7), (1, 2), (1, 8), (2, 9), (2, 3), (3, 7), (3, 1)]);
         assert_eq!(deliver(&nodes, probes, 1)[0], [3, 1, 2].map(txn));
+    }
+
+    #[test]
+    fn a_cycle_through_siblings_is_found() {
+        let mut nodes = BTreeMap::new();
+        let probes = wait(&mut nodes, &[(4, 2), (5, 1)]);
+        assert_eq!(deliver(&nodes, probes.clone(), 1), Vec::<Vec<TxnId>>::new());
+
+        for (holder, waiter) in [(1, 4), (2, 5)] {
+            let waits = nodes.get_mut(&txn(holder).node).expect("exists");
+            waits.set_requester(&[txn(holder)], Some(txn(waiter)));
+        }
+        let found = deliver(&nodes, probes, 1);
+        assert_eq!(found, [[2, 1].map(txn); 2]);
+        assert!(nodes[&txn(2).node].confirms(&found[0]));
     }
 
     #[test]

@@ -27,6 +27,7 @@ impl Session {
             client,
             started: now,
             locks: self.locks.list.clone(),
+            transactions: self.locks.transactions.clone(),
             ..Activity::default()
         };
         self.update_activity(&mut activity, None);

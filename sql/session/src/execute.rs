@@ -80,6 +80,9 @@ impl Session {
         if !self.is_nested() {
             (self.nesting.may_commit, self.routines.has_committed) = (may_repeat, false);
         }
+        if may_repeat {
+            self.locks.begin_statement();
+        }
         let notices = self.notices.len();
         for run in 1.. {
             if self.open.is_none() {
@@ -106,6 +109,7 @@ impl Session {
                         && taken == 0
                         && !self.routines.has_committed
                         && error.is_retryable()
+                        && self.locks.permit_retry(&error)
                         && run < RUNS_MAX
                         && !self.is_cancelled.load(Ordering::Relaxed) =>
                 {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Object, Table};
 use trandb_sql_catalog::store::{
-    Amendment, Begin, Lease, Lock, Once, Page, Put, Range, Reading, Snapshot, Values,
+    Amendment, Begin, Lease, Lock, Once, Page, Put, Range, Reading, Snapshot, TransactionList, Values,
 };
 use trandb_sql_exec::kv::{Database, KvTransaction, scan_each};
 use trandb_sql_expr::pushdown::{Answers, Fragment};
@@ -341,6 +341,10 @@ impl KvTransaction for Ingesting {
             true => self.inner.write_autocommit(put),
             false => Box::pin(std::future::ready(Ok(None))),
         }
+    }
+
+    fn join_session(&mut self, transactions: &TransactionList) {
+        self.inner.join_session(transactions);
     }
 
     fn set_lease(&mut self, lease: Lease) {

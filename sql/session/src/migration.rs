@@ -1,6 +1,7 @@
 //! Migrations beside other transactions. Schema changes take no table locks, so conflicts are detected instead:
 //!
 //! - A transaction that has scanned a table and then discards its data or its name fails if another one has written to the table since the scan.
+//! - Truncating or dropping a table counts as a scan, unless the transaction ends with that statement.
 //! - A transaction that has written to a table fails if the table was replaced before its commit.
 //! - A transaction with one snapshot fails when it accesses a table that was replaced after the snapshot, where it would find no rows.
 //!   It also fails for a table that was bulk loaded after the snapshot, where it could find some of them.
@@ -8,7 +9,8 @@
 //! **Caveat:** a commit that is already running while a table is renamed, and not dropped, may still add its rows to the renamed table.
 
 use super::Session;
-use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Object, TEMPORARY, Table};
+use std::collections::BTreeSet;
+use trandb_sql_catalog::catalog::{Catalog, ForeignKey, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::Amendment;
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -63,6 +65,28 @@ pub(super) fn replaced_since<'a>(first: &'a Catalog, now: &'a Catalog) -> impl I
 }
 
 impl Session {
+    /// Observes the tables that a statement has truncated or dropped, so that [`Self::guard_migrated_tables`] protects later writes to them.
+    /// The writes beside a single statement need no protection, because they are concurrent with it.
+    pub(super) async fn watch_discarded_rows(
+        &mut self,
+        after: &Catalog,
+        changed: &BTreeSet<ObjectId>,
+    ) -> Result<()> {
+        let Some(open) = self.open.as_mut().filter(|open| !open.store.is_single_statement()) else {
+            return Ok(());
+        };
+        let (committed, before) = (open.written_by.clone(), open.catalog.clone());
+        for table in changed.iter().filter_map(|id| committed.table(*id)) {
+            let has_rows = |catalog: &Catalog| {
+                catalog.table(table.id).is_some_and(|other| other.rows.keyspace == table.rows.keyspace)
+            };
+            if has_rows(&before) && !has_rows(after) {
+                open.store.amend(Amendment::Observe(table.rows.keyspace.clone())).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Before the commit of a schema change: makes it fail if it would discard a write that it has not seen.
     pub(super) async fn guard_migrated_tables(&mut self) -> Result<()> {
         let Some(open) = &mut self.open else { return Ok(()) };

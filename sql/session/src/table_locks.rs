@@ -260,7 +260,8 @@ impl Session {
             .is_in_companion(table)
             .unwrap_or(keeps_snapshot_open || open.begin.read_only || open.begin.once.is_some());
         if is_in_companion && open.store.locks.companion.is_none() {
-            open.store.locks.companion = Some(database.begin(Begin::default()).await?);
+            let companion = open.store.locks.companion.insert(database.begin(Begin::default()).await?);
+            companion.join_session(&self.locks.transactions);
         }
 
         let _waiting = self.locks.list.add(LockTarget::table(table, mode), false);

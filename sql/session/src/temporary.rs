@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{AtCommit, Catalog, Object, ObjectId};
 use trandb_sql_catalog::store::{
-    Amendment, Lease, Lock, Page, Put, Range, Reading, Snapshot, Values, is_temporary,
+    Amendment, Lease, Lock, Page, Put, Range, Reading, Snapshot, TransactionList, Values, is_temporary,
 };
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::pushdown::{Answers, Fragment};
@@ -361,6 +361,10 @@ impl KvTransaction for WithRows {
             true => Box::pin(std::future::ready(Ok(None))),
             false => self.inner.write_autocommit(put),
         }
+    }
+
+    fn join_session(&mut self, transactions: &TransactionList) {
+        self.inner.join_session(transactions);
     }
 
     fn set_lease(&mut self, lease: Lease) {

@@ -211,6 +211,7 @@ impl KvTransaction for Txn {
             Amendment::Discard(keyspace) => self.written.retain(|key, _| key.0 != keyspace),
             Amendment::Create(_)
             | Amendment::Snapshot(_)
+            | Amendment::Observe(_)
             | Amendment::ExpectBulk
             | Amendment::DoubleLimits
             | Amendment::ForbidReferences(..)

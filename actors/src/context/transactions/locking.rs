@@ -23,7 +23,7 @@ const GATHER_MAX: Duration = Duration::from_secs(2);
 /// What the transactions of a node hold and wait for.
 #[derive(Debug, Default)]
 pub(crate) struct Locking {
-    waits: Waits,
+    pub(crate) waits: Waits,
     /// Told when they must give way.
     victims: BTreeMap<TxnId, oneshot::Sender<String>>,
     /// Where they hold locks or wait for them.
@@ -61,7 +61,8 @@ impl Transactions {
             DeadlockCall::Probe(probe) => locking.waits.probe(probe),
             DeadlockCall::Victim(cycle) => {
                 if locking.waits.confirms(&cycle)
-                    && let Some(sender) = cycle.first().and_then(|victim| locking.victims.remove(victim))
+                    && let Some(waiter) = cycle.first().map(|victim| locking.waits.waiter_for(*victim))
+                    && let Some(sender) = locking.victims.remove(&waiter)
                 {
                     metrics::counter!("trandb_txn_deadlocks_total").increment(1);
                     // Whoever waited may have its lock just now.

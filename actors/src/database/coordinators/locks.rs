@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::txn::{Grant, LOCK_LEASE_MS, LockMode};
+use trandb_cluster::txn::{Grant, LOCK_LEASE_MS, LockMode, SqlOp, TxnOp};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, TxnId};
 
 /// How long a message about locks may take; the lease makes up for what is lost.
@@ -60,6 +60,28 @@ struct Waiting<'a>(&'a NodeContext, TxnId);
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.0.transactions.end_wait(self.1);
+    }
+}
+
+/// Makes the siblings of a transaction wait with it, for the duration of a lock request.
+pub(super) struct Siblings<'a>(&'a NodeContext, Vec<TxnId>);
+
+impl<'a> Siblings<'a> {
+    /// None unless the operation is a lock request that names siblings.
+    pub(super) fn of(context: &'a NodeContext, txn: TxnId, op: &TxnOp) -> Option<Self> {
+        match op {
+            TxnOp::Sql(SqlOp::Lock { siblings, .. }) if !siblings.is_empty() => {
+                context.transactions.locking().waits.set_requester(siblings, Some(txn));
+                Some(Self(context, siblings.clone()))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Drop for Siblings<'_> {
+    fn drop(&mut self) {
+        self.0.transactions.locking().waits.set_requester(&self.1, None);
     }
 }
 
@@ -220,6 +242,11 @@ impl Database {
         }
     }
 
+    /// See [`Waits::forget_blockers`](trandb_cluster::txn::Waits::forget_blockers).
+    pub(super) fn forget_blockers(&self, txn: TxnId) {
+        self.context().transactions.locking().waits.forget_blockers(txn);
+    }
+
     /// Weakens locks, and releases those without a mode. If a leader does not hear of it, its locks stay until the transaction ends.
     pub(super) async fn lower_locks(
         &self,
@@ -259,7 +286,11 @@ impl Database {
     /// Gives back all locks of a transaction.
     pub(super) fn release_locks(&self, txn: TxnId) {
         let context = self.context();
-        let partitions = context.transactions.locking().held.end(txn);
+        let partitions = {
+            let mut locking = context.transactions.locking();
+            locking.waits.forget_blockers(txn);
+            locking.held.end(txn)
+        };
         for partition in partitions {
             let here = context.replica(partition);
             if here.and_then(|here| here.change_now(|core| core.unlock_at_once(txn))) != Some(true) {

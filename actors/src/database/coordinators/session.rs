@@ -1,5 +1,6 @@
 //! The coordinator of one open transaction: does its operations one after the other, and ends it.
 
+use super::locks::Siblings;
 use super::queued_lock::QueuedLock;
 use super::storage::{ClusterStorage, SnapshotKeyspaces};
 use super::trace::phase;
@@ -211,6 +212,7 @@ impl Session {
             self.database.lower_locks(self.core.txn(), vec![(key, held)], request).await;
         }
 
+        let _siblings = Siblings::of(&self.context, self.core.txn(), &op);
         let result = tokio::select! {
             biased;
             result = ops::run(&mut storage, &mut self.core, op) => result,

@@ -1,6 +1,6 @@
 //! Carries out the operations that only SQL needs. [`SqlOp`] says what each one does.
 
-use super::ops::{encode_all, get_all, lock, newest};
+use super::ops::{encode, encode_all, get_all, lock, newest};
 use super::scan::{Reading, page};
 use super::storage::Storage;
 use crate::database::Range;
@@ -37,6 +37,20 @@ pub(super) async fn run(
         SqlOp::DoubleBounds => {
             core.double_bounds();
             Ok(TxnResponse::Done)
+        }
+        SqlOp::Unlock(locks) => {
+            let mut lowered = Vec::with_capacity(locks.len());
+            for (key, to) in locks {
+                let key = encode(storage, &key)?;
+                core.unlock(&key, to);
+                lowered.push((key, to));
+            }
+            storage.lower_locks(core.txn(), lowered).await;
+            Ok(TxnResponse::Done)
+        }
+        SqlOp::ForbidWrites(name, since) => {
+            let all = Range::of(&ScanRequest::default(), storage.keyspace(Some(&name))?)?;
+            core.check_range(all.start, all.end, since).map(done)
         }
     }
 }

@@ -153,10 +153,16 @@ impl Storage for ClusterStorage<'_> {
         wait: Option<Duration>,
     ) -> Result<bool, Error> {
         let locked = self.database.lock_keys(txn, keys, mode, wait, self.request).await;
+        if !matches!(locked, Ok(false)) {
+            self.database.forget_blockers(txn);
+        }
         locked.inspect_err(|error| count_conflict("deadlock", error))
     }
 
     async fn lower_locks(&mut self, txn: TxnId, keys: Vec<(EncodedKey, Option<LockMode>)>) {
+        if !keys.is_empty() {
+            self.database.forget_blockers(txn);
+        }
         self.database.lower_locks(txn, keys, self.request).await;
     }
 }

@@ -401,6 +401,15 @@ impl Coordinator {
         self.check_of(key).lock
     }
 
+    /// See [`SqlOp::Unlock`](super::SqlOp::Unlock). Only the remaining locks count against its [`Bounds`], so it can last as long as its session.
+    pub fn unlock(&mut self, key: &EncodedKey, to: Option<LockMode>) {
+        match to {
+            Some(_) => self.checks.get_mut(key).into_iter().for_each(|check| check.lock = check.lock.min(to)),
+            None => drop(self.uncheck(key)),
+        }
+        self.ops = self.ops.min(self.checks.len());
+    }
+
     /// No other transaction may commit a reference to a key after [`Self::checks_at`].
     ///
     /// # Errors

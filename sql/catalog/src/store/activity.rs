@@ -1,6 +1,6 @@
 //! The sessions of the cluster, as `pg_stat_activity` shows them.
 
-use super::lock::{Lock, LockMode as RowMode};
+use super::lock::{AdvisoryMode, Lock, LockMode as RowMode};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_sql_types::parse::ast::LockMode;
@@ -47,6 +47,29 @@ pub struct Activity {
     pub query: Option<Arc<str>>,
     /// Its advisory and table locks, and the row lock that it waits for.
     pub locks: LockList,
+    /// Its open transactions in the key-value database.
+    #[serde(skip_serializing_if = "TransactionList::is_empty")]
+    pub transactions: TransactionList,
+    /// The transactions that it waits for. Its node adds them when it reports the session.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub blockers: Vec<TransactionId>,
+}
+
+/// The timestamp and the node at which a key-value transaction began.
+pub type TransactionId = (u64, u64);
+
+/// The open transactions of a session: that of its statements, and those that only hold locks. All clones show the current state.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+pub struct TransactionList(Arc<Mutex<Vec<TransactionId>>>);
+
+impl TransactionList {
+    pub fn entries(&self) -> MutexGuard<'_, Vec<TransactionId>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.entries().is_empty()
+    }
 }
 
 /// The object and mode of a lock.
@@ -57,9 +80,26 @@ pub enum LockTarget {
     Table(u32, String),
     /// A row or unique key of this table. It is listed only while it is awaited.
     Row(u32, String),
+    SharedAdvisory(Vec<i64>),
 }
 
 impl LockTarget {
+    pub fn advisory(numbers: &[i64], mode: AdvisoryMode) -> Self {
+        match mode {
+            AdvisoryMode::Shared => Self::SharedAdvisory(numbers.to_vec()),
+            AdvisoryMode::Exclusive => Self::Advisory(numbers.to_vec()),
+        }
+    }
+
+    /// The inverse of [`Self::advisory`].
+    pub fn as_advisory(&self) -> Option<(&[i64], AdvisoryMode)> {
+        match self {
+            Self::SharedAdvisory(numbers) => Some((numbers, AdvisoryMode::Shared)),
+            Self::Advisory(numbers) => Some((numbers, AdvisoryMode::Exclusive)),
+            Self::Table(..) | Self::Row(..) => None,
+        }
+    }
+
     pub fn table(id: u32, mode: LockMode) -> Self {
         Self::Table(id, format!("{mode:?}Lock"))
     }

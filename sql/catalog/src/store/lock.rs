@@ -16,6 +16,25 @@ pub enum LockMode {
     Exclusive,
 }
 
+/// The mode of an advisory lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AdvisoryMode {
+    /// Conflicts only with the exclusive mode.
+    Shared,
+    /// Conflicts with both modes.
+    Exclusive,
+}
+
+impl AdvisoryMode {
+    /// Its name in `pg_locks`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Shared => "ShareLock",
+            Self::Exclusive => "ExclusiveLock",
+        }
+    }
+}
+
 /// Which keys are locked, and in which mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lock {

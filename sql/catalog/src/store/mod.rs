@@ -7,10 +7,12 @@ mod lock;
 mod notification;
 mod snapshot;
 
-pub use activity::{Activity, ListedLock, LockList, LockTarget, SessionState, Signal};
+pub use activity::{
+    Activity, ListedLock, LockList, LockTarget, SessionState, Signal, TransactionId, TransactionList,
+};
 pub use automatic::{AutomaticWrites, TransactionSize};
 pub use lease::{Lease, Renew};
-pub use lock::{Lock, LockMode, LockTimeout};
+pub use lock::{AdvisoryMode, Lock, LockMode, LockTimeout};
 pub use notification::{Notification, check_notification};
 pub use snapshot::{ReadAt, Snapshot};
 
@@ -124,6 +126,8 @@ pub enum Amendment {
     /// Refuse to commit if another transaction commits a reference to this key that [`Reading::Current`] does not show now. A lock in the mode
     /// [`LockMode::KeyShare`] counts as a reference.
     ForbidReferences(Arc<str>, Bytes),
+    /// Count a keyspace as scanned now, for [`Self::ForbidWrites`].
+    Observe(Arc<str>),
     /// If the transaction has scanned a table, refuse to commit if another one has written to the table since.
     ForbidWrites {
         /// The keyspace of the table's rows.

@@ -1,54 +1,172 @@
-//! Acquires [advisory locks](crate::locks).
+//! The functions of [advisory locks](crate::locks), and those that report lock waits.
 
 use super::Exec;
-use crate::kv::KvTransaction;
-use crate::locks::{EXCLUSIVE, Numbers, key_of};
+use crate::locks::{Level, Numbers, Scope, blocking_pids};
+use bytes::Bytes;
+use std::sync::Arc;
 use std::time::Duration;
-use trandb_sql_catalog::store::{Begin, CATALOG, LockTarget, LockTimeout};
-use trandb_sql_expr::plan::LockWait;
-use trandb_sql_types::error::Result;
+use trandb_sql_catalog::privileges::key_value::needs_upgrade;
+use trandb_sql_catalog::store::{AdvisoryMode, CATALOG, LockMode, LockTarget, LockTimeout, Reading};
+use trandb_sql_expr::plan::{LockFunction, LockWait};
+use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::value::{Array, Value};
 
-/// Takes a lock for the statement's transaction. Whether it has it.
-///
-/// # Errors
-/// As of [`Exec::lock`].
-pub(crate) async fn take(exec: &mut Exec<'_>, numbers: &Numbers, wait: LockWait) -> Result<bool> {
-    let _waiting = exec.locks.list.add(LockTarget::Advisory(numbers.clone()), false);
-    Ok(exec.try_lock(&CATALOG.into(), &key_of(numbers), EXCLUSIVE, wait).await?.is_some())
+/// A request for an advisory lock.
+struct Request {
+    numbers: Numbers,
+    scope: Scope,
+    mode: AdvisoryMode,
+    level: Level,
+    /// The session holds the lock in shared mode. It must not queue behind sessions that wait for it.
+    is_upgrade: bool,
 }
 
-/// The same for another transaction.
-async fn take_in(
-    store: &mut dyn KvTransaction,
-    exec: &mut Exec<'_>,
-    numbers: &Numbers,
-    wait: LockWait,
-) -> Result<bool> {
-    let _waiting = exec.locks.list.add(LockTarget::Advisory(numbers.clone()), false);
-    let mut lock_timeout = LockTimeout::new(exec.environment.settings.get("lock_timeout"));
-    loop {
-        let step = if wait == LockWait::Wait { lock_timeout.step()? } else { Duration::ZERO };
-        let is_held = store.try_lock(&CATALOG.into(), &[key_of(numbers)], EXCLUSIVE, step).await?.is_some();
-        exec.check()?;
-        if is_held || wait != LockWait::Wait {
-            return Ok(is_held);
+impl Exec<'_> {
+    /// Evaluates one of these functions. They are strict.
+    ///
+    /// # Errors
+    /// As of [`Exec::lock`].
+    pub(super) async fn lock_function(&mut self, function: LockFunction, args: &[Value]) -> Result<Value> {
+        if args.iter().any(Value::is_null) {
+            return Ok(Value::Null);
         }
-        exec.keep_alive().await;
+        let numbers: Numbers = args.iter().filter_map(Value::as_int).collect();
+        let is_done = match function {
+            LockFunction::Take(mode, wait) => self.take_advisory(numbers, mode, Level::Session, wait).await?,
+            LockFunction::TakeForTransaction(mode, wait) => {
+                self.take_advisory(numbers, mode, Level::Transaction, wait).await?
+            }
+            LockFunction::GiveBack(mode) => {
+                let was_held = self.locks.give_back(&numbers, mode).await;
+                if !was_held {
+                    self.store.0.warn(format!("you don't own a lock of type {}", mode.name()));
+                }
+                was_held
+            }
+            LockFunction::GiveAllBack => {
+                self.locks.release_all().await;
+                true
+            }
+            LockFunction::BlockingPids | LockFunction::IsBlocked => {
+                let pids = blocking_pids(numbers[0] as i32, &*self.database).await?;
+                let pids: Vec<Value> = pids.into_iter().map(|pid| Value::Int(pid.into())).collect();
+                match args.get(1) {
+                    Some(Value::Array(wanted)) => pids.iter().any(|pid| wanted.elements.contains(pid)),
+                    _ => return Ok(Value::Array(Arc::new(Array::of(pids)))),
+                }
+            }
+        };
+        Ok(if function.answers() { Value::Bool(is_done) } else { Value::text("") })
     }
-}
 
-/// Takes a lock for the session, as often as it is asked for. Whether the session has it.
-pub(crate) async fn take_for_session(exec: &mut Exec<'_>, numbers: Numbers, wait: LockWait) -> Result<bool> {
-    if exec.locks.reenter(&numbers).await {
-        return Ok(true);
+    /// Returns whether the session has the lock.
+    async fn take_advisory(
+        &mut self,
+        numbers: Numbers,
+        mode: AdvisoryMode,
+        level: Level,
+        wait: LockWait,
+    ) -> Result<bool> {
+        self.check()?;
+        let new_scope = self.advisory_scope(mode)?;
+        let held = self.locks.held(&numbers).await;
+        let scope = held.map_or(new_scope, |(scope, _)| scope);
+        let request = Request { numbers, scope, mode, level, is_upgrade: held.is_some() };
+        if held.is_some_and(|(_, held)| held >= mode) {
+            self.count_advisory(&request).await;
+            return Ok(true);
+        }
+
+        // As in PostgreSQL, a transaction's snapshot precedes the wait.
+        if self.store.has_single_snapshot() {
+            self.store.get(&CATALOG.into(), scope.queue(&request.numbers), Reading::Snapshot).await?;
+        }
+        if self.try_advisory(&request).await? {
+            return Ok(true);
+        }
+        if wait != LockWait::Wait {
+            return Ok(false);
+        }
+        let waited = self.wait_for_advisory(&request).await;
+        self.locks.withdraw(&request.numbers, scope).await;
+        waited.map(|()| true)
     }
-    let verified = exec.database.catalog_epoch();
-    let mut store = exec.database.begin(Begin::default()).await?;
-    let taken = take_in(&mut *store, exec, &numbers, wait).await;
-    if !matches!(taken, Ok(true)) {
-        store.abort().await;
-        return taken;
+
+    fn advisory_scope(&self, mode: AdvisoryMode) -> Result<Scope> {
+        if !self.database.has_version_8() {
+            let is_exclusive = mode == AdvisoryMode::Exclusive;
+            return is_exclusive
+                .then_some(Scope::Cluster)
+                .ok_or_else(|| needs_upgrade("a shared advisory lock"));
+        }
+        let catalog = &self.environment.catalog;
+        if catalog.database_name() == trandb_sql_types::DATABASE {
+            return Ok(Scope::BuiltInDatabase);
+        }
+        let database = catalog.databases().into_iter().find(|(_, name)| name == catalog.database_name());
+        database.map(|(id, _)| Scope::Database(id)).ok_or_else(|| {
+            let message = format!("database \"{}\" does not exist", catalog.database_name());
+            SqlError::new(state::INVALID_CATALOG_NAME, message)
+        })
     }
-    exec.locks.add(numbers, store, verified).await;
-    Ok(true)
+
+    async fn count_advisory(&mut self, request: &Request) {
+        self.locks.add(&request.numbers, request.scope, request.mode, request.level).await;
+        if request.level == Level::Transaction {
+            self.store.0.transaction_locks().note_advisory(&request.numbers, request.mode);
+        }
+    }
+
+    /// Takes a lock unless that means waiting. A shared request fails if other sessions are waiting.
+    async fn try_advisory(&mut self, request: &Request) -> Result<bool> {
+        let Request { numbers, scope, mode, .. } = request;
+        let queue = (*mode == AdvisoryMode::Shared).then(|| (scope.queue(numbers), LockMode::Share));
+        let (has_queue, mut result) = (queue.is_some(), Ok(true));
+        for key in queue.into_iter().chain(scope.keys(numbers, *mode)) {
+            result = self.locks.try_key(&*self.database, &key, Duration::ZERO).await;
+            if !matches!(result, Ok(true)) {
+                break;
+            }
+        }
+
+        let is_held = matches!(result, Ok(true));
+        if is_held {
+            self.count_advisory(request).await;
+        }
+        if has_queue || !is_held {
+            self.locks.withdraw(numbers, *scope).await;
+        }
+        result
+    }
+
+    async fn wait_for_advisory(&mut self, request: &Request) -> Result<()> {
+        let Request { numbers, scope, mode, .. } = request;
+        let _waiting = self.locks.list.add(LockTarget::advisory(numbers, *mode), false);
+        let mut timeout = LockTimeout::new(self.environment.settings.get("lock_timeout"));
+
+        let queue = (scope.queue(numbers), LockMode::Update);
+        if request.is_upgrade {
+            self.locks.try_key(&*self.database, &queue, Duration::ZERO).await?;
+        } else {
+            match self.wait_for_key(&queue, &mut timeout).await {
+                // Skipping the queue may resolve the deadlock. If not, it is found again.
+                Err(error) if error.state() == state::DEADLOCK_DETECTED => {}
+                result => result?,
+            }
+        }
+
+        for key in scope.keys(numbers, *mode) {
+            self.wait_for_key(&key, &mut timeout).await?;
+        }
+        self.count_advisory(request).await;
+        Ok(())
+    }
+
+    async fn wait_for_key(&mut self, key: &(Bytes, LockMode), timeout: &mut LockTimeout) -> Result<()> {
+        while !self.locks.try_key(&*self.database, key, timeout.step()?).await? {
+            self.check()?;
+            self.keep_alive().await;
+        }
+        self.check()
+    }
 }

@@ -2,6 +2,7 @@
 
 use super::Exec;
 use crate::kv::KvTransaction;
+use crate::locks::TransactionLocks;
 use crate::sequences::Given;
 use futures_util::future::BoxFuture;
 use std::ops::{Deref, DerefMut};
@@ -53,6 +54,12 @@ pub trait Host: Send + Sync {
     fn store(&self) -> &(dyn KvTransaction + 'static);
 
     fn store_mut(&mut self) -> &mut (dyn KvTransaction + 'static);
+
+    /// The advisory and table locks of its transaction.
+    fn transaction_locks(&mut self) -> &mut TransactionLocks;
+
+    /// Sends a warning to the client.
+    fn warn(&mut self, message: String);
 
     /// The numbers that sequences gave to the session.
     fn given(&mut self) -> &mut Given;

@@ -1,11 +1,10 @@
 //! What expressions need of the database: subqueries and sequences.
 
-use super::advisory::{take, take_for_session};
 use super::{Exec, Outer, within};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::SequenceFunction;
 use trandb_sql_expr::eval::quantified;
-use trandb_sql_expr::plan::{Expr, Fold, Kind, LockFunction, Plan, Subplan, SubplanKind, Test};
+use trandb_sql_expr::plan::{Expr, Fold, Kind, Plan, Subplan, SubplanKind, Test};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::hashing::{HashIndex, hash};
 use trandb_sql_types::value::{Array, Comparison, Row, Value, equal};
@@ -119,19 +118,7 @@ impl Exec<'_> {
             }
             SubplanKind::Lock { function, args } => {
                 let args = self.compute_all(args, row, outer).await?;
-                let Some(numbers) = args.iter().map(Value::as_int).collect::<Option<_>>() else {
-                    return Ok(Value::Null);
-                };
-                let is_done = match function {
-                    LockFunction::Take(wait) => take_for_session(self, numbers, *wait).await?,
-                    LockFunction::TakeForTransaction(wait) => take(self, &numbers, *wait).await?,
-                    LockFunction::GiveBack => self.locks.give_back(&numbers).await,
-                    LockFunction::GiveAllBack => {
-                        self.locks.release_all().await;
-                        true
-                    }
-                };
-                if function.answers() { Value::Bool(is_done) } else { Value::text("") }
+                Box::pin(self.lock_function(*function, &args)).await?
             }
         })
     }

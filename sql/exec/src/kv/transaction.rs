@@ -5,7 +5,8 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::store::{
-    Amendment, AutomaticWrites, Lease, Lock, LockTimeout, Page, Put, Range, Reading, Snapshot, Taken, Values,
+    Amendment, AutomaticWrites, Lease, Lock, LockMode, LockTimeout, Page, Put, Range, Reading, Snapshot,
+    Taken, TransactionList, Values,
 };
 use trandb_sql_expr::pushdown::{Answers, Fragment};
 use trandb_sql_types::error::{Result, SqlError};
@@ -39,6 +40,16 @@ pub trait KvTransaction: Send + Sync {
             }
         })
     }
+    /// Weakens locks, releases those without a mode, and ends waits for them. The transaction must not commit afterwards.
+    fn unlock<'a>(
+        &'a mut self,
+        _keyspace: &'a str,
+        _: Vec<(Bytes, Option<LockMode>)>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(std::future::ready(Err(SqlError::internal("this transaction cannot release locks early"))))
+    }
+    /// Makes it one of a session's transactions, before its first request. While one of them waits for a lock, they all count as waiting.
+    fn join_session(&mut self, _: &TransactionList) {}
     /// Applies a savepoint operation or a commit-time condition.
     fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>>;
     /// The keys of a range that the transaction has written or removed, without values.

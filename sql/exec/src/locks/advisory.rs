@@ -1,138 +1,304 @@
-//! Advisory locks: numbers that programs lock by agreement, most of all to have one of them at a time change the tables.
+//! Advisory locks: numbers that applications lock by convention.
 //!
-//! Each is the lock of a key in the catalog's keyspace that never has a value. One that a session holds beyond its transactions has a
-//! transaction of its own, which ends when it is given back.
+//! One key-value transaction, the *holder*, has all advisory locks of a session, so they never conflict with each other. It lasts as long as
+//! there are any. The session counts the acquisitions of each lock, and keeps its [keys](super::advisory_keys) in the strongest mode in use.
 //!
 //! A lock expires when its node is silent for some seconds. So statements, at most twice a second, and commits take their locks again. If
 //! another session has one, they fail.
 //!
-//! **Caveat:** a holder does not notice that another session took its expired lock and has released it again.
+//! **Caveat:** a session does not notice that another one took its expired lock and has released it again.
 
+use super::advisory_keys::{Numbers, Scope};
 use crate::kv::{Database, KvTransaction};
-use trandb_sql_catalog::store::{CATALOG, ListedLock, Lock, LockList, LockMode, LockTarget};
-use trandb_sql_types::error::{Result, SqlError, state};
-
 use bytes::Bytes;
 use futures_util::lock::Mutex;
 use std::collections::BTreeMap;
+use std::slice::from_ref;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use trandb_sql_catalog::store::{
+    AdvisoryMode, Begin, CATALOG, ListedLock, Lock, LockList, LockMode, LockTarget, TransactionList,
+};
+use trandb_sql_types::error::{Result, SqlError, state};
 
-/// What a lock is known by: one number, or two.
-pub type Numbers = Vec<i64>;
+/// The number of keys per request.
+const KEYS_AT_ONCE: usize = 1024;
+
+/// How long an acquisition lasts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Level {
+    Session,
+    Transaction,
+}
+
+/// The acquisitions of a lock in one mode.
+struct Uses {
+    session: usize,
+    transaction: bool,
+    _listed: ListedLock,
+}
 
 /// A lock of a session.
 struct Held {
-    /// The transaction that holds it. None once the lock is lost.
-    store: Option<Box<dyn KvTransaction>>,
-    /// How often the session has taken it.
-    times: usize,
-    /// The `CatalogInvalidation::catalog_epoch` in which it was last known to be held.
-    verified: u64,
-    listed: Option<ListedLock>,
+    scope: Scope,
+    /// Empty once the lock is lost.
+    modes: BTreeMap<AdvisoryMode, Uses>,
+    /// The session has lost it, and has not acknowledged that by releasing it or taking it again.
+    is_lost: bool,
 }
 
 impl Held {
-    async fn release(&mut self) {
-        self.listed = None;
-        if let Some(store) = self.store.take() {
-            store.abort().await;
-        }
+    fn mode(&self) -> Option<AdvisoryMode> {
+        self.modes.keys().next_back().copied()
+    }
+
+    fn keys(&self, numbers: &[i64]) -> Vec<(Bytes, LockMode)> {
+        self.mode().map(|mode| self.scope.keys(numbers, mode)).unwrap_or_default()
+    }
+
+    fn has_session_level(&self) -> bool {
+        self.modes.values().any(|uses| uses.session > 0)
+    }
+
+    fn lose(&mut self) {
+        self.is_lost |= self.has_session_level();
+        self.modes.clear();
     }
 }
 
-/// The locks that a session holds. Its transaction has a handle too, and keeps them alive while it waits.
-#[derive(Default, Clone)]
-pub struct Locks {
-    held: Arc<Mutex<BTreeMap<Numbers, Held>>>,
-    pub list: LockList,
+/// Keys, each with the mode that remains.
+type Lowered = Vec<(Bytes, Option<LockMode>)>;
+
+fn lowered(numbers: &[i64], scope: Scope, to: Option<AdvisoryMode>) -> Lowered {
+    let keys = scope.keys(numbers, to.unwrap_or(AdvisoryMode::Shared));
+    keys.into_iter().map(|(key, mode)| (key, to.and(Some(mode)))).collect()
 }
 
-pub(crate) const EXCLUSIVE: Lock = Lock::Any(LockMode::Exclusive);
+#[derive(Default)]
+struct State {
+    holder: Option<Box<dyn KvTransaction>>,
+    held: BTreeMap<Numbers, Held>,
+    /// The `CatalogInvalidation::catalog_epoch` in which all locks were last known to be held.
+    verified: u64,
+    /// The open transaction has lost one of its locks.
+    has_lost_transaction_lock: bool,
+}
 
-/// The prefix of the locks' keys.
-const PREFIX: &str = "advisory/";
+impl State {
+    /// Changes the counts of a lock in a mode, and returns the keys to weaken.
+    fn reduce(&mut self, numbers: &Numbers, mode: AdvisoryMode, change: impl FnOnce(&mut Uses)) -> Lowered {
+        let Some(held) = self.held.get_mut(numbers) else { return Vec::new() };
+        let before = held.mode();
+        if let Some(uses) = held.modes.get_mut(&mode) {
+            change(uses);
+        }
+        held.modes.retain(|_, uses| uses.session > 0 || uses.transaction);
 
-pub(super) fn lost() -> SqlError {
+        let (scope, after) = (held.scope, held.mode());
+        if after.is_none() && !held.is_lost {
+            self.held.remove(numbers);
+        }
+        if after == before { Vec::new() } else { lowered(numbers, scope, after) }
+    }
+
+    /// Weakens keys, and ends the holder after the last lock. Unlike that end, the release has taken effect when this returns.
+    async fn unlock(&mut self, keys: Lowered) {
+        if let Some(holder) = &mut self.holder {
+            for keys in keys.chunks(KEYS_AT_ONCE) {
+                // It fails if the holder has ended, and then its locks are gone.
+                drop(holder.unlock(CATALOG, keys.to_vec()).await);
+            }
+        }
+        if self.held.values().all(|held| held.modes.is_empty())
+            && let Some(holder) = self.holder.take()
+        {
+            holder.abort().await;
+        }
+    }
+
+    /// Gives up those among some locks that are lost.
+    async fn lose(&mut self, lost: &[Numbers]) {
+        let mut keys = Vec::new();
+        for numbers in lost {
+            let Some(held) = self.held.get_mut(numbers) else { continue };
+            self.has_lost_transaction_lock |= held.modes.values().any(|uses| uses.transaction);
+            held.lose();
+            keys.extend(lowered(numbers, held.scope, None));
+        }
+        self.held.retain(|_, held| held.is_lost || !held.modes.is_empty());
+        self.unlock(keys).await;
+    }
+
+    /// Takes all locks again. Fails once if some turn out to be lost.
+    async fn verify(&mut self) -> Result<()> {
+        let Some(holder) = &mut self.holder else { return Ok(()) };
+        let all = self.held.iter().flat_map(|(numbers, held)| held.keys(numbers)).collect();
+        if are_held(&mut **holder, all).await? {
+            return Ok(());
+        }
+
+        let mut missing = Vec::new();
+        for (numbers, held) in &self.held {
+            if !are_held(&mut **holder, held.keys(numbers)).await? {
+                missing.push(numbers.clone());
+            }
+        }
+        self.lose(&missing).await;
+        if missing.is_empty() { Ok(()) } else { Err(lost()) }
+    }
+}
+
+/// The advisory locks of a session, and its lists for `pg_locks` and deadlock detection. All clones share them.
+#[derive(Default, Clone)]
+pub struct Locks {
+    state: Arc<Mutex<State>>,
+    /// A session-level lock was acquired or released since [`Self::begin_statement`].
+    has_changed: Arc<AtomicBool>,
+    pub list: LockList,
+    pub transactions: TransactionList,
+}
+
+fn lost() -> SqlError {
     SqlError::new(state::LOCK_NOT_AVAILABLE, "an advisory lock of this session was lost")
         .detail("The lock expired while the session's node was unreachable.")
         .hint("Writes fail until the session takes the lock again or releases it.")
 }
 
 /// Takes locks again without waiting. False if another transaction holds one, or if this one has ended.
-pub(super) async fn is_held(store: &mut dyn KvTransaction, keys: &[Bytes], lock: Lock) -> Result<bool> {
-    // A leader that was frozen may grant the first request before it learns of its successor. Reading the keys' values tells it.
-    for _ in 0..2 {
-        match store.try_lock(&CATALOG.into(), keys, lock, Duration::ZERO).await {
-            Ok(Some(_)) => {}
-            Err(error) if !error.is_retryable() => return Err(error),
-            Ok(None) | Err(_) => return Ok(false),
+pub(super) async fn are_held(store: &mut dyn KvTransaction, locks: Vec<(Bytes, LockMode)>) -> Result<bool> {
+    let mut by_mode: BTreeMap<LockMode, Vec<Bytes>> = BTreeMap::new();
+    locks.into_iter().for_each(|(key, mode)| by_mode.entry(mode).or_default().push(key));
+    for (mode, keys) in by_mode {
+        for keys in keys.chunks(KEYS_AT_ONCE) {
+            // A leader that was frozen may grant the first request before it learns of its successor. Reading the keys' values tells it.
+            for _ in 0..2 {
+                match store.try_lock(&CATALOG.into(), keys, Lock::Any(mode), Duration::ZERO).await {
+                    Ok(Some(_)) => {}
+                    Err(error) if !error.is_retryable() => return Err(error),
+                    Ok(None) | Err(_) => return Ok(false),
+                }
+            }
         }
     }
     Ok(true)
 }
 
-/// The inverse of [`key_of`].
-pub(super) fn numbers_of(key: &[u8]) -> Option<Numbers> {
-    std::str::from_utf8(key)
-        .ok()?
-        .strip_prefix(PREFIX)?
-        .split('/')
-        .map(|number| number.parse().ok())
-        .collect()
-}
-
-pub fn key_of(numbers: &Numbers) -> Bytes {
-    let key: Vec<String> = numbers.iter().map(ToString::to_string).collect();
-    format!("{PREFIX}{}", key.join("/")).into()
-}
-
 impl Locks {
-    /// Counts another acquisition of a lock. False unless the session holds it.
-    pub(crate) async fn reenter(&self, numbers: &Numbers) -> bool {
-        let mut all = self.held.lock().await;
-        let Some(Held { store: Some(_), times, .. }) = all.get_mut(numbers) else { return false };
-        *times += 1;
-        true
+    /// The scope and the strongest mode of a lock that the session holds.
+    pub(crate) async fn held(&self, numbers: &Numbers) -> Option<(Scope, AdvisoryMode)> {
+        let all = self.state.lock().await;
+        all.held.get(numbers).and_then(|held| Some((held.scope, held.mode()?)))
     }
 
-    /// Adds a lock that `store` acquired in the catalog epoch `verified`.
-    pub async fn add(&self, numbers: Numbers, store: Box<dyn KvTransaction>, verified: u64) {
-        let listed = Some(self.list.add(LockTarget::Advisory(numbers.clone()), true));
-        self.held.lock().await.insert(numbers, Held { store: Some(store), times: 1, verified, listed });
-    }
+    /// Locks a key in the holder. False if it is still taken after the wait. [`Self::add`] or [`Self::withdraw`] must follow.
+    pub(crate) async fn try_key(
+        &self,
+        database: &dyn Database,
+        (key, mode): &(Bytes, LockMode),
+        wait: Duration,
+    ) -> Result<bool> {
+        let all = &mut *self.state.lock().await;
+        let holder = match &mut all.holder {
+            Some(holder) => holder,
+            none => {
+                all.verified = database.catalog_epoch();
+                let mut holder = database.begin(Begin::default()).await?;
+                holder.join_session(&self.transactions);
+                none.insert(holder)
+            }
+        };
 
-    /// Gives one back, after as many times as it was taken. Whether the session had it.
-    pub(crate) async fn give_back(&self, numbers: &Numbers) -> bool {
-        let mut all = self.held.lock().await;
-        let Some(held) = all.get_mut(numbers) else { return false };
-        let was_held = held.store.is_some();
-        held.times -= 1;
-        if held.times == 0 || !was_held {
-            held.release().await;
-            all.remove(numbers);
+        let result = holder.try_lock(&CATALOG.into(), from_ref(key), Lock::Any(*mode), wait).await;
+        if result.as_ref().is_err_and(|error| error.state() == state::SERIALIZATION_FAILURE) {
+            // The holder has ended.
+            let numbers: Vec<Numbers> = all.held.keys().cloned().collect();
+            all.lose(&numbers).await;
         }
+        Ok(result?.is_some())
+    }
+
+    /// Counts an acquisition of a lock whose keys the holder has.
+    pub(crate) async fn add(&self, numbers: &Numbers, scope: Scope, mode: AdvisoryMode, level: Level) {
+        let mut all = self.state.lock().await;
+        let held =
+            all.held.entry(numbers.clone()).or_insert(Held { scope, modes: BTreeMap::new(), is_lost: false });
+        held.scope = scope;
+        let uses = held.modes.entry(mode).or_insert_with(|| Uses {
+            session: 0,
+            transaction: false,
+            _listed: self.list.add(LockTarget::advisory(numbers, mode), true),
+        });
+
+        match level {
+            Level::Transaction => uses.transaction = true,
+            Level::Session => {
+                uses.session += 1;
+                held.is_lost = false;
+                self.has_changed.store(true, Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// Leaves the queue of a lock, and releases what the holder has of it beyond the counted acquisitions.
+    pub(crate) async fn withdraw(&self, numbers: &Numbers, scope: Scope) {
+        let mut all = self.state.lock().await;
+        let mut keys = lowered(numbers, scope, all.held.get(numbers).and_then(Held::mode));
+        keys.push((scope.queue(numbers), None));
+        all.unlock(keys).await;
+    }
+
+    /// Undoes one session-level acquisition. False if there is none.
+    pub(crate) async fn give_back(&self, numbers: &Numbers, mode: AdvisoryMode) -> bool {
+        let mut all = self.state.lock().await;
+        let Some(held) = all.held.get_mut(numbers) else { return false };
+        held.is_lost = false;
+        let was_held = held.modes.get(&mode).is_some_and(|uses| uses.session > 0);
+
+        let keys = all.reduce(numbers, mode, |uses| uses.session -= usize::from(was_held));
+        all.unlock(keys).await;
+        self.has_changed.fetch_or(was_held, Ordering::Relaxed);
         was_held
     }
 
-    /// Gives all back.
+    /// Undoes all session-level acquisitions.
     pub async fn release_all(&self) {
-        while let Some((_, mut held)) = self.held.lock().await.pop_first() {
-            held.release().await;
+        let mut all = self.state.lock().await;
+        all.held.values_mut().for_each(|held| held.is_lost = false);
+        let mut keys = Vec::new();
+        for numbers in all.held.keys().cloned().collect::<Vec<_>>() {
+            for mode in [AdvisoryMode::Shared, AdvisoryMode::Exclusive] {
+                keys.extend(all.reduce(&numbers, mode, |uses| uses.session = 0));
+            }
         }
+        self.has_changed.fetch_or(!keys.is_empty(), Ordering::Relaxed);
+        all.unlock(keys).await;
     }
 
-    /// Fails once for each lock that turns out to be lost.
+    /// Undoes transaction-level acquisitions. With `are_all`, the transaction has no others.
+    pub(super) async fn release_transaction_level(&self, locks: Vec<(Numbers, AdvisoryMode)>, are_all: bool) {
+        let mut all = self.state.lock().await;
+        all.has_lost_transaction_lock &= !are_all;
+        let mut keys = Vec::new();
+        for (numbers, mode) in locks {
+            keys.extend(all.reduce(&numbers, mode, |uses| uses.transaction = false));
+        }
+        all.unlock(keys).await;
+    }
+
+    /// Fails if a transaction-level lock is lost.
+    pub(super) async fn require_transaction_level(&self) -> Result<()> {
+        let mut all = self.state.lock().await;
+        all.verify().await?;
+        if all.has_lost_transaction_lock { Err(lost()) } else { Ok(()) }
+    }
+
+    /// Fails once if locks turn out to be lost.
     pub async fn verify(&self, database: &dyn Database) -> Result<()> {
-        let epoch = database.catalog_epoch();
-        for (numbers, held) in self.held.lock().await.iter_mut().filter(|(_, held)| held.verified != epoch) {
-            if let Some(store) = &mut held.store
-                && !is_held(&mut **store, &[key_of(numbers)], EXCLUSIVE).await?
-            {
-                held.release().await;
-                return Err(lost());
-            }
-            held.verified = epoch;
+        let (epoch, mut all) = (database.catalog_epoch(), self.state.lock().await);
+        if all.verified != epoch {
+            all.verify().await?;
+            all.verified = epoch;
         }
         Ok(())
     }
@@ -140,18 +306,34 @@ impl Locks {
     /// Fails for as long as the session believes in a lock that is lost.
     pub async fn require_held(&self, database: &dyn Database) -> Result<()> {
         self.verify(database).await?;
-        if self.held.lock().await.values().all(|held| held.store.is_some()) { Ok(()) } else { Err(lost()) }
+        let all = self.state.lock().await;
+        let is_lost = all.has_lost_transaction_lock || all.held.values().any(|held| held.is_lost);
+        if is_lost { Err(lost()) } else { Ok(()) }
     }
 
     /// Whether there are any.
     pub fn are_held(&self) -> bool {
-        self.held.try_lock().is_none_or(|all| !all.is_empty())
+        self.state.try_lock().is_none_or(|all| !all.held.is_empty())
+    }
+
+    /// Starts a statement that the server may retry.
+    pub fn begin_statement(&self) {
+        self.has_changed.store(false, Ordering::Relaxed);
+    }
+
+    /// Whether the statement may run again after this error. A rollback leaves session-level locks as they are: a retry would count them
+    /// twice, or run into the same deadlock.
+    pub fn permit_retry(&self, error: &SqlError) -> bool {
+        let keeps_locks =
+            || self.state.try_lock().is_none_or(|all| all.held.values().any(Held::has_session_level));
+        !(self.has_changed.load(Ordering::Relaxed)
+            || error.state() == state::DEADLOCK_DETECTED && keeps_locks())
     }
 
     /// Keeps them from being lost while the client does nothing.
     pub async fn keep_alive(&self) {
-        for store in self.held.lock().await.values_mut().filter_map(|held| held.store.as_mut()) {
-            store.keep_alive().await;
+        if let Some(holder) = &mut self.state.lock().await.holder {
+            holder.keep_alive().await;
         }
     }
 }

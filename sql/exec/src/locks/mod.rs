@@ -1,12 +1,14 @@
 //! Advisory locks and table locks. Each is the lock of a key in the catalog's keyspace that never has a value.
 
 mod advisory;
+mod advisory_keys;
+mod blockers;
 mod tables;
 mod transaction;
 
-pub use advisory::{Locks, Numbers};
-
-pub(crate) use advisory::EXCLUSIVE;
-pub use advisory::key_of;
+pub(crate) use advisory::Level;
+pub use advisory::Locks;
+pub(crate) use advisory_keys::{Numbers, Scope};
+pub(crate) use blockers::blocking_pids;
 pub use tables::{excluded_by, table_keys};
 pub use transaction::TransactionLocks;

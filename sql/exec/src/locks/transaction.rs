@@ -1,12 +1,11 @@
 //! The advisory and table locks of one transaction.
 
-use super::advisory::{is_held, lost, numbers_of};
-use super::{EXCLUSIVE, Locks, table_keys};
+use super::advisory::are_held;
+use super::{Locks, Numbers, table_keys};
 use crate::kv::KvTransaction;
-use bytes::Bytes;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::ObjectId;
-use trandb_sql_catalog::store::{Amendment, CATALOG, ListedLock, Lock, LockList, LockTarget};
+use trandb_sql_catalog::store::{AdvisoryMode, Amendment, ListedLock, LockTarget};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode as TableMode;
 
@@ -17,12 +16,13 @@ struct Held {
 }
 
 pub struct TransactionLocks {
-    advisory: BTreeMap<Bytes, Held>,
+    /// Its acquisitions among the session's advisory locks, each with the number of savepoints at that time.
+    advisory: BTreeMap<(Numbers, AdvisoryMode), usize>,
     tables: BTreeMap<(ObjectId, TableMode), Held>,
     /// A second transaction, which holds the table locks of one that is read-only, or must take its snapshot after it has waited.
     pub companion: Option<Box<dyn KvTransaction>>,
     savepoints: usize,
-    list: LockList,
+    session: Locks,
 }
 
 impl TransactionLocks {
@@ -32,26 +32,25 @@ impl TransactionLocks {
             tables: BTreeMap::new(),
             companion: None,
             savepoints: 0,
-            list: session.list.clone(),
+            session: session.clone(),
         }
     }
 
-    /// Remembers the advisory locks among keys that were locked.
-    pub fn note(&mut self, keyspace: &str, keys: &[Bytes]) {
-        if keyspace != CATALOG {
-            return;
-        }
-        for (key, numbers) in keys.iter().filter_map(|key| Some((key, numbers_of(key)?))) {
-            let held = || Held {
-                depth: Some(self.savepoints),
-                _listed: self.list.add(LockTarget::Advisory(numbers), true),
-            };
-            self.advisory.entry(key.clone()).or_insert_with(held);
+    pub(crate) fn note_advisory(&mut self, numbers: &Numbers, mode: AdvisoryMode) {
+        self.advisory.entry((numbers.clone(), mode)).or_insert(self.savepoints);
+    }
+
+    /// Releases the advisory locks that were taken with at least so many savepoints.
+    async fn release_advisory(&mut self, savepoints: usize) {
+        let released = self.advisory.extract_if(.., |_, depth| *depth >= savepoints);
+        let released: Vec<_> = released.map(|(lock, _)| lock).collect();
+        if !released.is_empty() {
+            Box::pin(self.session.release_transaction_level(released, self.advisory.is_empty())).await;
         }
     }
 
     pub fn note_table(&mut self, table: ObjectId, mode: TableMode, is_in_companion: bool) {
-        let _listed = self.list.add(LockTarget::table(table, mode), true);
+        let _listed = self.session.list.add(LockTarget::table(table, mode), true);
         self.tables
             .insert((table, mode), Held { depth: (!is_in_companion).then_some(self.savepoints), _listed });
     }
@@ -75,17 +74,15 @@ impl TransactionLocks {
     }
 
     /// Follows the transaction's savepoints.
-    pub fn amend(&mut self, amendment: &Amendment) {
+    pub async fn amend(&mut self, amendment: &Amendment) {
         match *amendment {
             Amendment::Savepoints(count) => {
                 self.savepoints = count;
-                self.advisory
-                    .values_mut()
-                    .chain(self.tables.values_mut())
-                    .for_each(|held| held.depth = held.depth.min(Some(count)));
+                self.advisory.values_mut().for_each(|depth| *depth = count.min(*depth));
+                self.tables.values_mut().for_each(|held| held.depth = held.depth.min(Some(count)));
             }
             Amendment::RollBack => {
-                self.advisory.retain(|_, held| held.depth < Some(self.savepoints));
+                self.release_advisory(self.savepoints).await;
                 self.tables.retain(|_, held| held.depth < Some(self.savepoints));
             }
             _ => {}
@@ -94,24 +91,19 @@ impl TransactionLocks {
 
     /// Fails if a lock has expired, and another transaction has it now.
     pub async fn require_held(&mut self, store: &mut dyn KvTransaction) -> Result<()> {
-        let keys: Vec<Bytes> = self.advisory.keys().cloned().collect();
-        if !keys.is_empty() && !is_held(store, &keys, EXCLUSIVE).await? {
-            return Err(lost());
+        if !self.advisory.is_empty() {
+            Box::pin(self.session.require_transaction_level()).await?;
         }
         for (&(table, mode), held) in
             self.tables.iter().filter(|((_, mode), _)| *mode >= TableMode::RowExclusive)
         {
-            for (key, mode) in table_keys(table, mode) {
-                let holder: &mut dyn KvTransaction = match &mut self.companion {
-                    Some(companion) if held.depth.is_none() => &mut **companion,
-                    _ => &mut *store,
-                };
-                if !is_held(holder, &[key], Lock::Any(mode)).await? {
-                    return Err(SqlError::new(
-                        state::SERIALIZATION_FAILURE,
-                        "could not serialize access: a table lock was lost",
-                    ));
-                }
+            let holder: &mut dyn KvTransaction = match &mut self.companion {
+                Some(companion) if held.depth.is_none() => &mut **companion,
+                _ => &mut *store,
+            };
+            if !are_held(holder, table_keys(table, mode)).await? {
+                let message = "could not serialize access: a table lock was lost";
+                return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
             }
         }
         Ok(())
@@ -125,7 +117,8 @@ impl TransactionLocks {
     }
 
     /// After the transaction has ended.
-    pub async fn release(self) {
+    pub async fn release(mut self) {
+        self.release_advisory(0).await;
         if let Some(companion) = self.companion {
             companion.abort().await;
         }

@@ -115,14 +115,14 @@ fn locks(session: &Activity, environment: &Environment) -> Vec<Vec<Value>> {
         let (kind, relation, key, mode) = match target {
             LockTarget::Table(table, mode) => ("relation", id(*table), nulls(3).collect(), mode.as_str()),
             LockTarget::Row(table, mode) => ("tuple", id(*table), nulls(3).collect(), mode.as_str()),
-            LockTarget::Advisory(numbers) => {
+            LockTarget::Advisory(numbers) | LockTarget::SharedAdvisory(numbers) => {
                 let low = numbers.last().copied().unwrap_or_default();
                 let high = if let [high, _] = numbers[..] { high } else { low >> 32 };
                 (
                     "advisory",
                     Value::Null,
                     vec![id(high as u32), id(low as u32), int(numbers.len() as i64)],
-                    "ExclusiveLock",
+                    target.as_advisory().map_or("", |(_, mode)| mode.name()),
                 )
             }
         };
@@ -165,7 +165,7 @@ fn rows(sessions: Vec<Activity>, environment: &Environment) -> Vec<Vec<Value>> {
 fn details(session: Activity) -> [Value; 10] {
     let time = |time: Option<i64>| time.map_or(Value::Null, Value::Timestamp);
     let wait = match session.locks.entries().iter().find(|(_, is_granted)| !is_granted) {
-        Some((LockTarget::Advisory(..), _)) => Some(("Lock", "advisory")),
+        Some((LockTarget::Advisory(..) | LockTarget::SharedAdvisory(..), _)) => Some(("Lock", "advisory")),
         Some((LockTarget::Table(..), _)) => Some(("Lock", "relation")),
         Some((LockTarget::Row(..), _)) => Some(("Lock", "tuple")),
         None => (session.state != SessionState::Active).then_some(("Client", "ClientRead")),

@@ -163,16 +163,12 @@ impl Binder<'_> {
                 sequence(SequenceFunction::Set, [first, number].into_iter().chain(is_called).collect())
             }
             (name, 0..=2) if let Some(function) = LockFunction::named(name) => {
-                let wanted = if args.len() == 2 { Type::Int4 } else { Type::Int8 };
-                let fits = args.is_empty() == (function == LockFunction::GiveAllBack);
-                if !fits {
-                    return Err(SqlError::new(
-                        state::UNDEFINED_FUNCTION,
-                        format!("function {name} has other arguments"),
-                    ));
-                }
-                let args = args.into_iter().map(|arg| self.implicit(arg, wanted)).collect::<Result<_>>()?;
-                let ty = if function.answers() { Type::Bool } else { Type::Void };
+                let Some((wanted, ty)) = function.signature(args.len()) else {
+                    let message = format!("function {name} has other arguments");
+                    return Err(SqlError::new(state::UNDEFINED_FUNCTION, message));
+                };
+                let args = args.into_iter().zip(wanted);
+                let args = args.map(|(arg, wanted)| self.implicit(arg, wanted)).collect::<Result<_>>()?;
                 Ok(self.subplan(SubplanKind::Lock { function, args }, ty, Modifier::NONE))
             }
             ("pg_cancel_backend" | "pg_terminate_backend", 1) => {

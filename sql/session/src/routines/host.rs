@@ -8,6 +8,7 @@ use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table, Volatility};
 use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_exec::exec::{Host, Invocation};
 use trandb_sql_exec::kv::KvTransaction;
+use trandb_sql_exec::locks::TransactionLocks;
 use trandb_sql_exec::sequences::Given;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -20,6 +21,14 @@ impl Host for Session {
 
     fn store_mut(&mut self) -> &mut (dyn KvTransaction + 'static) {
         &mut *self.transaction().store
+    }
+
+    fn transaction_locks(&mut self) -> &mut TransactionLocks {
+        &mut self.transaction().store.locks
+    }
+
+    fn warn(&mut self, message: String) {
+        self.notices.push(("WARNING", message));
     }
 
     fn given(&mut self) -> &mut Given {

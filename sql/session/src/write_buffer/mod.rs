@@ -70,10 +70,11 @@ pub(super) struct WriteBuffer {
 
 impl WriteBuffer {
     pub(super) fn new(
-        inner: Box<dyn KvTransaction>,
+        mut inner: Box<dyn KvTransaction>,
         is_cancelled: Arc<AtomicBool>,
         session_locks: Locks,
     ) -> Self {
+        inner.join_session(&session_locks.transactions);
         let (waiting, places, new, written, read_whole) = Default::default();
         Self {
             inner,

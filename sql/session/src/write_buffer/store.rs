@@ -35,11 +35,7 @@ impl KvTransaction for WriteBuffer {
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         Box::pin(async move {
             self.flush_keys(keyspace, keys).await?;
-            let values = self.inner.try_lock(keyspace, keys, lock, wait).await?;
-            if values.is_some() {
-                self.locks.note(keyspace, keys);
-            }
-            Ok(values)
+            self.inner.try_lock(keyspace, keys, lock, wait).await
         })
     }
 
@@ -51,15 +47,13 @@ impl KvTransaction for WriteBuffer {
     ) -> BoxFuture<'a, Result<Values>> {
         Box::pin(async move {
             self.flush_keys(keyspace, keys).await?;
-            let values = self.wait_for(keyspace, keys, lock).await?;
-            self.locks.note(keyspace, keys);
-            Ok(values)
+            self.wait_for(keyspace, keys, lock).await
         })
     }
 
     fn amend(&mut self, amendment: Amendment) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            self.locks.amend(&amendment);
+            self.locks.amend(&amendment).await;
             match &amendment {
                 Amendment::Savepoints(_) => self.flush().await?,
                 Amendment::RollBack => {
@@ -73,6 +67,7 @@ impl KvTransaction for WriteBuffer {
                 }
                 Amendment::Create(_)
                 | Amendment::Snapshot(_)
+                | Amendment::Observe(_)
                 | Amendment::ExpectBulk
                 | Amendment::DoubleLimits
                 | Amendment::ForbidReferences(..)

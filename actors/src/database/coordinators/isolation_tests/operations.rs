@@ -63,7 +63,13 @@ pub(super) fn all(version: Timestamp) -> Vec<TxnOp> {
             (LockMode::Update, Keep::Absent),
             (LockMode::Exclusive, Keep::All),
         ];
-        sql.extend(locks.map(|(mode, keep)| SqlOp::Lock { keys: vec![key(number)], mode, keep, wait_ms: 0 }));
+        sql.extend(locks.map(|(mode, keep)| SqlOp::Lock {
+            keys: vec![key(number)],
+            mode,
+            keep,
+            wait_ms: 0,
+            siblings: Vec::new(),
+        }));
     }
     ops.extend(sql.into_iter().map(TxnOp::Sql));
     ops

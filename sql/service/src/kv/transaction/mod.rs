@@ -18,10 +18,11 @@ use trandb_cluster::txn::{
     self, Isolation as Level, Keep, SqlOp, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite,
 };
 use trandb_cluster::wire::{self, ScanRequest};
-use trandb_cluster::{Error, KeyspaceId, Timestamp, TxnId};
+use trandb_cluster::{Error, KeyspaceId, NodeId, Timestamp, TxnId};
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{
-    Begin, CATALOG, Isolation, Lease, Lock, LockMode, Once, Page, Put, Range, Reading, Values,
+    Begin, CATALOG, Isolation, Lease, Lock, LockMode, Once, Page, Put, Range, Reading, TransactionId,
+    TransactionList, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -47,10 +48,16 @@ pub(crate) struct Transaction {
     lease: Option<Lease>,
     /// Savepoints that were set before it began.
     early_savepoints: usize,
+    /// The transactions of its session, and its own entry among them once it has begun.
+    session: Option<TransactionList>,
+    listed: Option<TransactionId>,
 }
 
 impl Drop for Transaction {
     fn drop(&mut self) {
+        if let (Some(session), Some(own)) = (&self.session, self.listed) {
+            session.entries().retain(|id| *id != own);
+        }
         if let Some(txn) = self.txn.take() {
             self.source.backend.leave(vec![txn], self.source.user.signed);
         }
@@ -76,6 +83,8 @@ impl Transaction {
             first_scans: BTreeMap::new(),
             lease: None,
             early_savepoints: 0,
+            session: None,
+            listed: None,
         }
     }
 
@@ -97,6 +106,9 @@ impl Transaction {
         match self.source.txn(request, REQUEST_MAX).await? {
             TxnResponse::Begun { txn, read_at } => {
                 (self.txn, self.read_at) = (Some(txn), read_at);
+                if let Some(session) = &self.session {
+                    session.entries().push(*self.listed.insert((txn.begin.0, txn.node.0)));
+                }
                 self.snapshots.taken();
                 Ok(txn)
             }
@@ -131,6 +143,14 @@ impl Transaction {
             self.snapshots.taken();
         }
         self.source.txn(TxnRequest::Op { txn, op }, within).await
+    }
+
+    /// The other open transactions of its session.
+    fn siblings(&self) -> Vec<TxnId> {
+        let Some(session) = &self.session else { return Vec::new() };
+        let entries = session.entries();
+        let others = entries.iter().filter(|id| Some(**id) != self.listed);
+        others.map(|&(begin, node)| TxnId { begin: Timestamp(begin), node: NodeId(node) }).collect()
     }
 
     /// Keeps the coordinator's snapshot for the enclosing statements. A list of written keys tells its timestamp without reading anything.
@@ -183,42 +203,14 @@ impl Transaction {
         Ok(page_of(page))
     }
 
-    /// See [`trandb_sql::store::Amendment::ForbidWrites`]. After a checked scan of all keys, the commit validates the keyspace from the time of that scan on.
+    /// See [`trandb_sql::store::Amendment::ForbidWrites`].
     async fn forbid_writes(&mut self, rows: Arc<str>, indexes: &[Arc<str>], closes: bool) -> Result<()> {
         let scans = indexes.iter().chain([&rows]).filter_map(|keyspace| self.first_scans.get(keyspace));
         let Some(&since) = scans.min() else { return Ok(()) };
 
-        let (mut next, mut checked_from) = (Some(Bytes::new()), since);
-        while let Some(start) = next {
-            let page = self.wire_page(TxnOp::Checked(Box::new(TxnOp::Scan(keys_from(&rows, start))))).await?;
-            checked_from = page.at;
-            next = page_of(page).next;
-        }
-        if checked_from != since
-            && self.summary(&rows, since).await? != self.summary(&rows, checked_from).await?
-        {
-            let message =
-                "could not serialize access: a table was written to after this transaction had read it";
-            return Err(SqlError::new(state::SERIALIZATION_FAILURE, message));
-        }
-
+        let op = TxnOp::Sql(SqlOp::ForbidWrites(rows.to_string(), since));
+        self.ask(op, REQUEST_MAX).await.map_err(translated)?;
         if closes { self.close(&rows).await } else { Ok(()) }
-    }
-
-    /// The number of committed keys in a keyspace and their newest version. Every write that leaves a trace changes one of the two.
-    async fn summary(&mut self, keyspace: &Arc<str>, at: Timestamp) -> Result<(usize, Timestamp)> {
-        let (mut next, mut count, mut newest) = (Some(Bytes::new()), 0, Timestamp::ZERO);
-        while let Some(start) = next {
-            let (source, scan) = (&self.source, ScanRequest { at: Some(at), ..keys_from(keyspace, start) });
-            let page = source.ask(REQUEST_MAX, |context| source.backend.scan(scan.clone(), context)).await;
-            let page = page.map_err(translated)?;
-
-            count += page.entries.len();
-            newest = page.entries.iter().map(|entry| entry.version).fold(newest, Ord::max);
-            next = page_of(page).next;
-            self.keep_alive().await;
-        }
-        Ok((count, newest))
     }
 
     fn writes(&mut self, puts: Vec<Put>) -> TxnOp {
@@ -261,19 +253,22 @@ fn catalog_lease(lease: Lease, refusal: Arc<OnceLock<SqlError>>) -> CatalogLease
     CatalogLease { end, renew: Box::new(renew) }
 }
 
-fn lock_op(keys: Vec<TxnKey>, lock: Lock, wait: Duration) -> SqlOp {
+fn lock_op(keys: Vec<TxnKey>, lock: Lock, wait: Duration, siblings: Vec<TxnId>) -> SqlOp {
     let (mode, keep) = match lock {
         Lock::Present(mode) => (mode, Keep::Present),
         Lock::Absent => (LockMode::Update, Keep::Absent),
         Lock::Any(mode) => (mode, Keep::All),
     };
-    let mode = match mode {
+    SqlOp::Lock { keys, mode: key_mode(mode), keep, wait_ms: wait.as_millis() as u32, siblings }
+}
+
+fn key_mode(mode: LockMode) -> txn::LockMode {
+    match mode {
         LockMode::KeyShare => txn::LockMode::KeyShare,
         LockMode::Share => txn::LockMode::Share,
         LockMode::Update => txn::LockMode::Update,
         LockMode::Exclusive => txn::LockMode::Exclusive,
-    };
-    SqlOp::Lock { keys, mode, keep, wait_ms: wait.as_millis() as u32 }
+    }
 }
 
 /// What must hold for a write.

@@ -1,7 +1,8 @@
 //! Translates the operations of [`KvTransaction`] to requests.
 
 use super::{
-    Transaction, catalog_lease, condition, lease_end, lock_op, named, reverse_page_of, scan_of, upto, values,
+    Transaction, catalog_lease, condition, key_mode, lease_end, lock_op, named, reverse_page_of, scan_of,
+    upto, values,
 };
 use crate::kv::pushdown;
 use crate::kv::store::{REQUEST_MAX, translated, unexpected};
@@ -15,7 +16,9 @@ use trandb_cluster::txn::{SqlOp, TxnOp, TxnRequest, TxnResponse};
 use trandb_cluster::wire::ScanRequest;
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::pushdown::{Answers, Fragment};
-use trandb_sql::store::{Amendment, Isolation, Lease, Lock, Page, Put, Range, Reading, Snapshot, Values};
+use trandb_sql::store::{
+    Amendment, Isolation, Lease, Lock, LockMode, Page, Put, Range, Reading, Snapshot, TransactionList, Values,
+};
 use trandb_sql::{Result, SqlError, state};
 
 /// How much longer a commit may take for each row or entry of an index that was written.
@@ -55,13 +58,28 @@ impl KvTransaction for Transaction {
     ) -> BoxFuture<'a, Result<Option<Values>>> {
         Box::pin(async move {
             let keys = keys.iter().map(|key| named(keyspace, key.clone())).collect();
-            let op = TxnOp::Sql(lock_op(keys, lock, wait));
+            let op = TxnOp::Sql(lock_op(keys, lock, wait, self.siblings()));
             self.has_locked = true;
             match self.ask(op, REQUEST_MAX).await.map_err(translated)? {
                 TxnResponse::Done => Ok(None),
                 other => values(other).map(Some),
             }
         })
+    }
+
+    fn unlock<'a>(
+        &'a mut self,
+        keyspace: &'a str,
+        locks: Vec<(Bytes, Option<LockMode>)>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let locks = locks.into_iter().map(|(key, to)| (named(keyspace, key), to.map(key_mode))).collect();
+            self.ask(TxnOp::Sql(SqlOp::Unlock(locks)), REQUEST_MAX).await.map(drop).map_err(translated)
+        })
+    }
+
+    fn join_session(&mut self, transactions: &TransactionList) {
+        self.session = Some(transactions.clone());
     }
 
     fn get<'a>(
@@ -156,6 +174,13 @@ impl KvTransaction for Transaction {
                     None => return Ok(()),
                 },
                 Amendment::ForbidReferences(keyspace, key) => SqlOp::ForbidReferences(named(&keyspace, key)),
+                Amendment::Observe(keyspace) => {
+                    // The coordinator's snapshot keeps the history that the commit will check.
+                    self.ask(TxnOp::Writes(Vec::new()), REQUEST_MAX).await.map_err(translated)?;
+                    let now = self.source.fresh_timestamp().await?;
+                    self.note_scan(&keyspace, now);
+                    return Ok(());
+                }
                 Amendment::ForbidWrites { rows, indexes, closes } => {
                     return self.forbid_writes(rows, &indexes, closes).await;
                 }
