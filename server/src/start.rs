@@ -32,7 +32,9 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     let (probes, http) = Probes::start(listeners.http, opened.startup(), http_options.clone());
 
     let sessions = Arc::<Sessions>::default();
-    let mut node = match opened.start(sql_service(sessions.clone())).await {
+    let statement_bytes_max = config.postgres.statement_bytes_max as usize;
+    let options = SqlOptions { statement_bytes_max, scratch: None, clock, random: random.clone() };
+    let mut node = match opened.start(sql_service(sessions.clone(), options.clone())).await {
         Ok(node) => node,
         Err(error) => {
             drop((listeners.native, http, listeners.postgres, listeners.grpc));
@@ -46,9 +48,7 @@ async fn start_layers(options: NodeOptions) -> Result<RunningNode, StartError> {
     let scratch = node.directory().filter(|_| config.postgres.disk_bytes_max > 0).map(|directory| {
         Scratch::new(directory.to_owned(), config.postgres.disk_bytes_max, SCRATCH_FREE_MIN, random.clone())
     });
-    let statement_bytes_max = config.postgres.statement_bytes_max as usize;
-    let options = SqlOptions { statement_bytes_max, scratch, clock, random };
-    let sql = SqlEngine::new(backend.clone(), sessions, options);
+    let sql = SqlEngine::new(backend.clone(), sessions, SqlOptions { scratch, ..options });
     node.schedule_sql_jobs(Box::new(sql.clone()));
 
     let postgres = listeners

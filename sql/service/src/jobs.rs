@@ -14,7 +14,6 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use trandb_backend::SqlJobs;
-use trandb_cluster::version::ClusterVersion;
 use trandb_sql::session::{DueJob, JobRun, Schedule, Session, Shared};
 use trandb_sql::store::CATALOG;
 
@@ -99,12 +98,11 @@ impl Actor for SqlJobsActor {
 }
 
 impl Scheduler {
-    /// The user of the jobs' sessions. None on a read-only cluster, on an older one, and on one that has never served SQL.
+    /// The user of the jobs' sessions. None on a read-only cluster, and on one that has never served SQL.
     fn identity(&self) -> Option<(Arc<Shared>, String)> {
         let backend = self.engine.backend();
-        let is_active = backend.cluster_version() >= ClusterVersion::V7
-            && backend.rules_for(None).0.check_writable().is_ok()
-            && backend.keyspace(Some(CATALOG)).is_ok();
+        let is_active =
+            backend.rules_for(None).0.check_writable().is_ok() && backend.keyspace(Some(CATALOG)).is_ok();
         let (user, name) = is_active.then(|| background_user(&**backend))??;
         Some((self.engine.shared_for_jobs(user), name))
     }

@@ -5,6 +5,7 @@
 mod activity;
 pub mod connection;
 mod engine;
+mod job_list;
 mod jobs;
 mod kv;
 mod options;

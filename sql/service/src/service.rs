@@ -1,8 +1,9 @@
 //! Serves the calls of the key-value node.
 
-use crate::activity;
 use crate::kv::sessions::Sessions;
 use crate::kv::{external, pushdown};
+use crate::options::SqlOptions;
+use crate::{activity, job_list};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -13,13 +14,14 @@ use trandb_cluster::jobs::JobView;
 
 /// The SQL service of the node that has these sessions.
 #[inline(never)]
-pub fn sql_service(sessions: Arc<Sessions>) -> Arc<dyn SqlService> {
+pub fn sql_service(sessions: Arc<Sessions>, options: SqlOptions) -> Arc<dyn SqlService> {
     trandb_sql::register_extensions();
-    Arc::new(Service { sessions })
+    Arc::new(Service { sessions, options })
 }
 
 struct Service {
     sessions: Arc<Sessions>,
+    options: SqlOptions,
 }
 
 impl SqlService for Service {
@@ -38,10 +40,10 @@ impl SqlService for Service {
 
     fn list_jobs(
         &self,
-        _backend: Arc<dyn Backend>,
-        _context: RequestContext,
+        backend: Arc<dyn Backend>,
+        context: RequestContext,
     ) -> BoxFuture<'static, Vec<JobView>> {
-        Box::pin(async { Vec::new() })
+        Box::pin(job_list::views(backend, self.sessions.of_node.clone(), self.options.clone(), context))
     }
 
     fn workload(&self, is_under_pressure: bool) -> Bytes {

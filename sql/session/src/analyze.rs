@@ -2,13 +2,12 @@
 
 use super::define::Definition;
 use super::{Session, without_transaction};
-use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_ddl::sample_table;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::object_name;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast;
 
 impl Session {
@@ -42,23 +41,32 @@ impl Session {
         self.define(Definition::Statistics(found)).await.map(drop)
     }
 
-    /// What is to be done beside: another session looks at a table that has changed much. None while a transaction is open.
-    pub fn auto_analyze(&self) -> Option<BoxFuture<'static, Result<()>>> {
-        let id = if self.open.is_none() { self.shared.of_node.table_to_analyze() } else { None }?;
-        let mut session = Self::new(self.shared.clone(), &self.user, 0);
-        Some(Box::pin(async move {
-            let done = session.look(id).await;
-            session.roll_back().await;
-            session.shared.of_node.finish_analyze();
-            done
-        }))
+    /// The job that analyzes the tables in which this node has changed many rows.
+    pub(super) async fn analyze_modified_tables(&mut self) -> Result<()> {
+        // A table with an open schema change must not hold up the others.
+        self.set("lock_timeout", "1s")?;
+        let (shared, mut outcome) = (self.shared.clone(), Ok(()));
+        let modified_rows = &shared.of_node.modified_rows;
+        for table in modified_rows.due(&self.cached_catalog(), shared.database.now()) {
+            self.go_on().await?;
+            let rows = modified_rows.take(table, shared.database.now());
+            if let Err(error) = self.analyze_alone(table).await {
+                self.roll_back().await;
+                modified_rows.add(table, rows);
+                if !error.is_retryable() && error.state() != state::LOCK_NOT_AVAILABLE {
+                    outcome = Err(error);
+                }
+            }
+        }
+        outcome
     }
 
-    async fn look(&mut self, id: ObjectId) -> Result<()> {
+    async fn analyze_alone(&mut self, id: ObjectId) -> Result<()> {
         self.begin(None, None, true, None).await?;
         let environment = self.environment(self.catalog(false).await?);
-        let Some(table) = environment.catalog.table(id).cloned() else { return Ok(()) };
-        self.analyze_tables(vec![table], &environment).await?;
+        if let Some(table) = environment.catalog.table(id).cloned() {
+            self.analyze_tables(vec![table], &environment).await?;
+        }
         self.commit().await
     }
 }

@@ -2,6 +2,7 @@
 
 use super::channels::Wanted;
 use super::ingest::Ingesting;
+use super::modified_rows::UncommittedRows;
 use super::{Open, Session};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Catalog;
@@ -109,6 +110,7 @@ impl Session {
             savepoints: Vec::new(),
             wanted: Wanted::default(),
             deferred: Arc::default(),
+            modified_rows: UncommittedRows::default(),
             settings: self.settings.clone(),
             kept_settings: self.settings.clone(),
         });

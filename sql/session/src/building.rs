@@ -4,13 +4,10 @@
 //! look for duplicates ─▶ commit: all nodes remove entries ─▶ all add entries, too ─▶ fill it, page by page ─▶ queries read it
 //! ```
 //!
-//! The session that made the index fills it, and holds a lock meanwhile. If its node dies, the lock's lease ends, and another node fills the index
-//! from the start. The lock only saves work: two builders write the same entries.
-//!
-//! **Caveat:** a node takes over only after a statement of one of its clients.
+//! The session that made the index fills it, and holds a lock meanwhile. If its node dies, the lock's lease ends, and the job `index_build` fills
+//! the index from the start. The lock only saves work: two builders write the same entries.
 
 use super::{Answer, Prepared, Session};
-use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::{Catalog, Index, Object, ObjectId, TEMPORARY, Table};
 use trandb_sql_ddl::{ROWS_AT_ONCE, duplicate, fill_next};
 use trandb_sql_exec::kv::KvTransaction;
@@ -21,19 +18,12 @@ use trandb_sql_types::error::{Result, SqlError, state};
 
 use bytes::Bytes;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use trandb_sql_catalog::store::{Amendment, Begin, CATALOG, Isolation, Lock, LockMode};
 use trandb_sql_types::parse::ast::Statement;
 
-/// How often to look for indexes without a builder, in microseconds.
-const LOOK_MICROS: i64 = 5_000_000;
-
 /// How long statements that already read a retired index get to finish, in microseconds. A slower one fails with `40001`.
 const READERS_MICROS: u64 = 250_000;
-
-/// How long the session that created an index gets to claim its build, in microseconds.
-const OWNER_MICROS: u64 = 1_500_000;
 
 /// A table and one of its indexes.
 type Build = (ObjectId, ObjectId);
@@ -41,6 +31,14 @@ type Build = (ObjectId, ObjectId);
 fn find(catalog: &Catalog, (table, index): Build) -> Option<(&Table, &Index)> {
     let table = catalog.table(table)?;
     Some((table, table.indexes.iter().find(|other| other.id == index)?))
+}
+
+/// The indexes of a database that are not yet readable, other than automatic ones.
+pub(super) fn unfinished_builds(catalog: &Catalog) -> impl Iterator<Item = Build> {
+    catalog.tables().flat_map(|table| {
+        let indexes = table.indexes.iter().filter(|index| index.is_building && !index.is_automatic);
+        indexes.map(|index| (table.id, index.id))
+    })
 }
 
 pub(super) fn change_index(table: &mut Table, id: ObjectId, change: fn(&mut Index)) {
@@ -54,6 +52,11 @@ async fn claim(store: &mut dyn KvTransaction, builds: &[Build]) -> Result<bool> 
         .try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO)
         .await?
         .is_some())
+}
+
+fn removed_during_build() -> SqlError {
+    SqlError::new(state::OBJECT_NOT_IN_PREREQUISITE_STATE, "the index was removed during its build")
+        .detail("It was dropped, or a concurrent build of it failed.")
 }
 
 /// A query that answers a row if two rows would have the same entry.
@@ -139,10 +142,10 @@ impl Session {
     pub(super) async fn fill_indexes(&mut self, unfilled: Vec<Build>, before: &Catalog) -> Result<()> {
         let (mut built, mut waited) = (Ok(()), None);
         if !unfilled.is_empty() {
-            let ready = waited.insert(self.enter_second_state(&unfilled).await);
             let mut locks = self.shared.database.begin(Begin::default()).await?;
             // The client waits for the outcome, so this session builds with or without the locks.
             drop(claim(&mut *locks, &unfilled).await);
+            let ready = waited.insert(self.enter_second_state(&unfilled).await);
             for build in unfilled.iter().copied() {
                 built = built.and(match ready.clone() {
                     Ok(()) => self.build(build, &mut *locks, |_| true).await,
@@ -193,49 +196,28 @@ impl Session {
         Ok(())
     }
 
-    /// Work for another task, now and then: it finishes the indexes whose builder has died.
-    pub fn abandoned_builds(&self) -> Option<BoxFuture<'static, Result<()>>> {
-        let now = self.shared.database.now();
-        let next = |due| (due <= now).then_some(now + LOOK_MICROS);
-        self.shared.builds_due.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
-        let catalog = self.shared.copy().0.clone();
-        let mut builds = Vec::new();
-        for table in self.shared.of_database(catalog, self.database.as_ref()).tables() {
-            builds.extend(
-                table
-                    .indexes
-                    .iter()
-                    .filter(|index| index.is_building && !index.is_automatic)
-                    .map(|index| (table.id, index.id)),
-            );
-        }
-        if builds.is_empty() {
-            return None;
-        }
-        let mut session = Self::new(self.shared.clone(), &self.user, 0);
-        session.database = self.database.clone();
-        Some(Box::pin(async move {
-            let mut locks = session.shared.database.begin(Begin::default()).await?;
-            let done = session.take_over(builds, &mut *locks).await;
+    /// The job that finishes the indexes whose builder has died.
+    pub(super) async fn resume_builds(&mut self) -> Result<()> {
+        let builds: Vec<Build> = unfinished_builds(&self.cached_catalog()).collect();
+        let mut outcome = Ok(());
+        for build in builds {
+            self.go_on().await?;
+            let mut locks = self.shared.database.begin(Begin::default()).await?;
+            outcome = outcome.and(self.resume_build(build, &mut *locks).await);
             locks.abort().await;
-            done
-        }))
+        }
+        outcome
     }
 
-    async fn take_over(&mut self, builds: Vec<Build>, locks: &mut dyn KvTransaction) -> Result<()> {
-        self.enter_second_state(&builds).await?;
-        // The session that made the index goes first, if it is alive.
-        self.shared.database.sleep(OWNER_MICROS).await;
-        for build in builds {
-            if claim(locks, &[build]).await? {
-                // Only errors about the rows are final. After others, the next look tries again.
-                self.build(build, locks, |error| {
-                    matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0")
-                })
-                .await?;
-            }
+    async fn resume_build(&mut self, build: Build, locks: &mut dyn KvTransaction) -> Result<()> {
+        if !claim(locks, &[build]).await? {
+            return Ok(());
         }
-        Ok(())
+        self.enter_second_state(&[build]).await?;
+        // Only errors about the rows are final. After others, the next run tries again.
+        let is_final =
+            |error: &SqlError| matches!(&error.state()[..2], "22" | "23" | "25" | "2F" | "54" | "P0");
+        self.build(build, locks, is_final).await
     }
 
     /// Fills an index and publishes it. If that fails with an error that `is_final`, the index is removed.
@@ -255,15 +237,19 @@ impl Session {
 
     async fn fill_pages(&self, build: Build, locks: &mut dyn KvTransaction) -> Result<()> {
         let (mut keyspace, mut start, mut done) = (None, Bytes::new(), 0);
-        let (mut rows, mut rows_max) = (ROWS_AT_ONCE, ROWS_AT_ONCE);
+        let (mut rows, mut rows_max, mut has_rival) = (ROWS_AT_ONCE, ROWS_AT_ONCE, false);
         loop {
             self.go_on().await?;
+            // A lock ends with its partition's leader, and another builder may take it then.
+            has_rival |= !claim(locks, &[build]).await.unwrap_or(false);
             let catalog =
                 self.shared.of_database(self.shared.catalog(done == 0).await?, self.database.as_ref());
             let mut environment = self.environment(catalog);
             environment.authority = environment.authority.for_maintenance(build.0, &environment.catalog);
-            // Another session has dropped the index, after this one committed it.
-            let Some((table, index)) = find(&environment.catalog, build) else { return Ok(()) };
+            let Some((table, index)) = find(&environment.catalog, build) else {
+                // Without a rival, only `DROP` can have removed it.
+                return if has_rival { Err(removed_during_build()) } else { Ok(()) };
+            };
             if !index.is_building {
                 return Ok(());
             }
@@ -272,8 +258,6 @@ impl Session {
                 (keyspace, start, done) = (Some(index.keyspace.clone()), Bytes::new(), 0);
             }
             self.shared.of_node.builds.all().insert(index.id, (table.id, done));
-            // A lock ends with its partition's leader.
-            drop(claim(locks, &[build]).await);
             match self.fill_page(table, index, (start.clone(), rows), &environment).await {
                 Ok(Some(next)) => (start, done, rows) = (next, done + rows, rows_max.min(2 * rows)),
                 Ok(None) => return Ok(()),

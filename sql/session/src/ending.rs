@@ -45,6 +45,7 @@ impl Session {
             settings,
             kept_settings,
             wanted,
+            modified_rows,
             ..
         } = open;
         let settled = store.prepare_commit(&keyspaces.dropped).await;
@@ -79,6 +80,7 @@ impl Session {
         if has_new_catalog {
             self.shared.changed(catalog);
         }
+        self.shared.of_node.modified_rows.publish(modified_rows);
         // At once: a node with an older catalog must not read an index that the others maintain no more.
         // If there is an index to fill, that expires the catalog copies.
         if changes_schema && unfilled.is_empty() {

@@ -33,6 +33,7 @@ mod ingest;
 mod jobs;
 mod large_copy;
 mod migration;
+mod modified_rows;
 mod natives;
 mod notices;
 mod orphans;
@@ -59,7 +60,7 @@ mod write_buffer;
 
 pub use answer::{Answer, Receiver, shown};
 pub use copy::{CopyIn, Format};
-pub use jobs::{DueJob, JobRun, Schedule};
+pub use jobs::{DueJob, JobPhase, JobRun, JobStatus, Schedule, list_jobs};
 pub use prepared::{OTHER_COLUMNS, Prepared};
 pub use settings::Settings;
 pub use shared::{OfNode, Shared};
@@ -131,6 +132,7 @@ struct Open {
     /// What it does to channels once it is committed.
     wanted: Wanted,
     deferred: Arc<Deferred>,
+    modified_rows: modified_rows::UncommittedRows,
     /// Settings before the transaction: for `SET LOCAL`, and for the end without effect.
     settings: Settings,
     /// Settings that stay after a commit.

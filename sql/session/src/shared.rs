@@ -1,18 +1,14 @@
 //! What sessions of a node share.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY, Table, is_due};
+use trandb_sql_catalog::catalog::Catalog;
 use trandb_sql_catalog::statistics::{Builds, Statements};
 use trandb_sql_catalog::store::{Begin, Once};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::kv::catalog::{load, read_version};
 use trandb_sql_exec::sequences::Sequences;
 use trandb_sql_types::error::Result;
-
-/// How often a table is looked at that changes all the time, in microseconds.
-const LOOKED_AT_ONCE_IN: i64 = 60_000_000;
 
 /// When a copy of the catalog was last found to be current.
 #[derive(Debug, Clone, Copy)]
@@ -38,41 +34,7 @@ pub struct OfNode {
     pub(super) backfills: super::advisor::Backfills,
     /// Indexes that are being built.
     pub(super) builds: Arc<Builds>,
-    /// Rows that were changed since somebody looked at their table, or tried, and when that was.
-    changed: Mutex<BTreeMap<ObjectId, (u64, Option<i64>)>>,
-    /// A table that somebody should look at; zero: none.
-    due: AtomicU32,
-    is_analyzing: AtomicBool,
-}
-
-impl OfNode {
-    /// So many rows of a table have changed.
-    pub(super) fn note_changes(&self, table: &Table, count: u64, now: i64) {
-        if count == 0 || table.schema == TEMPORARY {
-            return;
-        }
-        let mut all = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
-        let (changed, finish_analyze) = all.entry(table.id).or_default();
-        *changed += count;
-        if finish_analyze.is_none_or(|finish_analyze| now - finish_analyze >= LOOKED_AT_ONCE_IN)
-            && is_due(table, *changed)
-        {
-            (*changed, *finish_analyze) = (0, Some(now));
-            self.due.store(table.id, Ordering::Relaxed);
-        }
-    }
-
-    /// The table that somebody should look at now. Nobody else gets one until [`Self::finish_analyze`] is called.
-    pub(super) fn table_to_analyze(&self) -> Option<ObjectId> {
-        if self.due.load(Ordering::Relaxed) == 0 || self.is_analyzing.swap(true, Ordering::Relaxed) {
-            return None;
-        }
-        Some(self.due.swap(0, Ordering::Relaxed))
-    }
-
-    pub(super) fn finish_analyze(&self) {
-        self.is_analyzing.store(false, Ordering::Relaxed);
-    }
+    pub(super) modified_rows: super::modified_rows::ModifiedRows,
 }
 
 /// What the sessions of one user share.
@@ -85,20 +47,12 @@ pub struct Shared {
     pub statement_bytes_max: usize,
     /// What those of other users share, too.
     pub of_node: Arc<OfNode>,
-    /// When to look next for indexes whose builder has died.
-    pub(super) builds_due: AtomicI64,
 }
 
 impl Shared {
     /// With what all users of the node share.
     pub fn new(database: Arc<dyn Database>, of_node: Arc<OfNode>, statement_bytes_max: usize) -> Self {
-        Self {
-            database,
-            sequences: of_node.sequences.clone(),
-            statement_bytes_max,
-            of_node,
-            builds_due: AtomicI64::new(0),
-        }
+        Self { database, sequences: of_node.sequences.clone(), statement_bytes_max, of_node }
     }
 
     pub(super) fn copy(&self) -> MutexGuard<'_, CatalogCopy> {

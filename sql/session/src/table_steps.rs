@@ -1,6 +1,7 @@
 //! The steps of a schema change that are transactions of their own, before or after the client's.
 
 use super::Session;
+use super::catalog_changes::concurrent_change;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +9,13 @@ use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
 use trandb_sql_catalog::store::{Begin, CATALOG, Isolation, Lock, LockMode};
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::kv::catalog::{VERSION, bump_version, lock_key, write_object};
-use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::error::{Result, SqlError};
 
 /// How long a step waits for a lock before it looks for a cancellation. So a cancelled statement can usually still clean up.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
+
+/// A waiter loses its place in the queue when its wait ends, so the waits for the catalog's version grow up to this.
+const VERSION_WAIT_MAX: Duration = Duration::from_secs(8);
 
 impl Session {
     /// Changes a table's definition.
@@ -54,57 +58,86 @@ impl Session {
         Some(Object::Table(Arc::new(table)))
     }
 
-    /// Locks the table before the version, as every schema change does.
-    async fn next_version(
+    /// Locks the table before the version, as every schema change does. Returns the catalog, which no other transaction can then change.
+    async fn lock_for_step(
         &self,
         store: &mut dyn KvTransaction,
         table: ObjectId,
         may_give_up: bool,
-    ) -> Result<i64> {
-        for key in [lock_key(&Resource::Object(table)), Bytes::from_static(VERSION)] {
-            let (keys, lock) = ([key], Lock::Any(LockMode::Exclusive));
-            while store.try_lock(&CATALOG.into(), &keys, lock, LOCK_WAIT).await?.is_none() {
+    ) -> Result<Arc<Catalog>> {
+        let (keyspace, lock) = (CATALOG.into(), Lock::Any(LockMode::Exclusive));
+        let table_key = lock_key(&Resource::Object(table));
+        for (key, wait_max) in [(table_key, LOCK_WAIT), (Bytes::from_static(VERSION), VERSION_WAIT_MAX)] {
+            let (keys, mut wait) = ([key], LOCK_WAIT);
+            while store.try_lock(&keyspace, &keys, lock, wait).await?.is_none() {
                 let wanted = self.go_on().await;
                 if may_give_up {
                     wanted?;
                 }
+                wait = wait_max.min(2 * wait);
             }
         }
-        bump_version(store).await
+        self.catalog_before_bump(store).await
     }
 
-    /// If another change of the catalog comes first, the step begins again.
+    /// Begins the transaction of a step. At this level, its lock on the version succeeds after other schema changes.
+    pub(super) async fn begin_step(&self) -> Result<Box<dyn KvTransaction>> {
+        let begin = Begin { isolation: Isolation::ReadCommitted, ..Begin::default() };
+        let mut store = self.shared.database.begin(begin).await?;
+        match store.begin_statement().await {
+            Ok(()) => Ok(store),
+            Err(error) => {
+                store.abort().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Writes the next version, and returns the catalog that it follows.
+    ///
+    /// # Errors
+    /// `40001` if the lock on the version was lost.
+    pub(super) async fn catalog_before_bump(&self, store: &mut dyn KvTransaction) -> Result<Arc<Catalog>> {
+        let version = bump_version(store).await? - 1;
+        let mut catalog = self.shared.copy().0.clone();
+        if catalog.version != version {
+            catalog = self.shared.catalog(true).await?;
+        }
+        if catalog.version == version { Ok(catalog) } else { Err(concurrent_change()) }
+    }
+
+    /// The change is computed while the step holds the lock on the version, so other schema changes cannot starve it.
     pub(super) async fn take_step(
         &self,
         id: ObjectId,
         change: &(dyn Fn(&Catalog) -> Option<Object> + Send + Sync),
         may_give_up: bool,
     ) -> Result<()> {
-        let database = &self.shared.database;
         loop {
-            let catalog = self.shared.catalog(true).await?;
-            let Some(object) = change(&catalog) else { return Ok(()) };
-            let mut store =
-                database.begin(Begin { isolation: Isolation::RepeatableRead, ..Begin::default() }).await?;
-            let written = match self.next_version(&mut *store, id, may_give_up).await {
-                Ok(version) if version != catalog.version + 1 => {
-                    Err(SqlError::new(state::SERIALIZATION_FAILURE, "the catalog has changed"))
-                }
-                Ok(version) => write_object(&mut *store, id, Some(&object)).await.map(|()| version),
-                Err(error) => Err(error),
-            };
+            if change(&*self.shared.catalog(true).await?).is_none() {
+                return Ok(());
+            }
+            let mut store = self.begin_step().await?;
+            let written = async {
+                let catalog = self.lock_for_step(&mut *store, id, may_give_up).await?;
+                let Some(object) = change(&catalog) else { return Ok(None) };
+                write_object(&mut *store, id, Some(&object)).await?;
+                Ok::<_, SqlError>(Some((catalog, object)))
+            }
+            .await;
             let done = match written {
-                Ok(version) => store.commit().await.map(|()| version),
-                Err(error) => {
+                Ok(Some(_)) => store.commit().await.and(written),
+                _ => {
                     store.abort().await;
-                    Err(error)
+                    written
                 }
             };
             match done {
-                Ok(version) => {
+                Ok(None) => return Ok(()),
+                Ok(Some((catalog, object))) => {
                     let mut newer = (*catalog).clone();
                     newer.put(object);
-                    newer.version = version;
+                    newer.version += 1;
                     self.shared.changed(Arc::new(newer));
                     return Ok(());
                 }

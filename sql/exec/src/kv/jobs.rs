@@ -37,11 +37,11 @@ pub struct JobState {
     pub(crate) failures: i64,
     /// Set during a run.
     pub leased_until: Option<i64>,
-    pub(crate) last_start: Option<i64>,
+    pub last_start: Option<i64>,
     pub(crate) last_finish: Option<i64>,
     pub(crate) last_success: Option<i64>,
     /// Set if the last finished run has failed.
-    pub(crate) last_error: Option<String>,
+    pub last_error: Option<String>,
     /// The [`Timing::request`] of the last run.
     request: u32,
 }

@@ -18,7 +18,6 @@ mod client;
 mod client_session;
 pub mod encoding;
 mod interrupts;
-mod maintenance;
 mod metrics;
 mod notifications;
 mod portals;

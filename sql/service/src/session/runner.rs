@@ -6,7 +6,6 @@ use super::admission::Profile;
 use super::client::{Abort, Client, CopyInput, End};
 use super::encoding::{check_statement, decode_copy_data, may_fail_after_write};
 use super::interrupts::check_terminated;
-use super::maintenance;
 use super::metrics::Meters;
 use super::notifications::Notifications;
 use super::results::{RowStream, Streaming, send};
@@ -299,7 +298,6 @@ impl Runner {
         }
 
         self.send_notices(client);
-        maintenance::start_due(&self.backend, &self.session);
         if self.session.takes_new_settings() {
             client.report_settings(self.session.settings());
         }

@@ -14,7 +14,7 @@ use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Resource, Table};
 use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode, Once};
 use trandb_sql_exec::kv::KvTransaction;
-use trandb_sql_exec::kv::catalog::{VERSION, bump_version, lock_key, write_object};
+use trandb_sql_exec::kv::catalog::{VERSION, lock_key, write_object};
 use trandb_sql_types::error::Result;
 
 /// The time between two steps.
@@ -23,6 +23,9 @@ const INTERVAL: i64 = 3 * SECOND;
 /// How often a change of a table is tried while a schema change holds a lock, and the pause in between. Then it is left to the next step.
 const ATTEMPTS_MAX: usize = 10;
 const ATTEMPT_PAUSE_MICROS: u64 = 30_000;
+
+/// How long an attempt waits for the commits of other schema changes.
+const VERSION_WAIT: Duration = Duration::from_secs(1);
 
 /// A change of a table's automatic indexes and decisions.
 type Edit<'a> = &'a (dyn Fn(&mut Table) + Send + Sync);
@@ -99,7 +102,7 @@ impl Session {
 
     /// Changes a table, unless the decision's index, its columns or the rows' keyspace differ from those of `seen`. Returns the new record.
     ///
-    /// It never waits for a lock, so no schema change queues behind it or loses a deadlock to it.
+    /// It waits only for the catalog's version, which is locked last, so no schema change loses a deadlock to it.
     pub(super) async fn edit_automatic(
         &self,
         seen: &Table,
@@ -116,14 +119,24 @@ impl Session {
         };
         for _ in 0..ATTEMPTS_MAX {
             self.go_on().await?;
-            let catalog = self.shared.catalog(true).await?;
-            let Some(old) = catalog.table(seen.id).filter(|table| is_unchanged(table)) else { break };
-            let mut new = old.clone();
-            edit(Arc::make_mut(&mut new));
+            if !self.shared.catalog(true).await?.table(seen.id).is_some_and(|table| is_unchanged(table)) {
+                break;
+            }
 
-            let mut store = database.begin(Begin::default()).await?;
-            let written = write_table(&mut *store, catalog.version, old, &new).await;
-            if matches!(written, Ok(true)) {
+            let mut store = self.begin_step().await?;
+            let written = async {
+                let Some(catalog) = self.try_lock_catalog(&mut *store, seen.id).await? else {
+                    return Ok(None);
+                };
+                let Some(old) = catalog.table(seen.id).filter(|table| is_unchanged(table)) else {
+                    return Ok(None);
+                };
+                let mut new = old.clone();
+                edit(Arc::make_mut(&mut new));
+                write_table(&mut *store, old, &new).await.map(|()| Some(new))
+            }
+            .await;
+            if let Ok(Some(new)) = written {
                 store.commit().await?;
                 database.wait_for_nodes().await;
                 self.shared.catalog(true).await?;
@@ -135,27 +148,32 @@ impl Session {
         }
         Ok(None)
     }
+
+    /// Locks a table and the catalog's version, and returns that version of the catalog. None if a lock is taken.
+    async fn try_lock_catalog(
+        &self,
+        store: &mut dyn KvTransaction,
+        table: ObjectId,
+    ) -> Result<Option<Arc<Catalog>>> {
+        let table_key = lock_key(&Resource::Object(table));
+        for (key, wait) in [(table_key, Duration::ZERO), (Bytes::from_static(VERSION), VERSION_WAIT)] {
+            if store.try_lock(&CATALOG.into(), &[key], Lock::Any(LockMode::Exclusive), wait).await?.is_none()
+            {
+                return Ok(None);
+            }
+        }
+        self.catalog_before_bump(store).await.map(Some)
+    }
 }
 
-/// Writes a table's record. False if a lock is taken, or the catalog no longer has this version.
+/// Writes a table's record.
 ///
 /// A removed index gets its marker in the same transaction. Its keyspace is left to the search for orphans, which outwaits all transactions.
-async fn write_table(
-    store: &mut dyn KvTransaction,
-    version: i64,
-    old: &Table,
-    new: &Arc<Table>,
-) -> Result<bool> {
-    let keys = [lock_key(&Resource::Object(old.id)), Bytes::from_static(VERSION)];
-    let locked =
-        store.try_lock(&CATALOG.into(), &keys, Lock::Any(LockMode::Exclusive), Duration::ZERO).await?;
-    if locked.is_none() || bump_version(store).await? != version + 1 {
-        return Ok(false);
-    }
+async fn write_table(store: &mut dyn KvTransaction, old: &Table, new: &Arc<Table>) -> Result<()> {
     for index in &old.indexes {
         if new.indexes.iter().all(|other| other.id != index.id) {
             store.write(&index.keyspace, markers::REMOVED.into(), Some(Bytes::new())).await?;
         }
     }
-    write_object(store, new.id, Some(&Object::Table(new.clone()))).await.map(|()| true)
+    write_object(store, new.id, Some(&Object::Table(new.clone()))).await
 }

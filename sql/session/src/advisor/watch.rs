@@ -220,9 +220,11 @@ impl Session {
     }
 
     /// Counts the rows that a statement has written, for automatic `ANALYZE` and for the cost of indexes.
-    pub(crate) fn note_writes(&self, change: &Change, rows: u64, environment: &Environment) {
+    pub(crate) fn note_writes(&mut self, change: &Change, rows: u64, environment: &Environment) {
         let (table, now) = (&change.table, environment.statement_time);
-        self.shared.of_node.note_changes(table, rows, now);
+        if let Some(open) = &mut self.open {
+            open.modified_rows.add(table, rows);
+        }
         if rows == 0 || !is_eligible(table) && !table.is_partitioned() {
             return;
         }

@@ -151,7 +151,9 @@ impl Refresh {
         let done = materialize(table, first..=last, plan, state, &mut session.exec(&environment, &[])).await;
         session.end_statement();
         let (done, rows) = done?;
-        session.shared.of_node.note_changes(table, rows, environment.statement_time);
+        if let Some(open) = &mut session.open {
+            open.modified_rows.add(table, rows);
+        }
 
         self.has_recomputed = true;
         self.span = match rows {

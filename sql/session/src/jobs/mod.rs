@@ -1,4 +1,4 @@
-//! Scheduled jobs: the policies of time series, and the periodic steps of each database. See `docs/internals/sql-jobs.md`.
+//! Scheduled jobs: the policies of time series, and maintenance. See `docs/internals/sql-jobs.md`.
 //!
 //! | file | contents |
 //! |---|---|
@@ -7,6 +7,7 @@
 //! | `actions.rs` | the work of each policy |
 //! | `schedule.rs` | finds the jobs that are due |
 //! | `run.rs` | one run under a lease |
+//! | `status.rs` | the list of jobs for administrators |
 
 mod actions;
 mod alter;
@@ -15,7 +16,9 @@ mod declarations;
 mod policies;
 mod run;
 mod schedule;
+mod status;
 
 pub(super) use declarations::NATIVES;
 pub use run::{DueJob, JobRun};
 pub use schedule::Schedule;
+pub use status::{JobPhase, JobStatus, list_jobs};

@@ -1,12 +1,14 @@
 //! One run of a job: claim its lease, work while renewing it, record the result.
 
 use crate::Session;
+use crate::building::unfinished_builds;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::jobs::{Job, Period, Timing};
-use trandb_sql_catalog::catalog::{Catalog, ObjectId};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, Table};
 use trandb_sql_exec::kv::jobs::{LEASE_MICROS, state_key, update_state};
 use trandb_sql_exec::kv::{Database, Fault, repeat_if_unknown};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -16,13 +18,43 @@ const RENEW_MICROS: i64 = LEASE_MICROS / 4;
 /// How often a run attempts a policy after a conflict or a failover, before it counts as failed.
 const ATTEMPTS_MAX: usize = 4;
 
+/// The pauses between two runs of each kind of maintenance, while it has work.
+const INDEX_BUILDS_MICROS: i64 = 5_000_000;
+const ANALYZE_MICROS: i64 = 100_000;
+const ORPHAN_CLEANUP_MICROS: i64 = 600_000_000;
+
+/// How long the session that created an index gets to lock its build, and `DROP INDEX` to finish.
+const BUILDER_MICROS: i64 = 2_000_000;
+
+/// The object of the jobs that serve all databases.
+const CLUSTER: ObjectId = 0;
+
 #[derive(Debug, Clone, Copy)]
-enum Work {
+pub(super) enum Task {
     /// A job of this table.
     Policy(ObjectId, Job),
     AutomaticIndexes,
     /// Compacts the invalidation logs of continuous aggregates.
     Invalidations,
+    /// Finishes the indexes whose builder has died.
+    IndexBuilds,
+    /// Analyzes the tables in which this node has changed many rows.
+    Analyze,
+    /// Drops the keyspaces that no table or index refers to.
+    OrphanCleanup,
+}
+
+impl Task {
+    fn kind(self) -> &'static str {
+        match self {
+            Self::Policy(_, job) => job.action.kind().name(),
+            Self::AutomaticIndexes => "auto_index",
+            Self::Invalidations => "invalidations",
+            Self::IndexBuilds => "index_build",
+            Self::Analyze => "analyze",
+            Self::OrphanCleanup => "orphan_cleanup",
+        }
+    }
 }
 
 /// A job that a node may try to claim.
@@ -31,23 +63,32 @@ pub struct DueJob {
     /// Identifies it in the cluster.
     pub key: Bytes,
     database: Option<String>,
-    work: Work,
+    /// Its table, or the key of its database.
+    pub(super) object: ObjectId,
+    pub(super) task: Task,
     pub(super) timing: Timing,
+    /// False for a paused policy, and for maintenance without work.
+    pub(super) is_scheduled: bool,
 }
 
 impl DueJob {
     /// Its label in metrics.
     pub fn kind(&self) -> &'static str {
-        match self.work {
-            Work::Policy(_, job) => job.action.kind().name(),
-            Work::AutomaticIndexes => "auto_index",
-            Work::Invalidations => "invalidations",
-        }
+        self.task.kind()
     }
 
     /// Whether a run continues from the memory of its node, as the backfill of an index does.
     pub(super) fn has_local_progress(&self) -> bool {
-        matches!(self.work, Work::AutomaticIndexes)
+        matches!(self.task, Task::AutomaticIndexes | Task::OrphanCleanup)
+    }
+
+    /// How long a node must have seen it scheduled before it tries to claim it.
+    pub(super) fn start_delay_micros(&self) -> u64 {
+        match self.task {
+            Task::IndexBuilds => BUILDER_MICROS as u64,
+            Task::OrphanCleanup => ORPHAN_CLEANUP_MICROS as u64,
+            _ => 0,
+        }
     }
 
     /// Renews the lease of a run. Returns when the run has to stop, with the reason.
@@ -82,30 +123,57 @@ pub enum JobRun {
 }
 
 impl Session {
-    /// The scheduled jobs of the session's database.
-    pub(super) fn scheduled_jobs(&self, catalog: &Catalog) -> Vec<DueJob> {
-        let job = |key, work, timing| DueJob { key, database: self.database.clone(), work, timing };
-        let step = |name: &str, work, micros| {
-            let interval = Period::of_micros(micros);
-            let timing =
-                Timing { interval, retry_period: interval, requested_start: i64::MIN, ..Timing::default() };
-            job(state_key(catalog.own_database_key(), name), work, timing)
+    /// Visits each database by the node's copy of the catalog.
+    pub(super) fn for_each_database(&mut self, mut visit: impl FnMut(&Self, &Catalog)) {
+        let others = self.cached_catalog().databases().into_iter().map(|(_, name)| Some(name));
+        for database in std::iter::once(None).chain(others) {
+            self.database = database;
+            visit(self, &self.cached_catalog());
+        }
+    }
+
+    /// The jobs of the session's database. The first database also has those of the cluster.
+    pub(super) fn all_jobs(&self, catalog: &Catalog) -> Vec<DueJob> {
+        let policy = |(table, job): (&Arc<Table>, &Job)| DueJob {
+            key: state_key(table.id, job.id),
+            database: self.database.clone(),
+            object: table.id,
+            task: Task::Policy(table.id, *job),
+            timing: job.timing,
+            is_scheduled: job.is_scheduled,
         };
-        catalog
-            .jobs()
-            .filter(|(_, policy)| policy.is_scheduled)
-            .map(|(table, policy)| {
-                job(state_key(table.id, policy.id), Work::Policy(table.id, *policy), policy.timing)
-            })
-            .chain(
-                self.advisor_interval(catalog)
-                    .map(|micros| step("auto_index", Work::AutomaticIndexes, micros)),
-            )
-            .chain(
-                self.continuous_interval(catalog)
-                    .map(|micros| step("invalidations", Work::Invalidations, micros)),
-            )
-            .collect()
+        let step = |object, task: Task, micros: Option<i64>| {
+            let interval = Period::of_micros(micros.unwrap_or(0));
+            DueJob {
+                key: state_key(object, task.kind()),
+                database: self.database.clone(),
+                object,
+                task,
+                timing: Timing {
+                    interval,
+                    retry_period: interval,
+                    requested_start: i64::MIN,
+                    ..Timing::default()
+                },
+                is_scheduled: micros.is_some(),
+            }
+        };
+
+        let own = catalog.own_database_key();
+        let mut jobs: Vec<DueJob> = catalog.jobs().map(policy).collect();
+        jobs.extend([
+            step(own, Task::AutomaticIndexes, self.advisor_interval(catalog)),
+            step(own, Task::Invalidations, self.continuous_interval(catalog)),
+            step(own, Task::IndexBuilds, unfinished_builds(catalog).next().map(|_| INDEX_BUILDS_MICROS)),
+        ]);
+        if self.database.is_none() {
+            let stale = self.shared.of_node.modified_rows.due(catalog, self.shared.database.now());
+            jobs.extend([
+                step(CLUSTER, Task::Analyze, stale.first().map(|_| ANALYZE_MICROS)),
+                step(CLUSTER, Task::OrphanCleanup, Some(ORPHAN_CLEANUP_MICROS)),
+            ]);
+        }
+        jobs
     }
 
     /// Runs a job in this new session, if it can claim it.
@@ -119,7 +187,7 @@ impl Session {
 
             let (database, is_cancelled) = (self.shared.database.clone(), self.is_cancelled.clone());
             let result =
-                match select(Box::pin(self.perform(job.work)), pin!(job.keep_lease(run, &*database))).await {
+                match select(Box::pin(self.perform(job.task)), pin!(job.keep_lease(run, &*database))).await {
                     Either::Left((result, _)) => result,
                     Either::Right((reason, work)) => {
                         is_cancelled.store(true, Ordering::Relaxed);
@@ -140,7 +208,8 @@ impl Session {
     /// Returns the job's current definition and the number of the new run.
     async fn claim(&self, key: &Bytes) -> Result<Option<(DueJob, i64)>> {
         let (catalog, database) = (self.catalog(true).await?, &*self.shared.database);
-        let Some(job) = self.scheduled_jobs(&catalog).into_iter().find(|job| job.key == key) else {
+        let Some(job) = self.all_jobs(&catalog).into_iter().find(|job| job.is_scheduled && job.key == key)
+        else {
             return Ok(None);
         };
         let claimed = update_state(database, key, |state, now| {
@@ -152,13 +221,18 @@ impl Session {
         Ok(claimed.map(|state| (job, state.runs)))
     }
 
-    async fn perform(&mut self, work: Work) -> Result<()> {
-        // No user's object may replace one that the job's statements name.
-        self.set("search_path", "pg_catalog")?;
-        match work {
-            Work::Policy(table, job) => self.run_policy(table, job.id).await,
-            Work::AutomaticIndexes => Box::pin(self.advisor_step()).await,
-            Work::Invalidations => Box::pin(self.continuous_step()).await,
+    async fn perform(&mut self, task: Task) -> Result<()> {
+        // No user's object may replace one that the job's statements name. The functions of an index run as its table's owner.
+        if !matches!(task, Task::IndexBuilds) {
+            self.set("search_path", "pg_catalog")?;
+        }
+        match task {
+            Task::Policy(table, job) => self.run_policy(table, job.id).await,
+            Task::AutomaticIndexes => Box::pin(self.advisor_step()).await,
+            Task::Invalidations => Box::pin(self.continuous_step()).await,
+            Task::IndexBuilds => Box::pin(self.resume_builds()).await,
+            Task::Analyze => Box::pin(self.analyze_modified_tables()).await,
+            Task::OrphanCleanup => Box::pin(self.drop_orphaned_keyspaces()).await,
         }
     }
 

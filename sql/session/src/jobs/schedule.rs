@@ -1,13 +1,13 @@
 //! Finds the jobs that are due, with as few requests as possible.
 
-use super::run::DueJob;
+use super::run::{DueJob, Task};
 use crate::{Session, Shared};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_exec::kv::Fault;
-use trandb_sql_exec::kv::jobs::{JobState, read_states, state_key, update_state};
+use trandb_sql_exec::kv::jobs::{JobState, read_states, update_state};
 use trandb_sql_types::error::Result;
 
 /// How often an idle node checks the catalog's version for jobs that were added elsewhere.
@@ -28,6 +28,8 @@ pub struct Schedule {
     attempted: BTreeMap<Bytes, i64>,
     /// The keys of all policies at the last poll.
     policies: BTreeSet<Bytes>,
+    /// Since when this node has seen each job scheduled, by key.
+    scheduled_since: BTreeMap<Bytes, i64>,
 }
 
 impl Schedule {
@@ -45,6 +47,7 @@ impl Schedule {
             if now.abs_diff(self.catalog_checked_at) >= CATALOG_CHECK_MICROS {
                 shared.catalog(false).await?;
                 (self.catalog_checked_at, self.clock_offset) = (now, None);
+                shared.of_node.modified_rows.prune(|| shared.copy().0.clone());
             }
 
             let (mut jobs, policies) = list(shared, user);
@@ -52,6 +55,7 @@ impl Schedule {
                 update_state(database, dropped, |state, _| *state = JobState::default()).await?;
             }
             self.policies = policies;
+            self.apply_start_delays(&mut jobs, now);
             if database.is_planted(Fault::JobsRunUnclaimed) {
                 return Ok(jobs);
             }
@@ -79,6 +83,15 @@ impl Schedule {
         })
     }
 
+    fn apply_start_delays(&mut self, jobs: &mut Vec<DueJob>, now: i64) {
+        let earlier = std::mem::take(&mut self.scheduled_since);
+        jobs.retain(|job| {
+            let since = earlier.get(&job.key).copied().unwrap_or(now);
+            self.scheduled_since.insert(job.key.clone(), since);
+            now.abs_diff(since) >= job.start_delay_micros()
+        });
+    }
+
     fn is_own_turn(&self, job: &DueJob, now: i64) -> bool {
         let state = &self.states[&job.key];
         let defers = job.has_local_progress() && self.attempted.get(&job.key) < Some(&state.runs);
@@ -88,14 +101,11 @@ impl Schedule {
 
 /// The scheduled jobs by the node's copy of the catalog, and the keys of all policies.
 fn list(shared: &Arc<Shared>, user: &str) -> (Vec<DueJob>, BTreeSet<Bytes>) {
-    let (mut jobs, mut policies) = (Vec::new(), BTreeSet::new());
-    let mut session = Session::new(shared.clone(), user, 0);
-    let others = session.cached_catalog().databases().into_iter().map(|(_, name)| Some(name));
-    for database in std::iter::once(None).chain(others) {
-        session.database = database;
-        let catalog = session.cached_catalog();
-        jobs.extend(session.scheduled_jobs(&catalog));
-        policies.extend(catalog.jobs().map(|(table, job)| state_key(table.id, job.id)));
-    }
+    let mut jobs = Vec::new();
+    Session::new(shared.clone(), user, 0)
+        .for_each_database(|session, catalog| jobs.extend(session.all_jobs(catalog)));
+    let policies =
+        jobs.iter().filter(|job| matches!(job.task, Task::Policy(..))).map(|job| job.key.clone()).collect();
+    jobs.retain(|job| job.is_scheduled);
     (jobs, policies)
 }

@@ -1,0 +1,70 @@
+//! Counts the rows that this node's transactions have changed in each table, for the automatic `ANALYZE`.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, TEMPORARY, Table, is_due};
+
+/// The least time between two attempts to analyze a table.
+const INTERVAL_MICROS: u64 = 60_000_000;
+
+/// The counts of an open transaction. They are published by its commit, because `ANALYZE` cannot see the rows earlier.
+#[derive(Debug, Default)]
+pub(super) struct UncommittedRows(Vec<(ObjectId, u64)>);
+
+impl UncommittedRows {
+    pub(super) fn add(&mut self, table: &Table, rows: u64) {
+        if rows == 0 || table.schema == TEMPORARY {
+            return;
+        }
+        match self.0.iter_mut().rfind(|(id, _)| *id == table.id) {
+            Some((_, count)) => *count += rows,
+            None => self.0.push((table.id, rows)),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Count {
+    rows: u64,
+    attempted_at: Option<i64>,
+}
+
+/// The committed changes since each table was last analyzed.
+#[derive(Debug, Default)]
+pub(super) struct ModifiedRows(Mutex<BTreeMap<ObjectId, Count>>);
+
+impl ModifiedRows {
+    fn counts(&self) -> MutexGuard<'_, BTreeMap<ObjectId, Count>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn publish(&self, committed: UncommittedRows) {
+        committed.0.into_iter().for_each(|(table, rows)| self.add(table, rows));
+    }
+
+    pub(super) fn add(&self, table: ObjectId, rows: u64) {
+        self.counts().entry(table).or_default().rows += rows;
+    }
+
+    /// The tables that need new statistics.
+    pub(super) fn due(&self, catalog: &Catalog, now: i64) -> Vec<ObjectId> {
+        let needs_statistics = |id: ObjectId, count: &Count| {
+            count.attempted_at.is_none_or(|at| now.abs_diff(at) >= INTERVAL_MICROS)
+                && catalog.table(id).is_some_and(|table| is_due(table, count.rows))
+        };
+        self.counts().iter().filter(|(id, count)| needs_statistics(**id, count)).map(|(id, _)| *id).collect()
+    }
+
+    /// Resets a table's count at the start of an attempt, and returns it.
+    pub(super) fn take(&self, table: ObjectId, now: i64) -> u64 {
+        let earlier = self.counts().insert(table, Count { rows: 0, attempted_at: Some(now) });
+        earlier.map_or(0, |count| count.rows)
+    }
+
+    /// Forgets the tables that were dropped. `current` is called under the lock, so it is newer than every count.
+    pub(super) fn prune<C: AsRef<Catalog>>(&self, current: impl FnOnce() -> C) {
+        let mut counts = self.counts();
+        let catalog = current();
+        counts.retain(|id, _| catalog.as_ref().table(*id).is_some());
+    }
+}
