@@ -2,6 +2,7 @@
 
 mod build;
 pub mod node;
+mod pressure;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -9,5 +10,6 @@ use trandb_runtime::memory::Meter;
 
 /// Runs the server.
 pub fn main(meter: Arc<dyn Meter>) -> ExitCode {
+    let meter = pressure::meter(meter);
     node::run(|launch| node::serve(launch, meter.clone()))
 }

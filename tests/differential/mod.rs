@@ -17,6 +17,7 @@ mod dumps;
 mod models;
 mod pair;
 pub(crate) mod reference;
+mod states;
 mod templates;
 mod workload;
 
@@ -41,7 +42,8 @@ const ROUND_TRANSACTIONS: u64 = 20;
 /// A round starts again after a serialization failure. In its last attempt, that is a difference.
 const ATTEMPTS_MAX: u32 = 4;
 
-const ANALYZE_PAUSE: Duration = Duration::from_millis(300);
+/// The automatic `ANALYZE` starts within a second. The last attempt of a round waits for longer than that.
+const ANALYZE_PAUSE: Duration = Duration::from_millis(600);
 
 const TRANSACTION_STEPS_MAX: usize = 8;
 
@@ -186,24 +188,34 @@ fn automatic_indexes_agree_with_postgresql() {
 }
 
 fn compare(workload: &Workload, default_count: u64) {
-    let (first, count) =
-        (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_TRANSACTIONS", default_count));
     let postgres = Postgres::start();
     let planted = std::env::var("DIFFERENTIAL_PLANT").map(|fault| ("TRANDB_PLANT", fault));
     let cluster =
         Cluster::start_with(setting("DIFFERENTIAL_NODES", 1) as usize, &[], planted.into_iter().collect());
     let sessions = cluster.nodes.iter().map(|node| connect(&node.ports.postgres)).collect();
     let mut pair = Pair { reference: postgres.connect("ada"), sessions, node: 0 };
-    assert!(pair.compare("CREATE ROLE tenant", &mut History::new(first, false)));
+    assert!(pair.compare("CREATE ROLE tenant", &mut History::new(0, false)));
+    run_rounds(&mut pair, workload, default_count, &mut |_, _| {});
+}
 
+/// Calls `prepare` before each transaction, with its number in the round.
+fn run_rounds(
+    pair: &mut Pair,
+    workload: &Workload,
+    default_count: u64,
+    prepare: &mut dyn FnMut(&mut Pair, u64),
+) {
+    let (first, count) =
+        (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_TRANSACTIONS", default_count));
     let mut commits = 0;
     for (seed, done) in (first..).zip((0..count).step_by(ROUND_TRANSACTIONS as usize)) {
         println!("seed {seed}: {done} transactions so far, {commits} committed");
         for attempt in 1..=ATTEMPTS_MAX {
             pair.node = 0;
-            let mut round = Round::start(&mut pair, workload, seed, attempt < ATTEMPTS_MAX);
+            let mut round = Round::start(pair, workload, seed, attempt < ATTEMPTS_MAX);
             let mut committed = 0;
-            for _ in 0..ROUND_TRANSACTIONS.min(count - done) {
+            for transaction in 0..ROUND_TRANSACTIONS.min(count - done) {
+                prepare(round.pair, transaction);
                 // The same statements start the same automatic `ANALYZE`, so a repeated round gives it time to finish.
                 std::thread::sleep(ANALYZE_PAUSE * (attempt - 1));
                 committed += u64::from(round.transaction());

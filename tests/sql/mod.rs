@@ -1,6 +1,7 @@
 //! SQL on real nodes.
 
 mod activity;
+mod background_jobs;
 mod contention;
 mod disconnects;
 mod functions;
@@ -13,6 +14,7 @@ pub(crate) mod row_locks;
 mod schema_changes;
 mod snapshots;
 pub(crate) mod statements;
+pub(crate) mod states;
 mod table_rewrites;
 mod triggers;
 pub(crate) mod wire;
