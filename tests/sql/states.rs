@@ -30,10 +30,11 @@ pub(crate) fn reads_from_disk(cluster: &Cluster) -> f64 {
     cluster.nodes.iter().map(|node| node.metric("trandb_tier_misses_total", &["tier=\"hot\""])).sum()
 }
 
-/// Splits the newest partition.
+/// Splits the newest of the partitions that tables share.
 pub(crate) fn split(cluster: &Cluster) {
     let partitions = listed(cluster, "cluster partitions");
-    let newest = partitions.iter().filter_map(|partition| partition["id"].as_u64()).max();
+    let shared = partitions.iter().filter(|partition| partition["keyspace"].is_null());
+    let newest = shared.filter_map(|partition| partition["id"].as_u64()).max();
     cli(cluster, &format!("cluster split p{}", newest.expect("there are partitions")));
 }
 
@@ -46,8 +47,8 @@ pub(crate) fn restart(cluster: &mut Cluster) {
 
 /// Leaves a dropped keyspace directly after the newest table or index.
 pub(crate) fn drop_neighbor(client: &mut Client) {
-    run(client, "CREATE TABLE public.dropped_neighbor AS SELECT 1 AS id");
-    run(client, "DROP TABLE public.dropped_neighbor");
+    run(client, "CREATE SCHEMA neighbor; CREATE TABLE neighbor.dropped AS SELECT 1 AS id");
+    run(client, "DROP SCHEMA neighbor CASCADE");
 }
 
 /// Opens a session, with the password of [`create_plain_owner`].
