@@ -35,6 +35,10 @@ pub(crate) struct Tree<'a> {
     elements: Vec<Element>,
     /// The parts of the text that the grammar did not see as written.
     masked: Vec<Range<usize>>,
+    /// The byte of the client's text at which this one begins.
+    start: usize,
+    /// For a translated text, pairs of a byte and the same place in the original, in ascending order.
+    shifts: &'a [(usize, usize)],
 }
 
 #[derive(Default)]
@@ -158,8 +162,28 @@ impl<'a> Tree<'a> {
         });
         match [lexical, builder.failure].into_iter().flatten().min_by_key(|failure| failure.offset) {
             Some(failure) => Err(failure),
-            None => Ok(Self { text, origin, elements: builder.elements, masked: masked.to_vec() }),
+            None => Ok(Self {
+                text,
+                origin,
+                elements: builder.elements,
+                masked: masked.to_vec(),
+                start: 0,
+                shifts: &[],
+            }),
         }
+    }
+
+    /// Makes spans refer to the client's text, of which this one is a part or a translation.
+    pub(crate) fn moved(self, start: usize, shifts: &'a [(usize, usize)]) -> Self {
+        Self { start, shifts, ..self }
+    }
+
+    fn client_offset(&self, offset: u32) -> u32 {
+        let offset = offset as usize;
+        let (before, after) = self.shifts.split_at(self.shifts.partition_point(|(new, _)| *new <= offset));
+        let shifted = before.last().map_or(offset, |(new, old)| old + offset - new);
+        let original = after.first().map_or(shifted, |(_, old)| shifted.min(*old));
+        (self.start + original.saturating_sub(self.origin)) as u32
     }
 
     pub(crate) fn root(&self) -> Node<'_> {
@@ -197,9 +221,8 @@ impl<'a> Node<'a> {
     }
 
     pub(crate) fn span(self) -> Span {
-        let [start, end] = [self.element().start, self.element().end];
-        let origin = self.tree.origin as u32;
-        Span { start: start.saturating_sub(origin), end: end.saturating_sub(origin) }
+        let Element { start, end, .. } = self.element();
+        Span { start: self.tree.client_offset(start), end: self.tree.client_offset(end) }
     }
 
     pub(crate) fn offset(self) -> usize {

@@ -45,6 +45,10 @@ impl ParseError {
         Self { state: STATEMENT_TOO_COMPLEX, message, offset: None }
     }
 
+    pub(crate) fn is_too_complex(&self) -> bool {
+        self.state == STATEMENT_TOO_COMPLEX
+    }
+
     pub(crate) fn is_unsupported(&self) -> bool {
         self.state == FEATURE_NOT_SUPPORTED
     }

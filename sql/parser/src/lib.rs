@@ -3,7 +3,7 @@
 //! ```text
 //! text ──limits──▶ squawk's grammar ──cst──▶ concrete tree ──lower──▶ ast ──print──▶ stored definition
 //!                        ▲    │ syntax error
-//!                        └─repair
+//!                        └─repair, then legacy
 //! ```
 //!
 //! The grammar reads all of PostgreSQL. Lowering consumes or refuses every node of the concrete tree, so no clause is ignored, and applies
@@ -66,10 +66,11 @@ pub fn script(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
 }
 
 fn script_by_grammar(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Script> {
-    let tree = repair::parse(text, 0, Dialect::Postgres)?;
-    let mut lowering = Lowering::new(Dialect::Postgres, keeps_name);
-    let statements = lowering.script(tree.root())?;
-    Ok(Script { statements, long_names: lowering.into_long_names() })
+    legacy::script(text, &|root| {
+        let mut lowering = Lowering::new(Dialect::Postgres, keeps_name);
+        let statements = lowering.script(root)?;
+        Ok(Script { statements, long_names: lowering.into_long_names() })
+    })
 }
 
 /// Parses a query that the catalog stores.
@@ -77,9 +78,9 @@ fn script_by_grammar(text: &str, keeps_name: &dyn Fn(&str) -> bool) -> Result<Sc
 /// # Errors
 /// `42601` unless the text is one query.
 pub fn stored_query(text: &str) -> Result<Query> {
-    let text = legacy::translate(text);
-    let tree = repair::parse(&text, 0, Dialect::Stored)?;
-    Lowering::new(Dialect::Stored, &|_| true).whole_query(tree.root().single()?)
+    legacy::single(text, 0, Dialect::Stored, &|root| {
+        Lowering::new(Dialect::Stored, &|_| true).whole_query(root.single()?)
+    })
 }
 
 /// Parses an expression that the catalog stores.
@@ -87,7 +88,7 @@ pub fn stored_query(text: &str) -> Result<Query> {
 /// # Errors
 /// `42601` unless the text is one expression.
 pub fn stored_expression(text: &str) -> Result<Expr> {
-    lone_expression(&legacy::translate(text), Dialect::Stored)
+    lone_expression(text, Dialect::Stored)
 }
 
 /// Parses a client's expression.
@@ -113,6 +114,7 @@ fn lone_expression(text: &str, dialect: Dialect) -> Result<Expr> {
     // The grammar starts only at statements.
     const PREFIX: &str = "SELECT WHERE ";
     let text = format!("{PREFIX}{text}");
-    let tree = repair::parse(&text, PREFIX.len(), dialect)?;
-    Lowering::new(dialect, &|_| dialect == Dialect::Stored).condition_of_empty_select(tree.root().single()?)
+    legacy::single(&text, PREFIX.len(), dialect, &|root| {
+        Lowering::new(dialect, &|_| dialect == Dialect::Stored).condition_of_empty_select(root.single()?)
+    })
 }

@@ -1,5 +1,4 @@
-//! Parses texts that the grammar refuses and TranDB accepts: a gap of the grammar, and extensions of PostgreSQL's syntax that programs and
-//! stored definitions rely on.
+//! Parses texts that PostgreSQL accepts and the grammar refuses.
 //!
 //! A repair masks a few tokens with others of the same length, and parses again. Lowering still reads the original text.
 
@@ -7,154 +6,81 @@ use crate::cst::{Failure, Tree, syntax_error};
 use crate::error::{ParseError, Result, shortened};
 use crate::graph_syntax::{check_statement, wildcards};
 use crate::limits;
-use crate::precedence::Dialect;
 use crate::token::{Kind, Token, significant, tokens};
 use std::ops::Range;
 
-/// The bytes that repairs of one text may parse again.
-const REPARSED_BYTES_MAX: usize = 16 << 20;
-
-/// Phrases whose second half is blanked.
-const OPTIONAL_WORDS: [(&[&str], &[&str]); 7] = [
-    (&[], &["for", "read", "only"]),
-    (&["create", "database"], &["if", "not", "exists"]),
-    (&["create", "view"], &["if", "not", "exists"]),
-    (&["temp", "view"], &["if", "not", "exists"]),
-    (&["time", "zone"], &["to"]),
-    (&["time", "zone"], &["="]),
-    (&["analyze"], &["table"]),
-];
-
-/// Units after an interval constant that PostgreSQL does not have.
-const INTERVAL_UNITS: &[&str] = &[
-    "years",
-    "months",
-    "week",
-    "weeks",
-    "days",
-    "hours",
-    "minutes",
-    "seconds",
-    "millisecond",
-    "milliseconds",
-    "microsecond",
-    "microseconds",
-    "decade",
-    "century",
-    "millennium",
-];
-
-/// Keywords after which a reserved word may be a name. It is never an alias without `AS`: `DELETE FROM t WHERE` must stay an error.
-const BEFORE_NAMES: &[&str] = &[
-    "add",
-    "alter",
-    "and",
-    "as",
-    "between",
-    "by",
-    "case",
-    "column",
-    "constraint",
-    "distinct",
-    "drop",
-    "else",
-    "exists",
-    "from",
-    "having",
-    "index",
-    "into",
-    "join",
-    "like",
-    "not",
-    "on",
-    "or",
-    "references",
-    "rename",
-    "returning",
-    "select",
-    "set",
-    "table",
-    "then",
-    "to",
-    "truncate",
-    "update",
-    "view",
-    "when",
-    "where",
-];
-
-/// Reserved words that begin a clause. Taking them for names would turn common typing errors into other errors.
-const CLAUSE_WORDS: &[&str] =
-    &["from", "where", "select", "having", "on", "union", "and", "or", "not", "as", "null"];
-
 /// A text with masks.
 #[derive(Clone)]
-struct Masked {
+pub(crate) struct Masked<'a> {
+    text: &'a str,
+    /// The length of a prefix that the client's text does not have.
+    origin: usize,
     seen: String,
     ranges: Vec<Range<usize>>,
 }
 
-impl Masked {
+impl<'a> Masked<'a> {
+    pub(crate) fn new(text: &'a str, origin: usize) -> Self {
+        Self { text, origin, seen: String::new(), ranges: Vec::new() }
+    }
+
+    pub(crate) fn has_masks(&self) -> bool {
+        !self.ranges.is_empty()
+    }
+
     /// Replaces a range with `start`, and fills the rest of it.
-    fn mask(&mut self, range: Range<usize>, start: &str, fill: &str) {
+    pub(crate) fn mask(&mut self, range: Range<usize>, start: &str, fill: &str) {
+        if !self.has_masks() {
+            self.seen = self.text.to_owned();
+        }
         self.seen.replace_range(range.clone(), &format!("{start}{}", fill.repeat(range.len() - start.len())));
         self.ranges.push(range);
+    }
+
+    /// Masks what the grammar lacks.
+    ///
+    /// # Errors
+    /// `0A000` for a form of graph patterns that is not implemented.
+    pub(crate) fn mask_gaps(&mut self) -> Result<()> {
+        let words: Vec<Token<'_>> = significant(self.text).collect();
+        mask_phrases(&words, self);
+        wildcards(&words, self.origin)?.into_iter().for_each(|wildcard| self.mask(wildcard, "", "_"));
+        for statement in words.split(|word| word.text == ";") {
+            check_statement(statement, self.origin)?;
+            mask_clauses(statement, self);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn parse(&self) -> std::result::Result<Tree<'a>, Failure> {
+        let seen = if self.has_masks() { &self.seen } else { self.text };
+        // The grammar has assertions, which some invalid texts fail.
+        std::panic::catch_unwind(|| Tree::parse(self.text, self.origin, seen, &self.ranges))
+            .unwrap_or(Err(Failure { offset: self.origin, lexical: None }))
     }
 }
 
 /// Parses a text whose first `origin` bytes are not the client's.
-pub(crate) fn parse(text: &str, origin: usize, dialect: Dialect) -> Result<Tree<'_>> {
+pub(crate) fn parse(text: &str, origin: usize) -> Result<Tree<'_>> {
     limits::check(text)?;
-    // The grammar has assertions, which some invalid texts fail.
-    let parse = |seen: &str, ranges: &[Range<usize>]| {
-        std::panic::catch_unwind(|| Tree::parse(text, origin, seen, ranges))
-            .unwrap_or(Err(Failure { offset: origin, lexical: None }))
-    };
-    let original = match parse(text, &[]) {
-        // In a select list, an unknown unit parses as an alias.
-        Ok(tree) if dialect == Dialect::Postgres || !text.contains("INTERVAL '") => return Ok(tree),
-        Ok(_) => None,
-        Err(failure) => Some(failure),
-    };
-
-    let words: Vec<Token<'_>> = significant(text).collect();
-    let mut masked = Masked { seen: text.to_owned(), ranges: Vec::new() };
-    mask_phrases(&words, &mut masked);
-    wildcards(&words, origin)?.into_iter().for_each(|wildcard| masked.mask(wildcard, "", "_"));
-    for statement in words.split(|word| word.text == ";") {
-        check_statement(statement, origin)?;
-        mask_clauses(statement, &mut masked);
-    }
-    let mut failure = match parse(&masked.seen, &masked.ranges) {
+    let mut masked = Masked::new(text, origin);
+    let mut failure = match masked.parse() {
         Ok(tree) => return Ok(tree),
         Err(failure) => failure,
     };
-    let reported = error(
-        text,
-        origin,
-        original.as_ref().filter(|first| first.offset > failure.offset).unwrap_or(&failure),
-    );
 
-    let mut parses = REPARSED_BYTES_MAX / text.len().max(1);
-    'repair: loop {
-        for word in names_near(&words, failure.offset, dialect) {
-            parses = parses.checked_sub(1).ok_or_else(|| reported.clone())?;
-            let mut next = masked.clone();
-            next.mask(word.range(), "", "_");
-            match parse(&next.seen, &next.ranges) {
-                Ok(tree) => return Ok(tree),
-                Err(later) if later.offset > failure.offset.max(word.range().end) => {
-                    (masked, failure) = (next, later);
-                    continue 'repair;
-                }
-                Err(_) => {}
-            }
+    masked.mask_gaps()?;
+    if masked.has_masks() {
+        match masked.parse() {
+            Ok(tree) => return Ok(tree),
+            Err(later) if later.offset >= failure.offset => failure = later,
+            Err(_) => {}
         }
-        return Err(reported);
     }
+    Err(error(text, origin, &failure))
 }
 
-fn mask_phrases(words: &[Token<'_>], masked: &mut Masked) {
+fn mask_phrases(words: &[Token<'_>], masked: &mut Masked<'_>) {
     let stands = |at: usize, phrase: &[&str]| {
         words
             .get(at..at + phrase.len())
@@ -163,16 +89,8 @@ fn mask_phrases(words: &[Token<'_>], masked: &mut Masked) {
     let is = |at: usize, any: &[&str]| words.get(at).is_some_and(|token| token.is_any(any));
     let first_between = words.iter().position(|word| word.is_any(&["between"]));
     for (at, word) in words.iter().enumerate() {
-        for (before, optional) in OPTIONAL_WORDS {
-            let first = at + before.len();
-            let is_comparison =
-                before.first() == Some(&"time") && !(at > 0 && is(at - 1, &["set", "local", "session"]));
-            if stands(at, before) && stands(first, optional) && !is_comparison {
-                masked.mask(words[first].start..words[first + optional.len() - 1].range().end, "", " ");
-            }
-        }
-        if is(at, &["interval"]) && is(at + 2, INTERVAL_UNITS) && words[at + 1].kind == Kind::String {
-            masked.mask(words[at + 2].range(), "", " ");
+        if stands(at, &["for", "read", "only"]) {
+            masked.mask(word.start..words[at + 2].range().end, "", " ");
         }
         // The grammar reads `IS DISTINCT FROM` after `BETWEEN`, but not its negation.
         if stands(at, &["is", "not", "distinct"]) {
@@ -196,7 +114,7 @@ fn mask_phrases(words: &[Token<'_>], masked: &mut Masked) {
 }
 
 /// Masks the clauses that the grammar lacks, or accepts only in one order.
-fn mask_clauses(statement: &[Token<'_>], masked: &mut Masked) {
+fn mask_clauses(statement: &[Token<'_>], masked: &mut Masked<'_>) {
     let find = |phrase: &[&str]| {
         let found = statement
             .windows(phrase.len())
@@ -221,34 +139,6 @@ fn mask_clauses(statement: &[Token<'_>], masked: &mut Masked) {
     if let Some((range, start, fill)) = mask {
         masked.mask(range, start, fill);
     }
-}
-
-/// Returns the words around an error that may be reserved words used as names, the nearest first.
-fn names_near<'a>(words: &[Token<'a>], offset: usize, dialect: Dialect) -> Vec<Token<'a>> {
-    let at = words.partition_point(|word| word.range().end <= offset);
-    let is_definition = |at: usize| {
-        let first = words[..at].iter().rposition(|word| word.text == ";").map_or(0, |end| end + 1);
-        words[first].is_any(&["create", "alter"])
-    };
-    let may_be_name = |&at: &usize| {
-        let (Some(before), Some(word)) =
-            (at.checked_sub(1).and_then(|before| words.get(before)), words.get(at))
-        else {
-            return false;
-        };
-        let follows_operator =
-            before.kind == Kind::Symbol && !before.is_any(&[")", "]", ";"]) && !before.text.starts_with('$');
-        let is_operand =
-            words.get(at + 1).is_some_and(|next| next.kind == Kind::Symbol && !next.is_any(&["(", ";"]));
-        word.kind == Kind::Word
-            && (follows_operator || before.is_any(BEFORE_NAMES))
-            && (dialect == Dialect::Stored
-                || !word.is_any(CLAUSE_WORDS)
-                || is_operand
-                || before.is_any(&["(", ","]) && is_definition(at))
-    };
-    let nearest = [Some(at), at.checked_sub(1), at.checked_sub(2), Some(at + 1)];
-    nearest.into_iter().flatten().filter(may_be_name).map(|at| words[at]).collect()
 }
 
 fn error(text: &str, origin: usize, failure: &Failure) -> ParseError {

@@ -123,8 +123,7 @@ impl Lowering<'_> {
         if !value.tokens().all(|token| is_string(token) || token.kind() == UESCAPE_KW) {
             return Err(value.syntax_error());
         }
-        let mut unit =
-            value.masked_after().filter(|_| ty.keyword() == Some("interval")).map(str::to_lowercase);
+        let mut unit = None;
         for qualifier in parts {
             unit = Some(interval_fields(qualifier, &mut ty)?);
         }

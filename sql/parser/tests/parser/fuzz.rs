@@ -6,8 +6,9 @@ use trandb_sql_parser::ast::{Ddl, Statement};
 use trandb_sql_parser::token::significant;
 use trandb_sql_parser::{script, stored_query};
 
-fn corpus() -> Vec<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/scripts");
+/// Returns the statements of the scripts in a folder of `sql/tests`.
+pub(crate) fn corpus(folder: &str) -> Vec<String> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests").join(folder);
     let mut paths: Vec<_> =
         folder.read_dir().expect("exists").map(|entry| entry.expect("is readable").path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "sql"));
@@ -42,18 +43,26 @@ fn check(text: &str) -> bool {
 
 #[test]
 fn mutated_statements_never_panic_and_print_what_they_mean() {
+    mutate(&corpus("scripts"), 500);
+}
+
+#[test]
+fn mutated_legacy_syntax_never_panics_and_prints_what_it_means() {
+    mutate(&corpus("released"), 200);
+}
+
+fn mutate(corpus: &[String], queries_min: usize) {
     let setting =
         |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("is a number"));
-    let corpus = corpus();
-    assert!(corpus.iter().filter(|text| check(text)).count() > 500);
+    assert!(corpus.iter().filter(|text| check(text)).count() > queries_min);
 
     let mut random = Random(setting("FUZZ_SEED", 1));
     for _ in 0..setting("FUZZ_CASES", 10_000) {
         let mut tokens: Vec<&str> =
-            significant(random.pick(&corpus).as_str()).map(|token| token.text).collect();
+            significant(random.pick(corpus).as_str()).map(|token| token.text).collect();
         for _ in 0..1 + random.below(2) {
             let other: Vec<&str> =
-                significant(random.pick(&corpus).as_str()).map(|token| token.text).collect();
+                significant(random.pick(corpus).as_str()).map(|token| token.text).collect();
             let [replaced, inserted] = [tokens.len(), other.len()].map(|length| {
                 let start = random.below(length + 1);
                 start..length.min(start + random.below(4))

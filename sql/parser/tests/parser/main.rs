@@ -2,6 +2,7 @@
 
 mod bulk_insert;
 mod fuzz;
+mod legacy;
 mod limits;
 mod plpgsql;
 mod precedence;

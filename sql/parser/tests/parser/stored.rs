@@ -10,7 +10,7 @@ fn stored_expressions_keep_their_meaning() {
         ("~ a + b", "(~ a) + b"),
         ("a ~ b || c", "a ~ (b || c)"),
         ("order > 0 AND desc <> default", r#""order" > 0 AND "desc" <> "default""#),
-        ("NOW() + INTERVAL '1' WEEK", "now() + INTERVAL '1' WEEK"),
+        ("NOW() + INTERVAL '1' WEEK", "now() + INTERVAL '1 week'"),
         ("nextval(16384::REGCLASS)", "nextval(16384::regclass)"),
         ("CAST(a AS TIMESTAMP(3) WITH TIME ZONE)", "CAST(a AS timestamp(3) with time zone)"),
         (r"E'it\'s' || X'1F'", "'it''s' || '1F'"),
@@ -28,7 +28,7 @@ fn stored_queries_keep_their_meaning() {
             "SELECT a FROM t, u FOR UPDATE OF t FOR UPDATE OF u",
         ),
         ("SELECT SUBSTR(a, 1) FROM t", r#"SELECT substr(a, 1) AS "substring" FROM t"#),
-        ("SELECT INTERVAL '2' DAYS", "SELECT INTERVAL '2' DAYS"),
+        ("SELECT INTERVAL '2' DAYS", "SELECT INTERVAL '2 days'"),
         (
             "SELECT order.end, to FROM public.order JOIN u ORDER BY to",
             r#"SELECT "order".end, "to" FROM public.order CROSS JOIN u ORDER BY "to""#,

@@ -15,9 +15,9 @@ fn syntax_errors_name_the_offending_token() {
         ("SELECT * FROM WHERE a", "syntax error at or near \"WHERE\"", 14),
         ("BEGIN COMMIT", "syntax error at or near \"COMMIT\"", 6),
         ("SELECT a IS b", "syntax error at or near \"b\"", 12),
-        ("SELECT 'a' 'b'", "syntax error at or near \"'b'\"", 11),
+        ("SELECT ('a' 'b')", "syntax error at or near \"'b'\"", 12),
         ("SELECT 'a", "unterminated quoted string at or near \"'a\"", 7),
-        ("SELECT 1a", "trailing junk after numeric literal at or near \"1a\"", 7),
+        ("SELECT (1a)", "trailing junk after numeric literal at or near \"1a\"", 8),
         ("SELECT \"\"", "zero-length delimited identifier at or near \"\"\"\"", 7),
     ] {
         let error = statement(text).expect_err(text);

@@ -3,7 +3,7 @@
 use super::{Binder, unknown};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::Expr;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{TypeName, TypedLiteral};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{OutputStyle, Value};
@@ -34,11 +34,7 @@ pub(super) fn reads_clock(literal: &Value, ty: Type) -> bool {
 
 impl Binder<'_> {
     pub(super) fn typed_literal(&self, written: &TypedLiteral) -> Result<Expr> {
-        // A unit such as `WEEK` or `DAYS`, which PostgreSQL does not have, is part of the text.
-        let is_field = |unit: &&String| {
-            matches!(unit.split(' ').next(), Some("year" | "month" | "day" | "hour" | "minute" | "second"))
-        };
-        let interval_fields = written.unit.as_ref().filter(is_field).cloned();
+        let interval_fields = written.unit.clone();
         let (ty, modifier) = match self.data_type(&TypeName { interval_fields, ..written.ty.clone() })? {
             // Only columns and casts have a length of one by default.
             (ty @ (Type::Char | Type::Bit), modifier)
@@ -49,19 +45,8 @@ impl Binder<'_> {
             other => other,
         };
         self.mention_type(&written.ty);
-        let literal = match (
-            written.unit.as_ref().filter(|unit| !is_field(unit)),
-            written.text.trim().parse::<f64>(),
-        ) {
-            (None, _) => unknown(&written.text),
-            (Some(unit), Ok(number)) => {
-                unknown(&format!("{} {unit}", if unit == "seconds" { number } else { number.trunc() }))
-            }
-            (Some(_), Err(_)) => return Err(SqlError::unsupported(format!("the interval {written}"))),
-        };
-        if written.unit.iter().all(|unit| is_field(&unit)) {
-            self.mention_literal(written.span, &literal);
-        }
+        let literal = unknown(&written.text);
+        self.mention_literal(written.span, &literal);
         self.coerce(literal, ty, modifier, CastKind::Explicit)
     }
 

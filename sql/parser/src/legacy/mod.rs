@@ -1,0 +1,182 @@
+//! Reads the syntax of other SQL dialects that release 7e9e899 accepted from clients and stored in definitions.
+//!
+//! ```text
+//! statement ──PostgreSQL's reading fails──▶ translate tokens ──▶ parse ──▶ lower
+//!                                                                ▲   │ syntax error
+//!                                                                └─mask a reserved word
+//! ```
+//!
+//! | file | job |
+//! |---|---|
+//! | `editor.rs` | the tokens of a statement, their clauses, and their replacements |
+//! | `expressions.rs`, `queries.rs`, `tables.rs`, `commands.rs` | the translations |
+//! | `reserved.rs` | reserved words as names |
+//!
+//! Each form keeps the meaning that it had in that release, and no translation changes a part that is valid in PostgreSQL. A clause that
+//! the release ignored is dropped only if that cannot make a result wrong; stored definitions must open, so they drop it regardless.
+//! The planner's `bind/legacy.rs` handles the forms that parse and fail to bind.
+
+mod commands;
+mod editor;
+mod expressions;
+mod queries;
+mod reserved;
+mod tables;
+
+use crate::ast::Statement;
+use crate::cst::Node;
+use crate::error::{ParseError, Result};
+use crate::precedence::Dialect;
+use crate::token::significant;
+use crate::{Script, repair};
+use editor::{Editor, Translation};
+use squawk_parser::SyntaxKind::{COLUMN_DEF_LIST, CUSTOM_OP, INTERVAL_KW};
+use std::ops::Range;
+
+/// The bytes that the search for reserved words may parse again in one text. Beyond them, the syntax error stands.
+const REPARSED_BYTES_MAX: usize = 16 << 20;
+
+type Lower<'f, T> = &'f dyn Fn(Node<'_>) -> Result<T>;
+
+struct Reader<'f, T> {
+    /// The length of a prefix that the client's text does not have.
+    origin: usize,
+    dialect: Dialect,
+    lower: Lower<'f, T>,
+    /// Whether a result has no unimplemented part.
+    is_supported: fn(&T) -> bool,
+    /// The rest of [`REPARSED_BYTES_MAX`].
+    budget: usize,
+}
+
+impl<T> Reader<'_, T> {
+    /// Reads a text that begins at the byte `start` of the client's, as PostgreSQL does. Also returns whether that is the final result.
+    fn as_postgres(&self, text: &str, start: usize) -> (Result<T>, bool) {
+        let mut is_misread = false;
+        let result = repair::parse(text, self.origin).and_then(|tree| {
+            is_misread = may_be_misread(tree.root(), self.dialect);
+            (self.lower)(tree.moved(start, &[]).root())
+        });
+        let is_final = match &result {
+            Ok(value) => !is_misread && (self.is_supported)(value),
+            Err(error) => error.is_too_complex(),
+        };
+        (result, is_final)
+    }
+
+    /// Reads one statement as release 7e9e899 did. Returns `first`, which is PostgreSQL's reading, if that fails too.
+    fn as_release(&mut self, text: &str, start: usize, first: Result<T>) -> Result<T> {
+        let mut read = |text: &str, shifts: &[(usize, usize)]| {
+            let tree = reserved::parse(text, self.origin, self.dialect, &mut self.budget)?;
+            (self.lower)(tree.moved(start, shifts).root()).ok()
+        };
+        let translated = translate(text, self.dialect).and_then(|new| read(&new.text, &new.shifts));
+        match translated.filter(self.is_supported) {
+            Some(value) => Ok(value),
+            None => first.or_else(|error| read(text, &[]).ok_or(error)),
+        }
+    }
+}
+
+/// Reads one query or expression, whose first `origin` bytes are not the client's.
+pub(crate) fn single<T>(text: &str, origin: usize, dialect: Dialect, lower: Lower<'_, T>) -> Result<T> {
+    let mut reader = Reader { origin, dialect, lower, is_supported: |_| true, budget: REPARSED_BYTES_MAX };
+    match reader.as_postgres(text, 0) {
+        (result, true) => result,
+        (first, false) => reader.as_release(text, 0, first),
+    }
+}
+
+/// Reads a client's statements. Only those that PostgreSQL's reading refuses are translated.
+pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
+    let is_supported = |script: &Script| {
+        !script.statements.iter().any(|(statement, _)| matches!(statement, Statement::Unsupported(_)))
+    };
+    let mut reader =
+        Reader { origin: 0, dialect: Dialect::Postgres, lower, is_supported, budget: REPARSED_BYTES_MAX };
+    let whole = match reader.as_postgres(text, 0) {
+        (result, true) => return result,
+        (whole, false) => whole,
+    };
+
+    let ranges = statement_ranges(text);
+    let (mut all, mut has_legacy) = (Script { statements: Vec::new(), long_names: Vec::new() }, false);
+    for range in &ranges {
+        let (statement, start) = (&text[range.clone()], range.start);
+        let (first, is_final) = match &whole {
+            Err(error) if ranges.len() == 1 => (Err(error.clone()), false),
+            _ => reader.as_postgres(statement, start),
+        };
+        let was_refused = first.is_err();
+        let script = match if is_final { first } else { reader.as_release(statement, start, first) } {
+            Ok(script) => script,
+            // The first error of the whole text is in a statement that has been accepted.
+            Err(_) if has_legacy => {
+                let error = reader.as_postgres(statement, 0).0.err();
+                let moved =
+                    |error: ParseError| ParseError { offset: error.offset.map(|at| at + start), ..error };
+                return error.map_or(whole, |error| Err(moved(error)));
+            }
+            Err(_) => return whole,
+        };
+        has_legacy |= was_refused;
+        all.statements.extend(script.statements.into_iter().map(|(statement, _)| (statement, range.clone())));
+        all.long_names.extend(script.long_names);
+    }
+    // An unterminated comment is part of no statement.
+    let rest = ranges.last().map_or(0, |last| last.end);
+    if repair::parse(&text[rest..], 0).is_ok() { Ok(all) } else { whole }
+}
+
+/// Returns the bytes of each statement, with its semicolon.
+fn statement_ranges(text: &str) -> Vec<Range<usize>> {
+    let (mut ranges, mut current) = (Vec::new(), None::<Range<usize>>);
+    // A routine's `BEGIN ATOMIC` body has semicolons, and ends like `CASE`.
+    let (mut brackets, mut blocks, mut follows_begin) = (0_usize, 0_usize, false);
+    for token in significant(text) {
+        match token.text {
+            "(" => brackets += 1,
+            ")" => brackets = brackets.saturating_sub(1),
+            ";" if brackets + blocks == 0 => {
+                ranges.extend(current.take().map(|range| range.start..token.range().end));
+                continue;
+            }
+            _ if follows_begin && token.is_any(&["atomic"]) || blocks > 0 && token.is_any(&["case"]) => {
+                blocks += 1
+            }
+            _ if token.is_any(&["end"]) => blocks = blocks.saturating_sub(1),
+            _ => {}
+        }
+        follows_begin = token.is_any(&["begin"]);
+        current.get_or_insert(token.range()).end = token.range().end;
+    }
+    ranges.extend(current);
+    ranges
+}
+
+/// Whether a tree may have one of the few forms that parse with another meaning: an interval's unit as an alias, two operators as one that
+/// does not exist, or a stored alias as a column definition list.
+fn may_be_misread(root: Node<'_>, dialect: Dialect) -> bool {
+    let (mut keyword, mut value) = (root, root);
+    root.descendants().any(|node| match node.kind() {
+        CUSTOM_OP => {
+            node.text().split_at_checked(1).is_some_and(|(a, b)| expressions::are_two_operators(a, b))
+        }
+        COLUMN_DEF_LIST => dialect == Dialect::Stored,
+        _ if node.is_token() => {
+            let is_unit = keyword.kind() == INTERVAL_KW && expressions::is_interval_unit(node.text());
+            (keyword, value) = (value, node);
+            is_unit
+        }
+        _ => false,
+    })
+}
+
+/// Returns a statement in PostgreSQL's syntax, or None if there is nothing to translate.
+fn translate(text: &str, dialect: Dialect) -> Option<Translation> {
+    let mut editor = Editor::new(text, dialect);
+    editor.translate_expressions();
+    editor.translate_queries();
+    editor.translate_command();
+    editor.finish()
+}
