@@ -7,6 +7,7 @@
 //! | `query.rs`, `select.rs`, `sets.rs`, `cte.rs`, `from.rs`, `relation.rs`, `group.rs` | queries |
 //! | `time_series.rs`, `gapfill.rs`, `continuous.rs` | time buckets, gap filling and continuous aggregates |
 //! | `change/` | statements that change rows |
+//! | `hints.rs` | the types of parameters, from their values |
 //! | `records.rs` | row types |
 //! | `routines/` | calls and bodies of user-defined functions |
 //! | `scope.rs` | what names stand for |
@@ -31,6 +32,7 @@ mod from;
 mod gapfill;
 pub mod graph;
 mod group;
+pub mod hints;
 mod json;
 mod limit;
 mod literals;
