@@ -2,6 +2,7 @@
 
 mod dumps;
 mod generated;
+mod handlers;
 mod harness;
 mod layers;
 mod memory;

@@ -14,14 +14,13 @@ const ASSERT_FAILURE: &str = "P0004";
 const WITHOUT_ACTIVE_HANDLER: &str = "0Z002";
 
 /// After these the statement must end, or the transaction may be lost. No handler catches them, unless they come from `RAISE`.
-const FATAL: [&str; 7] = [
+const FATAL: [&str; 6] = [
     state::QUERY_CANCELED,
     state::SERIALIZATION_FAILURE,
     state::STATEMENT_COMPLETION_UNKNOWN,
     state::CANNOT_CONNECT_NOW,
     state::ADMIN_SHUTDOWN,
     state::INVALID_AUTHORIZATION,
-    state::INTERNAL_ERROR,
 ];
 
 /// None is `OTHERS`. A code that ends in three zeros matches its whole class.
