@@ -96,7 +96,7 @@ impl SqlService for NoSql {
         Bytes::new()
     }
 
-    fn has_row_security(&self, _keyspace: &str, _rules: &Rules) -> bool {
+    fn has_hidden_values(&self, _keyspace: &str, _rules: &Rules) -> bool {
         true
     }
 

@@ -39,6 +39,9 @@ pub trait CatalogSnapshot: Any + Send + Sync {
         user: Option<UserId>,
     ) -> Result<Box<dyn TableRows>, Error>;
 
+    /// The users whose `NOLOGIN` or `VALID UNTIL` is only in the catalog, because it was set below cluster version 8.
+    fn logins_restricted_only_in_sql(&self, rules: &Rules) -> Vec<String>;
+
     /// The keys of the counters that make nodes discard their cached values of each sequence.
     fn sequence_generations(&self) -> Vec<Bytes>;
 

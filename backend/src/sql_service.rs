@@ -39,8 +39,8 @@ pub trait SqlService: Send + Sync {
     /// This node's statements, encoded for another node's index advisor.
     fn workload(&self, is_under_pressure: bool) -> Bytes;
 
-    /// Whether a keyspace holds values of a table with row-level security.
-    fn has_row_security(&self, keyspace: &str, rules: &Rules) -> bool;
+    /// Whether a keyspace holds values that SQL hides: those of a table with row-level security, or of a dropped column.
+    fn has_hidden_values(&self, keyspace: &str, rules: &Rules) -> bool;
 
     /// Parses the object records among the keys and values of the catalog's keyspace.
     fn parse_catalog<'a>(

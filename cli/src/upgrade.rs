@@ -47,6 +47,7 @@ pub(crate) async fn run(
         ))?;
         status = request(UpgradeRequest::Finalize, global, client).await?;
     }
+    status.warnings.iter().for_each(|warning| eprintln!("trandb: warning: {warning}"));
     Ok(print(&status, global.output, out)?)
 }
 

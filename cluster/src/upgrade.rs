@@ -45,6 +45,9 @@ pub struct UpgradeStatus {
     pub blockers: Vec<String>,
     /// All members.
     pub nodes: Vec<NodeVersion>,
+    /// The steps that a finalized upgrade leaves to the operator.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A member's part in an upgrade.
@@ -74,7 +77,7 @@ impl UpgradeStatus {
             true => None,
         };
         let blockers = if finalized { Vec::new() } else { nodes.iter().filter_map(blocker).collect() };
-        Self { version: state.version().number(), target, finalized, blockers, nodes }
+        Self { version: state.version().number(), target, finalized, blockers, nodes, warnings: Vec::new() }
     }
 }
 

@@ -4,3 +4,4 @@ mod authentication;
 pub(crate) mod privileges;
 mod tls;
 mod users;
+mod uuids;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 use trandb_backend::Place;
 use trandb_cluster::access::{
-    AccessCommand, AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Hidden, Need, Proof,
-    Right, Rules, SignedIn, TokenView, UserId, UserView, is_sql_keyspace,
+    AccessCommand, AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Hidden, Login, Need,
+    Proof, Right, Rules, SignedIn, TokenView, UserId, UserView, is_sql_keyspace,
 };
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings, SQL_CATALOG, SQL_PREFIX};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
@@ -59,11 +59,22 @@ impl Database {
                 }
             }
         };
+        let result = result.and_then(|signed| signed.map(|signed| self.allow_login(signed)).transpose());
         if result.is_err() {
             metrics::counter!("trandb_sign_ins_refused_total").increment(1);
             can_tell?;
         }
         result
+    }
+
+    /// Applies `NOLOGIN` and `VALID UNTIL` to a user whose credentials are right. SQL reports `NOLOGIN` itself, when the session starts.
+    pub(super) fn allow_login(&self, signed: SignedIn) -> Result<SignedIn, Error> {
+        let login = self.rules().login(signed.user);
+        login.check_valid(self.context.clock.now_ms())?;
+        if !self.is_sql {
+            login.check_enabled()?;
+        }
+        Ok(signed)
     }
 
     async fn check_token(&self, rules: &Rules, token: String) -> Result<SignedIn, Error> {
@@ -118,8 +129,12 @@ impl Database {
     }
 
     /// The user of a request; none if his password, token or certificate is not good any more.
+    ///
+    /// As in PostgreSQL, `NOLOGIN` and `VALID UNTIL` do not end a SQL session. Every other request counts as a sign-in.
     pub(super) fn user(&self, rules: &Rules, context: &RequestContext) -> Option<UserId> {
-        rules.user(context.user?, self.context.clock.now_ms())
+        let (signed, now_ms) = (context.user?, self.context.clock.now_ms());
+        let may_sign_in = |login: Login| login.check_enabled().and(login.check_valid(now_ms)).is_ok();
+        rules.user(signed, now_ms).filter(|user| self.is_sql || may_sign_in(rules.login(*user)))
     }
 
     /// Takes a place among a user's connections.
@@ -271,14 +286,16 @@ impl Database {
         self.protect_rows(rules, user, keyspace)
     }
 
-    /// Key-value requests know no policies, so only a superuser reads a table with row-level security in this way.
+    /// Key-value requests know no policies, so only a superuser reads a table with row-level security or dropped columns in this way.
     fn protect_rows(&self, rules: &Rules, user: Option<UserId>, keyspace: KeyspaceId) -> Result<(), Error> {
         let is_raw_sql = !self.is_sql && rules.protect_sql(keyspace).is_err();
         if is_raw_sql
             && rules.check(user, &Need::Administrator).is_err()
-            && self.context.sql.has_row_security(&self.keyspace_name(keyspace), rules)
+            && self.context.sql.has_hidden_values(&self.keyspace_name(keyspace), rules)
         {
-            return Err(Error::denied("permission denied: the keyspace holds data with row-level security"));
+            return Err(Error::denied(
+                "permission denied: the keyspace holds data with row-level security or dropped columns",
+            ));
         }
         Ok(())
     }
@@ -390,6 +407,16 @@ impl Database {
             }
             AccessRequest::PutRole { name, grants, was } => AccessCommand::PutRole { name, grants, was },
             AccessRequest::DropRole { name } => AccessCommand::DropRole { name },
+            AccessRequest::SetLogin { name, login }
+                if self.is_sql && self.context.cluster_version() >= ClusterVersion::V8 =>
+            {
+                AccessCommand::SetLogin { name, login }
+            }
+            AccessRequest::SetLogin { .. } => {
+                return Err(Error::invalid(
+                    "only ALTER ROLE sets NOLOGIN and VALID UNTIL, from cluster version 8 on",
+                ));
+            }
             AccessRequest::DropToken { id } => AccessCommand::DropToken { id },
             AccessRequest::MakeToken { user, lasts_ms } => {
                 let (token, now_ms) = (Token::random(&self.context.random), self.context.clock.now_ms());

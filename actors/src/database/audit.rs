@@ -104,6 +104,10 @@ pub(super) fn describe_access(request: &AccessRequest) -> String {
             };
             format!("put user {name}{password}{roles}{external}{limits}")
         }
+        AccessRequest::SetLogin { name, login } => {
+            let until = numbers([("valid_until_ms", login.valid_until_ms)]);
+            format!("put user {name} login={}{until}", !login.is_disabled)
+        }
         AccessRequest::DropUser { name } => format!("drop user {name}"),
         AccessRequest::PutRole { name, grants, .. } => {
             let grant = |Grant { rights, keyspace, prefix }: &Grant| {

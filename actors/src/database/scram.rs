@@ -49,7 +49,8 @@ impl Database {
             && let Some(password) = &user.password
             && let Some(server_final) = proof.check(password)
         {
-            return Ok((SignedIn { user: user.id, proof: Proof::Password(password.mark()) }, server_final));
+            let signed = SignedIn { user: user.id, proof: Proof::Password(password.mark()) };
+            return Ok((self.allow_login(signed)?, server_final));
         }
         // The node may not know the newest password yet.
         self.context.check_caught_up()?;

@@ -71,7 +71,7 @@ impl Database {
         Ok(versions.first().map(|version| version.timestamp))
     }
 
-    async fn catalog_at(
+    pub(super) async fn catalog_at(
         &self,
         at: Timestamp,
         context: &RequestContext,

@@ -6,6 +6,7 @@
 use super::{Database, RequestContext};
 use crate::mailboxes::{ControlCall, ControlMessage};
 use futures_util::future::try_join_all;
+use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::system::{SystemApplied, SystemCommand};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
@@ -15,6 +16,9 @@ use trandb_cluster::{Error, NodeId};
 /// The size of a call, for the budget of calls to a peer.
 const CALL_BYTES: usize = 64;
 
+/// How long a status waits for the catalog. After that it has no warnings.
+const WARNING_WAIT: Duration = Duration::from_secs(1);
+
 impl Database {
     /// Runs the request and returns the status after it.
     ///
@@ -22,6 +26,40 @@ impl Database {
     /// Finalizing returns `condition_failed` if a member is down or runs an earlier release, and `unavailable` or `unknown` if a
     /// node does not answer. It can then be repeated.
     pub async fn upgrade(
+        &self,
+        request: UpgradeRequest,
+        context: &RequestContext,
+    ) -> Result<UpgradeStatus, Error> {
+        let mut status = self.upgrade_step(request, context).await?;
+
+        // The status must be available without a majority too.
+        let patience = WARNING_WAIT.min(context.deadline.saturating_duration_since(Instant::now()) / 2);
+        let warning = tokio::time::timeout(patience, self.login_warning(context)).await;
+        status.warnings.extend(warning.ok().and_then(Result::ok).flatten());
+        Ok(status)
+    }
+
+    /// A warning that names the users whose `NOLOGIN` or `VALID UNTIL` restricts only SQL, if there are any.
+    pub(crate) async fn login_warning(&self, context: &RequestContext) -> Result<Option<String>, Error> {
+        let rules = self.rules();
+        if self.context.cluster_version() < ClusterVersion::V8
+            || rules.are_open()
+            || !rules.has_sql_keyspaces()
+        {
+            return Ok(None);
+        }
+
+        let catalog = self.catalog_at(self.timestamp(context).await?, context).await?;
+        let users = catalog.logins_restricted_only_in_sql(&rules).join(", ");
+        Ok((!users.is_empty()).then(|| {
+            format!(
+                "NOLOGIN or VALID UNTIL was set before the upgrade, and does not restrict the key-value protocols, for: {users}. \
+                 Set it again with ALTER ROLE"
+            )
+        }))
+    }
+
+    async fn upgrade_step(
         &self,
         request: UpgradeRequest,
         context: &RequestContext,

@@ -21,6 +21,7 @@ pub(super) async fn watch(context: Arc<NodeContext>, machine: Arc<SystemMachine>
     super::upgrade::finalize_if_alone(&context).await;
     super::first_admin::create(&context).await;
     context.caught_up.set(()).expect("only this task sets it");
+    super::upgrade::warn_about_logins(&context).await;
 }
 
 /// Keeps the listeners closed for a moment, so that the first clients of a healthy cluster are not refused.

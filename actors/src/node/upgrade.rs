@@ -1,8 +1,11 @@
 //! The steps of an upgrade that a node takes without an operator.
 
 use crate::context::{NodeContext, propose};
+use crate::database::Database;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
+use trandb_backend::RequestContext;
 use trandb_cluster::system::SystemCommand;
 use trandb_cluster::version::ClusterVersion;
 
@@ -27,6 +30,19 @@ pub(super) async fn finalize_if_alone(context: &NodeContext) {
         match tokio::time::timeout(DEADLINE, propose(context, SystemCommand::Finalize { version })).await {
             Ok(Ok(_)) => tracing::info!(%version, "the upgrade is finalized, since this is the only node"),
             Ok(Err(_)) | Err(_) => tokio::time::sleep(RETRY).await,
+        }
+    }
+}
+
+/// Logs the users whose `NOLOGIN` or `VALID UNTIL` predates cluster version 8, once the cluster has that version.
+pub(super) async fn warn_about_logins(context: &Arc<NodeContext>) {
+    let mut system = context.system.subscribe();
+    while system.wait_for(|state| state.version() >= ClusterVersion::V8).await.is_ok() {
+        let request = RequestContext::until(Instant::now() + DEADLINE);
+        match Database::new(context.clone()).login_warning(&request).await {
+            Ok(Some(warning)) => return tracing::warn!("{warning}"),
+            Ok(None) => return,
+            Err(_) => tokio::time::sleep(DEADLINE).await,
         }
     }
 }

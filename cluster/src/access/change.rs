@@ -1,6 +1,6 @@
 //! Changes of users, roles and tokens, as the system group applies them.
 
-use super::{Access, AclChange, Grant, Password, READY, User, UserId, UserLimits, UserToken};
+use super::{Access, AclChange, Grant, Login, Password, READY, User, UserId, UserLimits, UserToken};
 use crate::keyspace::check_name;
 use crate::limits::KEY_BYTES_MAX;
 use crate::system::TokenDigest;
@@ -87,6 +87,13 @@ pub enum AccessCommand {
         /// The user's password.
         password: Password,
     },
+    /// Sets whether a user may sign in. Needs cluster version 8.
+    SetLogin {
+        /// The user's name.
+        name: String,
+        /// Its restrictions.
+        login: Login,
+    },
 }
 
 impl AccessCommand {
@@ -121,6 +128,9 @@ impl Access {
                 return self.apply(index, AccessCommand::put_admin(name, password));
             }
             AccessCommand::CreateFirstAdmin { .. } => return Err("the cluster has users already".to_owned()),
+            AccessCommand::SetLogin { name, login } => {
+                next.users.get_mut(&name).ok_or_else(|| format!("there is no user {name}"))?.login = login;
+            }
             AccessCommand::DropUser { name } => {
                 let user = next.users.remove(&name).ok_or_else(|| format!("there is no user {name}"))?;
                 next.tokens.retain(|_, token| token.user != user.id);
@@ -152,8 +162,9 @@ impl Access {
         }
         // Else nobody could change anything any more, or all could again.
         let can_sign_in = |user: &&User| {
-            user.password.is_some()
-                || next.tokens.values().any(|token| token.user == user.id && token.ends_ms.is_none())
+            let has_token =
+                || next.tokens.values().any(|token| token.user == user.id && token.ends_ms.is_none());
+            user.login.is_unrestricted() && (user.password.is_some() || has_token())
         };
         let had_users = !self.users.is_empty();
         if (had_users || !next.users.is_empty())
@@ -190,6 +201,7 @@ impl Access {
             roles: BTreeSet::new(),
             external: false,
             limits: UserLimits::default(),
+            login: Login::default(),
         });
         user.password = password.or(user.password.take());
         user.roles = roles.unwrap_or_else(|| std::mem::take(&mut user.roles));

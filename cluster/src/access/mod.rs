@@ -12,6 +12,7 @@
 
 mod acl;
 mod change;
+mod login;
 mod merge;
 mod meter;
 mod request;
@@ -19,6 +20,7 @@ mod rules;
 
 pub use acl::{ACL_ENTRIES_MAX, Acl, AclChange, Acls, Grantee};
 pub use change::{AccessCommand, GRANTS_MAX, ROLES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX, USERS_MAX};
+pub use login::Login;
 pub use meter::{Meter, Rate};
 pub use request::{AccessRequest, AccessResponse, AccessView, Credentials, Hidden, TokenView, UserView};
 pub use rules::{KeyspaceRules, Need, READ_ONLY, Rules, is_sql_keyspace};
@@ -149,6 +151,9 @@ pub struct User {
     /// How much it may ask for.
     #[serde(default, skip_serializing_if = "UserLimits::are_none")]
     pub limits: UserLimits,
+    /// Whether it may sign in. Never restricted below cluster version 8.
+    #[serde(default, skip_serializing_if = "Login::is_unrestricted")]
+    pub login: Login,
 }
 
 /// How much a user may ask of one node; none: as much as that can do.

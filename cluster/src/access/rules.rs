@@ -1,6 +1,6 @@
 //! What every user may do, as requests are held against it: made anew with each map.
 
-use super::{Access, Proof, Rate, Right, SignedIn, UserId, UserLimits};
+use super::{Access, Login, Proof, Rate, Right, SignedIn, UserId, UserLimits};
 use crate::change::Change;
 use crate::command::Write;
 use crate::error::Error;
@@ -75,6 +75,7 @@ struct Known {
     password: Option<[u8; 8]>,
     external: bool,
     limits: UserLimits,
+    login: Login,
 }
 
 /// What is asked of all requests for a keyspace.
@@ -134,6 +135,7 @@ impl Rules {
                 password: user.password.as_ref().map(super::Password::mark),
                 external: user.external,
                 limits: user.limits,
+                login: user.login,
             };
             (user.id, known)
         });
@@ -234,6 +236,11 @@ impl Rules {
             Proof::External { ends_ms } => user.external && lasts(ends_ms),
         };
         is_good.then_some(signed.user)
+    }
+
+    /// The restrictions on signing in as a user.
+    pub fn login(&self, user: UserId) -> Login {
+        self.users.get(&user).map(|user| user.login).unwrap_or_default()
     }
 
     /// A user's name and limits.
@@ -343,6 +350,7 @@ mod tests {
                 roles: [role.to_owned()].into(),
                 external: role == "reader",
                 limits: UserLimits::default(),
+                login: Login::default(),
             };
             (role.to_owned(), user)
         };
@@ -403,6 +411,7 @@ mod tests {
             roles: BTreeSet::new(),
             external: false,
             limits: UserLimits::default(),
+            login: Login::default(),
         };
         let access = Access { users: [("ada".to_owned(), user)].into(), ..Access::default() };
         let rules = Rules::new(&access, &keyspaces, &BTreeMap::new());
@@ -438,6 +447,7 @@ mod tests {
             roles: ["admin".to_owned()].into(),
             external: true,
             limits: UserLimits::default(),
+            login: Login::default(),
         };
         let mut access = Access::default();
         access.tokens.insert(5, crate::access::UserToken { digest: token, user: one, ends_ms: Some(10) });

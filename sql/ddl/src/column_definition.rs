@@ -58,7 +58,7 @@ impl Schema<'_> {
 
     /// Returns the collation to store. Earlier releases accept the clause for any type, and cannot store it.
     pub(super) fn collation(&self, written: Option<&QualifiedName>, ty: Type) -> Result<Option<String>> {
-        written.map(check_collation).transpose()?;
+        written.map(|name| self.catalog.object_name(name).and_then(|_| check_collation(name))).transpose()?;
         let ty = ty.element().unwrap_or(ty);
         if !ty.is_text() && ty != Type::Citext {
             return Ok(None);

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::extensions::Installed;
 use trandb_sql_catalog::catalog::{Object, ObjectId, Role};
 use trandb_sql_expr::functions::definitions::Constraint;
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CommentObject, Ident, ObjectKind, QualifiedName};
 
@@ -98,7 +97,7 @@ impl Schema<'_> {
     }
 
     fn commented_target(&self, name: &QualifiedName) -> Result<Target> {
-        let name = object_name(name)?;
+        let name = self.catalog.object_name(name)?;
         self.find_target(&name)?
             .ok_or_else(|| self.schema_error(&name).unwrap_or_else(|| missing_relation(&name)))
     }
@@ -120,7 +119,7 @@ impl Schema<'_> {
         };
         // `TABLE` may also name a materialized view.
         if kind != ObjectKind::Table || !matches!(target, Target::Relation(Object::Table(_))) {
-            target.require(kind, &object_name(name)?)?;
+            target.require(kind, &self.catalog.object_name(name)?)?;
         }
         Ok(match target {
             Target::Relation(object) => (object.id(), 0),

@@ -5,7 +5,6 @@ use super::errors::missing_schema;
 use super::names::Target;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Object, ObjectId, PUBLIC, Schema as Named, Table};
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, DropObjects, ObjectKind};
 
@@ -44,7 +43,7 @@ impl Schema<'_> {
         name: &ast::QualifiedName,
         if_exists: bool,
     ) -> Result<Option<Target>> {
-        let name = object_name(name)?;
+        let name = self.catalog.object_name(name)?;
         let Some(target) = self.find_target(&name)? else {
             let state =
                 if kind == ObjectKind::Index { state::UNDEFINED_OBJECT } else { state::UNDEFINED_TABLE };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::routines::Language;
 use trandb_sql_catalog::catalog::{Name, Object, Routine, TEMPORARY, Volatility};
 use trandb_sql_expr::functions::routines::identity;
-use trandb_sql_planner::bind::{Binder, object_name};
+use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     AlterFunction, CreateFunction, FunctionBody, FunctionOptions, RoutineKind, SetValue, SettingChange,
@@ -111,7 +111,7 @@ impl Schema<'_> {
                 "CREATE FUNCTION before the upgrade to cluster version 2 is finalized",
             ));
         }
-        let (schema, name) = match object_name(&create.name)? {
+        let (schema, name) = match self.catalog.object_name(&create.name)? {
             Name { schema: Some(schema), name } if self.catalog.schema(&schema) == Some(TEMPORARY) => {
                 (TEMPORARY, name)
             }

@@ -5,7 +5,6 @@ use super::errors::{duplicate_constraint, fail, mismatch, missing_relation, wron
 use super::table::plain_column;
 use trandb_sql_catalog::catalog::{Check, Column, Object, ObjectId, Relation, Table};
 use trandb_sql_catalog::store::Placement;
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{AlterTableAction, Like, LikeOption, QualifiedName, SequenceOption};
 use trandb_sql_types::types::{Modifier, Type};
@@ -28,7 +27,7 @@ fn copy_comment(like: &Like, (source, old): (&Table, u32), (table, new): (&mut T
 impl Schema<'_> {
     /// Returns the table that `LIKE` names. For a view or a composite type, it has only columns.
     pub(super) fn like_source(&self, like: &Like) -> Result<Table> {
-        let name = object_name(&like.table)?;
+        let name = self.catalog.object_name(&like.table)?;
         let columns = match self.catalog.find_relation(&name, &self.environment.path)? {
             Some(Relation::Table(table)) => return Ok(Table::clone(&table)),
             Some(Relation::Sequence(_)) => {
@@ -112,7 +111,7 @@ impl Schema<'_> {
 
     /// Returns the OID and the attributes of a type from `CREATE TYPE … AS (…)`.
     fn type_columns(&self, name: &QualifiedName) -> Result<(ObjectId, Vec<Column>)> {
-        let name = object_name(name)?;
+        let name = self.catalog.object_name(name)?;
         let Some(ty) = self.catalog.type_named(&name, &self.environment.path) else {
             return fail(state::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"));
         };

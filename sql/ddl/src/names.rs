@@ -6,7 +6,6 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{
     Index, Name, Object, ObjectId, Relation, Schema as Named, TEMPORARY, Table,
 };
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ident, ObjectKind, QualifiedName};
 
@@ -77,7 +76,7 @@ impl Schema<'_> {
         name: &QualifiedName,
         if_exists: bool,
     ) -> Result<Option<Target>> {
-        let name = object_name(name)?;
+        let name = self.catalog.object_name(name)?;
         let Some(target) = self.find_target(&name)? else {
             return self
                 .skip_if(if_exists, self.schema_error(&name).unwrap_or_else(|| missing_relation(&name)))
@@ -91,7 +90,7 @@ impl Schema<'_> {
 
     /// Returns a copy of a table that is no materialized view.
     pub(super) fn plain_table(&self, name: &QualifiedName) -> Result<Table> {
-        let name = object_name(name)?;
+        let name = self.catalog.object_name(name)?;
         match self.find_target(&name)? {
             Some(Target::Relation(Object::Table(table))) if table.holds.is_none() => Ok(Table::clone(&table)),
             Some(_) => wrong_object(format!("\"{name}\" is not a table")),

@@ -4,7 +4,6 @@ use super::Schema;
 use super::errors::{fail, missing_relation};
 use trandb_sql_catalog::catalog::{Column, Index, ObjectId, Table};
 use trandb_sql_catalog::store::{Placement, Reading};
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QualifiedName};
 use trandb_sql_types::parse::stored_expression;
@@ -163,7 +162,7 @@ impl Schema<'_> {
 
     /// `ALTER INDEX … ATTACH PARTITION`.
     pub(super) fn attach_index(&mut self, parent: &Table, index: &Index, name: &QualifiedName) -> Result<()> {
-        let name = object_name(name)?;
+        let name = self.catalog.object_name(name)?;
         let (child, own) = self.index_named(&name).map_err(|_| missing_relation(&name))?;
         let message = format!("cannot attach index \"{name}\" as a partition of index \"{}\"", index.name);
         if own.parent == Some(index.id) {

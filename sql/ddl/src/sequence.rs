@@ -4,7 +4,6 @@ use super::Schema;
 use super::names::Target;
 use trandb_sql_catalog::catalog::{Column, Object, ObjectId, Relation, Sequence, Table};
 use trandb_sql_exec::sequences::key_of;
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, ObjectKind, SequenceOption};
 use trandb_sql_types::types::Type;
@@ -20,7 +19,7 @@ impl Schema<'_> {
         (is_temporary, is_unlogged): (bool, bool),
         options: &[SequenceOption],
     ) -> Result<()> {
-        let (schema, name) = self.place(&object_name(name)?, is_temporary)?;
+        let (schema, name) = self.place(&self.catalog.object_name(name)?, is_temporary)?;
         if self.catalog.is_taken(schema, &name) {
             return self.skip_if(if_not_exists, self.already_there(&name));
         }
@@ -175,7 +174,7 @@ impl Schema<'_> {
             return Err(SqlError::new(state::SYNTAX_ERROR, "invalid OWNED BY option")
                 .hint("Specify OWNED BY table.column or OWNED BY NONE."));
         };
-        let name = object_name(&table)?;
+        let name = self.catalog.object_name(&table)?;
         let Relation::Table(table) = self.catalog.relation(&name, &self.environment.path)? else {
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table")));
         };

@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{AtCommit, Column, Index, IndexColumn, ObjectId, TEMPORARY, Table};
 use trandb_sql_catalog::store::Placement;
 use trandb_sql_expr::plan::Kind;
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     self, ColumnDef, ColumnValue, Constraint, ConstraintKind, LikeOption, OnCommit,
@@ -111,7 +110,7 @@ impl Schema<'_> {
 
     /// Returns a table without columns. None if `IF NOT EXISTS` skips it.
     pub(super) async fn new_table(&mut self, create: &ast::CreateTable) -> Result<Option<Table>> {
-        let (schema, name) = self.place(&object_name(&create.name)?, create.is_temporary)?;
+        let (schema, name) = self.place(&self.catalog.object_name(&create.name)?, create.is_temporary)?;
         if create.on_commit.is_some() && schema != TEMPORARY {
             return invalid_table("ON COMMIT can only be used on temporary tables");
         }

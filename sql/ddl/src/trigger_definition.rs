@@ -4,7 +4,7 @@ use super::Schema;
 use trandb_sql_catalog::catalog::{
     BuiltInTrigger, Deferral, ObjectId, Table, Trigger, TriggerEvent, TriggerMode, TriggerTiming,
 };
-use trandb_sql_planner::bind::{Binder, object_name};
+use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTrigger, QualifiedName};
 
@@ -167,7 +167,7 @@ impl Schema<'_> {
         let referenced = create
             .referenced
             .as_ref()
-            .map(|name| self.catalog.relation(&object_name(name)?, &self.environment.path));
+            .map(|name| self.catalog.relation(&self.catalog.object_name(name)?, &self.environment.path));
         let mut trigger = Trigger {
             id: 0,
             name: create.name.name.clone(),
@@ -247,7 +247,7 @@ impl Schema<'_> {
     }
 
     fn trigger_function(&self, written: &QualifiedName) -> Result<ObjectId> {
-        let name = object_name(written)?;
+        let name = self.catalog.object_name(written)?;
         let may_be_built_in = name.schema.as_ref().is_none_or(|schema| schema == "pg_catalog");
         if let Some(function) =
             BuiltInTrigger::ALL.iter().find(|function| may_be_built_in && function.name == name.name)

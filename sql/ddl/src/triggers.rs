@@ -3,7 +3,7 @@
 use super::Schema;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, ObjectId, Relation, Table, Trigger, TriggerMode};
-use trandb_sql_planner::bind::{object_name, view_as_table};
+use trandb_sql_planner::bind::view_as_table;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CreateTrigger, Ident, QualifiedName, TriggerSelector, TriggerState};
 
@@ -33,7 +33,7 @@ fn clone_for(partition: &Table, trigger: &Trigger, parent: &Table) -> Trigger {
 impl Schema<'_> {
     /// Returns a table, or a view as a table.
     fn trigger_relation(&self, name: &QualifiedName) -> Result<Table> {
-        match self.catalog.relation(&object_name(name)?, &self.environment.path)? {
+        match self.catalog.relation(&self.catalog.object_name(name)?, &self.environment.path)? {
             Relation::Table(table) if table.holds.is_none() => Ok((*table).clone()),
             Relation::View(view) => Ok(view_as_table(&view, &self.catalog)),
             Relation::System(table) => Err(SqlError::new(

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{MaterializedView, Object, Relation, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast;
 
@@ -17,7 +16,7 @@ pub fn truncated_tables(
 ) -> Result<Vec<(Arc<Table>, bool)>> {
     let (catalog, mut tables, mut seen) = (&environment.catalog, Vec::new(), BTreeSet::new());
     for (position, name) in truncate.tables.iter().enumerate() {
-        let (name, only) = (object_name(name)?, truncate.only.get(position) == Some(&true));
+        let (name, only) = (catalog.object_name(name)?, truncate.only.get(position) == Some(&true));
         let family = match catalog.relation(&name, &environment.path)? {
             Relation::Table(table) if only && table.is_partitioned() => {
                 return wrong_object("cannot truncate only a partitioned table");

@@ -4,9 +4,7 @@ use super::Schema;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{MaterializedView, Object, Relation, Schema as Named, Table, View};
 use trandb_sql_expr::functions::text::quote_name;
-use trandb_sql_planner::bind::{
-    Binder, check_updatable, kept_default, kept_query, object_name, settle, view_as_table,
-};
+use trandb_sql_planner::bind::{Binder, check_updatable, kept_default, kept_query, settle, view_as_table};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, AlterColumn, AlterTableAction, NamedOption};
 
@@ -43,7 +41,7 @@ impl Schema<'_> {
     /// # Errors
     /// Those of the query, and `42P07`.
     pub(crate) async fn create_view(&mut self, create: &ast::CreateView) -> Result<()> {
-        let name = object_name(&create.name)?;
+        let name = self.catalog.object_name(&create.name)?;
         let fields = {
             let binder = Binder::new(self.environment, Vec::new());
             let query = settle(binder.query(&create.query, None)?);
@@ -184,7 +182,7 @@ impl Schema<'_> {
     /// # Errors
     /// `0A000` for something else.
     pub(crate) async fn refresh(&mut self, name: &ast::QualifiedName) -> Result<MaterializedView> {
-        let found = self.catalog.relation(&object_name(name)?, &self.environment.path)?;
+        let found = self.catalog.relation(&self.catalog.object_name(name)?, &self.environment.path)?;
         let table = match found {
             Relation::Table(table) if table.continuous.is_some() => {
                 return Err(SqlError::unsupported("REFRESH MATERIALIZED VIEW of a continuous aggregate")
@@ -207,7 +205,9 @@ impl Schema<'_> {
     /// # Errors
     /// Those of the store.
     pub fn hold(&mut self, name: &ast::QualifiedName, held: MaterializedView) -> Result<()> {
-        if let Relation::Table(table) = self.catalog.relation(&object_name(name)?, &self.environment.path)? {
+        if let Relation::Table(table) =
+            self.catalog.relation(&self.catalog.object_name(name)?, &self.environment.path)?
+        {
             let table = Table { holds: Some(Box::new(held)), ..(*table).clone() };
             self.put(Object::Table(Arc::new(table)));
         }

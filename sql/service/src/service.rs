@@ -50,8 +50,8 @@ impl SqlService for Service {
         self.sessions.workload(is_under_pressure)
     }
 
-    fn has_row_security(&self, keyspace: &str, rules: &Rules) -> bool {
-        external::has_row_security(keyspace, rules)
+    fn has_hidden_values(&self, keyspace: &str, rules: &Rules) -> bool {
+        external::has_hidden_values(keyspace, rules)
     }
 
     fn parse_catalog<'a>(

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
 use trandb_sql_ddl::sample_table;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast;
 
@@ -20,7 +19,7 @@ impl Session {
         let catalog = &environment.catalog;
         let mut tables = if names.is_empty() { catalog.tables().collect() } else { Vec::new() };
         for name in names {
-            match catalog.table(catalog.relation(&object_name(name)?, &environment.path)?.id()) {
+            match catalog.table(catalog.relation(&catalog.object_name(name)?, &environment.path)?.id()) {
                 Some(table) if table.is_partitioned() => tables.extend(catalog.members(table.id)),
                 Some(table) => tables.push(table),
                 None => self

@@ -12,7 +12,8 @@ use trandb_sql_types::parse::ast::QualifiedName;
 
 /// Returns the OIDs of the constraints of a name, with their clones in partitions.
 fn constraints_named(name: &QualifiedName, catalog: &Catalog) -> Result<Vec<ObjectId>> {
-    let (schema, name) = (name.qualifier().map(|schema| catalog.schema(schema)), name.name());
+    let (schema, name) =
+        (catalog.object_name(name)?.schema.map(|schema| catalog.schema(&schema)), name.name());
     let (mut found, mut exists) = (Vec::new(), false);
     for table in catalog.tables().filter(|table| schema.is_none_or(|schema| schema == Some(table.schema))) {
         let Some((id, _, deferral, _)) = constraints(table).find(|(_, known, ..)| *known == name) else {

@@ -13,7 +13,7 @@ use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::variables::TransitionTables;
 use trandb_sql_expr::plan::{Change, ChangeKind};
-use trandb_sql_planner::bind::{Field, Query, object_name};
+use trandb_sql_planner::bind::{Field, Query};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Ddl, Ident, QualifiedName, Statement};
 use trandb_sql_types::types::Type;
@@ -24,7 +24,9 @@ const HANDED_ON_FROM: usize = 4 << 20;
 
 /// Fails unless a relation exists and has these columns.
 fn require_columns(name: &QualifiedName, columns: &[Ident], environment: &Environment) -> Result<()> {
-    let Relation::Table(table) = environment.catalog.relation(&object_name(name)?, &environment.path)? else {
+    let Relation::Table(table) =
+        environment.catalog.relation(&environment.catalog.object_name(name)?, &environment.path)?
+    else {
         return Ok(());
     };
     columns.iter().find(|column| table.column_named(&column.name).is_none()).map_or(Ok(()), |column| {

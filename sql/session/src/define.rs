@@ -18,7 +18,7 @@ use trandb_sql_ddl::{
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::dependencies::{later_built_in, version_7_function};
-use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies, object_name};
+use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
 
@@ -284,8 +284,8 @@ impl Session {
             Some(query) if is_new => answer = self.insert_query(query, &table).await?,
             Some(query) => {
                 let Environment { catalog, path, .. } = self.environment(self.open_catalog()?);
-                let outer =
-                    self.act_as_owner_of(catalog.relation(&object_name(&table)?, &path)?.id(), &catalog);
+                let outer = self
+                    .act_as_owner_of(catalog.relation(&catalog.object_name(&table)?, &path)?.id(), &catalog);
                 let filled = self.insert_query(query, &table).await;
                 self.acting = outer;
                 filled?;
@@ -381,7 +381,7 @@ impl Definition<'_> {
             _ => &[],
         };
         let find = |name| {
-            let name = object_name(name).ok()?;
+            let name = catalog.object_name(name).ok()?;
             catalog.schemas_of(&name, path).into_iter().find_map(|schema| catalog.named(schema, &name.name))
         };
         names.iter().filter_map(find).filter_map(|object| permanent(&object.id())).collect()

@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 use trandb_sql_catalog::catalog::{Catalog, ForeignKey, ObjectId, Relation, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Change, ChangeKind};
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{AlterTableAction, CopyKind, Ddl, ObjectKind, QualifiedName, Statement};
 use trandb_sql_types::value::Value;
@@ -67,7 +66,7 @@ pub(super) fn writes_to(change: &Change, table: &Table, catalog: &Catalog) -> bo
 /// The same for a `COPY`.
 pub(super) fn paused_copy(copy: &CopyKind, environment: &Environment) -> Option<ObjectId> {
     let CopyKind::FromStdin { table, .. } = copy else { return None };
-    let name = object_name(table).ok()?;
+    let name = environment.catalog.object_name(table).ok()?;
     match environment.catalog.relation(&name, &environment.path).ok()? {
         Relation::Table(table) if table.is_paused(environment.statement_time) => Some(table.id),
         _ => None,
@@ -114,7 +113,7 @@ impl Session {
         statement.as_ddl().map(|ddl| trandb_sql_ddl::access::authorize(ddl, &environment)).transpose()?;
         for name in rewritten(statement) {
             if let Ok(Relation::Table(table)) =
-                environment.catalog.relation(&object_name(name)?, &environment.path)
+                environment.catalog.relation(&environment.catalog.object_name(name)?, &environment.path)
                 && table.paused_until != until
             {
                 self.change_table(table.id, |table| table.paused_until = until).await?;

@@ -22,7 +22,7 @@ pub const OTHER_COLUMNS: &str = "cached plan must not change result type";
 
 /// The inputs that a cached plan depends on.
 pub(super) struct PlanKey {
-    stamp: (i64, u64),
+    stamp: (i64, u64, Option<i64>),
     path: Arc<[String]>,
     authority: Weak<Authority>,
     disabled_rules: RuleSet,
@@ -274,7 +274,10 @@ impl Session {
             let mut authority = self.authority();
             let mut found = self.plan_as(parsed, &catalog, &authority, params.clone());
             // As in PostgreSQL, privileges are needed to run a statement and not to prepare it. It is planned again then.
-            if found.as_ref().is_err_and(|error| error.state() == state::INSUFFICIENT_PRIVILEGE) {
+            // `USAGE` on a schema is the exception.
+            if found.as_ref().is_err_and(|error| {
+                error.state() == state::INSUFFICIENT_PRIVILEGE && error.fields().schema.is_none()
+            }) {
                 authority = Authority::internal();
                 found = self.plan_as(parsed, &catalog, &authority, params.clone());
             }

@@ -10,7 +10,7 @@ use super::define::Definition;
 use super::{Answer, Session, without_transaction};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{AccessData, Catalog, ObjectId};
+use trandb_sql_catalog::catalog::{AccessData, Catalog, Object, ObjectId};
 use trandb_sql_catalog::privileges::{Acl, AclChange, Grantee, Privileges, RoleChange, Roles};
 use trandb_sql_catalog::store::Signal;
 use trandb_sql_ddl::access::{Editor, needs_catalog, role_name};
@@ -55,6 +55,27 @@ fn row_security_markers(
         .filter(is_over)
         .map(|id| (*id, marker))
         .collect();
+    let has_changes = !grant.is_empty() || !revoke.is_empty();
+    has_changes.then(|| {
+        RoleChange::Acls(vec![AclChange { grantee: Grantee::Public, grant, revoke, converted: None }])
+    })
+}
+
+/// Closes the tables with dropped columns to key-value clients, since their rows keep the values. The markers of tables that an earlier
+/// commit has dropped are removed.
+fn dropped_column_markers([before, after]: [&Catalog; 2], cluster: &Roles) -> Option<RoleChange> {
+    let marker = Privileges::DROPPED_COLUMN_MARKER;
+    let is_marked = |id| cluster.has_marker(&Grantee::Public, id, marker);
+    let is_new = |object: &&Object| match object {
+        Object::Table(table) => table.has_dropped_values() && !object.is_temporary() && !is_marked(table.id),
+        _ => false,
+    };
+    let is_over =
+        |id: &&ObjectId| is_marked(**id) && before.table(**id).is_none() && after.table(**id).is_none();
+
+    let grant: Acl = after.records().filter(is_new).map(|table| (table.id(), marker)).collect();
+    let listed = cluster.acls.get(&Grantee::Public).into_iter().flat_map(Acl::keys);
+    let revoke: Acl = listed.filter(is_over).map(|id| (*id, marker)).collect();
     let has_changes = !grant.is_empty() || !revoke.is_empty();
     has_changes.then(|| {
         RoleChange::Acls(vec![AclChange { grantee: Grantee::Public, grant, revoke, converted: None }])
@@ -194,11 +215,12 @@ impl Session {
     /// Makes the transaction's changes to the cluster's users. The catalog's version is locked.
     pub(super) async fn apply_role_changes(&mut self) -> Result<()> {
         let (database, open) = (&self.shared.database, self.open.as_mut().ok_or_else(without_transaction)?);
-        if let Some(change) = row_security_markers(
-            [&open.written_by, &open.catalog],
-            &open.changed,
-            database.authority().roles(),
-        ) {
+        let (catalogs, authority) = ([&*open.written_by, &*open.catalog], database.authority());
+        let markers = [
+            row_security_markers(catalogs, &open.changed, authority.roles()),
+            database.has_version_8().then(|| dropped_column_markers(catalogs, authority.roles())).flatten(),
+        ];
+        for change in markers.into_iter().flatten() {
             database.change_role(change).await?;
         }
         for (record, change) in pending(&open.catalog) {

@@ -116,6 +116,12 @@ impl Default for CatalogCopy {
     }
 }
 
+impl trandb_sql_expr::functions::environment::Entropy for Shared {
+    fn entropy(&self) -> u64 {
+        self.database.random()
+    }
+}
+
 impl trandb_sql_expr::functions::environment::Clock for Shared {
     fn now(&self) -> i64 {
         self.database.now()

@@ -11,7 +11,7 @@ use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockTarget, LockTimeout};
 use trandb_sql_exec::kv::{Fault, KvTransaction};
 use trandb_sql_exec::locks::{excluded_by, table_keys};
 use trandb_sql_expr::plan::{Change, Expr, Plan};
-use trandb_sql_planner::bind::{Binder, object_name};
+use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     CopyKind, Ddl, LockMode, LockTables, ObjectKind, QualifiedName, Statement,
@@ -178,7 +178,7 @@ impl Session {
     fn resolve_locks(&self, lock: &LockTables, catalog: &Arc<Catalog>) -> Result<Vec<ObjectId>> {
         let (environment, mut tables) = (self.environment(catalog.clone()), Vec::new());
         for (name, only) in lock.tables.iter().zip(&lock.only) {
-            let name = object_name(name)?;
+            let name = catalog.object_name(name)?;
             Binder::new(&environment, Vec::new()).require_schema(&name)?;
             match catalog.relation(&name, &environment.path)? {
                 Relation::System(_) if lock.mode > LockMode::AccessShare => {
@@ -338,9 +338,9 @@ impl Session {
         if let Some((names, mode)) = named_tables(statement) {
             let environment = self.environment(catalog.clone());
             statement.as_ddl().map(|ddl| trandb_sql_ddl::access::authorize(ddl, &environment)).transpose()?;
-            let found = names
-                .iter()
-                .filter_map(|name| catalog.relation(&object_name(name).ok()?, &environment.path).ok());
+            let found = names.iter().filter_map(|name| {
+                catalog.relation(&catalog.object_name(name).ok()?, &environment.path).ok()
+            });
             found.for_each(|relation| needed.add_tree(relation.id(), mode));
         } else if let Statement::Copy(copy) = statement
             && let CopyKind::ToStdout(query) = &copy.kind

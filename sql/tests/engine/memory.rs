@@ -52,6 +52,8 @@ struct State {
 pub(crate) struct Memory {
     state: Arc<Mutex<State>>,
     time: Arc<AtomicU64>,
+    /// The number of random numbers so far.
+    drawn: Arc<AtomicU64>,
     /// Fragments that it was given.
     pub(crate) fragments: Arc<AtomicU64>,
     /// The cluster has version 1.
@@ -68,6 +70,7 @@ impl Default for Memory {
         Self {
             state: Arc::default(),
             time: Arc::default(),
+            drawn: Arc::default(),
             fragments: Arc::default(),
             is_old: false,
             lacks_extended_catalog: false,
@@ -513,6 +516,7 @@ impl Runtime for Memory {
     }
 
     fn random(&self) -> u64 {
-        7
+        // An odd factor makes the numbers distinct.
+        self.drawn.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(7)
     }
 }

@@ -1,6 +1,7 @@
 //! SQL privileges. `generated` compares them with PostgreSQL; the tests here cover what it cannot judge.
 
 mod generated;
+mod logins;
 mod owners;
 mod storage;
 mod table_locks;

@@ -5,7 +5,7 @@ use super::{PAY, ask, connect, expect, run, sign_in, superuser};
 use crate::harness::{Cluster, Node};
 
 /// The state with which a connection is refused.
-fn refusal(node: &Node, user: &str, database: &str) -> String {
+pub(super) fn refusal(node: &Node, user: &str, database: &str) -> String {
     let error = connect(node, user, database).err().expect("is refused");
     error.code().expect("by the server").code().to_owned()
 }

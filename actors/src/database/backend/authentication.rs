@@ -38,7 +38,7 @@ impl Authentication for Database {
     }
 
     fn by_certificate(&self, user: &str) -> Option<SignedIn> {
-        self.rules().by_word(user, None)
+        self.allow_login(self.rules().by_word(user, None)?).ok()
     }
 
     fn enter(&self, user: SignedIn) -> Result<Place, Error> {

@@ -5,7 +5,7 @@
 
 use super::{
     Catalog, INFORMATION_SCHEMA, Object, ObjectId, PG_CATALOG, PUBLIC, Privileges, RoleChange, TEMPORARY,
-    TIMESCALEDB_INFORMATION, Table,
+    TIMESCALEDB_INFORMATION,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -329,38 +329,6 @@ impl Catalog {
             Some(AccessData::Database(database)) => database.clone(),
             _ => DatabaseAccess::default(),
         }
-    }
-
-    /// A past catalog with the roles, privileges and row security of the present one. Views and functions keep the owner who answered
-    /// for their definition.
-    #[must_use]
-    pub fn with_access_of(mut self, present: &Self) -> Self {
-        let mut replacements: Vec<Object> =
-            present.records().filter(|record| matches!(record, Object::Access(_))).cloned().collect();
-        for object in
-            self.records().filter(|object| !matches!(object, Object::Access(_)) && !object.is_temporary())
-        {
-            let (id, record) = (object.id(), |access| {
-                AccessRecord::object(AccessRecord::id_for_object(object.id()), AccessData::Object(access))
-            });
-            let owner = self.stored_access(id).map_or(BOOTSTRAP_ROLE, |access| access.owner);
-            replacements.push(match (object, present.object(id)) {
-                (_, None) => record(ObjectAccess { acl: Some(Vec::new()), ..ObjectAccess::owned_by(owner) }),
-                (Object::View(_) | Object::Function(_), _) => {
-                    record(ObjectAccess { owner, ..present.stored_access(id).cloned().unwrap_or_default() })
-                }
-                (Object::Table(past), Some(Object::Table(now))) if past.security != now.security => {
-                    Object::Table(Arc::new(Table { security: now.security.clone(), ..Table::clone(past) }))
-                }
-                _ => continue,
-            });
-        }
-
-        let past: Vec<ObjectId> =
-            self.records().filter(|record| matches!(record, Object::Access(_))).map(Object::id).collect();
-        past.into_iter().for_each(|id| self.remove(id));
-        replacements.into_iter().for_each(|record| self.put(record));
-        self
     }
 
     /// The objects and access records of all databases.

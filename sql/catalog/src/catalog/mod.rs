@@ -16,9 +16,11 @@ mod hypertable;
 mod index_options;
 mod inherit;
 pub mod jobs;
+mod names;
 mod objects;
 mod partition;
 mod partition_hash;
+mod past;
 mod policies;
 mod privileges;
 mod records;
@@ -41,6 +43,7 @@ pub use partition::{
     PartitionBound, PartitionKey, PartitionStrategy, Partitions, RangeDatum, compare_limits,
 };
 pub use partition_hash::{is_hashable, lookup3, partition_hash};
+pub use past::has_lost_attributes;
 pub use records::Object;
 pub use routines::{Routine, Volatility};
 pub use statistics::{ColumnStatistics, Sample, TableStatistics, is_due};
@@ -96,6 +99,8 @@ pub struct Catalog {
     /// The number of user-defined functions.
     routine_count: usize,
     system: &'static [&'static SystemTable],
+    /// In a historical read, the catalog whose privileges apply.
+    present: Option<Arc<Self>>,
 }
 
 /// Something that can stand in `FROM`.
@@ -159,9 +164,9 @@ impl Catalog {
             .filter(|table| table.extension().is_none_or(|name| self.has_extension(name)))
     }
 
-    /// What a plan that was made for it goes by.
-    pub fn stamp(&self) -> (i64, u64) {
-        (self.version, self.temporary)
+    /// What a plan that was made for it goes by. The plan of a historical read also depends on the present catalog, and serves no other read.
+    pub fn stamp(&self) -> (i64, u64, Option<i64>) {
+        (self.version, self.temporary, self.present.as_ref().map(|present| present.version))
     }
 
     /// The same with the temporary tables of another one.

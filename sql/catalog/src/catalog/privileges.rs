@@ -27,6 +27,8 @@ impl Privileges {
     pub const TEMPORARY: Self = Self(1 << 10);
     pub const CONNECT: Self = Self(1 << 11);
 
+    /// A marker in the cluster's list for `PUBLIC`: the table's rows may hold values of dropped columns, so key-value clients must not read it.
+    pub const DROPPED_COLUMN_MARKER: Self = Self(1 << 13);
     /// A marker in the cluster's list for `PUBLIC`: the table has row-level security, so key-value clients must not read it.
     pub const ROW_SECURITY_MARKER: Self = Self(1 << 14);
     /// A marker in the cluster's list for a user or role: the OID is that of its record in the catalog.

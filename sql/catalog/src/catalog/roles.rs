@@ -80,6 +80,7 @@ impl Roles {
                     user.roles.extend(is_member.then_some(role));
                 }
             }
+            RoleChange::Login { .. } => {}
             RoleChange::DropUser(name) => {
                 self.users.remove(&name);
                 self.acls.remove(&Grantee::User(name));
@@ -141,6 +142,15 @@ pub enum RoleChange {
         role: String,
         /// Whether it is a member afterwards.
         is_member: bool,
+    },
+    /// Makes `NOLOGIN` or `VALID UNTIL` apply to all protocols. Needs cluster version 8.
+    Login {
+        /// The user's name.
+        user: String,
+        /// `NOLOGIN`; none: unchanged.
+        is_disabled: Option<bool>,
+        /// In microseconds since 2000; none: unchanged.
+        valid_until: Option<i64>,
     },
     /// Drops a user.
     DropUser(String),

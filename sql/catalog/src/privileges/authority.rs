@@ -43,8 +43,8 @@ struct Identity {
     /// Differs after `SET SESSION AUTHORIZATION`.
     session_user: String,
     current_user: String,
-    /// The current user is the owner of an object, and not the session's choice.
-    is_switched: bool,
+    /// The session's choice, while the current user is the owner of an object instead.
+    switched_from: Option<String>,
     /// See [`Authority::is_restricted`].
     is_restricted: bool,
     /// During a schema change, the role that functions run as. See [`Authority::for_definitions`].
@@ -71,6 +71,10 @@ impl Identity {
     fn of(names: [&str; 3]) -> Self {
         let [login, session_user, current_user] = names.map(str::to_owned);
         Self { login, session_user, current_user, ..Self::default() }
+    }
+
+    fn is_switched(&self) -> bool {
+        self.switched_from.is_some()
     }
 
     fn names(&self) -> [&str; 3] {
@@ -139,7 +143,7 @@ impl Authority {
         let login = if self.identity.login.is_empty() { login } else { &self.identity.login };
         let names = [login, session_user, current_user];
         let is_it = |identity: &Identity| {
-            identity.names() == names && !identity.is_switched && identity.defines_for.is_none()
+            identity.names() == names && !identity.is_switched() && identity.defines_for.is_none()
         };
         if is_it(&self.identity) {
             return self;
@@ -149,8 +153,8 @@ impl Authority {
     }
 
     fn switch_to(self: &Arc<Self>, current_user: String) -> Arc<Self> {
-        let identity =
-            Identity { current_user, is_switched: true, defines_for: None, ..self.identity.clone() };
+        let switched_from = self.identity.switched_from.clone().or_else(|| Some(self.user().to_owned()));
+        let identity = Identity { current_user, switched_from, defines_for: None, ..self.identity.clone() };
         if identity == self.identity { self.clone() } else { self.derive(identity) }
     }
 
@@ -160,7 +164,15 @@ impl Authority {
         self.switch_to(directory.name(directory.owner(id, catalog)))
     }
 
-    /// The same for the maintenance of an object.
+    /// The role that the session has chosen, without the rights that views and functions lend it.
+    pub fn invoker(self: &Arc<Self>) -> Arc<Self> {
+        match &self.identity.switched_from {
+            Some(role) => self.derive(Identity::of([&self.identity.login, self.session_user(), role])),
+            None => self.clone(),
+        }
+    }
+
+    /// The same as [`Self::as_owner_of`] for the maintenance of an object.
     pub fn for_maintenance(self: &Arc<Self>, id: ObjectId, catalog: &Catalog) -> Arc<Self> {
         let owner = self.as_owner_of(id, catalog);
         if owner.user() == self.user() {
@@ -187,7 +199,7 @@ impl Authority {
             _ if is_security_definer => Some(self.as_owner_of(routine, catalog)),
             _ if self.cluster.login == Login::Internal => Some(self.switch_to(NOBODY.to_owned())),
             Some(role) => Some(self.switch_to(role.clone())),
-            None => self.identity.is_switched.then(|| self.clone()),
+            None => self.identity.is_switched().then(|| self.clone()),
         }
     }
 
@@ -207,7 +219,7 @@ impl Authority {
     /// Whether the binder checks relations and applies policies.
     pub fn runs_queries(&self) -> bool {
         self.identity.defines_for.is_none()
-            && (self.cluster.login != Login::Internal || self.identity.is_switched)
+            && (self.cluster.login != Login::Internal || self.identity.is_switched())
     }
 
     /// `current_user`.
@@ -269,12 +281,13 @@ impl Authority {
 
     /// None if the role was dropped, or the session may no longer use it.
     fn chosen_rights(&self, directory: &Arc<Directory>) -> Option<Rights> {
-        let Identity { login, session_user, current_user, is_switched, .. } = &self.identity;
+        let Identity { login, session_user, current_user, .. } = &self.identity;
         let id = directory.named(current_user).ok()?.id;
         let is_member =
             || directory.named(login).is_ok_and(|login| directory.memberships(login.id, false).contains(&id));
-        let may_choose =
-            *is_switched || self.is_authenticated_as_superuser() || session_user == login && is_member();
+        let may_choose = self.identity.is_switched()
+            || self.is_authenticated_as_superuser()
+            || session_user == login && is_member();
         (self.is_signed_in() && may_choose).then(|| Rights::of(id, directory))
     }
 }

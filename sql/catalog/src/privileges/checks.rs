@@ -1,7 +1,7 @@
 //! Checks that fail with `42501`.
 
 use super::{Authority, Privileges};
-use crate::catalog::{AclKind, Catalog, Object, ObjectId, Sequence, SequenceFunction, Table};
+use crate::catalog::{AclKind, Catalog, Name, Object, ObjectId, Sequence, SequenceFunction, Table};
 use std::sync::Arc;
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -42,6 +42,14 @@ impl Authority {
         }
     }
 
+    /// Requires `USAGE` on the schema of a qualified name. The search path holds only usable schemas.
+    pub fn require_schema(&self, name: &Name, catalog: &Catalog) -> Result<()> {
+        let schema = name.schema.as_ref().filter(|_| !self.is_superuser() && self.is_signed_in());
+        schema
+            .and_then(|schema| catalog.schema(schema))
+            .map_or(Ok(()), |id| self.require(id, Privileges::USAGE, catalog))
+    }
+
     /// A search path without the schemas on which the current user lacks `USAGE`.
     pub fn usable_path(&self, path: Arc<[String]>, catalog: &Catalog) -> Arc<[String]> {
         let rights = self.rights(catalog);
@@ -71,7 +79,8 @@ impl Authority {
 
     fn refusal_about(&self, problem: &str, id: ObjectId, catalog: &Catalog) -> SqlError {
         if catalog.acl_kind(id) == Some(AclKind::Schema) {
-            return self.refusal(format!("{problem} schema {}", catalog.schema_name(id)));
+            let name = catalog.schema_name(id);
+            return self.refusal(format!("{problem} schema {name}")).schema(name);
         }
         let Some(object) = catalog.object(id) else {
             return self.refusal(format!("{problem} a system catalog"));

@@ -236,6 +236,10 @@ impl Rights {
         catalog: &Catalog,
     ) -> bool {
         let has = |column| self.on_column(id, column, catalog).0.intersects(privilege);
+        // A privilege on a table does not extend to the columns that it had in the past.
+        if catalog.is_past() && columns.iter().any(|column| catalog.is_dropped_since(id, *column)) {
+            return self.owns(id, catalog) && self.on(id, catalog).intersects(privilege);
+        }
         self.on(id, catalog).intersects(privilege)
             || has(None) && columns.iter().all(|column| has(Some(*column)))
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, TEMPORARY};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::{Binder, object_name};
+use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
     AlterFunction, AlterTable, AlterTableAction, CommentObject, Constraint, ConstraintKind, CreateTable,
@@ -112,7 +112,7 @@ impl Check<'_> {
 
     /// Resolves a name. An index stands for its table.
     fn find(&self, kind: ObjectKind, name: &QualifiedName) -> Result<Option<ObjectId>> {
-        let (name, catalog) = (object_name(name)?, self.catalog);
+        let (name, catalog) = (self.catalog.object_name(name)?, self.catalog);
         Binder::new(self.environment, Vec::new()).require_schema(&name)?;
         let schemas = catalog.schemas_of(&name, &self.environment.path);
         let index = || {
@@ -140,7 +140,7 @@ impl Check<'_> {
 
     fn routine(&self, signature: &Signature) -> Result<Option<ObjectId>> {
         let binder = Binder::new(self.environment, Vec::new());
-        binder.require_schema(&object_name(&signature.name)?)?;
+        binder.require_schema(&self.catalog.object_name(&signature.name)?)?;
         Ok(binder.find_routine(signature).ok().map(|routine| routine.id))
     }
 
@@ -169,7 +169,7 @@ impl Check<'_> {
     }
 
     fn creates(&self, name: &QualifiedName, is_temporary: bool) -> Result<()> {
-        match self.catalog.place(&object_name(name)?, &self.environment.path) {
+        match self.catalog.place(&self.catalog.object_name(name)?, &self.environment.path) {
             Ok((schema, _)) if !is_temporary && schema != TEMPORARY => {
                 self.authority.require(schema, Privileges::CREATE, self.catalog)
             }

@@ -3,7 +3,7 @@
 use crate::Schema;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, PUBLIC_ROLE, Policy, PolicyCommand, Relation, RoleId, Table};
-use trandb_sql_planner::bind::{Binder, kept_query, object_name};
+use trandb_sql_planner::bind::{Binder, kept_query};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Ident, QualifiedName};
 
@@ -23,7 +23,7 @@ fn check_name_is_free(table: &Table, name: &Ident) -> Result<()> {
 
 impl Schema<'_> {
     fn policy_table(&self, name: &QualifiedName) -> Result<Table> {
-        match self.catalog.relation(&object_name(name)?, &self.environment.path)? {
+        match self.catalog.relation(&self.catalog.object_name(name)?, &self.environment.path)? {
             Relation::Table(table) if table.holds.is_none() => Ok(Table::clone(&table)),
             Relation::System(table) => Err(self.environment.authority.denied(table.id, &self.catalog)),
             _ => Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name.name()))),

@@ -91,6 +91,7 @@ impl Editor<'_> {
             self.record_of(name).await?;
         }
         self.set_attributes(name, options, false).await?;
+        self.restrict_login(name, options, true).await?;
 
         self.change_memberships(&options.member_of, from_ref(written), true, false).await?;
         self.change_memberships(from_ref(written), &options.members, true, false).await?;
@@ -125,6 +126,7 @@ impl Editor<'_> {
         }
         let could_log_in = if is_user { !entry.role.no_login } else { entry.id == BOOTSTRAP_ROLE };
         self.set_attributes(name, options, could_log_in).await?;
+        self.restrict_login(name, options, !is_user).await?;
 
         let (id, directory) = (self.entry(name)?.id, self.directory());
         let is_implicit = self.environment.authority.is_open() && is_user;
@@ -146,7 +148,24 @@ impl Editor<'_> {
         Ok(())
     }
 
-    /// Stores the attributes that the cluster does not know.
+    /// Passes `NOLOGIN` and `VALID UNTIL` on to the cluster. For an existing user it passes only those that the statement names, so that an
+    /// attribute from before cluster version 8 keeps restricting only SQL.
+    async fn restrict_login(&mut self, name: &str, options: &RoleOptions, is_new: bool) -> Result<()> {
+        if !self.database.has_version_8() || !self.directory().cluster.users.contains_key(name) {
+            return Ok(());
+        }
+
+        let role = self.entry(name)?.role;
+        let is_disabled =
+            Some(role.no_login).filter(|no_login| if is_new { *no_login } else { options.login.is_some() });
+        let valid_until = role.valid_until.filter(|_| is_new || options.valid_until.is_some());
+        if is_disabled.is_some() || valid_until.is_some() {
+            self.defer(RoleChange::Login { user: name.to_owned(), is_disabled, valid_until }).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores the attributes of a role in the catalog.
     async fn set_attributes(&mut self, name: &str, options: &RoleOptions, could_log_in: bool) -> Result<()> {
         let (Entry { role: old, id, .. }, directory) = (self.entry(name)?, self.directory());
         let is_user = directory.cluster.users.contains_key(name);

@@ -4,7 +4,7 @@ use super::INVALID_GRANT_OPERATION;
 use trandb_sql_catalog::catalog::{AclKind, Catalog, FIRST_ID, Object, ObjectId, Routine, TypeKind};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::{Binder, dotted, object_name};
+use trandb_sql_planner::bind::{Binder, dotted};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Grant, GrantKind, GrantObjects, QualifiedName, RoutineKind};
 use trandb_sql_types::types::Type;
@@ -83,7 +83,7 @@ fn wrong_kind(name: &QualifiedName, kind: &str) -> SqlError {
 }
 
 fn type_named(written: &QualifiedName, kind: GrantKind, environment: &Environment) -> Result<ObjectId> {
-    let (name, Environment { catalog, path, .. }) = (object_name(written)?, environment);
+    let (name, Environment { catalog, path, .. }) = (environment.catalog.object_name(written)?, environment);
     let found =
         catalog.schemas_of(&name, path).into_iter().find_map(|schema| catalog.named(schema, &name.name));
     match (found, catalog.type_named(&name, path)) {
@@ -103,7 +103,7 @@ fn named(name: &QualifiedName, kind: GrantKind, environment: &Environment) -> Re
     let Environment { catalog, path, .. } = environment;
     Ok(vec![match kind {
         GrantKind::Tables | GrantKind::Sequences => {
-            match catalog.relation_or_graph(&object_name(name)?, path)?.id() {
+            match catalog.relation_or_graph(&environment.catalog.object_name(name)?, path)?.id() {
                 id if kind == GrantKind::Sequences && catalog.sequence(id).is_none() => {
                     return Err(wrong_kind(name, "sequence"));
                 }

@@ -7,7 +7,7 @@ use trandb_sql_catalog::catalog::graph::{Element, End, Label};
 use trandb_sql_catalog::catalog::{Relation, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::graph::Term;
-use trandb_sql_planner::bind::{Binder, object_name, view_as_table};
+use trandb_sql_planner::bind::{Binder, view_as_table};
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{
     self, Accessor, AlterElement, AlterGraph, EdgeEnd, ElementKind, ElementTable, Ident, LabelDefinition,
@@ -66,7 +66,7 @@ impl Draft<'_> {
     }
 
     fn table(&self, name: &QualifiedName) -> Result<Arc<Table>> {
-        let (name, catalog) = (object_name(name)?, &self.environment.catalog);
+        let (name, catalog) = (self.environment.catalog.object_name(name)?, &self.environment.catalog);
         Binder::new(self.environment, Vec::new()).require_schema(&name)?;
         match catalog.relation(&name, &self.environment.path)? {
             Relation::Table(table) => Ok(table),

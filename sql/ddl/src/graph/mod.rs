@@ -12,7 +12,7 @@ use trandb_sql_catalog::catalog::{Catalog, Object, Relation, View};
 use trandb_sql_catalog::encoding::{check_type, is_exact};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::graph::{Term, elements_of, stored_form};
-use trandb_sql_planner::bind::{is_valid, kept_query, map_definitions, object_name};
+use trandb_sql_planner::bind::{is_valid, kept_query, map_definitions};
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{
     AlterGraph, CreateIndex, ElementTable, IndexKey, ObjectKind, QualifiedName, SortBy,
@@ -49,7 +49,7 @@ impl Schema<'_> {
         if reads_temporary && !is_temporary {
             self.notices.push(format!("property graph \"{}\" will be temporary", name.name()));
         }
-        let (schema, name) = self.place(&object_name(name)?, is_temporary || reads_temporary)?;
+        let (schema, name) = self.place(&self.catalog.object_name(name)?, is_temporary || reads_temporary)?;
         if self.catalog.is_taken(schema, &name) {
             return Err(self.already_there(&name));
         }
@@ -90,7 +90,9 @@ impl Schema<'_> {
     /// With the columns of the `far` end in its entries, a traversal need not fetch the rows.
     async fn create_traversal_index(&mut self, near: &[Term], far: &[Term]) -> Result<()> {
         let Environment { authority, catalog, path, .. } = self.environment;
-        let Relation::Table(table) = self.catalog.relation(&object_name(&near[0].table)?, path)? else {
+        let Relation::Table(table) =
+            self.catalog.relation(&self.catalog.object_name(&near[0].table)?, path)?
+        else {
             return Ok(());
         };
         let column = |term: &Term| table.column_named(term.expr.as_name()?);

@@ -17,7 +17,7 @@ use trandb_sql_catalog::catalog::{
     Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, OperatorClass, Relation, TEMPORARY, Table,
 };
 use trandb_sql_catalog::store::Placement;
-use trandb_sql_planner::bind::{check_collation, object_name};
+use trandb_sql_planner::bind::check_collation;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Expr};
 use trandb_sql_types::types::Type;
@@ -63,7 +63,7 @@ impl Schema<'_> {
     /// # Errors
     /// Those of names and types, and `0A000` by name for what is not supported.
     pub(crate) async fn create_index(&mut self, create: &ast::CreateIndex) -> Result<()> {
-        let table_name = object_name(&create.table)?;
+        let table_name = self.catalog.object_name(&create.table)?;
         let Relation::Table(table) = self.catalog.relation(&table_name, &self.environment.path)? else {
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{table_name}\" is not a table")));
         };

@@ -8,7 +8,7 @@ mod range;
 use super::Schema;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Name, Object, ObjectId, TypeKind, UserType};
-use trandb_sql_planner::bind::{dotted, object_name};
+use trandb_sql_planner::bind::dotted;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::types::Type;
@@ -20,7 +20,7 @@ fn wrong_kind(name: &QualifiedName, kind: &str) -> SqlError {
 impl Schema<'_> {
     /// The record of a type, even if a built-in type has the same name.
     pub(crate) fn user_type_named(&self, written: &QualifiedName) -> Result<Arc<UserType>> {
-        let (name, path) = (object_name(written)?, &self.environment.path);
+        let (name, path) = (self.catalog.object_name(written)?, &self.environment.path);
         let schemas = self.catalog.schemas_of(&name, path);
         let own = schemas
             .iter()
@@ -48,7 +48,7 @@ impl Schema<'_> {
 
     /// A record with new OIDs and no definition.
     async fn new_type(&mut self, name: &QualifiedName) -> Result<UserType> {
-        let (schema, name) = self.catalog.place(&object_name(name)?, &self.environment.path)?;
+        let (schema, name) = self.catalog.place(&self.catalog.object_name(name)?, &self.environment.path)?;
         self.check_type_name(schema, &name)?;
         Ok(UserType {
             id: self.next_id().await?,

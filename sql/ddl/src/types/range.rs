@@ -2,7 +2,7 @@
 
 use crate::Schema;
 use trandb_sql_catalog::catalog::{TypeKind, TypeReference, UserType};
-use trandb_sql_planner::bind::{check_collation, object_name};
+use trandb_sql_planner::bind::check_collation;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Attribute, QualifiedName};
 use trandb_sql_types::types::TypeIdentity;
@@ -28,7 +28,8 @@ impl Schema<'_> {
             match (&*attribute.option.name, &attribute.ty) {
                 ("subtype", Some(ty)) => subtype = Some(self.data_type(ty)?),
                 ("multirange_type_name", Some(ty)) => {
-                    place = self.catalog.place(&object_name(&ty.name)?, &self.environment.path)?
+                    place =
+                        self.catalog.place(&self.catalog.object_name(&ty.name)?, &self.environment.path)?
                 }
                 ("collation", Some(collation)) => check_collation(&collation.name)?,
                 // A performance hint for GiST indexes.

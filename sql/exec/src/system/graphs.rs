@@ -9,7 +9,6 @@ use trandb_sql_expr::functions::access::{acl_value, column_acl_value, is_accessi
 use trandb_sql_expr::functions::definitions::classes::class_of;
 use trandb_sql_expr::functions::names::type_name;
 use trandb_sql_planner::bind::graph::{Term, elements_of};
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::types::Modifier;
 use trandb_sql_types::types::Type::{Int4, Name, Text};
 use trandb_sql_types::value::Value;
@@ -43,7 +42,10 @@ fn shown(term: &Term, environment: &Environment) -> String {
     let Some(name) = term.expr.as_name() else { return term.expr.to_string() };
     let renamed = || {
         let position = term.alias.as_ref()?.columns.iter().position(|column| column.name == name)?;
-        let table = environment.catalog.relation(&object_name(&term.table).ok()?, &environment.path).ok()?;
+        let table = environment
+            .catalog
+            .relation(&environment.catalog.object_name(&term.table).ok()?, &environment.path)
+            .ok()?;
         Some(environment.catalog.column_names(table.id()).get(position)?.1)
     };
     renamed().unwrap_or(name).to_owned()

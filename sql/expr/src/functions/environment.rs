@@ -54,8 +54,14 @@ impl std::fmt::Debug for dyn DetachedSession {
     }
 }
 
+/// The node's source of randomness, which the simulation seeds.
+pub trait Entropy {
+    /// A number from a cryptographic generator.
+    fn entropy(&self) -> u64;
+}
+
 /// The node's clock.
-pub trait Clock: Send + Sync {
+pub trait Clock: Entropy + Send + Sync {
     /// Microseconds since 2000-01-01.
     fn now(&self) -> i64;
 }
@@ -232,7 +238,14 @@ impl Environment {
         self.clock.as_ref().map_or(self.statement_time, |clock| clock.now())
     }
 
-    /// A random number.
+    /// A number that no other random number reveals.
+    pub(crate) fn secure_random(&self) -> Result<u64> {
+        let node =
+            self.clock.as_ref().ok_or_else(|| SqlError::internal("a UUID generator was pushed down"))?;
+        Ok(node.entropy())
+    }
+
+    /// A random number from a fast generator. One result determines the statement's others.
     pub fn random(&self) -> u64 {
         // SplitMix64.
         const STEP: u64 = 0x9e37_79b9_7f4a_7c15;

@@ -71,7 +71,11 @@ fn name_based<D: Digest>(args: &[Value], version: u8) -> Result<Value> {
 fn time_based(_: &[Value], environment: &Environment) -> Result<Value> {
     let time = (environment.statement_time * 10 + UUID_EPOCH) as u64;
     let fields = time << 32 | (time >> 32 & 0xffff) << 16 | time >> 48;
-    uuid(u128::from(fields) << 64 | u128::from(environment.random() | 1 << 40), 1)
+    uuid(u128::from(fields) << 64 | u128::from(environment.secure_random()? | 1 << 40), 1)
+}
+
+pub(super) fn random_uuid(_: &[Value], environment: &Environment) -> Result<Value> {
+    uuid(u128::from(environment.secure_random()?) << 64 | u128::from(environment.secure_random()?), 4)
 }
 
 fn namespace(number: u128) -> Result<Value> {
@@ -101,8 +105,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     volatile(f("uuid_generate_v1", &[], Uuid, time_based)),
     volatile(f("uuid_generate_v1mc", &[], Uuid, time_based)),
     f("uuid_generate_v3", &[Uuid, Text], Uuid, |args, _| name_based::<Md5>(args, 3)),
-    volatile(f("uuid_generate_v4", &[], Uuid, |_, environment| {
-        uuid(u128::from(environment.random()) << 64 | u128::from(environment.random()), 4)
-    })),
+    volatile(f("uuid_generate_v4", &[], Uuid, random_uuid)),
     f("uuid_generate_v5", &[Uuid, Text], Uuid, |args, _| name_based::<Sha1>(args, 5)),
 ];

@@ -21,6 +21,21 @@ const ARRAY_IN_SIGNATURE: &str = "array_in(cstring,oid,integer)";
 /// # Errors
 /// `42602` for what is no name.
 pub fn parse_name(text: &str) -> Result<Name> {
+    let (mut qualifiers, name) = name_parts(text)?;
+    Ok(Name { schema: qualifiers.pop(), name })
+}
+
+/// The same for the name of an object, which may begin with the current database.
+///
+/// # Errors
+/// Also `0A000` for another database.
+pub fn qualified_name(text: &str, catalog: &Catalog) -> Result<Name> {
+    let (qualifiers, name) = name_parts(text)?;
+    catalog.name_of_parts(&qualifiers.iter().map(String::as_str).collect::<Vec<_>>(), &name)
+}
+
+/// Returns the qualifiers and the last part of a name.
+fn name_parts(text: &str) -> Result<(Vec<String>, String)> {
     let mut parts = vec![String::new()];
     let mut characters = text.trim().chars().peekable();
     let mut is_quoted = false;
@@ -36,11 +51,30 @@ pub fn parse_name(text: &str) -> Result<Name> {
     }
     let invalid = || SqlError::new("42602", format!("invalid name syntax: \"{text}\""));
     let name = parts.pop().filter(|name| !name.is_empty() && !is_quoted).ok_or_else(invalid)?;
-    Ok(Name { schema: parts.pop(), name })
+    Ok((parts, name))
 }
 
+/// Checks the privilege to look a name up.
+type Authorize<'a> = &'a dyn Fn(&Name) -> Result<()>;
+
 /// The number of the object that a text names, or says.
+///
+/// # Errors
+/// Also `42501` without `USAGE` on the schema that it names.
 pub fn number_of(text: &str, ty: Type, environment: Option<&Environment>) -> Result<i64> {
+    let authorize = |name: &Name| {
+        environment
+            .map_or(Ok(()), |environment| environment.authority.require_schema(name, &environment.catalog))
+    };
+    look_up(text, ty, environment, &authorize)
+}
+
+/// The same for a literal of a stored definition, which its author was allowed to resolve.
+pub fn stored_number_of(text: &str, ty: Type, environment: &Environment) -> Result<i64> {
+    look_up(text, ty, Some(environment), &|_| Ok(()))
+}
+
+fn look_up(text: &str, ty: Type, environment: Option<&Environment>, authorize: Authorize<'_>) -> Result<i64> {
     if let Ok(number) = text.trim().parse::<u32>() {
         return Ok(number.into());
     }
@@ -57,9 +91,10 @@ pub fn number_of(text: &str, ty: Type, environment: Option<&Environment>) -> Res
     let catalog = &environment.catalog;
     let missing =
         |what: &str| SqlError::new(state::UNDEFINED_OBJECT, format!("{what} \"{text}\" does not exist"));
+    let usable_name = || qualified_name(text, catalog).and_then(|name| authorize(&name).map(|()| name));
     match ty {
         Type::Regclass => {
-            let mut name = parse_name(text)?;
+            let mut name = usable_name()?;
             if truncated(&name.name) != name.name && !catalog.long_names().contains(&*name.name) {
                 name.name = truncated(&name.name).to_owned();
             }
@@ -74,7 +109,9 @@ pub fn number_of(text: &str, ty: Type, environment: Option<&Environment>) -> Res
                 }),
             }
         }
-        Type::Regtype => type_number(text, environment).map(i64::from).ok_or_else(|| missing("type")),
+        Type::Regtype => {
+            type_number(text, environment, authorize)?.map(i64::from).ok_or_else(|| missing("type"))
+        }
         Type::Regnamespace => {
             catalog.schema(&parse_name(text)?.name).map(i64::from).ok_or_else(|| missing("schema"))
         }
@@ -83,9 +120,11 @@ pub fn number_of(text: &str, ty: Type, environment: Option<&Environment>) -> Res
         Type::Regprocedure if parse_name(&text.replace(' ', ""))?.name == ARRAY_IN_SIGNATURE => {
             Ok(ARRAY_IN.1)
         }
-        Type::Regproc if parse_name(text)?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
-        Type::Regprocedure if let Some(id) = routine_with_signature(text, environment) => Ok(id.into()),
-        Type::Regproc if let [routine] = catalog.routines(&parse_name(text)?, &environment.path)[..] => {
+        Type::Regproc if usable_name()?.name == ARRAY_IN.0 => Ok(ARRAY_IN.1),
+        Type::Regprocedure if let Some(id) = routine_with_signature(text, environment, authorize)? => {
+            Ok(id.into())
+        }
+        Type::Regproc if let [routine] = catalog.routines(&usable_name()?, &environment.path)[..] => {
             Ok(routine.id.into())
         }
         _ => Err(SqlError::new(state::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))),
@@ -93,11 +132,15 @@ pub fn number_of(text: &str, ty: Type, environment: Option<&Environment>) -> Res
 }
 
 /// Finds a type by a text such as `varchar(3)[]`.
-fn type_number(text: &str, environment: &Environment) -> Option<u32> {
+fn type_number(text: &str, environment: &Environment, authorize: Authorize<'_>) -> Result<Option<u32>> {
     let (catalog, path) = (&environment.catalog, &environment.path);
     let Ok(written) = trandb_sql_types::parse::type_name(text) else {
-        return catalog.type_oid_named(&parse_name(text).ok()?, path);
+        let Ok(name) = qualified_name(text, catalog) else { return Ok(None) };
+        return authorize(&name).map(|()| catalog.type_oid_named(&name, path));
     };
+    let qualified = catalog.object_name(&written.name)?;
+    authorize(&qualified)?;
+
     let name = match (written.keyword(), &written.modifiers[..]) {
         (Some("float"), [..=24]) => "real",
         (Some("float"), _) => "float8",
@@ -106,7 +149,7 @@ fn type_number(text: &str, environment: &Environment) -> Option<u32> {
         _ => written.name.name(),
     };
     let name = if written.is_array { format!("{name}[]") } else { name.to_owned() };
-    catalog.type_oid_named(&Name { schema: written.name.qualifier().map(str::to_owned), name }, path)
+    Ok(catalog.type_oid_named(&Name { name, ..qualified }, path))
 }
 
 /// Finds an index or a composite type, which `pg_class` lists beside the relations.
@@ -118,16 +161,24 @@ fn other_class(schema: ObjectId, name: &str, catalog: &Catalog) -> Option<Object
 }
 
 /// Finds a user-defined function by a text such as `add(integer, integer)`.
-fn routine_with_signature(text: &str, environment: &Environment) -> Option<ObjectId> {
-    let (name, list) = text.trim().strip_suffix(')')?.rsplit_once('(')?;
+fn routine_with_signature(
+    text: &str,
+    environment: &Environment,
+    authorize: Authorize<'_>,
+) -> Result<Option<ObjectId>> {
+    let Some((name, list)) = text.trim().strip_suffix(')').and_then(|text| text.rsplit_once('(')) else {
+        return Ok(None);
+    };
+    let name = qualified_name(name, &environment.catalog)?;
+    authorize(&name)?;
+
     let written = list.split(',').filter(|ty| !ty.trim().is_empty());
-    let types: Vec<i64> = written
-        .map(|ty| number_of(ty.trim(), Type::Regtype, Some(environment)).ok())
-        .collect::<Option<_>>()?;
-    let mut candidates = environment.catalog.routines(&parse_name(name).ok()?, &environment.path).into_iter();
-    candidates
-        .find(|routine| routine.parameters.iter().map(|(_, ty)| i64::from(*ty)).eq(types.iter().copied()))
-        .map(|routine| routine.id)
+    let types = written.map(|ty| look_up(ty.trim(), Type::Regtype, Some(environment), authorize));
+    let types: Vec<i64> = types.collect::<Result<_>>()?;
+    let mut candidates = environment.catalog.routines(&name, &environment.path).into_iter();
+    let found = candidates
+        .find(|routine| routine.parameters.iter().map(|(_, ty)| i64::from(*ty)).eq(types.iter().copied()));
+    Ok(found.map(|routine| routine.id))
 }
 
 /// The name of the object of that number, with its schema where that is not looked through.

@@ -6,7 +6,7 @@ use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic, volat
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Column, Index, Object, TEMPORARY};
 use trandb_sql_catalog::store::check_notification;
-use trandb_sql_types::error::Result;
+use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::types::Modifier;
 use trandb_sql_types::types::Type::{self, Bool, Int4, Int8, Name, Oid, Regclass, Regtype, Text};
 use trandb_sql_types::value::{Array, OutputStyle, Value, natural_type};
@@ -103,7 +103,14 @@ fn is_visible(args: &[Value], ty: Type, environment: &Environment) -> Result<Val
 }
 
 fn find(args: &[Value], ty: Type, environment: &Environment) -> Result<Value> {
-    Ok(number_of(text_at(args, 0), ty, Some(environment)).map_or(Value::Null, Value::Int))
+    match number_of(text_at(args, 0), ty, Some(environment)) {
+        Err(error)
+            if matches!(error.state(), state::INSUFFICIENT_PRIVILEGE | state::FEATURE_NOT_SUPPORTED) =>
+        {
+            Err(error)
+        }
+        found => Ok(found.map_or(Value::Null, Value::Int)),
+    }
 }
 
 fn schemas(environment: &Environment, with_implicit: bool) -> Result<Value> {
@@ -289,12 +296,5 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Err(trandb_sql_types::error::SqlError::unsupported("an advisory lock"))
     }),
     volatile(f("row_id", &[], Type::Uuid, |_, environment| Ok(Value::Uuid(Arc::new(environment.row_id()))))),
-    volatile(f("gen_random_uuid", &[], Type::Uuid, |_, environment| {
-        let mut bytes = [0; 16];
-        bytes[..8].copy_from_slice(&environment.random().to_be_bytes());
-        bytes[8..].copy_from_slice(&environment.random().to_be_bytes());
-        bytes[6] = bytes[6] & 0x0f | 0x40;
-        bytes[8] = bytes[8] & 0x3f | 0x80;
-        Ok(Value::Uuid(Arc::new(bytes)))
-    })),
+    volatile(f("gen_random_uuid", &[], Type::Uuid, super::hashes::random_uuid)),
 ];

@@ -27,6 +27,7 @@ impl Binder<'_> {
         columns: Option<&[Field]>,
         scope: &Scope<'_>,
     ) -> Result<Expr> {
+        self.check_database(&function.name)?;
         let name = function.name.name();
         let user_schema = function.name.qualifier().filter(|schema| !SCHEMAS.contains(schema));
         if let Some(schema) = user_schema.filter(|schema| self.environment.catalog.schema(schema).is_none()) {

@@ -1,10 +1,8 @@
 //! Type names, coercion, and the common type of several expressions.
 
 use super::literals::reads_clock;
-use super::{Binder, object_name, type_name};
-use trandb_sql_expr::functions::{
-    CastKind, Environment, can_cast, cast, common_type, has_constrained_members,
-};
+use super::{Binder, type_name};
+use trandb_sql_expr::functions::{CastKind, Environment, can_cast, common_type, has_constrained_members};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::TypeName;
@@ -21,9 +19,9 @@ impl Binder<'_> {
     /// `0A000` for an unsupported type, `42704` for an unknown one.
     pub fn data_type(&self, written: &TypeName) -> Result<(Type, Modifier)> {
         let Environment { catalog, path, .. } = self.environment;
-        object_name(&written.name).map_or(Ok(()), |name| self.require_schema(&name))?;
+        self.require_schema(&catalog.object_name(&written.name)?)?;
         type_name::resolve(written, catalog, &|name| {
-            let name = object_name(name).ok()?;
+            let name = catalog.object_name(name).ok()?;
             if let Some(ty) = self.stored_spatial_type(&name) {
                 return Some((ty, Modifier::NONE));
             }
@@ -56,9 +54,7 @@ impl Binder<'_> {
         let base = self.environment.catalog.base_modifier(modifier);
         let converted = match (&expr.kind, expr.ty, ty) {
             (Kind::Const(literal), Type::Unknown, _) => {
-                let value = self.reading_literal(|| {
-                    cast(literal.clone(), Type::Text, ty, base, is_explicit, Some(self.environment))
-                })?;
+                let value = self.literal_value(literal, ty, base, is_explicit)?;
                 self.mention_constant(literal, &value, ty);
                 if reads_clock(literal, ty) {
                     self.body.reads_clock.set(true);

@@ -25,7 +25,13 @@ impl Binder<'_> {
             }
             (found, _) => found,
         };
-        self.variable(name, found)
+        match name.parent() {
+            Some(table) if name.qualifiers.len() > 1 => {
+                let found = self.variable(name, self.qualified(&table, scope, found));
+                found.or_else(|error| self.check_database(&table).and(Err(error)))
+            }
+            _ => self.variable(name, found),
+        }
     }
 
     /// A whole-row reference.
@@ -50,7 +56,7 @@ impl Binder<'_> {
     ) -> Result<Option<Vec<(Expr, Field)>>> {
         let record = match expr {
             ast::Expr::WholeRow(table) if let Some((level, owner)) = scope.with_table(table.name()) => {
-                return self.star(Some(table.name()), level, owner).map(Some);
+                return self.qualified(table, scope, self.star(Some(table.name()), level, owner)).map(Some);
             }
             ast::Expr::WholeRow(_) => self.expr(expr, scope)?,
             ast::Expr::Indirection { base, accessors }

@@ -2,7 +2,7 @@
 
 use super::gapfill::grouping_of;
 use super::scope::Origin;
-use super::{Binder, Field, Query, object_name, settle};
+use super::{Binder, Field, Query, settle};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ fn source_of(query: &ast::Query, environment: &Environment) -> Result<Arc<Table>
         }
         _ => return Err(refused("with a join, a subquery, a function or TABLESAMPLE in FROM")),
     };
-    match environment.catalog.relation(&object_name(name)?, &environment.path)? {
+    match environment.catalog.relation(&environment.catalog.object_name(name)?, &environment.path)? {
         Relation::Table(table) if table.security.is_enabled => {
             Err(refused("of a table with row-level security"))
         }

@@ -30,7 +30,9 @@ impl Binder<'_> {
             E::Column(name) => {
                 self.column_or_row(name, scope).map_err(|error| error.at_offset(offset(name.span())))?
             }
-            E::WholeRow(table) => self.variable(table, self.row_of(table.name(), scope))?,
+            E::WholeRow(table) => {
+                self.variable(table, self.qualified(table, scope, self.row_of(table.name(), scope)))?
+            }
             E::Literal(Literal::Null, _) => Expr::value(Value::Null, Type::Unknown),
             E::Literal(Literal::Bool(value), _) => Expr::value(Value::Bool(*value), Type::Bool),
             E::Literal(Literal::Number(digits), _) => number(digits)?,
@@ -91,7 +93,10 @@ impl Binder<'_> {
             E::AtTimeZone { operand, zone } => {
                 self.call_bound("timezone", vec![bind(zone)?, bind(operand)?])?
             }
-            E::Collate { operand, collation } => check_collation(collation).and_then(|()| bind(operand))?,
+            E::Collate { operand, collation } => {
+                self.check_database(collation)?;
+                check_collation(collation).and_then(|()| bind(operand))?
+            }
             E::Cast { operand, ty: written, .. } => {
                 let (ty, modifier) = self.data_type(written)?;
                 self.mention_type(written);

@@ -1,12 +1,14 @@
 //! Typed literals, and the output style of casts to text.
 
 use super::{Binder, unknown};
-use trandb_sql_expr::functions::CastKind;
+use std::sync::Arc;
+use trandb_sql_expr::functions::names::stored_number_of;
+use trandb_sql_expr::functions::{CastKind, cast};
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{TypeName, TypedLiteral};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::{OutputStyle, Value};
+use trandb_sql_types::value::{OutputStyle, Value, from_text};
 
 /// Whether the meaning of a literal of this type can depend on settings or on the current time.
 pub(super) fn depends_on_session(ty: Type) -> bool {
@@ -50,13 +52,40 @@ impl Binder<'_> {
         self.coerce(literal, ty, modifier, CastKind::Explicit)
     }
 
-    /// Converts a literal. In a stored definition it means the same in all sessions, except while it is being normalized.
-    pub(super) fn reading_literal<T>(&self, convert: impl FnOnce() -> T) -> T {
-        if self.is_stored.get() && self.record.borrow().is_none() {
-            OutputStyle::with_defaults(convert)
-        } else {
-            convert()
+    /// Converts a literal. In a stored definition it means the same in all sessions, except while it is being normalized, and a name in it
+    /// needs no privilege.
+    pub(super) fn literal_value(
+        &self,
+        literal: &Value,
+        ty: Type,
+        modifier: Modifier,
+        is_explicit: bool,
+    ) -> Result<Value> {
+        let convert = |value, from| cast(value, from, ty, modifier, is_explicit, Some(self.environment));
+        let named = ty.element().unwrap_or(ty);
+        if self.is_stored.get() && named.is_catalog_name() {
+            return self.stored_numbers(literal, ty);
         }
+        if self.is_stored.get() && self.record.borrow().is_none() {
+            OutputStyle::with_defaults(|| convert(literal.clone(), Type::Text))
+        } else {
+            convert(literal.clone(), Type::Text)
+        }
+    }
+
+    /// Resolves the name of an object, or an array of them.
+    fn stored_numbers(&self, literal: &Value, ty: Type) -> Result<Value> {
+        let Some(text) = literal.as_text() else { return Ok(Value::Null) };
+        let Some(element) = ty.element() else {
+            return stored_number_of(text, ty, self.environment).map(Value::Int);
+        };
+        let mut names = from_text(text, Type::Array(&Type::Text))?;
+        if let Value::Array(array) = &mut names {
+            for name in &mut Arc::make_mut(array).elements {
+                *name = self.stored_numbers(name, element)?;
+            }
+        }
+        Ok(names)
     }
 
     /// Formats the operand of a cast to text in the session's style. Stored definitions mean the same in all sessions.

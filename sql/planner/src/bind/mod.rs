@@ -44,6 +44,7 @@ mod parameters;
 mod partition;
 mod policies;
 mod privileges;
+mod qualifiers;
 mod query;
 mod records;
 mod references;

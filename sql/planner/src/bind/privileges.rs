@@ -1,5 +1,7 @@
 //! The privileges that a query needs. A cached plan is valid only for the [`Authority`] that it was bound for.
 
+mod history;
+
 use super::{Binder, Query};
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -13,6 +15,8 @@ use trandb_sql_types::error::Result;
 pub(super) struct Security {
     /// Within a view, the role whose privileges and policies apply to its relations.
     in_view: RefCell<Option<Arc<Authority>>>,
+    /// In a historical read, the owner of the view that has taken over the place of the session's role. See [`history`].
+    history_reader: RefCell<Option<Arc<Authority>>>,
     /// The tables whose policies are being bound.
     pub(super) in_policies: RefCell<Vec<ObjectId>>,
 }
@@ -41,17 +45,12 @@ impl Binder<'_> {
         self.security.in_view.borrow().is_some() || !self.security.in_policies.borrow().is_empty()
     }
 
-    /// Requires `USAGE` on the schema of a qualified name. The search path holds only usable schemas.
+    /// Requires `USAGE` on the schema of a qualified name, unless it was resolved when its definition was stored.
     pub fn require_schema(&self, name: &Name) -> Result<()> {
-        let (authority, catalog) = (&self.environment.authority, &self.environment.catalog);
-        let schema = name
-            .schema
-            .as_ref()
-            .filter(|_| !authority.is_superuser() && !self.is_stored.get() && !self.is_in_view_or_policy());
-        match schema.and_then(|schema| catalog.schema(schema)) {
-            Some(schema) if authority.is_signed_in() => authority.require(schema, Privileges::USAGE, catalog),
-            _ => Ok(()),
+        if self.is_stored.get() || self.is_in_view_or_policy() {
+            return Ok(());
         }
+        self.environment.authority.require_schema(name, &self.environment.catalog)
     }
 
     /// Restricts a relation in `FROM` to the rows and columns that may be read.
@@ -68,6 +67,9 @@ impl Binder<'_> {
             for field in query.fields.iter_mut().filter(|field| !field.source.is_some_and(is_readable)) {
                 field.denied = Some(denied.clone());
             }
+        }
+        if catalog.is_past() {
+            self.restrict_history(relation, &mut query.fields)?;
         }
 
         match relation {
@@ -93,8 +95,8 @@ impl Binder<'_> {
             true => authority.clone(),
             false => authority.as_owner_of(view.id, &self.environment.catalog),
         };
-        let outside = self.security.in_view.replace(Some(accessor));
-        let bound = bind();
+        let outside = self.security.in_view.replace(Some(accessor.clone()));
+        let bound = self.with_history_of(view, accessor, bind);
         self.security.in_view.replace(outside);
         bound
     }

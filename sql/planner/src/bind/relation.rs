@@ -2,7 +2,7 @@
 
 use super::from::rename;
 use super::scope::{Origin, TABLE_NUMBER, columns};
-use super::{Binder, Field, Query, Scope, object_name, settle};
+use super::{Binder, Field, Query, Scope, settle};
 use std::rc::Rc;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{PG_CATALOG, Relation, Table, View};
@@ -21,7 +21,7 @@ impl Binder<'_> {
         scope: &Scope<'_>,
     ) -> Result<Query> {
         let written = name;
-        let mut name = object_name(written)?;
+        let mut name = self.environment.catalog.object_name(written)?;
         if name.schema.is_none()
             && let Some(query) = scope.named_query(&name.name)
         {

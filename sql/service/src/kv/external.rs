@@ -1,6 +1,6 @@
 //! SQL's catalog for change feeds and restores, with the cluster's errors and users.
 
-use super::roles::authority_of;
+use super::roles::{authority_of, roles_of, unix_ms};
 use bytes::Bytes;
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -68,8 +68,21 @@ impl CatalogSnapshot for Snapshot {
         user: Option<UserId>,
     ) -> Result<Box<dyn TableRows>, Error> {
         let table = self.table(table)?;
-        Self::downcast(current).0.authorize(&table, &authority_of(rules, user)).map_err(from_sql)?;
-        Ok(Box::new(Rows(table)))
+        let readable = Self::downcast(current).0.authorize(table, &authority_of(rules, user));
+        Ok(Box::new(Rows(readable.map_err(from_sql)?)))
+    }
+
+    fn logins_restricted_only_in_sql(&self, rules: &Rules) -> Vec<String> {
+        let mut names = Vec::new();
+        for role in self.0.roles(&roles_of(rules.access(), None)) {
+            if let Some(user) = rules.access().users.get(&role.name)
+                && (role.no_login && !user.login.is_disabled
+                    || role.valid_until.and_then(unix_ms).is_some() && user.login.valid_until_ms.is_none())
+            {
+                names.push(role.name.clone());
+            }
+        }
+        names
     }
 
     fn sequence_generations(&self) -> Vec<Bytes> {
@@ -105,10 +118,12 @@ impl TableRows for Rows {
     }
 }
 
-/// Whether a keyspace of SQL holds values of a table with row-level security. The catalog has some in its statistics.
-pub(crate) fn has_row_security(keyspace: &str, rules: &Rules) -> bool {
+/// Whether a keyspace of SQL holds values that a policy hides, or those of a dropped column. The catalog has some in its statistics.
+pub(crate) fn has_hidden_values(keyspace: &str, rules: &Rules) -> bool {
     let markers = &rules.access().acls.public;
-    let is_marked = |bits: &u16| bits & Privileges::ROW_SECURITY_MARKER.0 != 0;
+    let is_marked = |bits: &u16| {
+        Privileges(*bits).intersects(Privileges::ROW_SECURITY_MARKER | Privileges::DROPPED_COLUMN_MARKER)
+    };
     match keyspace.strip_prefix(SQL_PREFIX).and_then(|rest| rest.split_once('.')?.0.parse().ok()) {
         Some(table) => markers.get(&table).is_some_and(is_marked),
         None => markers.values().any(is_marked),

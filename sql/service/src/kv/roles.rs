@@ -57,6 +57,17 @@ impl Source {
                 let roles = Some(roles.into_iter().chain(is_member.then_some(role)).collect());
                 AccessRequest::PutUser { name, password: None, roles, external: None, limits: None }
             }
+            RoleChange::Login { user: name, is_disabled, valid_until } => {
+                let old = users.get(&name).ok_or_else(|| changed_concurrently(&name))?.login;
+                let login = access::Login {
+                    is_disabled: is_disabled.unwrap_or(old.is_disabled),
+                    valid_until_ms: valid_until.map_or(old.valid_until_ms, unix_ms),
+                };
+                if login == old {
+                    return Ok(());
+                }
+                AccessRequest::SetLogin { name, login }
+            }
             RoleChange::DropUser(name) => AccessRequest::DropUser { name },
             RoleChange::PutRole { name, grants, was } => AccessRequest::PutRole {
                 name,
@@ -75,6 +86,12 @@ impl Source {
         let change = |context| self.backend.access(request.clone(), context);
         self.ask(REQUEST_MAX, change).await.map(drop).map_err(refused)
     }
+}
+
+/// Converts the time of `VALID UNTIL`. None for `infinity`.
+pub(super) fn unix_ms(micros: i64) -> Option<u64> {
+    const UNIX_MS_OF_2000: i64 = 946_684_800_000;
+    (micros != i64::MAX).then(|| u64::try_from(micros / 1000 + UNIX_MS_OF_2000).unwrap_or(0))
 }
 
 /// The privileges of a user under these rules.
@@ -126,7 +143,7 @@ fn refused(error: Error) -> SqlError {
 }
 
 /// All users and roles, or only one user and its roles.
-fn roles_of(access: &Access, only: Option<&str>) -> Roles {
+pub(super) fn roles_of(access: &Access, only: Option<&str>) -> Roles {
     let acl = |acl: &access::Acl| acl.iter().map(|(id, bits)| (*id, Privileges(*bits))).collect::<Acl>();
     let (users, names): (Vec<_>, Vec<&str>) = match only.and_then(|name| access.users.get_key_value(name)) {
         Some((name, user)) => (vec![(name, user)], user.roles.iter().map(String::as_str).collect()),

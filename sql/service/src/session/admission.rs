@@ -87,6 +87,12 @@ pub(super) async fn admit(engine: &SqlEngine, options: &SessionOptions) -> Resul
             user_name(&**engine.backend(), options.user)?
         }
     };
+    if let Some(signed) = options.user {
+        let login = engine.backend().rules_for(None).0.login(signed.user);
+        login.check_valid(engine.options().clock.now_ms()).and(login.check_enabled()).map_err(|_| {
+            SqlError::new(state::INVALID_AUTHORIZATION, format!("role \"{user}\" is not permitted to log in"))
+        })?;
+    }
     let place = match options.user {
         Some(signed) => engine.backend().enter(signed),
         None => Ok(Box::new(()) as Place),

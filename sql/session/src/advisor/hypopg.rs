@@ -8,7 +8,6 @@ use std::sync::Arc;
 use trandb_sql_catalog::advisor::Hypothetical;
 use trandb_sql_catalog::catalog::{Catalog, Index, Object, ObjectId, Privileges, Relation, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::object_name;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{CreateIndex, Ddl};
 use trandb_sql_types::types::Type;
@@ -67,8 +66,8 @@ fn reset(call: Call<'_>) -> Value {
 
 impl Session {
     fn define_hypothetical(&mut self, create: &CreateIndex) -> Result<Hypothetical> {
-        let (shared, environment, name) =
-            (self.shared.clone(), self.current_environment(), object_name(&create.table)?);
+        let (shared, environment) = (self.shared.clone(), self.current_environment());
+        let name = environment.catalog.object_name(&create.table)?;
         let Environment { catalog, authority, path, .. } = &environment;
         let Relation::Table(table) = catalog.relation(&name, path)? else {
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table")));

@@ -9,7 +9,7 @@ pub use table_rows::TableRows;
 
 use bytes::Bytes;
 use std::sync::LazyLock;
-use trandb_sql_catalog::catalog::{Catalog, Object};
+use trandb_sql_catalog::catalog::{AccessData, Catalog, Object, Role, Roles};
 use trandb_sql_exec::kv::catalog::{OBJECTS, corrupt};
 use trandb_sql_exec::sequences::generation_key;
 use trandb_sql_types::error::Result;
@@ -47,6 +47,15 @@ impl CatalogSnapshot {
         }
         let exists = self.0.databases().iter().any(|(_, known)| known == name);
         exists.then(|| self.0.of_database(Some(name.to_owned())))
+    }
+
+    /// The SQL attributes of those users and roles of the cluster that have a record.
+    pub fn roles(&self, cluster: &Roles) -> Vec<&Role> {
+        let roles = self.0.access.shared.values().filter_map(|record| match &record.data {
+            AccessData::Role(role) if cluster.has_record(&role.name, record.id) => Some(role),
+            _ => None,
+        });
+        roles.collect()
     }
 
     /// The keys of the counters that make nodes discard their cached values of each sequence.

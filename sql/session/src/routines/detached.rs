@@ -24,7 +24,7 @@ pub(crate) fn detached_session(environment: &Environment) -> Box<dyn DetachedSes
     let database = Unavailable {
         authority: environment.authority.clone(),
         now: environment.now,
-        seed: environment.random().into(),
+        node: environment.clock.clone(),
     };
     let shared = Shared::new(Arc::new(database), Arc::default(), BYTES_MAX);
     let mut session = Session::new(Arc::new(shared), &environment.user, environment.connection);

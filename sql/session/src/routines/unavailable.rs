@@ -4,7 +4,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::future::ready;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use trandb_sql_catalog::privileges::{Authority, RoleChange};
 use trandb_sql_catalog::store::{Amendment, Begin, Lock, Page, Placement, Put, Range, Reading, Values};
@@ -12,6 +11,7 @@ use trandb_sql_exec::kv::{
     AccessControl, CatalogInvalidation, ClusterSessions, Counters, Keyspaces, KvTransaction, Resources,
     Runtime, Transactions, VersionGates,
 };
+use trandb_sql_expr::functions::environment::Clock;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The state of a refusal within the function, where no handler may catch it.
@@ -25,7 +25,8 @@ fn refuse<T: Send + 'static>() -> BoxFuture<'static, Result<T>> {
 pub(super) struct Unavailable {
     pub(super) authority: Arc<Authority>,
     pub(super) now: i64,
-    pub(super) seed: AtomicU64,
+    /// The source of randomness of the calling session.
+    pub(super) node: Option<Arc<dyn Clock>>,
 }
 
 impl Transactions for Unavailable {
@@ -121,7 +122,7 @@ impl Runtime for Unavailable {
     }
 
     fn random(&self) -> u64 {
-        self.seed.fetch_add(1, Ordering::Relaxed)
+        self.node.as_ref().map_or(0, |node| node.entropy())
     }
 }
 

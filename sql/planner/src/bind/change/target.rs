@@ -5,7 +5,7 @@ use super::views::{ViewBase, view_as_table};
 use super::write_rules;
 use crate::bind::from::table_fields;
 use crate::bind::system_columns::tree_fields;
-use crate::bind::{Binder, Field, object_name};
+use crate::bind::{Binder, Field};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Relation, Table, TriggerEvent};
 use trandb_sql_catalog::privileges::Privileges;
@@ -115,7 +115,7 @@ impl Draft {
 
 impl Binder<'_> {
     pub fn named_relation(&self, name: &QualifiedName) -> Result<Relation> {
-        let name = object_name(name)?;
+        let name = self.environment.catalog.object_name(name)?;
         self.require_schema(&name)?;
         self.environment.catalog.relation(&name, &self.environment.path)
     }

@@ -4,7 +4,7 @@ use super::assigned_twice;
 use super::target::{Draft, Filter, Target};
 use crate::bind::from::rename;
 use crate::bind::select::refuse_aggregates;
-use crate::bind::{Binder, Scope, object_name};
+use crate::bind::{Binder, Scope};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Column, Relation, Table, TriggerEvent, View};
@@ -107,7 +107,10 @@ impl Binder<'_> {
             Ok((select, TableRef::Table { name, alias, only, sample: None })) => (select, name, alias, *only),
             other => return Ok(Err(other.err().unwrap_or(NOT_ONE_RELATION))),
         };
-        let relation = self.environment.catalog.relation(&object_name(name)?, &self.environment.path)?;
+        let relation = self
+            .environment
+            .catalog
+            .relation(&self.environment.catalog.object_name(name)?, &self.environment.path)?;
         if !matches!(relation, Relation::View(_))
             && !matches!(&relation, Relation::Table(table) if table.holds.is_none())
         {

@@ -11,7 +11,7 @@ pub use definition::{Term, elements_of, stored_form};
 
 use super::scope::Origin;
 use super::select::refuse_aggregates;
-use super::{Binder, Query, Scope, object_name, settle};
+use super::{Binder, Query, Scope, settle};
 use groups::Groups;
 use joins::Components;
 use pattern::{Assignment, Hop, Pattern, VariableKind};
@@ -53,7 +53,7 @@ impl Binder<'_> {
     }
 
     fn graph_named(&self, written: &QualifiedName) -> Result<Arc<View>> {
-        let name = object_name(written)?;
+        let name = self.environment.catalog.object_name(written)?;
         self.require_schema(&name)?;
         match self.environment.catalog.relation_or_graph(&name, &self.environment.path)? {
             Relation::View(view) if view.graph.is_some() => {

@@ -1,6 +1,6 @@
 //! Resolves the signatures in DDL, and `%TYPE`.
 
-use crate::bind::{Binder, dotted, object_name};
+use crate::bind::{Binder, dotted};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Routine;
 use trandb_sql_catalog::catalog::routines::Mode;
@@ -22,7 +22,8 @@ pub fn mode_of(mode: ParameterMode) -> Mode {
 impl<'a> Binder<'a> {
     /// `name%ROWTYPE`.
     pub fn row_type_named(&self, name: &QualifiedName) -> Result<Type> {
-        let (catalog, path, name) = (&self.environment.catalog, &self.environment.path, object_name(name)?);
+        let (catalog, path, name) =
+            (&self.environment.catalog, &self.environment.path, self.environment.catalog.object_name(name)?);
         match catalog.relation(&name, path) {
             Ok(relation) => catalog.row_type(relation.id()).ok_or_else(|| {
                 SqlError::new(
@@ -64,8 +65,10 @@ impl<'a> Binder<'a> {
 
     pub fn find_routine(&self, Signature { name, parameters }: &Signature) -> Result<&'a Arc<Routine>> {
         let catalog = &self.environment.catalog;
-        let (mut found, mut shown) =
-            (catalog.routines(&object_name(name)?, &self.environment.path), dotted(name));
+        let (mut found, mut shown) = (
+            catalog.routines(&self.environment.catalog.object_name(name)?, &self.environment.path),
+            dotted(name),
+        );
         if let Some(parameters) = parameters {
             let inputs = parameters.iter().filter(|parameter| mode_of(parameter.mode).is_input());
             let wanted = inputs.map(|input| self.parameter_type(&input.ty)).collect::<Result<Vec<_>>>()?;
