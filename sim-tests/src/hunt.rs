@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, Planted};
 
 /// The scenario that looks for a fault, where storms hardly ever come upon it.
-const SCENARIOS: [(Planted, &str); 29] = [
+const SCENARIOS: [(Planted, &str); 30] = [
     (Planted::VoteAfterRestart, "followers_restart_in_lease"),
     (Planted::ForgetInFlight, "followers_crash"),
     (Planted::LeaseWhenGivenAway, "leadership_transfer"),
@@ -37,6 +37,7 @@ const SCENARIOS: [(Planted, &str); 29] = [
     (Planted::WritesIgnoreCompressedRows, "models"),
     (Planted::TraversalSkipsLastLevel, "models"),
     (Planted::JobsRunUnclaimed, "models"),
+    (Planted::ProbesIgnoreSiblings, "deadlocks"),
 ];
 
 /// Whether the simulation can find this fault. No simulated node has an engine on disk, and a slow index violates no invariant.

@@ -264,6 +264,17 @@ fn storms_find_faults_of_triggers_inverted_indexes_and_table_locks() {
     }
 }
 
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
+fn storms_find_undetected_deadlocks_of_sessions() {
+    let flags = ["--scenario", "deadlocks", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "probes-ignore-siblings"]].concat());
+    assert!(code == Some(1) && report.contains("a deadlock was not detected"), "{report}");
+}
+
 /// Only some storms last long enough for an automatic index.
 #[test]
 #[ignore = "long/searches"]

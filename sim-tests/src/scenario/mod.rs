@@ -5,6 +5,7 @@ mod blackout_with_disk_loss;
 mod broken_link;
 mod crash_after_join;
 mod crash_during_demotion;
+mod deadlocks;
 mod default;
 mod elastic;
 pub mod file;
@@ -86,6 +87,7 @@ pub const SCENARIOS: &[Scenario] = &[
     elastic::CALM,
     scale::SCENARIO,
     models::SCENARIO,
+    deadlocks::SCENARIO,
 ];
 
 /// Former names of scenarios, which the command line still accepts.

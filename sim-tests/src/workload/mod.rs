@@ -39,11 +39,14 @@ use trandb_client::{Client, Condition, Error, Versioned, Written};
 pub use register::{REGISTERS, register};
 
 /// The names of the workloads that need nodes to listen for SQL.
-pub const SQL: [&str; 2] = [sql::KIND.name, sql::models::KIND.name];
+pub const SQL: [&str; 3] = [sql::KIND.name, sql::models::KIND.name, sql::deadlocks::KIND.name];
 
 /// The places in [`WORKLOADS`] of those that run without being requested. `models` does not, because its setup takes much of a short run.
+/// `deadlocks` does not, because it writes no data for the storm's checks.
 pub fn default_places() -> impl Iterator<Item = usize> {
-    (0..WORKLOADS.len()).filter(|place| WORKLOADS[*place].name != sql::models::KIND.name)
+    (0..WORKLOADS.len()).filter(|place| {
+        ![sql::models::KIND.name, sql::deadlocks::KIND.name].contains(&WORKLOADS[*place].name)
+    })
 }
 
 /// How long after [`Board::stop`] a client may need for its last checks: the cluster becomes whole, and transactions are resolved.
@@ -91,6 +94,7 @@ pub const WORKLOADS: &[Kind] = &[
     keyspaces::KIND,
     sql::KIND,
     sql::models::KIND,
+    sql::deadlocks::KIND,
 ];
 
 /// Where the workloads of these names are in [`WORKLOADS`].

@@ -2,6 +2,7 @@
 //! [`audit`] checks totals, foreign keys and indexes, during the faults and once more after them.
 
 mod audit;
+pub(super) mod deadlocks;
 mod documents;
 mod migrations;
 pub(super) mod models;
