@@ -1,6 +1,6 @@
 //! Schema changes beside other open schema changes, on different nodes.
 
-use crate::sql::row_locks::{ask, ask_waiting, run, start};
+use crate::sql::row_locks::{ask, ask_blocked, ask_waiting, run, start};
 use crate::sql::statements::connect;
 
 const RELATIONS: &str = "SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'v') ORDER BY 1";
@@ -70,6 +70,70 @@ fn conflicting_changes_wait_and_then_see_each_other() {
         let found = ask_waiting(&cluster, &mut b, &format!("BEGIN; {second}"), || run(&mut a, "COMMIT"));
         assert_eq!(found, answer, "{first}; {second}");
         run(&mut b, "COMMIT");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_write_during_an_open_truncate_is_not_lost() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "CREATE TABLE p (id int) PARTITION BY LIST (id); CREATE TABLE p1 PARTITION OF p DEFAULT");
+    run(&mut a, "CREATE TABLE child (id int REFERENCES t); INSERT INTO child VALUES (1)");
+    for (discard, table) in [
+        ("TRUNCATE child", "child"),
+        ("TRUNCATE t CASCADE", "child"),
+        ("TRUNCATE p", "p"),
+        ("DROP TABLE p1; CREATE TABLE p2 PARTITION OF p DEFAULT", "p"),
+        ("DROP TABLE child; CREATE TABLE child (id int)", "child"),
+        ("DO $$ BEGIN TRUNCATE child; INSERT INTO child VALUES (3); END $$", "child"),
+        ("DROP SCHEMA public CASCADE; CREATE SCHEMA public; CREATE TABLE p (id int)", "p"),
+    ] {
+        run(&mut a, &format!("BEGIN; {discard}"));
+        run(&mut b, &format!("INSERT INTO {table} VALUES (2)"));
+        assert_eq!(ask(&mut a, "COMMIT"), "40001", "{discard}");
+        assert_eq!(ask(&mut a, &format!("DELETE FROM {table} WHERE id = 2 RETURNING id")), "2", "{discard}");
+    }
+
+    // Writes before the statement, and beside one that is rolled back, are no conflict.
+    run(&mut a, "BEGIN; SAVEPOINT s; TRUNCATE p; ROLLBACK TO s");
+    run(&mut b, "INSERT INTO child VALUES (2); INSERT INTO p VALUES (2)");
+    assert_eq!(ask(&mut a, "TRUNCATE child; COMMIT; TABLE child; TABLE p"), "2");
+
+    run(&mut a, "BEGIN; LOCK TABLE child; TRUNCATE child");
+    assert_eq!(ask_blocked(&mut b, "INSERT INTO child VALUES (3)", &mut a, "COMMIT"), ["", ""]);
+    assert_eq!(ask(&mut a, "TABLE child"), "3");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_snapshot_does_not_silently_lose_a_partition() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut b, "CREATE TABLE p (id int) PARTITION BY LIST (id); CREATE TABLE base (id int)");
+    run(
+        &mut b,
+        "CREATE TABLE q PARTITION OF p DEFAULT PARTITION BY LIST (id); CREATE TABLE heir () INHERITS (base)",
+    );
+    run(
+        &mut b,
+        "CREATE TABLE q1 PARTITION OF q FOR VALUES IN (1); CREATE TABLE q2 PARTITION OF q FOR VALUES IN (2)",
+    );
+    run(&mut b, "INSERT INTO p VALUES (1), (2); INSERT INTO heir VALUES (3)");
+    for (change, table, before) in [
+        ("ALTER TABLE q DETACH PARTITION q2", "p", "3"),
+        ("DROP TABLE q1", "q", "1"),
+        ("ALTER TABLE heir NO INHERIT base", "base", "3"),
+    ] {
+        let query = format!("SELECT sum(id) FROM {table}");
+        assert_eq!(
+            ask(&mut a, &format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {query}; SAVEPOINT s")),
+            before
+        );
+        run(&mut b, change);
+        for statement in [query, format!("DELETE FROM {table}")] {
+            assert_eq!(ask(&mut a, &statement), "40001", "{change}; {statement}");
+            run(&mut a, "ROLLBACK TO s");
+        }
+        assert_eq!(ask(&mut a, "SELECT count(*) FROM t; COMMIT"), "3");
     }
 }
 

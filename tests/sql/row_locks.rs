@@ -50,6 +50,35 @@ pub(crate) fn ask_waiting(
     })
 }
 
+pub(crate) fn pid(client: &mut Client) -> String {
+    ask(client, "SELECT pg_backend_pid()")
+}
+
+/// Waits until exactly these sessions block one.
+pub(crate) fn wait_for_blockers(observer: &mut Client, waiter: &str, blockers: &[&str]) {
+    let query = format!("SELECT unnest(pg_blocking_pids({waiter})) ORDER BY 1");
+    eventually("the session waits", || match ask(observer, &query) {
+        found if found == blockers.join(" ") => Ok(()),
+        found => Err(found),
+    });
+}
+
+/// Runs statements that wait for `holder`, and `meanwhile` in that session once they do. Returns both answers.
+pub(crate) fn ask_blocked(
+    waiter: &mut Client,
+    statements: &str,
+    holder: &mut Client,
+    meanwhile: &str,
+) -> [String; 2] {
+    let (waiter_pid, holder_pid) = (pid(waiter), pid(holder));
+    std::thread::scope(|scope| {
+        let answer = scope.spawn(|| ask(waiter, statements));
+        wait_for_blockers(holder, &waiter_pid, &[&holder_pid]);
+        let other = ask(holder, meanwhile);
+        [answer.join().expect("no panic"), other]
+    })
+}
+
 #[test]
 #[ignore = "ci"]
 fn a_limit_locks_only_the_rows_that_it_answers() {

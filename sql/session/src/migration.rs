@@ -4,7 +4,8 @@
 //! - Truncating or dropping a table counts as a scan, unless the transaction ends with that statement.
 //! - A transaction that has written to a table fails if the table was replaced before its commit.
 //! - A transaction with one snapshot fails when it accesses a table that was replaced after the snapshot, where it would find no rows.
-//!   It also fails for a table that was bulk loaded after the snapshot, where it could find some of them.
+//!   It also fails for a table that was bulk loaded after the snapshot, where it could find some of them, and for one that has lost a
+//!   partition or child.
 //!
 //! **Caveat:** a commit that is already running while a table is renamed, and not dropped, may still add its rows to the renamed table.
 

@@ -183,7 +183,11 @@ impl Session {
         let committed = if open.has_new_catalog { &open.written_by } else { catalog };
         replaced_since(first, committed).for_each(|table| open.store.refuse(table));
 
-        let mut usable: Option<Catalog> = None;
+        let shrunk_trees = first.trees_shrunk_in(committed);
+        let mut usable = (!shrunk_trees.is_empty()).then(|| Catalog::clone(catalog));
+        if let Some(usable) = &mut usable {
+            usable.shrunk_trees = shrunk_trees;
+        }
         for table in catalog.tables().filter(|table| table.schema != TEMPORARY) {
             let Some(known) = first.table(table.id).map(|then| &then.indexes) else { continue };
             let is_late =

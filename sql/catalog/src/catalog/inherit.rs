@@ -2,9 +2,10 @@
 //!
 //! A child is an ordinary table with its own copies of its parents' columns and checks, which are matched by name.
 
-use super::{Catalog, Column, Object, ObjectId, Table};
+use super::{Catalog, Column, Object, ObjectId, TEMPORARY, Table};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Object {
     pub(super) fn parents(&self) -> &[ObjectId] {
@@ -35,6 +36,31 @@ impl Table {
 }
 
 impl Catalog {
+    /// Fails if the transaction's snapshot has rows of a table that were in a descendant that it has lost since.
+    ///
+    /// # Errors
+    /// `40001`.
+    pub fn require_whole_tree(&self, table: &Table) -> Result<()> {
+        if !self.shrunk_trees.contains(&table.id) {
+            return Ok(());
+        }
+        let message = format!(
+            "could not serialize access: table \"{}\" has lost a partition or child concurrently",
+            table.name
+        );
+        Err(SqlError::new(state::SERIALIZATION_FAILURE, message))
+    }
+
+    /// The tables that have a descendant here, and lack it in a later catalog.
+    pub fn trees_shrunk_in(&self, later: &Self) -> BTreeSet<ObjectId> {
+        let parents =
+            self.inheritance.difference(&later.inheritance).filter_map(|(parent, _)| self.table(*parent));
+        let above = |parent: &Arc<Table>| {
+            self.ancestors(parent).iter().map(|ancestor| ancestor.id).chain([parent.id]).collect::<Vec<_>>()
+        };
+        parents.filter(|parent| parent.schema != TEMPORARY).flat_map(above).collect()
+    }
+
     fn child_ids(&self, id: ObjectId) -> impl Iterator<Item = ObjectId> {
         self.inheritance.range((id, 0)..=(id, ObjectId::MAX)).map(|(_, child)| *child)
     }

@@ -93,6 +93,8 @@ pub struct Catalog {
     schema_records: BTreeMap<ObjectId, Arc<Schema>>,
     types: types::Types,
     pub access: AccessIndex,
+    /// In a transaction's own copy, the tables that have lost a descendant since its snapshot. It must not read them as a whole.
+    pub shrunk_trees: BTreeSet<ObjectId>,
     /// Each parent table with each of its children.
     inheritance: BTreeSet<(ObjectId, ObjectId)>,
     partition_cache: partition::Cache,

@@ -116,6 +116,9 @@ fn below(key: &[Expr], limit: &[RangeDatum<Value>]) -> Expr {
 impl Binder<'_> {
     /// Reads a table, with its descendants unless `only`.
     pub(super) fn table_rows(&self, table: Arc<Table>, only: bool) -> Result<Query> {
+        if !only {
+            self.environment.catalog.require_whole_tree(&table)?;
+        }
         if !only && (table.is_partitioned() || self.environment.catalog.has_children(table.id)) {
             return self.tree(&table);
         }

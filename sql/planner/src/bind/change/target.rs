@@ -139,6 +139,9 @@ impl Binder<'_> {
         };
         match &relation {
             Relation::Table(table) if table.holds.is_none() => {
+                if !only && event != Some(TriggerEvent::Insert) {
+                    catalog.require_whole_tree(table)?;
+                }
                 let is_tree = match event {
                     Some(TriggerEvent::Insert) => table.is_partitioned(),
                     _ => !only && (table.is_partitioned() || catalog.has_children(table.id)),
