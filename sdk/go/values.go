@@ -1,6 +1,9 @@
 package trandb
 
 import (
+	"database/sql/driver"
+	"encoding/json"
+	"fmt"
 	"math"
 	"reflect"
 	"strconv"
@@ -9,6 +12,10 @@ import (
 
 	pb "trandb/sdk/go/trandbv1"
 )
+
+const intervalOID = 1186
+
+var valuerType = reflect.TypeFor[driver.Valuer]()
 
 // Decimal is a numeric, as decimal digits or NaN.
 type Decimal string
@@ -46,17 +53,44 @@ func encode(value any, m *pb.Value) error {
 		m.Kind = &pb.Value_LocalTimestampValue{LocalTimestampValue: int64(v)}
 	case Date:
 		m.Kind = &pb.Value_DateValue{DateValue: int32(v)}
-	case time.Time:
-		if !time.UnixMicro(v.UnixMicro()).Equal(v) {
-			return errorf(ErrInvalid, "%v is not a 64-bit number of microseconds; use Truncate(time.Microsecond)", v)
+	case []byte:
+		if v != nil {
+			m.Kind = &pb.Value_BytesValue{BytesValue: append([]byte{}, v...)}
 		}
-		m.Kind = &pb.Value_TimestampValue{TimestampValue: v.UnixMicro()}
+	case time.Time:
+		if time.UnixMicro(v.UnixMicro()).Unix() != v.Unix() {
+			return errorf(ErrInvalid, "%v is not a 64-bit number of microseconds", v)
+		}
+		_, offset := v.Zone()
+		m.Kind, m.UtcOffset = &pb.Value_TimestampValue{TimestampValue: v.UnixMicro()}, new(int32(offset))
 	case time.Duration:
-		return errorf(ErrInvalid, "pass an interval as text, not as a time.Duration")
+		m.Kind = &pb.Value_TextValue{TextValue: fmt.Sprintf("%d microseconds", v.Microseconds())}
+		m.TypeOid = new(uint32(intervalOID))
+	case json.RawMessage:
+		if v != nil {
+			return encode(string(v), m)
+		}
+	case driver.Valuer:
+		return encodeValuer(v, m)
 	default:
 		return encodeKind(reflect.ValueOf(value), m)
 	}
 	return nil
+}
+
+func encodeValuer(valuer driver.Valuer, m *pb.Value) error {
+	// As in database/sql, a nil pointer is NULL unless the method has a pointer receiver.
+	if v := reflect.ValueOf(valuer); v.Kind() == reflect.Pointer && v.IsNil() && v.Type().Elem().Implements(valuerType) {
+		return nil
+	}
+	value, err := valuer.Value()
+	if err != nil {
+		return fmt.Errorf("%w: %w", errorf(ErrInvalid, "cannot convert a value of type %T", valuer), err)
+	}
+	if _, again := value.(driver.Valuer); again {
+		return errorf(ErrInvalid, "the Value method of %T returns another driver.Valuer", valuer)
+	}
+	return encode(value, m)
 }
 
 func encodeKind(v reflect.Value, m *pb.Value) error {
@@ -74,14 +108,16 @@ func encodeKind(v reflect.Value, m *pb.Value) error {
 	case kind == reflect.String:
 		m.Kind = &pb.Value_TextValue{TextValue: v.String()}
 		return checkText(v.String())
-	case kind != reflect.Pointer && kind != reflect.Slice:
+	case kind != reflect.Pointer && kind != reflect.Slice && kind != reflect.Array:
 		return errorf(ErrInvalid, "no SQL type for a value of type %v", v.Type())
-	case v.IsNil():
+	case kind != reflect.Array && v.IsNil():
 	case kind == reflect.Pointer:
 		return encode(v.Elem().Interface(), m)
-	case v.Type().Elem().Kind() == reflect.Uint8:
+	case v.Type().Elem().Kind() == reflect.Uint8 && !v.Type().Elem().Implements(valuerType):
 		// A load's iterator may reuse its buffer before the row is sent.
-		m.Kind = &pb.Value_BytesValue{BytesValue: append([]byte{}, v.Bytes()...)}
+		copied := reflect.MakeSlice(reflect.SliceOf(v.Type().Elem()), v.Len(), v.Len())
+		reflect.Copy(copied, v)
+		m.Kind = &pb.Value_BytesValue{BytesValue: copied.Bytes()}
 	default:
 		items := make([]any, v.Len())
 		for i := range items {

@@ -34,6 +34,11 @@
       <version>${grpc.version}</version>
     </dependency>
     <dependency>
+      <groupId>io.grpc</groupId>
+      <artifactId>grpc-core</artifactId>
+      <version>${grpc.version}</version>
+    </dependency>
+    <dependency>
       <groupId>com.google.protobuf</groupId>
       <artifactId>protobuf-java</artifactId>
       <version>${protobuf.version}</version>
@@ -82,6 +87,7 @@
           <includeResources>false</includeResources>
           <sourceDirectories>
             <directory>src/main/java</directory>
+            <directory>tests</directory>
             <directory>../conformance/interpreters/java</directory>
             <directory>../../bench/grpc-load</directory>
           </sourceDirectories>

@@ -2,7 +2,9 @@
 
 mod kv;
 mod limits;
+mod parameters;
 mod sql;
+mod streams;
 
 use crate::harness::Node;
 use futures_util::future::BoxFuture;

@@ -6,23 +6,23 @@ use trandb_proto::sql_service_client::SqlServiceClient;
 use trandb_proto::value::Kind::{self, *};
 use trandb_proto::{Row, SessionRequest, SessionResponse, TransactionStatus, Value};
 
-type Session = Duplex<SessionRequest, SessionResponse>;
+pub(super) type Session = Duplex<SessionRequest, SessionResponse>;
 
 pub(super) async fn session(channel: &Channel) -> Session {
     Duplex::open(async |requests| SqlServiceClient::new(channel.clone()).session(requests).await).await
 }
 
-fn execute(sql: &str, parameters: Vec<Value>) -> SessionRequest {
+pub(super) fn execute(sql: &str, parameters: Vec<Value>) -> SessionRequest {
     SessionRequest { kind: Some(Request::Execute(Execute { sql: sql.into(), parameters })) }
 }
 
-fn value(kind: Kind) -> Value {
-    Value { kind: Some(kind) }
+pub(super) fn value(kind: Kind) -> Value {
+    Value { kind: Some(kind), ..Value::default() }
 }
 
 impl Session {
     /// All rows, or the SQLSTATE.
-    async fn rows(&mut self, request: SessionRequest) -> Result<Vec<Row>, String> {
+    pub(super) async fn rows(&mut self, request: SessionRequest) -> Result<Vec<Row>, String> {
         let (mut response, mut rows) = (self.ask(request).await.expect("responds"), Vec::new());
         loop {
             match response.kind.expect("has a kind") {
@@ -42,7 +42,7 @@ impl Session {
         }
     }
 
-    async fn load(&mut self, table: &str, rows: Vec<Row>, more: bool) -> Result<(), String> {
+    pub(super) async fn load(&mut self, table: &str, rows: Vec<Row>, more: bool) -> Result<(), String> {
         let insert = BulkInsert { table: table.into(), rows, more, ..BulkInsert::default() };
         self.rows(SessionRequest { kind: Some(Request::BulkInsert(insert)) }).await.map(drop)
     }

@@ -1,6 +1,7 @@
 //! The state of the listener, of a connection and of a call: users, deadlines, traces and metrics.
 
 use super::budget::{Budget, Reservation};
+use super::quota::{Quota, StreamKind};
 use crate::credentials::parse_authorization;
 use crate::listen::CertifiedUser;
 use crate::metrics::{Kind, Outcome, RequestMetrics};
@@ -11,9 +12,9 @@ use ractor::ActorCell;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
@@ -52,6 +53,9 @@ pub(super) struct Client {
     /// The connection's session actor.
     pub(super) actor: ActorCell,
     pub(super) budget: Budget,
+    /// For the responses of feeds and scans, which the application may leave unread.
+    pub(super) cursor_budget: Budget,
+    pub(super) quota: Quota,
     /// Cancelled when the connection is to close.
     pub(super) closing: CancellationToken,
     /// The connection counts once for each user. A proxy may send the calls of several.
@@ -99,6 +103,8 @@ pub(super) struct Call {
     pub(super) received: Reservation,
     /// Responses that are not encoded yet.
     pub(super) unsent: Reservation,
+    /// Unset for a unary call.
+    pub(super) stream: OnceLock<(StreamKind, OwnedSemaphorePermit)>,
 }
 
 impl Call {
@@ -117,6 +123,7 @@ impl Call {
             deadline: timeout.transpose()?.and_then(|timeout| Instant::now().checked_add(timeout)),
             received: Reservation::default(),
             unsent: Reservation::default(),
+            stream: OnceLock::new(),
         })
     }
 
@@ -156,7 +163,15 @@ impl Call {
             user: self.user,
             from: Some(self.client.from),
         };
-        let result = match timeout_at(context.deadline + GRACE, request(context).instrument(span)).await {
+        let deadline = context.deadline;
+        let admitted = async {
+            let _permit = match self.stream.get() {
+                Some(_) => None,
+                None => Some(self.client.quota.admit_unary(deadline).await?),
+            };
+            request(context).instrument(span).await
+        };
+        let result = match timeout_at(deadline + GRACE, admitted).await {
             Ok(Err(error)) if error.code == ErrorCode::Unknown && !is_write => {
                 Err(Error::unavailable(error.message))
             }
@@ -183,9 +198,13 @@ impl Call {
     }
 
     pub(super) fn reserve_response(&self, message: &impl prost::Message) -> Result<(), Error> {
+        let budget = match self.stream.get() {
+            Some((StreamKind::Feed | StreamKind::Scan, _)) => &self.client.cursor_budget,
+            _ => &self.client.budget,
+        };
         match message.encoded_len() {
             ..UNCOUNTED_BYTES => Ok(()),
-            bytes => self.client.budget.reserve(bytes, &self.unsent),
+            bytes => budget.reserve(bytes, &self.unsent),
         }
     }
 }

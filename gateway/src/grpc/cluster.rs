@@ -1,6 +1,7 @@
 //! `ClusterService`, and the standard health service.
 
 use super::call::Call;
+use super::quota::StreamKind;
 use super::status::status;
 use super::stream::{self, Responder, Responses};
 use crate::metrics::{Kind, Outcome};
@@ -72,7 +73,7 @@ impl Health for Cluster {
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let (call, request) = Call::of(request);
-        stream::spawn(call, |responder| watch_health(responder, request.service))
+        stream::spawn(call, StreamKind::Feed, |responder| watch_health(responder, request.service))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::call::Call;
 use super::convert::{self, condition, non_empty, owned, unexpected};
+use super::quota::StreamKind;
 use super::status::status;
 use super::stream::{self, Responder, Responses};
 use super::{txn, watch};
@@ -93,7 +94,7 @@ impl KvService for Kv {
 
     async fn scan(&self, request: Request<proto::ScanRequest>) -> Reply<Self::ScanStream> {
         let (call, request) = Call::of(request);
-        stream::spawn(call, |responder| scan(responder, request))
+        stream::spawn(call, StreamKind::Scan, |responder| scan(responder, request))
     }
 
     async fn reserve_batch_id(
@@ -119,7 +120,7 @@ impl KvService for Kv {
         request: Request<Streaming<proto::TransactRequest>>,
     ) -> Reply<Self::TransactStream> {
         let (call, requests) = Call::of(request);
-        stream::spawn(call, |responder| txn::transact(responder, requests))
+        stream::spawn(call, StreamKind::Transaction, |responder| txn::transact(responder, requests))
     }
 
     async fn get_outcome(
@@ -136,7 +137,7 @@ impl KvService for Kv {
 
     async fn watch(&self, request: Request<proto::WatchRequest>) -> Reply<Self::WatchStream> {
         let (call, request) = Call::of(request);
-        stream::spawn(call, |responder| watch::follow(responder, request))
+        stream::spawn(call, StreamKind::Feed, |responder| watch::follow(responder, request))
     }
 }
 

@@ -13,6 +13,7 @@ mod call;
 mod cluster;
 mod convert;
 mod kv;
+mod quota;
 mod server;
 mod sql;
 mod status;

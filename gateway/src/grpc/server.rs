@@ -5,6 +5,7 @@ use super::budget::Budget;
 use super::call::{Call, Client, Shared};
 use super::cluster::Cluster;
 use super::kv::Kv;
+use super::quota::Quota;
 use super::sql::Sql;
 use super::status::{label_refusal, status};
 use crate::connection::{Closed, Connection};
@@ -134,6 +135,7 @@ impl Protocol for Grpc {
 
 impl Grpc {
     fn http2(&self) -> http2::Builder<TokioExecutor> {
+        let streams_max = Quota::streams_max(self.shared.options.in_flight_max);
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
             .timer(TokioTimer::new())
@@ -142,9 +144,9 @@ impl Grpc {
             .keep_alive_timeout(2 * PING_INTERVAL)
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(16 * WINDOW_BYTES)
-            .max_concurrent_streams(self.shared.options.in_flight_max)
+            .max_concurrent_streams(streams_max)
             // By default, twenty early cancellations would end the connection and its other calls.
-            .max_pending_accept_reset_streams(2 * self.shared.options.in_flight_max as usize);
+            .max_pending_accept_reset_streams(2 * streams_max as usize);
         builder
     }
 
@@ -169,6 +171,8 @@ impl Grpc {
             certified,
             actor: actor.get_cell(),
             budget: Budget::new(self.shared.pool.clone()),
+            cursor_budget: Budget::new(self.shared.pool.clone()),
+            quota: Quota::new(self.shared.options.in_flight_max),
             closing: closing.clone(),
             places: Mutex::default(),
         });

@@ -1,6 +1,7 @@
 //! Streaming calls. Each runs in a task that stays at most one message ahead of HTTP/2's flow control.
 
 use super::call::Call;
+use super::quota::StreamKind;
 use super::status::{Failure, receive_error, status};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ pub(super) struct Responder<T> {
 /// Starts the task of a call. Its result becomes the call's status.
 pub(super) fn spawn<T, E, F>(
     call: Arc<Call>,
+    kind: StreamKind,
     work: impl FnOnce(Responder<T>) -> F,
 ) -> Result<Response<Responses<T>>, Status>
 where
@@ -31,6 +33,8 @@ where
     E: Into<Failure>,
     F: Future<Output = Result<(), E>> + Send + 'static,
 {
+    let place = call.client.quota.admit_stream(kind).map_err(status)?;
+    call.stream.get_or_init(|| (kind, place));
     let shared = &call.client.shared;
     let full = |_| {
         status(Error::overloaded(format!(

@@ -8,6 +8,7 @@ use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::EmptyQueryResponse;
 use trandb_sql::bind::Field;
 use trandb_sql::session::Settings;
+use trandb_sql::types::Type;
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError};
 use trandb_sql_service::session::encoding::Encoding;
@@ -77,7 +78,8 @@ impl Client for Wire {
         self.output.push(&CopyDone::new());
     }
 
-    fn begin_copy_in(&mut self, width: usize, is_binary: bool) {
+    fn begin_copy_in(&mut self, types: &[Type], is_binary: bool) {
+        let width = types.len();
         self.output.push(&CopyInResponse::new(is_binary.into(), width as i16, vec![is_binary.into(); width]));
     }
 

@@ -12,7 +12,20 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from .checks import abandonment, documents, failover, history, keys, lost_replies, misuse, model, security, sql
+from .checks import (
+    abandonment,
+    documents,
+    failover,
+    history,
+    keys,
+    languages,
+    lost_replies,
+    misuse,
+    model,
+    security,
+    sql,
+    streams,
+)
 from .cluster import program, running
 from .install import ROOT, build
 from .interpreter import Interpreter
@@ -42,6 +55,7 @@ EACH_SDK = [
 # The Rust client runs SQL over the PostgreSQL protocol, with the types of tokio-postgres.
 EACH_GRPC_SDK = [
     sql.further_types_round_trip,
+    sql.parameters_keep_their_type,
     lost_replies.lost_sql_writes_apply_once,
     sql.results_are_bounded,
     lost_replies.unresolved_commits_have_an_id,
@@ -53,6 +67,10 @@ TOGETHER = {
         documents.grpcurl_calls_every_service,
         documents.documented_programs_run,
         misuse.mistakes_are_refused,
+        languages.usual_values_are_parameters,
+        languages.dropped_python_clients_end,
+        languages.shaded_jar_connects,
+        streams.open_feeds_leave_room_for_calls,
     ],
     "faulty": [failover.calls_resume_on_discovered_nodes, history.histories_are_strictly_serializable],
     "secure": [security.largest_value_over_mutual_tls],

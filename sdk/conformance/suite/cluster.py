@@ -96,8 +96,10 @@ class Cluster:
 
 
 @contextmanager
-def running(folder: Path, *, size: int = 3, steady: bool = False, tls: bool = False) -> Iterator[Cluster]:
-    cluster = Cluster(folder, size, STEADY if steady else {}, tls)
+def running(
+    folder: Path, *, size: int = 3, steady: bool = False, tls: bool = False, settings: dict[str, str] | None = None
+) -> Iterator[Cluster]:
+    cluster = Cluster(folder, size, (STEADY if steady else {}) | (settings or {}), tls)
     try:
         for node in range(size):
             cluster.start(node)

@@ -31,8 +31,11 @@ def _install(language: str, folder: Path) -> None:
             shutil.copytree(PACKAGES / "java", folder / "lib")
 
 
-def build(scratch: Path, main: Path, *, quick: bool = True) -> list[str]:
-    """Builds a program from `main` and its siblings in the same language. Returns the command that runs it."""
+def build(scratch: Path, main: Path, *, quick: bool = True, jars: Path | None = None) -> list[str]:
+    """Builds a program from `main` and its siblings in the same language. Returns the command that runs it.
+
+    `jars` replaces the Java package and its dependencies.
+    """
     language = main.suffix[1:]
     home = scratch / language
     if not home.exists():
@@ -51,6 +54,6 @@ def build(scratch: Path, main: Path, *, quick: bool = True) -> list[str]:
             run("go", "build", "-o", "program", cwd=folder)
             return [str(folder / "program")]
         case _:
-            path = f"{home}/lib/*:{folder}"
+            path = f"{jars or home / 'lib/*'}:{folder}"
             run("javac", *(f"-J{flag}" for flag in QUICK_JVM), "-Xlint:all", "-Werror", "-cp", path, *sources)
             return ["java", *(QUICK_JVM if quick else []), "-cp", path, main.stem]

@@ -77,6 +77,7 @@ func (TransactionStatus) EnumDescriptor() ([]byte, []int) {
 }
 
 // A parameter or a result. Types without a case of their own are PostgreSQL's text, and so are infinite dates and times.
+// A parameter other than text keeps its type, unless the statement then does not bind.
 type Value struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset for NULL.
@@ -93,7 +94,12 @@ type Value struct {
 	//	*Value_LocalTimestampValue
 	//	*Value_DateValue
 	//	*Value_ArrayValue
-	Kind          isValue_Kind `protobuf_oneof:"kind"`
+	Kind isValue_Kind `protobuf_oneof:"kind"`
+	// For a parameter with `timestamp_value`, from a language without a type for dates: the seconds east of UTC.
+	// Where the statement needs a date, it gets the one at this offset.
+	UtcOffset *int32 `protobuf:"zigzag32,11,opt,name=utc_offset,json=utcOffset,proto3,oneof" json:"utc_offset,omitempty"`
+	// For a parameter with `text_value`: the OID of its built-in type, such as 1186 for interval.
+	TypeOid       *uint32 `protobuf:"varint,12,opt,name=type_oid,json=typeOid,proto3,oneof" json:"type_oid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -225,6 +231,20 @@ func (x *Value) GetArrayValue() *Row {
 	return nil
 }
 
+func (x *Value) GetUtcOffset() int32 {
+	if x != nil && x.UtcOffset != nil {
+		return *x.UtcOffset
+	}
+	return 0
+}
+
+func (x *Value) GetTypeOid() uint32 {
+	if x != nil && x.TypeOid != nil {
+		return *x.TypeOid
+	}
+	return 0
+}
+
 type isValue_Kind interface {
 	isValue_Kind()
 }
@@ -249,7 +269,7 @@ type Value_TextValue struct {
 }
 
 type Value_BytesValue struct {
-	// bytea.
+	// bytea. As a parameter, also a uuid or UTF-8 JSON, where the statement needs one.
 	BytesValue []byte `protobuf:"bytes,5,opt,name=bytes_value,json=bytesValue,proto3,oneof"`
 }
 
@@ -274,7 +294,7 @@ type Value_DateValue struct {
 }
 
 type Value_ArrayValue struct {
-	// An array of one of the types above.
+	// An array of any type.
 	ArrayValue *Row `protobuf:"bytes,10,opt,name=array_value,json=arrayValue,proto3,oneof"`
 }
 
@@ -1019,7 +1039,7 @@ var File_trandb_v1_sql_proto protoreflect.FileDescriptor
 
 const file_trandb_v1_sql_proto_rawDesc = "" +
 	"\n" +
-	"\x13trandb/v1/sql.proto\x12\ttrandb.v1\x1a\x15trandb/v1/error.proto\"\x92\x03\n" +
+	"\x13trandb/v1/sql.proto\x12\ttrandb.v1\x1a\x15trandb/v1/error.proto\"\xf2\x03\n" +
 	"\x05Value\x12\x1f\n" +
 	"\n" +
 	"bool_value\x18\x01 \x01(\bH\x00R\tboolValue\x12\x1d\n" +
@@ -1037,8 +1057,13 @@ const file_trandb_v1_sql_proto_rawDesc = "" +
 	"date_value\x18\t \x01(\x11H\x00R\tdateValue\x121\n" +
 	"\varray_value\x18\n" +
 	" \x01(\v2\x0e.trandb.v1.RowH\x00R\n" +
-	"arrayValueB\x06\n" +
-	"\x04kind\"/\n" +
+	"arrayValue\x12\"\n" +
+	"\n" +
+	"utc_offset\x18\v \x01(\x11H\x01R\tutcOffset\x88\x01\x01\x12\x1e\n" +
+	"\btype_oid\x18\f \x01(\rH\x02R\atypeOid\x88\x01\x01B\x06\n" +
+	"\x04kindB\r\n" +
+	"\v_utc_offsetB\v\n" +
+	"\t_type_oid\"/\n" +
 	"\x03Row\x12(\n" +
 	"\x06values\x18\x01 \x03(\v2\x10.trandb.v1.ValueR\x06values\"7\n" +
 	"\x06Column\x12\x12\n" +

@@ -3,6 +3,8 @@
 import { invalid } from "./errors.js";
 import type * as pb from "./generated/trandb/v1/sql.js";
 
+const DAY_MS = 86_400_000;
+
 /** A numeric, as decimal digits or NaN. */
 export class Decimal {
   constructor(readonly digits: string) {}
@@ -36,11 +38,22 @@ export class LocalDate {
 export type Value =
   null | boolean | bigint | number | string | Buffer | Decimal | Timestamp | LocalTimestamp | LocalDate | Value[];
 
-export type Parameter = Value | Uint8Array | Date | readonly Parameter[];
+/** Both null and undefined are NULL. */
+export type Parameter = Value | undefined | Uint8Array | Date | readonly Parameter[];
 
 export function wellFormed(text: string): string {
   if (!text.isWellFormed()) throw invalid("text with a lone surrogate has no UTF-8 form");
   return text;
+}
+
+/** JavaScript represents a date as its midnight, either locally or in UTC. Returns that zone's offset in seconds. */
+function midnightOffset(time: Date): number | undefined {
+  if (time.getTime() % DAY_MS === 0) return 0;
+  const start = new Date(time);
+  if (start.setHours(0, 0, 0, 0) !== time.getTime()) return undefined;
+  // Unlike getTimezoneOffset, this includes the seconds of historical offsets.
+  const utcStart = new Date(0).setUTCFullYear(time.getFullYear(), time.getMonth(), time.getDate());
+  return (utcStart - time.getTime()) / 1000;
 }
 
 export function encode(value: Parameter): pb.Value {
@@ -54,14 +67,14 @@ export function encode(value: Parameter): pb.Value {
     case "string":
       return { textValue: wellFormed(value) };
   }
-  if (value === null) return {};
+  if (value === null || value === undefined) return {};
   if (value instanceof Uint8Array) return { bytesValue: Buffer.from(value) };
   if (value instanceof Decimal) return { decimalValue: value.digits };
   if (value instanceof Timestamp) return { timestampValue: value.micros };
   if (value instanceof LocalTimestamp) return { localTimestampValue: value.micros };
   if (value instanceof LocalDate) return { dateValue: value.days };
   if (value instanceof Date && !Number.isNaN(value.getTime()))
-    return { timestampValue: BigInt(value.getTime()) * 1000n };
+    return { timestampValue: BigInt(value.getTime()) * 1000n, utcOffset: midnightOffset(value) };
   if (Array.isArray(value)) return { arrayValue: { values: Array.from(value, encode) } };
   throw invalid(`no SQL type for the value ${String(value)}`);
 }

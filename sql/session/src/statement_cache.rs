@@ -1,5 +1,7 @@
 //! Caches the plans of unnamed statements. Most drivers send the same text again for each execution.
 
+mod hinted;
+
 use super::{Prepared, Session};
 use futures_util::future::BoxFuture;
 use trandb_sql_types::parse::ast::Statement;
@@ -33,7 +35,7 @@ pub(super) struct StatementCache(BTreeMap<u64, (u64, Option<Cached>)>);
 
 impl StatementKey<'_> {
     fn hash(self) -> Option<u64> {
-        (self.0.len() <= TEXT_BYTES_MAX).then(|| FixedState::default().hash_one((self.0, self.2)))
+        (self.0.len() <= TEXT_BYTES_MAX).then(|| FixedState::default().hash_one((self.0, self.1, self.2)))
     }
 
     fn type_ids(self) -> impl Iterator<Item = u32> {

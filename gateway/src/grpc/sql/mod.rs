@@ -1,12 +1,14 @@
 //! `SqlService`. Each stream has a session in a task of its own, so that a cancelled call ends at once while its
 //! session rolls back.
 
+mod arguments;
 mod command;
 mod session;
 mod values;
 mod worker;
 
 use super::call::Call;
+use super::quota::StreamKind;
 use super::stream::{self, Responses};
 use tonic::{Request, Response, Status, Streaming};
 use trandb_proto::sql_service_server::SqlService;
@@ -23,6 +25,6 @@ impl SqlService for Sql {
         request: Request<Streaming<SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         let (call, requests) = Call::of(request);
-        stream::spawn(call, |responder| session::serve(responder, requests))
+        stream::spawn(call, StreamKind::Session, |responder| session::serve(responder, requests))
     }
 }

@@ -1,76 +1,21 @@
-//! Conversions between the protocol's values and SQL's. Only results in text format depend on a session's settings.
+//! Converts the values of results. Only those in text format depend on a session's settings.
 
 use bytes::Bytes;
 use trandb_proto::value::Kind;
 use trandb_proto::{self as proto, Row};
+use trandb_sql::Result;
 use trandb_sql::types::Type;
 use trandb_sql::value::{DAY, Value, from_binary, to_binary, to_text};
-use trandb_sql::{Result, SqlError, state};
 use trandb_sql_service::session::RowFormat;
 
 /// From 1970, the protocol's epoch, to 2000, PostgreSQL's.
-const EPOCH_DAYS: i32 = 10_957;
-const EPOCH_MICROS: i64 = EPOCH_DAYS as i64 * DAY;
+pub(super) const EPOCH_DAYS: i32 = 10_957;
+pub(super) const EPOCH_MICROS: i64 = EPOCH_DAYS as i64 * DAY;
 
-/// A value as an SQL literal without quotes; none for NULL.
-pub(super) fn literal(value: proto::Value) -> Result<Option<String>> {
-    // The smallest numbers would mean -infinity.
-    let out_of_range = || SqlError::new(state::DATETIME_FIELD_OVERFLOW, "date or timestamp out of range");
-    let timestamp = |micros: i64| {
-        micros
-            .checked_sub(EPOCH_MICROS)
-            .filter(|micros| *micros > i64::MIN / 2)
-            .map(Value::Timestamp)
-            .ok_or_else(out_of_range)
-    };
+/// Counted for each element of an array, as in its binary format.
+const ELEMENT_OVERHEAD_BYTES: usize = 4;
 
-    let Some(kind) = value.kind else { return Ok(None) };
-    Ok(Some(match kind {
-        Kind::BoolValue(value) => value.to_string(),
-        Kind::IntValue(value) => value.to_string(),
-        Kind::FloatValue(value) => to_text(&Value::Float(value), Type::Float8),
-        Kind::TextValue(text) | Kind::DecimalValue(text) => text,
-        Kind::BytesValue(bytes) => to_text(&Value::Bytes(bytes[..].into()), Type::Bytea),
-        Kind::TimestampValue(micros) => to_text(&timestamp(micros)?, Type::Timestamptz),
-        Kind::LocalTimestampValue(micros) => to_text(&timestamp(micros)?, Type::Timestamp),
-        Kind::DateValue(days) if days < i32::MIN / 2 => return Err(out_of_range()),
-        Kind::DateValue(days) => to_text(&Value::Date(days - EPOCH_DAYS), Type::Date),
-        Kind::ArrayValue(array) => {
-            let elements: Vec<String> = array.values.into_iter().map(array_element).collect::<Result<_>>()?;
-            format!("{{{}}}", elements.join(","))
-        }
-    }))
-}
-
-fn array_element(value: proto::Value) -> Result<String> {
-    let is_array = matches!(value.kind, Some(Kind::ArrayValue(_)));
-    Ok(match literal(value)? {
-        None => "NULL".to_owned(),
-        Some(text) if is_array => text,
-        Some(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
-    })
-}
-
-/// The type of a value by itself. Text and NULL have none.
-pub(super) fn type_of(value: &proto::Value) -> Option<Type> {
-    Some(match value.kind.as_ref()? {
-        Kind::TextValue(_) => return None,
-        Kind::BoolValue(_) => Type::Bool,
-        Kind::IntValue(_) => Type::Int8,
-        Kind::FloatValue(_) => Type::Float8,
-        Kind::BytesValue(_) => Type::Bytea,
-        Kind::DecimalValue(_) => Type::Numeric,
-        Kind::TimestampValue(_) => Type::Timestamptz,
-        Kind::LocalTimestampValue(_) => Type::Timestamp,
-        Kind::DateValue(_) => Type::Date,
-        Kind::ArrayValue(array) => {
-            let element = array.values.iter().find_map(type_of).unwrap_or(Type::Text);
-            element.element().unwrap_or(element).array()?
-        }
-    })
-}
-
-/// The type of a column that is read in binary format. Other columns are returned as text.
+/// The type of a column that is read in binary format. The values or elements of other columns are returned as text.
 pub(super) fn binary_type(oid: u32) -> Option<Type> {
     Type::of_oid(oid).filter(|ty| {
         let element = if let Type::Array(element) = ty { **element } else { *ty };
@@ -91,9 +36,8 @@ pub(super) fn result_value(
         return Ok((proto::Value::default(), 0));
     }
     let Some(binary) = binary else {
-        let text = format.text(value, ty).into_owned();
-        let size = text.len();
-        return Ok((proto::Value { kind: Some(Kind::TextValue(text)) }, size));
+        let mut size = 0;
+        return Ok((as_text(value, ty, format, &mut size), size));
     };
 
     // The binary format narrows a value to its column's type, such as `real`, and defines its size.
@@ -101,6 +45,27 @@ pub(super) fn result_value(
     to_binary(value, ty, &mut bytes)?;
     let size = bytes.len();
     Ok((convert(&from_binary(bytes.into(), binary)?, binary), size))
+}
+
+fn of_kind(kind: Kind) -> proto::Value {
+    proto::Value { kind: Some(kind), ..proto::Value::default() }
+}
+
+fn as_text(value: &Value, ty: Type, format: RowFormat<'_>, size: &mut usize) -> proto::Value {
+    match (value, ty) {
+        (Value::Null, _) => proto::Value::default(),
+        (Value::Array(array), Type::Array(element_type)) => {
+            *size += array.elements.len() * ELEMENT_OVERHEAD_BYTES;
+            nest(&array.elements, &array.dimensions, &mut |element| {
+                as_text(element, *element_type, format, size)
+            })
+        }
+        _ => {
+            let text = format.text(value, ty).into_owned();
+            *size += text.len();
+            of_kind(Kind::TextValue(text))
+        }
+    }
 }
 
 fn convert(value: &Value, ty: Type) -> proto::Value {
@@ -118,19 +83,24 @@ fn convert(value: &Value, ty: Type) -> proto::Value {
         }
         Value::Timestamp(micros) => micros.checked_add(EPOCH_MICROS).map(Kind::LocalTimestampValue),
         Value::Array(ref array) => {
-            return nest(&array.elements, &array.dimensions, ty.element().unwrap_or(ty));
+            let ty = ty.element().unwrap_or(ty);
+            return nest(&array.elements, &array.dimensions, &mut |element| convert(element, ty));
         }
         _ => None,
     };
-    proto::Value { kind: kind.or_else(|| Some(Kind::TextValue(to_text(value, ty)))) }
+    of_kind(kind.unwrap_or_else(|| Kind::TextValue(to_text(value, ty))))
 }
 
-fn nest(elements: &[Value], dimensions: &[(usize, i32)], ty: Type) -> proto::Value {
+fn nest(
+    elements: &[Value],
+    dimensions: &[(usize, i32)],
+    convert: &mut dyn FnMut(&Value) -> proto::Value,
+) -> proto::Value {
     let values = match dimensions {
         [(length, _), inner @ ..] if !inner.is_empty() && !elements.is_empty() => {
-            elements.chunks(elements.len() / length).map(|part| nest(part, inner, ty)).collect()
+            elements.chunks(elements.len() / length).map(|part| nest(part, inner, convert)).collect()
         }
-        _ => elements.iter().map(|element| convert(element, ty)).collect(),
+        _ => elements.iter().map(convert).collect(),
     };
-    proto::Value { kind: Some(Kind::ArrayValue(Row { values })) }
+    of_kind(Kind::ArrayValue(Row { values }))
 }

@@ -2,21 +2,24 @@
 //!
 //! The stream has checked the order of the commands, and sends each after the response to the previous one.
 
-use super::command::{Argument, Command, Load};
+use super::arguments::Argument;
+use super::command::{Command, Load};
 use super::values::{binary_type, result_value};
 use crate::grpc::status::Failure;
 use futures_util::future::BoxFuture;
 use std::mem::{replace, take};
+use std::sync::Arc;
 use tokio::sync::mpsc;
 use trandb_cluster::{Error, ErrorCode};
 use trandb_proto::session_response::{Done, Kind, Rows};
 use trandb_proto::{self as proto, Column, Row, SessionResponse, TransactionStatus};
 use trandb_sql::SqlError;
-use trandb_sql::session::Status;
+use trandb_sql::bind::hints::Hint;
+use trandb_sql::session::{Prepared, Status};
 use trandb_sql::types::Type;
 use trandb_sql::value::Value;
 use trandb_sql_service::session::{
-    Abort, Client, ClientSession, CopyInput, End, Interrupts, Parameter, RowFormat, report_text,
+    Abort, Client, ClientSession, CopyInput, End, Interrupts, RowFormat, report_text,
 };
 
 /// Rows are sent once they have this many bytes.
@@ -47,6 +50,7 @@ pub(super) async fn run(
         responses,
         reply: Reply::default(),
         load: LoadState::Complete,
+        load_types: Vec::new(),
         has_session_state: false,
         refusal: None,
     };
@@ -83,6 +87,8 @@ struct Worker {
     responses: mpsc::Sender<Outcome>,
     reply: Reply,
     load: LoadState,
+    /// The column types of the latest load.
+    load_types: Vec<Type>,
     has_session_state: bool,
     /// Why this protocol cannot continue the session.
     refusal: Option<Error>,
@@ -103,7 +109,10 @@ impl Worker {
 
             match session.wait(self.next_command()).await? {
                 Command::Prepare(sql) => {
-                    self.prepare(session, &sql, &[]).await?;
+                    if let Some(prepared) = self.prepare(session, &sql, &[]).await? {
+                        self.reply.done.parameter_type_oids =
+                            prepared.params.iter().map(|ty| ty.oid()).collect();
+                    }
                     session.sync(self).await?;
                 }
                 Command::Execute(sql, arguments) => self.execute(session, &sql, arguments).await?,
@@ -122,17 +131,20 @@ impl Worker {
         }
     }
 
-    /// Prepares and describes the unnamed statement. A declared type of zero is inferred.
-    async fn prepare(&mut self, session: &mut ClientSession, sql: &str, declared: &[u32]) -> Result<(), End> {
-        session.prepare(self, "", sql, declared).await?;
-        if let Ok(prepared) = session.statement("") {
-            let (done, fields) = (&mut self.reply.done, prepared.fields.iter().flatten());
-            done.parameter_type_oids = prepared.params.iter().map(|ty| ty.oid()).collect();
-            done.columns =
-                fields.map(|field| Column { name: field.name.clone(), type_oid: field.ty.oid() }).collect();
-            self.reply.types = done.columns.iter().map(|column| binary_type(column.type_oid)).collect();
-        }
-        Ok(())
+    /// Prepares the unnamed statement, and describes its columns. Returns it, unless that fails.
+    async fn prepare(
+        &mut self,
+        session: &mut ClientSession,
+        sql: &str,
+        hints: &[Hint],
+    ) -> Result<Option<Arc<Prepared>>, End> {
+        session.prepare_for(self, sql, hints).await?;
+        let Ok(prepared) = session.statement("") else { return Ok(None) };
+        let (done, fields) = (&mut self.reply.done, prepared.fields.iter().flatten());
+        done.columns =
+            fields.map(|field| Column { name: field.name.clone(), type_oid: field.ty.oid() }).collect();
+        self.reply.types = done.columns.iter().map(|column| binary_type(column.type_oid)).collect();
+        Ok(Some(prepared))
     }
 
     async fn execute(
@@ -141,27 +153,19 @@ impl Worker {
         sql: &str,
         arguments: Vec<Argument>,
     ) -> Result<(), End> {
-        self.prepare(session, sql, &[]).await?;
-        // A parameter without context is inferred as text. It keeps its own type instead.
-        let declare = |(argument, inferred): (&Argument, &u32)| {
-            argument.ty.filter(|_| *inferred == Type::Text.oid()).map_or(0, Type::oid)
+        let hints: Vec<Hint> = arguments.iter().map(|argument| argument.hint).collect();
+        let Some(prepared) = self.prepare(session, sql, &hints).await? else {
+            return session.sync(self).await;
         };
-        let declared: Vec<u32> =
-            arguments.iter().zip(&self.reply.done.parameter_type_oids).map(declare).collect();
-        if declared.iter().any(|oid| *oid != 0) {
-            self.prepare(session, sql, &declared).await?;
-        }
-        self.reply.done.parameter_type_oids.clear();
-
         // The call may have been cancelled during planning.
         if self.has_disconnected() {
             return Err(End::DISCONNECTED);
         }
-        let parameter = |argument: Argument| match argument.text {
-            Some(text) => Parameter::Text(text.into()),
-            None => Parameter::Value(Value::Null),
-        };
-        session.run_unnamed(self, arguments.into_iter().map(parameter).collect(), true).await
+
+        let types = prepared.params.iter().copied().chain(std::iter::repeat(Type::Unknown));
+        let parameters =
+            arguments.into_iter().zip(types).map(|(argument, ty)| argument.into_parameter(ty)).collect();
+        session.run_unnamed(self, parameters, true).await
     }
 
     async fn load(&mut self, session: &mut ClientSession, mut first: Load) -> Result<(), End> {
@@ -246,6 +250,10 @@ impl Client for Worker {
         self.responses.is_closed()
     }
 
+    fn begin_copy_in(&mut self, types: &[Type], _is_binary: bool) {
+        self.load_types = types.to_vec();
+    }
+
     fn copy_input(&mut self) -> BoxFuture<'_, Result<CopyInput, End>> {
         Box::pin(async move {
             let load = match replace(&mut self.load, LoadState::Complete) {
@@ -261,7 +269,7 @@ impl Client for Worker {
                 self.respond(TransactionStatus::Unspecified).await?;
                 self.load = LoadState::Acknowledged;
             }
-            Ok(CopyInput::Data(load.data.into()))
+            Ok(CopyInput::Data(load.into_data(&self.load_types).into()))
         })
     }
 }

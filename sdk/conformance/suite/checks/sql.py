@@ -1,5 +1,6 @@
 """Loads, sessions and the pool."""
 
+import struct
 import time
 from random import Random
 
@@ -17,6 +18,9 @@ FURTHER_VALUES = {
     "bytea[]": r'{"\\x00ff"}',
     "uuid": "00112233-4455-6677-8899-aabbccddeeff",
     "jsonb": '{"a": [1, null]}',
+    "uuid[]": "{00112233-4455-6677-8899-aabbccddeeff,NULL}",
+    "jsonb[]": r'{"{\"a\": [1, null]}","null"}',
+    "time[]": "{{10:00:00},{NULL}}",
 }
 
 
@@ -55,6 +59,21 @@ def further_types_round_trip(run: Run, sdk: Interpreter) -> None:
         "relay", table=table, statements=[statement(f"select {source}"), statement(f"select {texts} from {table}")]
     )
     equal(result["rows"], [[["text", text] for text in FURTHER_VALUES.values() for _ in range(2)]])
+
+
+def parameters_keep_their_type(run: Run, sdk: Interpreter) -> None:
+    run.connect(sdk)
+    noon = ["timestamptz", str(12 * 3600 * 10**6)]
+    statements = [
+        statement("select (7 * $1)::text", ["float8", struct.pack(">d", 1.5).hex()]),
+        statement("select (7 / $1)::float8::text", ["numeric", "2"]),
+        statement("select (date '1970-01-01' < $1)::text", noon),
+        statement("select (date '1970-01-01' + $1)::text", integer(1)),
+        # This does not bind with the value's type, which must not fail the transaction.
+        statement("select substr('abc', $1)", ["numeric", "2"]),
+    ]
+    results = sdk.ok("sql_transact", statements=statements, end="commit")
+    equal([result["rows"][0][0][1] for result in results], ["10.5", "3.5", "true", "1970-01-02", "bc"])
 
 
 def session_state_stays_out_of_the_pool(run: Run, sdk: Interpreter) -> None:

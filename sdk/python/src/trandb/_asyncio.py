@@ -129,6 +129,7 @@ class AsyncioRuntime:
         await asyncio.sleep(seconds)
 
     async def close(self) -> None:
-        for task in self._tasks:
+        others = self._tasks - {asyncio.current_task()}
+        for task in others:
             task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await asyncio.gather(*others, return_exceptions=True)

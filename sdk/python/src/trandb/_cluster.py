@@ -43,6 +43,7 @@ class Cluster:
         # When the latest successful probe of any node was sent.
         self._answered_at = 0.0
         self._closed = False
+        self._abandoned = False
 
     async def connect(self, addresses: str | Iterable[str]) -> None:
         began, timeout = monotonic(), self._settings.timeout
@@ -94,6 +95,10 @@ class Cluster:
         for node in self._nodes:
             await node.channel.close()
 
+    def abandon(self) -> None:
+        """Makes the next probe close the cluster. The garbage collector calls this, perhaps while holding the lock."""
+        self._abandoned = True
+
     def _unreachable(self) -> Error:
         for node in self._nodes:
             if node.probe_error and node.probe_error.code in ("unauthenticated", "denied"):
@@ -139,6 +144,8 @@ class Cluster:
     async def _monitor(self, node: Node) -> None:
         while not self._closed and (node.reachable or not node.redundant):
             await self.runtime.sleep(await self._probe(node))
+            if self._abandoned:
+                await self.close()
         with self._lock:
             if self._closed:
                 return

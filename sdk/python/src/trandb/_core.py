@@ -1,5 +1,6 @@
 """The operations that the blocking and the asyncio client share."""
 
+import weakref
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from time import monotonic
@@ -96,4 +97,7 @@ class Core:
 async def start(addresses: str | Iterable[str], settings: Settings, runtime: Runtime) -> Core:
     cluster = Cluster(runtime, settings)
     await cluster.connect(addresses)
-    return Core(cluster, Pool(cluster, settings), settings.database, settings.keyspace, settings.timeout)
+    # Everything that the application can hold refers to the pool, and the probes do not.
+    pool = Pool(cluster, settings)
+    weakref.finalize(pool, cluster.abandon).atexit = False  # type: ignore[misc]
+    return Core(cluster, pool, settings.database, settings.keyspace, settings.timeout)

@@ -1,6 +1,6 @@
 """Exact conversion between Python values and SQL values."""
 
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
@@ -11,6 +11,7 @@ from .v1.sql_pb2 import Row, Value
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 LOCAL_EPOCH = datetime(1970, 1, 1)
 MICROSECOND = timedelta(microseconds=1)
+TIME_OID, TIMETZ_OID, INTERVAL_OID = 1083, 1266, 1186
 
 
 def encode(value: object) -> Value:
@@ -37,9 +38,22 @@ def encode(value: object) -> Value:
             return Value(timestamp_value=(value - EPOCH) // MICROSECOND)
         case date():
             return Value(date_value=(value - EPOCH.date()).days)
+        case time():
+            return Value(text_value=value.isoformat(), type_oid=_time_oid(value))
+        case timedelta():
+            text = f"{value.days} days {value.seconds:+} seconds {value.microseconds:+} microseconds"
+            return Value(text_value=text, type_oid=INTERVAL_OID)
         case list() | tuple():
             return Value(array_value=Row(values=map(encode, value)))
     raise Error("invalid", f"no SQL type for a value of type {type(value).__name__}")
+
+
+def _time_oid(value: time) -> int:
+    if value.tzinfo is None:
+        return TIME_OID
+    if value.utcoffset() is None:
+        raise Error("invalid", f"a time needs a fixed offset, not the time zone {value.tzinfo}")
+    return TIMETZ_OID
 
 
 def decode(value: Value) -> Any:

@@ -87,9 +87,11 @@ class Statement:
 class Session:
     """A SQL session outside the pool. It retries nothing, and a timeout or a lost node ends it."""
 
-    def __init__(self, session: OpenSession, timeout: float) -> None:
+    def __init__(self, session: OpenSession, core: Core) -> None:
         self._open = session
-        self._timeout = timeout
+        # Keeps the connections open if the client is dropped.
+        self._core = core
+        self._timeout = core.timeout
 
     async def execute(self, sql: str, parameters: Sequence[object] = ()) -> Result:
         """Runs one statement."""
@@ -205,7 +207,7 @@ class Client:
     async def session(self) -> Session:
         """Opens a dedicated session, for settings, temporary tables, cursors and advisory locks."""
         session = await self._core.session()
-        return Session(session, self._core.timeout)
+        return Session(session, self._core)
 
     async def close(self) -> None:
         """Closes the connections, and cancels the calls in flight."""

@@ -158,8 +158,8 @@ pub trait Client: Send {
     /// It has no more rows.
     fn end_copy_out(&mut self) {}
 
-    /// `COPY FROM STDIN` starts, with this number of columns.
-    fn begin_copy_in(&mut self, _width: usize, _is_binary: bool) {}
+    /// `COPY FROM STDIN` starts, with columns of these types.
+    fn begin_copy_in(&mut self, _types: &[Type], _is_binary: bool) {}
 
     /// Waits for its next input, or for an interrupt.
     fn copy_input(&mut self) -> BoxFuture<'_, Result<CopyInput, End>> {

@@ -15,6 +15,7 @@ use ractor::ActorRef;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep_until, timeout};
 use trandb_backend::Place;
+use trandb_sql::bind::hints::Hint;
 use trandb_sql::budget::{Watch, watched};
 use trandb_sql::session::{Prepared, Settings, Status};
 use trandb_sql::value::zone::OwnZone;
@@ -146,6 +147,23 @@ impl ClientSession {
                 return Ok(());
             }
             let result = self.portals.prepare(&mut self.runner, name, text, type_oids).await;
+            self.end_step(client, result.map_err(Abort::Statement)).await
+        })
+    }
+
+    /// A step that prepares the unnamed statement for values whose types the client does not declare.
+    #[inline(never)]
+    pub fn prepare_for<'a>(
+        &'a mut self,
+        client: &'a mut dyn Client,
+        text: &'a str,
+        hints: &'a [Hint],
+    ) -> BoxFuture<'a, Result<(), End>> {
+        self.scope.clone().run(async move {
+            if !self.begin_step()? {
+                return Ok(());
+            }
+            let result = self.portals.prepare_for(&mut self.runner, text, hints).await;
             self.end_step(client, result.map_err(Abort::Statement)).await
         })
     }

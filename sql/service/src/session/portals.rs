@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::mem::replace;
 use std::sync::Arc;
 use trandb_sql::bind::Field;
+use trandb_sql::bind::hints::Hint;
 use trandb_sql::functions::Environment;
 use trandb_sql::session::{Answer, Prepared, Session, StatementKey};
 use trandb_sql::types::Type;
@@ -139,6 +140,21 @@ impl Portals {
                 session.add_statement(name.to_owned(), prepared)?;
             }
         }
+        Ok(())
+    }
+
+    pub(super) async fn prepare_for(
+        &mut self,
+        runner: &mut Runner,
+        text: &str,
+        hints: &[Hint],
+    ) -> Result<()> {
+        self.unnamed = None;
+        let limits = Limits::of_statement(&runner.backend, &runner.session);
+        let prepared = limits.run(std::pin::pin!(runner.session.prepare_for(text, hints))).await;
+        let prepared = prepared.map_err(|error| error.located_in(text))?;
+        runner.profile.check(&prepared)?;
+        self.unnamed = Some(prepared);
         Ok(())
     }
 

@@ -219,7 +219,7 @@ impl Runner {
         mut copy: CopyIn,
         is_alone: bool,
     ) -> Result<Result<Answer>, End> {
-        client.begin_copy_in(copy.width(), copy.is_binary());
+        client.begin_copy_in(&copy.types(), copy.is_binary());
         let error = loop {
             let result = match self.next_copy_input(client).await? {
                 CopyInput::Data(data) if copy.is_binary() => {

@@ -172,9 +172,9 @@ impl CopyIn {
         self.format.is_binary
     }
 
-    /// How many columns each row has.
-    pub fn width(&self) -> usize {
-        self.places.len()
+    /// The types of each row's columns.
+    pub fn types(&self) -> Vec<Type> {
+        self.places.iter().map(|place| self.change.table.columns[*place].ty()).collect()
     }
 
     /// Takes bytes, and answers the rows that are complete. At the end the last one need not end with a line.

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from trandb.v1 import error_pb2 as trandb_dot_v1_dot_error__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13trandb/v1/sql.proto\x12\ttrandb.v1\x1a\x15trandb/v1/error.proto\"\x90\x02\n\x05Value\x12\x14\n\nbool_value\x18\x01 \x01(\x08H\x00\x12\x13\n\tint_value\x18\x02 \x01(\x12H\x00\x12\x15\n\x0b\x66loat_value\x18\x03 \x01(\x01H\x00\x12\x14\n\ntext_value\x18\x04 \x01(\tH\x00\x12\x15\n\x0b\x62ytes_value\x18\x05 \x01(\x0cH\x00\x12\x17\n\rdecimal_value\x18\x06 \x01(\tH\x00\x12\x19\n\x0ftimestamp_value\x18\x07 \x01(\x12H\x00\x12\x1f\n\x15local_timestamp_value\x18\x08 \x01(\x12H\x00\x12\x14\n\ndate_value\x18\t \x01(\x11H\x00\x12%\n\x0b\x61rray_value\x18\n \x01(\x0b\x32\x0e.trandb.v1.RowH\x00\x42\x06\n\x04kind\"\'\n\x03Row\x12 \n\x06values\x18\x01 \x03(\x0b\x32\x10.trandb.v1.Value\"(\n\x06\x43olumn\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x10\n\x08type_oid\x18\x02 \x01(\r\"\xd0\x04\n\x0eSessionRequest\x12.\n\x04open\x18\x01 \x01(\x0b\x32\x1e.trandb.v1.SessionRequest.OpenH\x00\x12\x34\n\x07\x65xecute\x18\x02 \x01(\x0b\x32!.trandb.v1.SessionRequest.ExecuteH\x00\x12\x34\n\x07prepare\x18\x03 \x01(\x0b\x32!.trandb.v1.SessionRequest.PrepareH\x00\x12;\n\x0b\x62ulk_insert\x18\x04 \x01(\x0b\x32$.trandb.v1.SessionRequest.BulkInsertH\x00\x1a\x89\x01\n\x04Open\x12\x10\n\x08\x64\x61tabase\x18\x01 \x01(\t\x12>\n\x08settings\x18\x02 \x03(\x0b\x32,.trandb.v1.SessionRequest.Open.SettingsEntry\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a<\n\x07\x45xecute\x12\x0b\n\x03sql\x18\x01 \x01(\t\x12$\n\nparameters\x18\x02 \x03(\x0b\x32\x10.trandb.v1.Value\x1a\x16\n\x07Prepare\x12\x0b\n\x03sql\x18\x01 \x01(\t\x1a{\n\nBulkInsert\x12\r\n\x05table\x18\x01 \x01(\t\x12\x0e\n\x06schema\x18\x02 \x01(\t\x12\x0f\n\x07\x63olumns\x18\x03 \x03(\t\x12\x1c\n\x04rows\x18\x04 \x03(\x0b\x32\x0e.trandb.v1.Row\x12\x0c\n\x04more\x18\x05 \x01(\x08\x12\x11\n\tcopy_text\x18\x06 \x01(\x0c\x42\x06\n\x04kind\"\xce\x03\n\x0fSessionResponse\x12/\n\x04rows\x18\x01 \x01(\x0b\x32\x1f.trandb.v1.SessionResponse.RowsH\x00\x12/\n\x04\x64one\x18\x02 \x01(\x0b\x32\x1f.trandb.v1.SessionResponse.DoneH\x00\x12!\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x10.trandb.v1.ErrorH\x00\x12,\n\x06status\x18\x04 \x01(\x0e\x32\x1c.trandb.v1.TransactionStatus\x12\x19\n\x11has_session_state\x18\x05 \x01(\x08\x1aH\n\x04Rows\x12\"\n\x07\x63olumns\x18\x01 \x03(\x0b\x32\x11.trandb.v1.Column\x12\x1c\n\x04rows\x18\x02 \x03(\x0b\x32\x0e.trandb.v1.Row\x1a\x9a\x01\n\x04\x44one\x12\"\n\x07\x63olumns\x18\x01 \x03(\x0b\x32\x11.trandb.v1.Column\x12\x1c\n\x04rows\x18\x02 \x03(\x0b\x32\x0e.trandb.v1.Row\x12\x0f\n\x07\x63ommand\x18\x03 \x01(\t\x12\x11\n\trow_count\x18\x04 \x01(\x04\x12\x1b\n\x13parameter_type_oids\x18\x05 \x03(\r\x12\x0f\n\x07notices\x18\x06 \x03(\tB\x06\n\x04kind*\x90\x01\n\x11TransactionStatus\x12\"\n\x1eTRANSACTION_STATUS_UNSPECIFIED\x10\x00\x12\x1b\n\x17TRANSACTION_STATUS_IDLE\x10\x01\x12\x1b\n\x17TRANSACTION_STATUS_OPEN\x10\x02\x12\x1d\n\x19TRANSACTION_STATUS_FAILED\x10\x03\x32R\n\nSqlService\x12\x44\n\x07Session\x12\x19.trandb.v1.SessionRequest\x1a\x1a.trandb.v1.SessionResponse(\x01\x30\x01\x42/\n\ttrandb.v1B\x08SqlProtoP\x01Z\x16trandb/sdk/go/trandbv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13trandb/v1/sql.proto\x12\ttrandb.v1\x1a\x15trandb/v1/error.proto\"\xdc\x02\n\x05Value\x12\x14\n\nbool_value\x18\x01 \x01(\x08H\x00\x12\x13\n\tint_value\x18\x02 \x01(\x12H\x00\x12\x15\n\x0b\x66loat_value\x18\x03 \x01(\x01H\x00\x12\x14\n\ntext_value\x18\x04 \x01(\tH\x00\x12\x15\n\x0b\x62ytes_value\x18\x05 \x01(\x0cH\x00\x12\x17\n\rdecimal_value\x18\x06 \x01(\tH\x00\x12\x19\n\x0ftimestamp_value\x18\x07 \x01(\x12H\x00\x12\x1f\n\x15local_timestamp_value\x18\x08 \x01(\x12H\x00\x12\x14\n\ndate_value\x18\t \x01(\x11H\x00\x12%\n\x0b\x61rray_value\x18\n \x01(\x0b\x32\x0e.trandb.v1.RowH\x00\x12\x17\n\nutc_offset\x18\x0b \x01(\x11H\x01\x88\x01\x01\x12\x15\n\x08type_oid\x18\x0c \x01(\rH\x02\x88\x01\x01\x42\x06\n\x04kindB\r\n\x0b_utc_offsetB\x0b\n\t_type_oid\"\'\n\x03Row\x12 \n\x06values\x18\x01 \x03(\x0b\x32\x10.trandb.v1.Value\"(\n\x06\x43olumn\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x10\n\x08type_oid\x18\x02 \x01(\r\"\xd0\x04\n\x0eSessionRequest\x12.\n\x04open\x18\x01 \x01(\x0b\x32\x1e.trandb.v1.SessionRequest.OpenH\x00\x12\x34\n\x07\x65xecute\x18\x02 \x01(\x0b\x32!.trandb.v1.SessionRequest.ExecuteH\x00\x12\x34\n\x07prepare\x18\x03 \x01(\x0b\x32!.trandb.v1.SessionRequest.PrepareH\x00\x12;\n\x0b\x62ulk_insert\x18\x04 \x01(\x0b\x32$.trandb.v1.SessionRequest.BulkInsertH\x00\x1a\x89\x01\n\x04Open\x12\x10\n\x08\x64\x61tabase\x18\x01 \x01(\t\x12>\n\x08settings\x18\x02 \x03(\x0b\x32,.trandb.v1.SessionRequest.Open.SettingsEntry\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a<\n\x07\x45xecute\x12\x0b\n\x03sql\x18\x01 \x01(\t\x12$\n\nparameters\x18\x02 \x03(\x0b\x32\x10.trandb.v1.Value\x1a\x16\n\x07Prepare\x12\x0b\n\x03sql\x18\x01 \x01(\t\x1a{\n\nBulkInsert\x12\r\n\x05table\x18\x01 \x01(\t\x12\x0e\n\x06schema\x18\x02 \x01(\t\x12\x0f\n\x07\x63olumns\x18\x03 \x03(\t\x12\x1c\n\x04rows\x18\x04 \x03(\x0b\x32\x0e.trandb.v1.Row\x12\x0c\n\x04more\x18\x05 \x01(\x08\x12\x11\n\tcopy_text\x18\x06 \x01(\x0c\x42\x06\n\x04kind\"\xce\x03\n\x0fSessionResponse\x12/\n\x04rows\x18\x01 \x01(\x0b\x32\x1f.trandb.v1.SessionResponse.RowsH\x00\x12/\n\x04\x64one\x18\x02 \x01(\x0b\x32\x1f.trandb.v1.SessionResponse.DoneH\x00\x12!\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x10.trandb.v1.ErrorH\x00\x12,\n\x06status\x18\x04 \x01(\x0e\x32\x1c.trandb.v1.TransactionStatus\x12\x19\n\x11has_session_state\x18\x05 \x01(\x08\x1aH\n\x04Rows\x12\"\n\x07\x63olumns\x18\x01 \x03(\x0b\x32\x11.trandb.v1.Column\x12\x1c\n\x04rows\x18\x02 \x03(\x0b\x32\x0e.trandb.v1.Row\x1a\x9a\x01\n\x04\x44one\x12\"\n\x07\x63olumns\x18\x01 \x03(\x0b\x32\x11.trandb.v1.Column\x12\x1c\n\x04rows\x18\x02 \x03(\x0b\x32\x0e.trandb.v1.Row\x12\x0f\n\x07\x63ommand\x18\x03 \x01(\t\x12\x11\n\trow_count\x18\x04 \x01(\x04\x12\x1b\n\x13parameter_type_oids\x18\x05 \x03(\r\x12\x0f\n\x07notices\x18\x06 \x03(\tB\x06\n\x04kind*\x90\x01\n\x11TransactionStatus\x12\"\n\x1eTRANSACTION_STATUS_UNSPECIFIED\x10\x00\x12\x1b\n\x17TRANSACTION_STATUS_IDLE\x10\x01\x12\x1b\n\x17TRANSACTION_STATUS_OPEN\x10\x02\x12\x1d\n\x19TRANSACTION_STATUS_FAILED\x10\x03\x32R\n\nSqlService\x12\x44\n\x07Session\x12\x19.trandb.v1.SessionRequest\x1a\x1a.trandb.v1.SessionResponse(\x01\x30\x01\x42/\n\ttrandb.v1B\x08SqlProtoP\x01Z\x16trandb/sdk/go/trandbv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,32 +35,32 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._serialized_options = b'\n\ttrandb.v1B\010SqlProtoP\001Z\026trandb/sdk/go/trandbv1'
   _globals['_SESSIONREQUEST_OPEN_SETTINGSENTRY']._loaded_options = None
   _globals['_SESSIONREQUEST_OPEN_SETTINGSENTRY']._serialized_options = b'8\001'
-  _globals['_TRANSACTIONSTATUS']._serialized_start=1476
-  _globals['_TRANSACTIONSTATUS']._serialized_end=1620
+  _globals['_TRANSACTIONSTATUS']._serialized_start=1552
+  _globals['_TRANSACTIONSTATUS']._serialized_end=1696
   _globals['_VALUE']._serialized_start=58
-  _globals['_VALUE']._serialized_end=330
-  _globals['_ROW']._serialized_start=332
-  _globals['_ROW']._serialized_end=371
-  _globals['_COLUMN']._serialized_start=373
-  _globals['_COLUMN']._serialized_end=413
-  _globals['_SESSIONREQUEST']._serialized_start=416
-  _globals['_SESSIONREQUEST']._serialized_end=1008
-  _globals['_SESSIONREQUEST_OPEN']._serialized_start=652
-  _globals['_SESSIONREQUEST_OPEN']._serialized_end=789
-  _globals['_SESSIONREQUEST_OPEN_SETTINGSENTRY']._serialized_start=742
-  _globals['_SESSIONREQUEST_OPEN_SETTINGSENTRY']._serialized_end=789
-  _globals['_SESSIONREQUEST_EXECUTE']._serialized_start=791
-  _globals['_SESSIONREQUEST_EXECUTE']._serialized_end=851
-  _globals['_SESSIONREQUEST_PREPARE']._serialized_start=853
-  _globals['_SESSIONREQUEST_PREPARE']._serialized_end=875
-  _globals['_SESSIONREQUEST_BULKINSERT']._serialized_start=877
-  _globals['_SESSIONREQUEST_BULKINSERT']._serialized_end=1000
-  _globals['_SESSIONRESPONSE']._serialized_start=1011
-  _globals['_SESSIONRESPONSE']._serialized_end=1473
-  _globals['_SESSIONRESPONSE_ROWS']._serialized_start=1236
-  _globals['_SESSIONRESPONSE_ROWS']._serialized_end=1308
-  _globals['_SESSIONRESPONSE_DONE']._serialized_start=1311
-  _globals['_SESSIONRESPONSE_DONE']._serialized_end=1465
-  _globals['_SQLSERVICE']._serialized_start=1622
-  _globals['_SQLSERVICE']._serialized_end=1704
+  _globals['_VALUE']._serialized_end=406
+  _globals['_ROW']._serialized_start=408
+  _globals['_ROW']._serialized_end=447
+  _globals['_COLUMN']._serialized_start=449
+  _globals['_COLUMN']._serialized_end=489
+  _globals['_SESSIONREQUEST']._serialized_start=492
+  _globals['_SESSIONREQUEST']._serialized_end=1084
+  _globals['_SESSIONREQUEST_OPEN']._serialized_start=728
+  _globals['_SESSIONREQUEST_OPEN']._serialized_end=865
+  _globals['_SESSIONREQUEST_OPEN_SETTINGSENTRY']._serialized_start=818
+  _globals['_SESSIONREQUEST_OPEN_SETTINGSENTRY']._serialized_end=865
+  _globals['_SESSIONREQUEST_EXECUTE']._serialized_start=867
+  _globals['_SESSIONREQUEST_EXECUTE']._serialized_end=927
+  _globals['_SESSIONREQUEST_PREPARE']._serialized_start=929
+  _globals['_SESSIONREQUEST_PREPARE']._serialized_end=951
+  _globals['_SESSIONREQUEST_BULKINSERT']._serialized_start=953
+  _globals['_SESSIONREQUEST_BULKINSERT']._serialized_end=1076
+  _globals['_SESSIONRESPONSE']._serialized_start=1087
+  _globals['_SESSIONRESPONSE']._serialized_end=1549
+  _globals['_SESSIONRESPONSE_ROWS']._serialized_start=1312
+  _globals['_SESSIONRESPONSE_ROWS']._serialized_end=1384
+  _globals['_SESSIONRESPONSE_DONE']._serialized_start=1387
+  _globals['_SESSIONRESPONSE_DONE']._serialized_end=1541
+  _globals['_SQLSERVICE']._serialized_start=1698
+  _globals['_SQLSERVICE']._serialized_end=1780
 # @@protoc_insertion_point(module_scope)

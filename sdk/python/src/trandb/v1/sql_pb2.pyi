@@ -19,7 +19,7 @@ TRANSACTION_STATUS_OPEN: TransactionStatus
 TRANSACTION_STATUS_FAILED: TransactionStatus
 
 class Value(_message.Message):
-    __slots__ = ("bool_value", "int_value", "float_value", "text_value", "bytes_value", "decimal_value", "timestamp_value", "local_timestamp_value", "date_value", "array_value")
+    __slots__ = ("bool_value", "int_value", "float_value", "text_value", "bytes_value", "decimal_value", "timestamp_value", "local_timestamp_value", "date_value", "array_value", "utc_offset", "type_oid")
     BOOL_VALUE_FIELD_NUMBER: _ClassVar[int]
     INT_VALUE_FIELD_NUMBER: _ClassVar[int]
     FLOAT_VALUE_FIELD_NUMBER: _ClassVar[int]
@@ -30,6 +30,8 @@ class Value(_message.Message):
     LOCAL_TIMESTAMP_VALUE_FIELD_NUMBER: _ClassVar[int]
     DATE_VALUE_FIELD_NUMBER: _ClassVar[int]
     ARRAY_VALUE_FIELD_NUMBER: _ClassVar[int]
+    UTC_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    TYPE_OID_FIELD_NUMBER: _ClassVar[int]
     bool_value: bool
     int_value: int
     float_value: float
@@ -40,7 +42,9 @@ class Value(_message.Message):
     local_timestamp_value: int
     date_value: int
     array_value: Row
-    def __init__(self, bool_value: bool = ..., int_value: _Optional[int] = ..., float_value: _Optional[float] = ..., text_value: _Optional[str] = ..., bytes_value: _Optional[bytes] = ..., decimal_value: _Optional[str] = ..., timestamp_value: _Optional[int] = ..., local_timestamp_value: _Optional[int] = ..., date_value: _Optional[int] = ..., array_value: _Optional[_Union[Row, _Mapping]] = ...) -> None: ...
+    utc_offset: int
+    type_oid: int
+    def __init__(self, bool_value: bool = ..., int_value: _Optional[int] = ..., float_value: _Optional[float] = ..., text_value: _Optional[str] = ..., bytes_value: _Optional[bytes] = ..., decimal_value: _Optional[str] = ..., timestamp_value: _Optional[int] = ..., local_timestamp_value: _Optional[int] = ..., date_value: _Optional[int] = ..., array_value: _Optional[_Union[Row, _Mapping]] = ..., utc_offset: _Optional[int] = ..., type_oid: _Optional[int] = ...) -> None: ...
 
 class Row(_message.Message):
     __slots__ = ("values",)

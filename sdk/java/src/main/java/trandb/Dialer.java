@@ -7,9 +7,13 @@ import io.grpc.ClientCall;
 import io.grpc.ClientInterceptor;
 import io.grpc.ForwardingClientCall;
 import io.grpc.Grpc;
+import io.grpc.LoadBalancerRegistry;
 import io.grpc.ManagedChannel;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
+import io.grpc.NameResolverRegistry;
+import io.grpc.internal.DnsNameResolverProvider;
+import io.grpc.internal.PickFirstLoadBalancerProvider;
 
 /** Creates channels whose calls carry the credentials and the cluster's ID. */
 final class Dialer implements ClientInterceptor {
@@ -17,6 +21,18 @@ final class Dialer implements ClientInterceptor {
       Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER);
   private static final Metadata.Key<String> CLUSTER =
       Metadata.Key.of("trandb-cluster", Metadata.ASCII_STRING_MARSHALLER);
+
+  // Several of gRPC's jars list providers in files of the same name, of which a shaded jar keeps only one.
+  static {
+    var resolvers = NameResolverRegistry.getDefaultRegistry();
+    if (resolvers.getProviderForScheme("dns") == null) {
+      resolvers.register(new DnsNameResolverProvider());
+    }
+    var balancers = LoadBalancerRegistry.getDefaultRegistry();
+    if (balancers.getProvider("pick_first") == null) {
+      balancers.register(new PickFirstLoadBalancerProvider());
+    }
+  }
 
   /** Null until a cluster has been chosen. */
   volatile String clusterId;

@@ -1,22 +1,39 @@
 package trandb;
 
 import com.google.protobuf.ByteString;
+import java.lang.reflect.Array;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
+import java.time.LocalTime;
 import java.time.OffsetDateTime;
+import java.time.OffsetTime;
+import java.time.Period;
 import java.time.ZoneOffset;
+import java.time.ZonedDateTime;
 import java.time.temporal.ChronoUnit;
+import java.util.Collection;
+import java.util.Date;
 import java.util.List;
+import java.util.Optional;
+import java.util.OptionalDouble;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
 import java.util.UUID;
+import java.util.stream.IntStream;
 import trandb.v1.Row;
 import trandb.v1.Value;
 
-/** Exact conversion between Java values and SQL values. */
+/** Conversion between Java values and SQL values. It is exact, except that times lose their nanoseconds. */
 final class Values {
+  private static final int TIME_OID = 1083;
+  private static final int TIMETZ_OID = 1266;
+  private static final int INTERVAL_OID = 1186;
+
   private Values() {}
 
   static String wellFormed(String text) {
@@ -32,7 +49,7 @@ final class Values {
     return wellFormed(text).getBytes(StandardCharsets.UTF_8);
   }
 
-  static Row encodeRow(List<?> values) {
+  static Row encodeRow(Collection<?> values) {
     var row = Row.newBuilder();
     for (Object value : values) {
       try {
@@ -65,16 +82,50 @@ final class Values {
       return message.setDecimalValue(decimal.toPlainString());
     } else if (value instanceof BigInteger) {
       return message.setDecimalValue(value.toString());
-    } else if (value instanceof Instant instant) {
+    } else if (value instanceof Collection<?> items) {
+      return message.setArrayValue(encodeRow(items));
+    } else if (value.getClass().isArray()) {
+      return encode(IntStream.range(0, Array.getLength(value)).mapToObj(i -> Array.get(value, i)).toList(), message);
+    } else if (value instanceof Optional<?> optional) {
+      return encode(optional.orElse(null), message);
+    } else if (value instanceof OptionalInt optional) {
+      return optional.isPresent() ? message.setIntValue(optional.getAsInt()) : message;
+    } else if (value instanceof OptionalLong optional) {
+      return optional.isPresent() ? message.setIntValue(optional.getAsLong()) : message;
+    } else if (value instanceof OptionalDouble optional) {
+      return optional.isPresent() ? message.setFloatValue(optional.getAsDouble()) : message;
+    }
+    return encodeTime(value instanceof Date date ? modern(date) : value, message);
+  }
+
+  /** JDBC's dates and times are clock readings in the default time zone. */
+  private static Object modern(Date value) {
+    if (value instanceof java.sql.Date date) {
+      return date.toLocalDate();
+    }
+    return value instanceof java.sql.Time time ? time.toLocalTime() : value.toInstant();
+  }
+
+  private static Value.Builder encodeTime(Object value, Value.Builder message) {
+    if (value instanceof Instant instant) {
       return message.setTimestampValue(micros(instant));
     } else if (value instanceof OffsetDateTime time) {
+      return message.setTimestampValue(micros(time.toInstant()));
+    } else if (value instanceof ZonedDateTime time) {
       return message.setTimestampValue(micros(time.toInstant()));
     } else if (value instanceof LocalDateTime time) {
       return message.setLocalTimestampValue(micros(time.toInstant(ZoneOffset.UTC)));
     } else if (value instanceof LocalDate date) {
       return message.setDateValue(Math.toIntExact(date.toEpochDay()));
-    } else if (value instanceof List<?> items) {
-      return message.setArrayValue(encodeRow(items));
+    } else if (value instanceof LocalTime time) {
+      return message.setTypeOid(TIME_OID).setTextValue(time.truncatedTo(ChronoUnit.MICROS).toString());
+    } else if (value instanceof OffsetTime time) {
+      return message.setTypeOid(TIMETZ_OID).setTextValue(time.truncatedTo(ChronoUnit.MICROS).toString());
+    } else if (value instanceof Duration duration) {
+      long micros = duration.dividedBy(ChronoUnit.MICROS.getDuration());
+      return message.setTypeOid(INTERVAL_OID).setTextValue(micros + " microseconds");
+    } else if (value instanceof Period period) {
+      return message.setTypeOid(INTERVAL_OID).setTextValue(period.toString());
     }
     throw Errors.invalid("no SQL type for a value of " + value.getClass());
   }
@@ -104,9 +155,6 @@ final class Values {
   }
 
   private static long micros(Instant instant) {
-    if (instant.getNano() % 1000 != 0) {
-      throw Errors.invalid(instant + " is finer than a SQL timestamp; use truncatedTo(ChronoUnit.MICROS)");
-    }
     return Math.addExact(Math.multiplyExact(instant.getEpochSecond(), 1_000_000), instant.getNano() / 1000);
   }
 }

@@ -42,6 +42,8 @@ export interface Value {
   localTimestampValue?: bigint | undefined;
   dateValue?: number | undefined;
   arrayValue?: Row | undefined;
+  utcOffset?: number | undefined;
+  typeOid?: number | undefined;
 }
 
 export interface Row {
@@ -122,6 +124,8 @@ function createBaseValue(): Value {
     localTimestampValue: undefined,
     dateValue: undefined,
     arrayValue: undefined,
+    utcOffset: undefined,
+    typeOid: undefined,
   };
 }
 
@@ -165,6 +169,12 @@ export const Value: MessageFns<Value> = {
     }
     if (message.arrayValue !== undefined) {
       Row.encode(message.arrayValue, writer.uint32(82).fork()).join();
+    }
+    if (message.utcOffset !== undefined) {
+      writer.uint32(88).sint32(message.utcOffset);
+    }
+    if (message.typeOid !== undefined) {
+      writer.uint32(96).uint32(message.typeOid);
     }
     return writer;
   },
@@ -260,6 +270,22 @@ export const Value: MessageFns<Value> = {
             }
 
             message.arrayValue = Row.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.utcOffset = reader.sint32();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.typeOid = reader.uint32();
             continue;
           }
         }
