@@ -3,6 +3,7 @@
 mod buckets;
 mod damage;
 mod data_models;
+mod definitions;
 mod jobs;
 mod moments;
 mod scopes;

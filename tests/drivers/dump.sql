@@ -65,8 +65,8 @@ CREATE TABLE public.customers (
     balance numeric(12,2) DEFAULT 0,
     "Odd Name" integer,
     ticket bigint DEFAULT nextval('public.tickets'::regclass),
-    CONSTRAINT customers_balance_check CHECK ((balance >= -100)),
-    CONSTRAINT not_sad CHECK ((name <> '' AND mood <> 'sad'::public.mood))
+    CONSTRAINT customers_balance_check CHECK ((balance >= ('-100'::integer)::numeric)),
+    CONSTRAINT not_sad CHECK (((name <> ''::text) AND (mood <> 'sad'::public.mood)))
 );
 
 -- Name: TABLE customers; Type: COMMENT; Schema: public; Owner: -
@@ -84,12 +84,23 @@ COMMENT ON CONSTRAINT not_sad ON public.customers IS 'by choice';
 -- Name: who; Type: VIEW; Schema: shop; Owner: -
 
 CREATE VIEW shop.who AS
-SELECT who.who, who.how FROM (SELECT name, mood FROM public.customers WHERE mood IN ('ok', 'happy'::public.mood) ORDER BY name) AS who (who, how);
+ SELECT customers.name AS who,
+    customers.mood AS how
+   FROM public.customers
+  WHERE (customers.mood = ANY (ARRAY['ok'::public.mood, 'happy'::public.mood]))
+  ORDER BY customers.name;
 
 -- Name: a_few; Type: VIEW; Schema: public; Owner: -
 
 CREATE VIEW public.a_few AS
-WITH customers AS (SELECT who.who, who.how FROM shop.who WHERE who < 'H') SELECT who FROM customers;
+ WITH customers AS (
+         SELECT who.who,
+            who.how
+           FROM shop.who
+          WHERE (who.who < 'H'::text)
+        )
+ SELECT customers.who
+   FROM customers;
 
 -- Name: customers_id_seq; Type: SEQUENCE; Schema: public; Owner: -
 
@@ -146,7 +157,7 @@ CREATE TABLE shop.orders (
     id integer NOT NULL,
     customer integer NOT NULL,
     total numeric(10,2),
-    tax numeric GENERATED ALWAYS AS (total * 0.19) STORED,
+    tax numeric GENERATED ALWAYS AS ((total * 0.19)) STORED,
     placed date DEFAULT '2024-02-29'::date,
     state shop.state DEFAULT 'new'::shop.state,
     doc json,
@@ -258,7 +269,7 @@ CREATE INDEX by_lower_name ON public.customers USING btree (lower(name));
 
 -- Name: rich; Type: INDEX; Schema: public; Owner: -
 
-CREATE INDEX rich ON public.customers USING btree (balance DESC, name) WHERE (balance > 1000);
+CREATE INDEX rich ON public.customers USING btree (balance DESC, name) WHERE (balance > (1000)::numeric);
 
 -- Name: INDEX rich; Type: COMMENT; Schema: public; Owner: -
 
@@ -266,12 +277,17 @@ COMMENT ON INDEX public.rich IS 'few';
 
 -- Name: one_new; Type: INDEX; Schema: shop; Owner: -
 
-CREATE UNIQUE INDEX one_new ON shop.orders USING btree (customer, state) WHERE (state = 'new');
+CREATE UNIQUE INDEX one_new ON shop.orders USING btree (customer, state) WHERE (state = 'new'::shop.state);
 
 -- Name: a_count _RETURN; Type: RULE; Schema: public; Owner: -
 
 CREATE OR REPLACE VIEW public.a_count AS
-SELECT c.id, c.name, count(o.id) AS orders FROM public.customers AS c LEFT JOIN shop.orders AS o ON o.customer = c.id GROUP BY c.id;
+ SELECT c.id,
+    c.name,
+    count(o.id) AS orders
+   FROM (public.customers c
+     LEFT JOIN shop.orders o ON ((o.customer = c.id)))
+  GROUP BY c.id;
 
 -- Name: lines lines_parent_parent_number_fkey; Type: FK CONSTRAINT; Schema: public; Owner: -
 

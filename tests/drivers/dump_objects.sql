@@ -59,7 +59,8 @@ PARTITION BY LIST (lower(tag));
 CREATE FUNCTION public.count_tags() RETURNS bigint
     LANGUAGE sql STABLE
     BEGIN ATOMIC
- SELECT count(tag) FROM public.tags;
+ SELECT count(tags.tag) AS count
+    FROM public.tags;
 END;
 CREATE FUNCTION public.halves(n public.pair, by integer DEFAULT 2) RETURNS TABLE(half integer)
     LANGUAGE plpgsql COST 5
@@ -143,7 +144,9 @@ CREATE TABLE public.orders_old_0 (
     CONSTRAINT orders_id_check CHECK ((id > 0))
 );
 CREATE VIEW public.recent WITH (security_barrier='true') AS
-SELECT notes.id FROM ONLY public.notes WHERE public.is_even(notes.id)
+ SELECT notes.id
+   FROM ONLY public.notes
+  WHERE public.is_even(notes.id)
   WITH LOCAL CHECK OPTION;
 COMMENT ON VIEW public.recent IS 'a view';
 COMMENT ON COLUMN public.recent.id IS 'a column';
@@ -198,7 +201,7 @@ CREATE INDEX customers_origin_idx ON public.customers USING hash (origin);
 CREATE INDEX customers_profile_idx ON public.customers USING gin (profile jsonb_path_ops) WITH (fastupdate=off);
 CREATE INDEX customers_title_idx ON public.customers USING gin (title public.gin_trgm_ops);
 CREATE INDEX customers_words_idx ON public.customers USING gin (words);
-CREATE INDEX even_customers ON public.customers USING btree (title text_pattern_ops, (id + abs(id)) DESC) WHERE public.is_even(id);
+CREATE INDEX even_customers ON public.customers USING btree (title text_pattern_ops, ((id + abs(id))) DESC) WHERE public.is_even(id);
 CREATE INDEX orders_customer_idx ON ONLY public.orders USING btree (customer);
 CREATE INDEX orders_new_customer_idx ON public.orders_new USING btree (customer);
 CREATE INDEX orders_old_customer_idx ON ONLY public.orders_old USING btree (customer);
@@ -213,7 +216,7 @@ CREATE CONSTRAINT TRIGGER balanced AFTER DELETE ON public.customers DEFERRABLE I
 COMMENT ON TRIGGER balanced ON public.customers IS 'a trigger';
 CREATE TRIGGER batch AFTER UPDATE ON public.customers REFERENCING OLD TABLE AS before NEW TABLE AS after FOR EACH STATEMENT EXECUTE FUNCTION public.pass();
 ALTER TABLE public.customers DISABLE TRIGGER batch;
-CREATE TRIGGER changed BEFORE INSERT OR UPDATE OF day ON public.orders FOR EACH ROW WHEN (new.id > 1) EXECUTE FUNCTION public.pass('a', '1');
+CREATE TRIGGER changed BEFORE INSERT OR UPDATE OF day ON public.orders FOR EACH ROW WHEN ((new.id > 1)) EXECUTE FUNCTION public.pass('a', '1');
 CREATE TRIGGER redirect INSTEAD OF DELETE ON public.recent FOR EACH ROW EXECUTE FUNCTION public.pass();
 CREATE TRIGGER unchanged BEFORE UPDATE ON public.notes FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
 ALTER TABLE ONLY public.notes
@@ -221,7 +224,7 @@ ALTER TABLE ONLY public.notes
 ALTER TABLE public.orders
     ADD CONSTRAINT orders_customer_fkey FOREIGN KEY (customer) REFERENCES public.customers(id) MATCH FULL ON DELETE SET NULL (customer);
 ALTER TABLE public.customers ENABLE ROW LEVEL SECURITY;
-CREATE POLICY even ON public.customers AS RESTRICTIVE FOR UPDATE TO auditor USING ((public.is_even(id))) WITH CHECK ((id > 0));
+CREATE POLICY even ON public.customers AS RESTRICTIVE FOR UPDATE TO auditor USING (public.is_even(id)) WITH CHECK ((id > 0));
 CREATE POLICY mine ON public.customers USING ((login = CURRENT_USER));
 COMMENT ON POLICY mine ON public.customers IS 'a policy';
 GRANT USAGE ON SCHEMA shop TO auditor;

@@ -34,6 +34,13 @@ impl Schema<'_> {
         }
         let mut column = self.typed_column(&table, definition)?;
         self.complete_column(&table, &mut column, definition).await?;
+        if column.generated.is_some() {
+            let (mut wider, place) = (table.clone(), table.columns.len());
+            wider.columns.push(column);
+            self.define_generated(&mut wider, place)?;
+            self.check_generated(&wider, &wider.columns[place])?;
+            column = wider.columns.swap_remove(place);
+        }
         if self.catalog.has_children(id) && (only || column.identity.is_some()) {
             return invalid_table(
                 "cannot add an identity column, or a column with ONLY, to a table that has child tables",
@@ -68,6 +75,7 @@ impl Schema<'_> {
                 ));
             } else {
                 let inherited = Column { is_only_inherited: true, ..column.copy_for(&child) };
+                self.check_generated(&child, &inherited)?;
                 Box::pin(self.append_column(child, inherited)).await?;
             }
         }

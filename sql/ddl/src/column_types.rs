@@ -12,7 +12,9 @@ use trandb_sql_catalog::catalog::{Column, Dependent, ObjectId, Table};
 use trandb_sql_catalog::store::Reading;
 use trandb_sql_expr::functions::names::type_name;
 use trandb_sql_expr::functions::{CastKind, can_cast};
-use trandb_sql_planner::bind::{Binder, ColumnId, Stored, of_row, with_absolute_times};
+use trandb_sql_planner::bind::{
+    Binder, ColumnId, Stored, function_ids, is_valid, of_row, with_absolute_times,
+};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, AlterColumn, AlterTableAction};
 use trandb_sql_types::parse::token::tokens;
@@ -112,6 +114,12 @@ impl Schema<'_> {
             self.refuse_type_change(before.id, old, converts)?;
         }
 
+        self.resolve_calls_again(&mut table);
+        for column in table.columns.iter().filter(|column| column.generated.is_some()) {
+            if before.column(column.id).is_some_and(|old| self.check_generated(&before, old).is_ok()) {
+                self.check_generated(&table, column)?;
+            }
+        }
         self.change_index_expression_types(&before, &mut table, !sources.is_empty())?;
         super::index::update_spatial_classes(&mut table);
         table.all_indexes().try_for_each(|index| check_index(&table, index))?;
@@ -122,6 +130,17 @@ impl Schema<'_> {
         }
         self.put_table(table);
         Ok(sources.iter().map(|(place, _)| before.columns[*place].id).collect())
+    }
+
+    /// Looks for another overload if a function of a check or an index does not take a column's new type.
+    fn resolve_calls_again(&self, table: &mut Table) {
+        let changed = table.clone();
+        let generated = table.columns.iter_mut().filter_map(|column| column.generated.as_mut());
+        for text in generated.chain(table.checks.iter_mut().map(|check| &mut check.expression)) {
+            if !is_valid(text, Stored::OfRow(&changed), self.environment) {
+                *text = function_ids::with_names(text, &self.catalog);
+            }
+        }
     }
 
     /// Whether `USING` is absent, or only casts the column to its new type, as migration tools write it.
@@ -172,6 +191,7 @@ impl Schema<'_> {
         }
 
         let text = using.map_or_else(|| ast::Ident::quoted(name).to_string(), ToString::to_string);
+        let text = Stored::OfRow(table).define(&text, self.environment)?;
         let expr = of_row(table, &text, Some(wanted), self.environment).map_err(|error| {
             if error.state() != state::DATATYPE_MISMATCH {
                 return error;

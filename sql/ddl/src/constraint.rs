@@ -7,7 +7,7 @@ use super::inherit::check_mergeable;
 use super::renames::without_qualifier;
 use trandb_sql_catalog::catalog::{Check, Deferral, ObjectId, Table};
 use trandb_sql_catalog::store::{Placement, Reading};
-use trandb_sql_planner::bind::{columns_in, of_row};
+use trandb_sql_planner::bind::{Stored, columns_in, of_row};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{self, Constraint, ConstraintKind};
 use trandb_sql_types::types::{Modifier, Type};
@@ -72,7 +72,9 @@ impl Schema<'_> {
     }
 
     fn new_check(&self, table: &Table, constraint: &Constraint, condition: &ast::Expr) -> Result<Check> {
-        let expression = without_qualifier(&condition.without_parens().to_string(), table, self.environment);
+        let expression =
+            Stored::OfRow(table).define(&condition.without_parens().to_string(), self.environment)?;
+        let expression = without_qualifier(&expression, table, self.environment);
         let bound = of_row(table, &expression, Some((Type::Bool, Modifier::NONE)), self.environment)?;
         refuse_set_functions(&bound, "check constraints")?;
         if constraint.options.no_inherit && table.is_partitioned() {

@@ -1,7 +1,8 @@
-//! Preserves the meaning of views and policies when the relations that they read change.
+//! Preserves the meaning of views, policies and function bodies when the relations that they read change.
 //!
-//! A view is stored as text. When a relation or its columns get other names, or a new column would capture a name in the text, the view
-//! keeps the old names as an alias: `FROM t` becomes `FROM u AS t (a, b, x_1)`.
+//! They are stored as text. When a relation or its columns get other names, or a new column would capture a name in the text, each
+//! column is qualified and given its new name. Where that is not enough, as for `USING` and `NATURAL`, the query keeps the old names as
+//! an alias: `FROM t` becomes `FROM u AS t (a, b, x_1)`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use trandb_sql_catalog::catalog::{Catalog, Dependent, Object, ObjectId};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::names::relation_name;
 use trandb_sql_expr::functions::text::quote_name;
-use trandb_sql_planner::bind::{ColumnId, FromItem, References, edited, is_valid, map_definitions};
+use trandb_sql_planner::bind::{FromItem, References, Stored, edited, is_valid, map_definitions};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Span;
 
@@ -31,42 +32,41 @@ fn columns_of(object: &Object) -> Vec<(u32, &str)> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Alias {
     AsWritten,
+    /// Like `AsWritten`, but the references to its columns get their new names.
+    None,
     Relation,
     Columns,
 }
 
-/// One view, and the relations that a statement has changed.
+/// One definition, and the relations that a statement has changed.
 struct Rewrite<'a> {
     query: &'a str,
+    kind: Stored<'a>,
     before: References,
-    /// The new names of row types.
-    types: Vec<(Span, String)>,
+    /// The new names of relations and row types.
+    objects: Vec<(Span, String)>,
     changed: &'a [ObjectId],
+    /// The catalog before the statement. None for a graph, whose elements keep the names of their definition.
+    earlier: Option<&'a Catalog>,
     after: &'a Environment,
 }
 
 impl Rewrite<'_> {
     /// None if no alias preserves the meaning.
     fn query(&self) -> Option<String> {
-        [Alias::AsWritten, Alias::Relation, Alias::Columns].into_iter().find_map(|alias| {
+        [Alias::AsWritten, Alias::None, Alias::Relation, Alias::Columns].into_iter().find_map(|alias| {
             let mut new_names = Vec::new();
             let items = self.before.items.iter().filter(|item| self.changed.contains(&item.relation));
-            let edits = items.map(|item| Some(item.replace_with(self.item(item, alias, &mut new_names)?)));
-            let query =
-                edited(self.query, edits.chain(self.types.iter().cloned().map(Some)).collect::<Option<_>>()?);
-            let columns = References::of(&query, self.after).ok()?.columns;
-            columns
-                .iter()
-                .filter(|(_, column)| !column.is_some_and(|column| self.joins_whole_row(column)))
-                .eq(&self.before.columns)
-                .then_some(query)
+            let mut edits = match alias {
+                Alias::None => self.before.column_edits(self.query, self.earlier?, &self.after.catalog),
+                _ => items
+                    .map(|item| Some(item.replace_with(self.item(item, alias, &mut new_names)?)))
+                    .collect::<Option<_>>()?,
+            };
+            edits.extend(self.objects.iter().cloned());
+            let query = edited(self.query, edits);
+            References::of(&query, self.kind, self.after).ok()?.agree_with(&self.before).then_some(query)
         })
-    }
-
-    /// Whether a column is new in a relation whose whole row the query uses.
-    fn joins_whole_row(&self, (relation, column): ColumnId) -> bool {
-        self.before.whole_rows.contains(&relation)
-            && self.before.columns.iter().all(|(_, known)| *known != Some((relation, column)))
     }
 
     fn item(&self, item: &FromItem, alias: Alias, new_names: &mut Vec<String>) -> Option<String> {
@@ -99,7 +99,7 @@ impl Rewrite<'_> {
         Some(if !names.is_empty() {
             let names: Vec<String> = names.iter().map(|name| quote_name(name)).collect();
             format!("{relation} AS {name} ({})", names.join(", "))
-        } else if item.has_alias || alias != Alias::AsWritten {
+        } else if item.alias.is_some() || alias != Alias::AsWritten {
             format!("{relation} AS {name}")
         } else {
             relation
@@ -133,13 +133,17 @@ pub fn follow_relations(
 ) -> Result<Vec<Object>> {
     super::graph::check_readers(before, after, &environment_of)?;
     let has_changed = |id: &ObjectId| {
-        before.catalog.object(*id).zip(after.object(*id)).is_some_and(|(old, new)| {
-            matches!(old, Object::Table(_) | Object::View(_) | Object::Sequence(_))
-                && (old.qualified_name() != new.qualified_name() || columns_of(old) != columns_of(new))
+        before.catalog.object(*id).zip(after.object(*id)).is_some_and(|(old, new)| match old {
+            Object::Table(_) | Object::View(_) | Object::Sequence(_) => {
+                old.qualified_name() != new.qualified_name() || columns_of(old) != columns_of(new)
+            }
+            Object::Type(_) => old.type_members().len() < new.type_members().len(),
+            _ => false,
         })
     };
-    let mut views: Vec<&Object> = after.objects().filter(|object| !queried(object).is_empty()).collect();
-    let mut changed: Vec<ObjectId> = views.iter().flat_map(|view| queried(view)).collect();
+    let mut views: Vec<&Object> =
+        after.objects().filter(|object| !queried(object, after).is_empty()).collect();
+    let mut changed: Vec<ObjectId> = views.iter().flat_map(|view| queried(view, after)).collect();
     changed.sort_unstable();
     changed.dedup();
     changed.retain(has_changed);
@@ -151,11 +155,12 @@ pub fn follow_relations(
     while !views.is_empty() {
         // A view binds only after those that it reads are rewritten.
         let is_ready = |view: &&Object| {
-            let needs = queried(view);
+            let needs = queried(view, after);
             !views.iter().any(|other| other.query().is_some() && needs.contains(&other.id()))
         };
         let view = views.remove(views.iter().position(is_ready).unwrap_or(0));
-        let changed: Vec<ObjectId> = queried(view).into_iter().filter(|id| changed.contains(id)).collect();
+        let changed: Vec<ObjectId> =
+            queried(view, after).into_iter().filter(|id| changed.contains(id)).collect();
         if changed.is_empty() {
             continue;
         }
@@ -170,14 +175,15 @@ pub fn follow_relations(
     Ok(rewritten)
 }
 
-/// Returns the objects that the query of a view, or the policies of a table, name.
-fn queried(object: &Object) -> Vec<ObjectId> {
-    let of_policies = object
-        .dependencies()
-        .unwrap_or_default()
-        .iter()
-        .filter(|one| matches!(one.dependent, Dependent::Policy(_)));
-    of_policies.map(|one| one.object).chain(object.needs().iter().copied()).collect()
+/// Returns the objects that the query of a view, the body of a function or the policies of a table name, and the relations and types
+/// whose rows the functions in them return.
+fn queried(object: &Object, catalog: &Catalog) -> Vec<ObjectId> {
+    let in_queries = object.dependencies().unwrap_or_default().iter().filter(|one| {
+        matches!(one.dependent, Dependent::Policy(_) | Dependent::Query) && one.column.is_none()
+    });
+    let named = in_queries.map(|one| one.object).chain(object.needs().iter().copied());
+    let returned = |id| catalog.type_definer(catalog.routine(id)?.returns);
+    named.flat_map(|id| std::iter::once(id).chain(returned(id))).collect()
 }
 
 fn follow_queries(
@@ -186,24 +192,36 @@ fn follow_queries(
     before: &Environment,
     after: &Environment,
 ) -> Result<Object> {
-    let mut new = object.clone();
-    let definitions = new.definitions_mut().into_iter();
-    for (_, query) in
-        definitions.filter(|(dependent, _)| matches!(dependent, Dependent::Query | Dependent::Policy(_)))
-    {
-        let new_query = match References::of(query, before) {
-            Ok(references) => {
-                let types = References::type_edits(query, before, &after.catalog)?;
-                Rewrite { query, before: references, types, changed, after }.query()
+    let mut is_preserved = true;
+    let new = map_definitions(object, &after.catalog, |_, text, kind| {
+        if !matches!(kind, Stored::Query | Stored::Body(_)) {
+            return None;
+        }
+        let rewrite = |query: &str| {
+            let (references, objects) = References::with_object_edits(query, kind, before, &after.catalog)?;
+            let earlier =
+                (!matches!(object, Object::View(view) if view.graph.is_some())).then_some(&*before.catalog);
+            Ok::<_, SqlError>(
+                Rewrite { query, kind, before: references, objects, changed, earlier, after }.query(),
+            )
+        };
+        let has_whole_row = || References::of(text, kind, before).is_ok_and(|found| found.has_whole_row());
+        let explicit = || kind.explicit(text, before).and_then(|query| rewrite(&query)).ok().flatten();
+        let new = match rewrite(text) {
+            Ok(Some(new)) if new == text && !text.contains(".*") => Some(new),
+            Ok(new) if text.contains(".*") || has_whole_row() => explicit().or(new),
+            Ok(new) => new.or_else(explicit),
+            Err(_) if !changed.iter().any(|id| loses_names(*id, &before.catalog, &after.catalog)) => {
+                return None;
             }
-            Err(_) if !changed.iter().any(|id| loses_names(*id, &before.catalog, &after.catalog)) => continue,
             Err(_) => None,
         };
-        *query = new_query.ok_or_else(|| {
-            SqlError::unsupported(format!("this change of a relation that {} reads", object.description()))
-        })?;
-    }
-    Ok(new)
+        is_preserved &= new.is_some();
+        new
+    });
+    is_preserved.then_some(new).ok_or_else(|| {
+        SqlError::unsupported(format!("this change of a relation that {} reads", object.description()))
+    })
 }
 
 /// Whether a change does more to a relation than add columns.

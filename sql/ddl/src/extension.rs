@@ -6,6 +6,7 @@ use trandb_sql_catalog::catalog::extensions::{AVAILABLE, Extension, Installed, P
 use trandb_sql_catalog::catalog::{
     Catalog, Name, Object, ObjectId, OperatorClass, PG_CATALOG, Privileges, TEMPORARY,
 };
+use trandb_sql_planner::bind::function_ids;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Ident;
 use trandb_sql_types::parse::token::significant;
@@ -30,7 +31,12 @@ fn uses(object: &Object, extension: &str, catalog: &Catalog) -> bool {
         }
         _ => object.type_members().iter().any(|(.., ty)| is_member(ty.type_id)),
     };
-    declares || object.clone().definitions_mut().iter().any(|(_, text)| mentions(text, extension, catalog))
+    declares
+        || object
+            .clone()
+            .definitions_mut()
+            .iter()
+            .any(|(_, text)| mentions(&function_ids::with_names(text, catalog), extension, catalog))
 }
 
 /// In a stored definition, the user's own objects have a schema.

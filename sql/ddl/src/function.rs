@@ -6,7 +6,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::catalog::routines::Language;
 use trandb_sql_catalog::catalog::{Name, Object, Routine, TEMPORARY, Volatility};
 use trandb_sql_expr::functions::routines::identity;
-use trandb_sql_planner::bind::Binder;
+use trandb_sql_planner::bind::{Binder, Stored};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
     AlterFunction, CreateFunction, FunctionBody, FunctionOptions, RoutineKind, SetValue, SettingChange,
@@ -131,7 +131,7 @@ impl Schema<'_> {
         set_signature(&mut routine, create, self.environment)?;
         self.set_function_options(&mut routine, &create.options)?;
         if routine.has_standard_body() {
-            trandb_sql_planner::bind::routines::read_body(&routine.body, &routine, self.environment)?;
+            routine.body = Stored::Body(&routine).define(&routine.body, self.environment)?;
         }
 
         routine.id = match self.catalog.named(schema, &routine.unique_name()) {

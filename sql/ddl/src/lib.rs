@@ -25,6 +25,7 @@ mod extension;
 mod foreign_keys;
 mod function;
 mod function_signature;
+mod generated;
 mod graph;
 mod host;
 pub mod hypertable;
@@ -34,6 +35,7 @@ mod inherit;
 mod keys;
 mod like;
 mod names;
+mod overloads;
 mod partition;
 mod partition_bounds;
 mod partition_indexes;
@@ -55,6 +57,7 @@ pub use analyze::sample_table;
 pub use dependent_views::{check_field_references, follow_relations};
 pub use host::{SchemaHost, Transaction};
 pub use index::{ROWS_AT_ONCE, duplicate, fill_next};
+pub use overloads::Overloads;
 pub use renames::follow_renames;
 pub use statement::Fill;
 pub use truncate::truncated_tables;
@@ -164,6 +167,9 @@ impl Schema<'_> {
     /// Adds or replaces an object. Its new dependencies are recorded at the end of the statement.
     pub fn put(&mut self, object: Object) {
         let mut object = renames::normalized(&object, &self.catalog, self.environment);
+        if self.database.has_version_8() && self.catalog.has_routines() {
+            object = overloads::with_function_ids(&object, &self.catalog, self.environment);
+        }
         if let Object::Table(table) = &mut object {
             Arc::make_mut(table).prune_dependencies();
         }

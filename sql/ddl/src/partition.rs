@@ -9,7 +9,7 @@ use super::errors::{fail, invalid_table, mismatch, wrong_object};
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::{ObjectId, PartitionKey, PartitionStrategy, Table, is_hashable};
 use trandb_sql_catalog::store::Reading;
-use trandb_sql_planner::bind::{check_collation, columns_in, of_row, partition_constraint_in};
+use trandb_sql_planner::bind::{Stored, check_collation, columns_in, of_row, partition_constraint_in};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QualifiedName};
 use trandb_sql_types::value::Value;
@@ -58,7 +58,7 @@ impl Schema<'_> {
             check_collation(collation)?;
             expr = operand.without_parens();
         }
-        let text = expr.to_string();
+        let text = Stored::OfRow(table).define(&expr.to_string(), self.environment)?;
         let bound = of_row(table, &text, None, self.environment)?;
         refuse_set_functions(&bound, "partition key expressions")?;
         if let Some(class) = key

@@ -54,10 +54,25 @@ pub(super) fn without_qualifier(text: &str, table: &Table, environment: &Environ
 /// Returns an object whose expressions mean the same under every search path, and the new ones also in every time zone. Older literals
 /// stay: indexes were built from them.
 pub(super) fn normalized(object: &Object, catalog: &Catalog, environment: &Environment) -> Object {
+    let before = catalog.table(object.id());
     let mut old = catalog.object(object.id()).cloned();
     let known: BTreeSet<_> =
         old.iter_mut().flat_map(Object::definitions_mut).map(|(dependent, _)| dependent).collect();
     map_definitions(object, catalog, |dependent, text, kind| {
+        let text = &match (before, kind) {
+            (Some(before), Stored::OfRow(table) | Stored::Generated(table, _))
+                if before.name != table.name =>
+            {
+                kind.on_table(before).with_row_renamed(text, (&before.name, &table.name), environment)
+            }
+            // A new column must not take the place of a whole row.
+            (Some(before), Stored::OfRow(table) | Stored::Generated(table, _) | Stored::Trigger(table))
+                if known.contains(&dependent) && hides_row(before, table) =>
+            {
+                kind.on_table(before).explicit(text, environment).unwrap_or_else(|_| text.to_owned())
+            }
+            _ => text.to_owned(),
+        };
         let text = match (kind, object) {
             (Stored::Query, _) | (Stored::Default(_), Object::Table(_)) => return None,
             (Stored::OfRow(table) | Stored::Generated(table, _), _) => {
@@ -69,6 +84,12 @@ pub(super) fn normalized(object: &Object, catalog: &Catalog, environment: &Envir
             if known.contains(&dependent) { text } else { with_absolute_times(&text, kind, environment) };
         Some(with_new_names(&text, kind, environment, &environment.catalog))
     })
+}
+
+/// Whether a column has been given the name of a whole row.
+fn hides_row(before: &Table, after: &Table) -> bool {
+    let is_added = |name| after.column_named(name).is_some() && before.column_named(name).is_none();
+    [&*after.name, "old", "new"].into_iter().any(is_added)
 }
 
 /// The objects that must be stored again after a statement has changed the catalog of `before` into `after`.

@@ -3,7 +3,7 @@
 use super::Schema;
 use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::{MaterializedView, Name, ObjectId};
-use trandb_sql_planner::bind::{Binder, Field, kept_query, settle};
+use trandb_sql_planner::bind::{Binder, Field, Stored, kept_query, settle};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl};
 use trandb_sql_types::types::{Modifier, Type};
@@ -119,15 +119,17 @@ impl Schema<'_> {
 
     async fn begin_refresh(&mut self, name: &ast::QualifiedName, with_data: bool) -> Result<Fill> {
         let held = self.refresh(name).await?;
-        let query = with_data
-            .then(|| trandb_sql_types::parse::stored_query(&held.query).map(Box::new))
-            .transpose()?;
+        let query = with_data.then(|| self.as_statement(&held.query).map(Box::new)).transpose()?;
         Ok(Fill {
             table: name.clone(),
             query,
             holds: Some(MaterializedView { is_there: with_data, ..held }),
             is_new: false,
         })
+    }
+
+    fn as_statement(&self, stored: &str) -> Result<ast::Query> {
+        trandb_sql_types::parse::stored_query(&Stored::Query.for_statement(stored, self.environment))
     }
 
     /// Creates the empty table for a query, or for a materialized view.
@@ -151,9 +153,7 @@ impl Schema<'_> {
         let holds = stored.map(|(query, needs)| MaterializedView { query, needs, is_there: *with_data });
         let mut query = query.clone();
         if self.hides_relation(schema, table.name.name()) {
-            *query = trandb_sql_types::parse::stored_query(
-                &kept_query(&query, "", Vec::new(), self.environment)?.0,
-            )?;
+            *query = self.as_statement(&kept_query(&query, "", Vec::new(), self.environment)?.0)?;
         }
         let table = ast::QualifiedName {
             qualifiers: vec![ast::Ident::quoted(self.catalog.schema_name(schema))],

@@ -150,6 +150,8 @@ impl Schema<'_> {
             }
         }
 
+        self.check_new_generated(table, create)?;
+
         let mut seen = BTreeSet::new();
         for definition in &create.column_options {
             if !seen.insert(&definition.name.name) {
@@ -163,6 +165,19 @@ impl Schema<'_> {
             self.apply_definition(table, place_of(table, &definition.name.name)?, definition).await?;
         }
         Ok(())
+    }
+
+    /// A child may inherit the generated columns of an earlier release, which were not checked.
+    fn check_new_generated(&self, table: &mut Table, create: &ast::CreateTable) -> Result<()> {
+        let mut is_new = table.parents.is_empty() || !create.likes.is_empty();
+        for definition in
+            create.columns.iter().filter(|column| matches!(column.value, Some(ColumnValue::Generated(_))))
+        {
+            let place = place_of(table, &definition.name.name)?;
+            self.define_generated(table, place)?;
+            is_new = true;
+        }
+        table.columns.iter().filter(|_| is_new).try_for_each(|column| self.check_generated(table, column))
     }
 
     async fn apply_definition(

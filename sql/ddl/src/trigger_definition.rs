@@ -4,7 +4,7 @@ use super::Schema;
 use trandb_sql_catalog::catalog::{
     BuiltInTrigger, Deferral, ObjectId, Table, Trigger, TriggerEvent, TriggerMode, TriggerTiming,
 };
-use trandb_sql_planner::bind::Binder;
+use trandb_sql_planner::bind::{Binder, Stored};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTrigger, QualifiedName};
 
@@ -201,6 +201,8 @@ impl Schema<'_> {
         }
         if let Some(condition) = &create.when {
             self.check_trigger_condition(&trigger, table, condition)?;
+            trigger.condition =
+                Some(Stored::Trigger(table).define(&condition.to_string(), self.environment)?);
         }
         trigger.function = self.trigger_function(&create.function)?;
         Ok(trigger)

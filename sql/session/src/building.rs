@@ -92,9 +92,10 @@ impl Session {
             let Some((table, index)) = find(&catalog, build).filter(|(_, index)| index.is_unique) else {
                 continue;
             };
-            let query = Statement::Query(Box::new(trandb_sql_types::parse::stored_query(
-                &duplicates_query(&catalog, table, index),
-            )?));
+            let environment = self.unrestricted(catalog.clone());
+            let text = trandb_sql_planner::bind::Stored::Query
+                .for_statement(&duplicates_query(&catalog, table, index), &environment);
+            let query = Statement::Query(Box::new(trandb_sql_types::parse::stored_query(&text)?));
             let prepared = self.prepare_statement(Some(query.clone()), Vec::new()).await?;
             let answer = self.run(&prepared, &query, &[], None).await?;
             if matches!(answer, Answer::Rows { rows, .. } if !rows.is_empty()) {

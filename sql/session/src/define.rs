@@ -12,8 +12,8 @@ use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Amendment, LockMode};
 use trandb_sql_ddl::access::authorize;
 use trandb_sql_ddl::{
-    Fill, Keyspaces, Schema, Transaction, check_field_references, follow_relations, follow_renames,
-    truncated_tables,
+    Fill, Keyspaces, Overloads, Schema, Transaction, check_field_references, follow_relations,
+    follow_renames, truncated_tables,
 };
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
@@ -180,7 +180,8 @@ impl Session {
 
     /// Runs a statement on a copy of the transaction's catalog.
     async fn attempt(&mut self, what: &Definition<'_>) -> Result<Attempt> {
-        let mut before = self.environment(self.open_catalog()?);
+        let (overloads, catalog) = self.overloads(what)?;
+        let mut before = self.environment(catalog);
         if let Definition::Element(_, schema) = *what {
             before.path = [schema.to_owned()].into_iter().chain(before.path.iter().cloned()).collect();
         }
@@ -206,6 +207,7 @@ impl Session {
         if !matches!(what, Definition::Statistics(_)) {
             self.update_dependents(&before.catalog, &mut catalog, &mut changed)?;
         }
+        overloads.finish(&catalog, &mut changed, |catalog| self.unrestricted(catalog))?;
         changed.retain(|&id| {
             catalog.object(id).or(before.catalog.object(id)).is_some_and(|object| !object.is_temporary())
         });
@@ -221,6 +223,15 @@ impl Session {
             }
         }
         Ok(Attempt { fill, catalog, changed, notices })
+    }
+
+    /// Finds the definitions that a statement on a function could affect. Also returns the catalog on which it runs.
+    fn overloads(&self, what: &Definition<'_>) -> Result<(Overloads, Arc<Catalog>)> {
+        let catalog = self.open_catalog()?;
+        let Definition::Statement(ddl) = what else { return Ok((Overloads::default(), catalog)) };
+        Ok(Overloads::of(ddl, catalog, self.shared.database.has_version_8(), |catalog| {
+            self.unrestricted(catalog)
+        }))
     }
 
     pub(super) fn schema<'a>(
@@ -245,7 +256,7 @@ impl Session {
     }
 
     /// An environment in which stored definitions bind whatever the user's privileges are.
-    fn unrestricted(&self, catalog: Arc<Catalog>) -> Environment {
+    pub(super) fn unrestricted(&self, catalog: Arc<Catalog>) -> Environment {
         Environment { authority: Authority::internal(), ..self.environment(catalog) }
     }
 

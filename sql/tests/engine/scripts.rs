@@ -21,7 +21,7 @@ fn check(name: &str) {
         |ending: &str| std::fs::read_to_string(folder.join(format!("{name}.{ending}"))).expect("is there");
     let optional = match name {
         // Queries on the catalog join too many tables to test every combination of their rows.
-        "dumped" | "evaluation" | "psql" | "tools" => ALL_BUT_JOINS,
+        "canonical_forms" | "dumped" | "evaluation" | "psql" | "tools" => ALL_BUT_JOINS,
         // These would scan a table once for each of many rows.
         "gin" | "routines" => ALL_BUT_INDEXES,
         _ => "all",
@@ -42,10 +42,10 @@ macro_rules! scripts {
 }
 
 scripts! {
-    access_policies access_privileges aggregates array_changes arrays branches cascades changes characters citext columns comments
+    access_policies access_privileges aggregates array_changes arrays bound_definitions branches canonical_forms cascades changes characters citext columns comments
     composite_types cursors datetime_formats deferred definitions dependencies dml_clauses dml_partitions dml_views domains dumped
-    enums evaluation expressions extremes functions geometry_columns geometry_formats gin indexes ingest inheritance json
-    json_documents lateral locking merge migrations modes network_and_bits numbers partitions plpgsql procedures psql queries
+    enums evaluation expressions extremes functions generated_columns geometry_columns geometry_formats gin indexes ingest inheritance json
+    json_documents lateral locking merge migrations modes network_and_bits numbers overloads partitions plpgsql procedures psql queries
     query_aggregates query_frames query_from query_functions ranges refused rewrites routines savepoints schema sequences settings
     spatial_functions spatial_index statistics strictness syntax system_catalog temporary text_search times together tools
     transactions triggers types views with zones

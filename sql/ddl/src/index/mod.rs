@@ -17,7 +17,7 @@ use trandb_sql_catalog::catalog::{
     Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, OperatorClass, Relation, TEMPORARY, Table,
 };
 use trandb_sql_catalog::store::Placement;
-use trandb_sql_planner::bind::check_collation;
+use trandb_sql_planner::bind::{Stored, check_collation};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Expr};
 use trandb_sql_types::types::Type;
@@ -177,7 +177,11 @@ impl Schema<'_> {
 
     /// A hidden column that always has the value of an expression.
     pub(super) fn computed_column(&self, table: &mut Table, expr: &Expr) -> Result<u32> {
-        let text = expr.without_parens().to_string();
+        let kind = Stored::OfRow(table);
+        let mut text = kind.define(&expr.without_parens().to_string(), self.environment)?;
+        if self.database.has_version_8() {
+            text = kind.with_function_ids(&text, self.environment);
+        }
         if let Some(column) = table
             .columns
             .iter()

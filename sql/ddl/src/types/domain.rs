@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use trandb_sql_catalog::catalog::{Domain, DomainCheck, Table, TypeKind, TypeReference, UserType};
 use trandb_sql_catalog::store::{Range, Reading};
 use trandb_sql_planner::bind::{
-    Binder, Stored, check_collation, check_domain, domain_condition, kept_default, with_absolute_times,
+    Binder, Stored, check_collation, check_domain, domain_condition, kept_default,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{
@@ -138,11 +138,8 @@ impl Schema<'_> {
             None => self.free_name(own.schema, &[&own.name], "check", &taken),
         };
 
-        let expression = with_absolute_times(
-            &condition.to_string(),
-            Stored::OfRow(&domain.value_table(&self.catalog)),
-            self.environment,
-        );
+        let expression = Stored::OfRow(&domain.value_table(&self.catalog))
+            .define(&condition.to_string(), self.environment)?;
         domain_condition(&expression, domain, self.environment)?;
         domain.checks.push(DomainCheck {
             id: self.next_id().await?,

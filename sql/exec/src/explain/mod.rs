@@ -85,9 +85,8 @@ impl<'a> Explain<'a> {
         let mut node = describe_access(scan, access, names);
         node.measured = self.measured(plan);
         if let Some(filter) = &scan.filter {
-            let columns: Vec<String> = (0..scan.width())
-                .map(|column| column_name(&scan.table, scan.ordinal(column)).into())
-                .collect();
+            let columns: Vec<String> =
+                (0..scan.width()).map(|column| column_name(&scan.table, scan.ordinal(column))).collect();
             node.add("Filter", Names { columns: &columns, ..names }.show(filter));
         }
         let suggestion = suggested_index(scan, self.estimator).filter(|_| access.is_unbounded());

@@ -81,9 +81,13 @@ impl Names<'_> {
 }
 
 /// The name of a table's column, or the expression of a hidden one.
-pub(super) fn column_name(table: &Table, ordinal: usize) -> &str {
+pub(super) fn column_name(table: &Table, ordinal: usize) -> String {
     let column = &table.columns[ordinal];
-    column.generated.as_deref().filter(|_| column.is_computed()).unwrap_or(&column.name)
+    column
+        .generated
+        .as_deref()
+        .filter(|_| column.is_computed())
+        .map_or_else(|| column.name.clone(), trandb_sql_planner::bind::function_ids::without_ids)
 }
 
 /// The names of a plan's output columns.
@@ -117,7 +121,9 @@ pub(super) fn output_names(plan: &Plan) -> Vec<String> {
 /// The keys of one path. Its expressions have these names.
 pub(super) fn index_condition(access: &Access, table: &Table, names: Names<'_>) -> String {
     let columns = &access.index_of(table).columns;
-    let name = |at: usize| table.place(columns[at].column).map_or("", |ordinal| column_name(table, ordinal));
+    let name = |at: usize| {
+        table.place(columns[at].column).map_or_else(String::new, |ordinal| column_name(table, ordinal))
+    };
     let equal = |(at, values): (usize, &KeyValues)| match values {
         KeyValues::One(value) => format!("{} = {}", name(at), names.show(value)),
         KeyValues::Null => format!("{} IS NULL", name(at)),

@@ -118,6 +118,16 @@ fn used_columns(environment: &Environment) -> impl Iterator<Item = (Constraint<'
     })
 }
 
+/// `pg_get_expr` does not know the type of a domain's value, so the check of a domain is already printed.
+fn stored_check(constraint: Constraint<'_>, environment: &Environment) -> Option<String> {
+    let Rule::Domain(domain, check) = constraint.rule else { return constraint.expression().cloned() };
+    Some(environment.shown_expression(
+        &check.expression,
+        Some(&domain.value_table(&environment.catalog)),
+        false,
+    ))
+}
+
 fn foreign_keys(environment: &Environment) -> impl Iterator<Item = (Constraint<'_>, &ForeignKey)> {
     of_tables(environment).filter_map(|(constraint, _)| Some((constraint, constraint.foreign_key()?)))
 }
@@ -154,7 +164,7 @@ pub(super) const TABLES: &[Definition] = &[
         confkey: NUMBERS = constraint.foreign_key().map(|key| &key.to_columns),
         confdelsetcols: NUMBERS = constraint.foreign_key().map(|key| &key.set_columns),
         conexclop: OIDS,
-        conbin: Text = constraint.expression(),
+        conbin: Text = stored_check(constraint, environment),
     },
     computed! {
         13_004 INFORMATION_SCHEMA.table_constraints(environment, catalog)

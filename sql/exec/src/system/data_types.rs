@@ -8,8 +8,8 @@ use trandb_sql_catalog::catalog::{Catalog, Domain, Object};
 use trandb_sql_expr::functions::access::{acl_value, owner_oid};
 use trandb_sql_expr::functions::definitions::classes::relation_of;
 use trandb_sql_expr::functions::names::ARRAY_IN;
-use trandb_sql_expr::functions::system::OWNER;
-use trandb_sql_expr::functions::{CastKind, can_cast};
+use trandb_sql_expr::functions::system::{OWNER, typed_default};
+use trandb_sql_expr::functions::{CastKind, Environment, can_cast};
 use trandb_sql_types::parse::truncated;
 use trandb_sql_types::types::Type::{Bool, Float4, Int2, Int4, Name, Oid, OneChar, Regproc, Text};
 use trandb_sql_types::types::{RangeType, Type, TypeIdentity};
@@ -109,9 +109,17 @@ impl<'a> Entry<'a> {
         }
     }
 
-    fn default(&self) -> Option<&String> {
-        self.domain?.default.as_ref()
+    fn default(&self, environment: &Environment) -> Option<String> {
+        domain_default(self.domain?, environment)
     }
+}
+
+pub(super) fn domain_default(domain: &Domain, environment: &Environment) -> Option<String> {
+    Some(typed_default(
+        domain.default.clone()?,
+        environment.catalog.type_of(domain.base.type_id)?,
+        environment,
+    ))
 }
 
 fn entries(catalog: &Catalog) -> impl Iterator<Item = Entry<'_>> {
@@ -175,14 +183,14 @@ pub(super) const TABLES: &[Definition] = &[
         typtypmod: Int4 = entry.domain.map_or(-1, |domain| domain.base.modifier.typmod()),
         typndims: Int4 = i32::from(entry.domain.is_some() && entry.ty.element().is_some()),
         typcollation: Oid = collation_oid(entry.ty, None),
-        typdefault: Text = entry.default().map(|text| environment.shown_expression(text, None)),
+        typdefault: Text = entry.default(environment).map(|text| environment.shown_expression(&text, None, false)),
         typinput: Regproc = if entry.element == 0 { 0 } else { ARRAY_IN.1 },
         typoutput: Text = entry.function("out"),
         typalign: OneChar = alignment(entry.ty),
         typstorage: OneChar = storage(entry.ty),
         typacl: ACL =
             entry.object.filter(|own| own.id() == entry.identity.id).map(|own| acl_value(own.id(), environment)),
-        typdefaultbin: Text = entry.default(),
+        typdefaultbin: Text = entry.default(environment),
         typreceive: Text = entry.function("recv"),
         typsend: Text = entry.function("send"),
     },

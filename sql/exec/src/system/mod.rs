@@ -12,7 +12,6 @@ mod data_types;
 mod databases;
 mod definition;
 mod depend;
-mod extensions;
 mod graphs;
 pub(crate) mod hypertables;
 mod indexes;
@@ -40,9 +39,13 @@ pub use indexes::operator_class;
 use definition::Definition;
 use std::sync::LazyLock;
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Routine, SystemTable, Table, UserType};
+use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::{Environment, Introspection};
-use trandb_sql_planner::bind::{Stored, check_domain, shown_expression, shown_query};
+use trandb_sql_planner::bind::{
+    Stored, check_domain, shown_body, shown_expression, shown_policy, shown_query,
+};
 use trandb_sql_types::error::Result;
+use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Row, Value};
 
 fn all() -> impl Iterator<Item = &'static SystemTable> {
@@ -94,20 +97,40 @@ pub fn empty_catalog() -> Catalog {
 pub struct Describer;
 
 impl Introspection for Describer {
-    fn shown_query(&self, text: &str, environment: &Environment) -> String {
-        extensions::qualified(&shown_query(text, environment), environment)
+    fn shown_query(&self, text: &str, layout: Layout, environment: &Environment) -> String {
+        shown_query(text, layout, environment)
     }
 
-    fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String {
-        extensions::qualified(&shown_expression(text, table, environment), environment)
+    fn shown_expression(
+        &self,
+        text: &str,
+        table: Option<&Table>,
+        is_pretty: bool,
+        environment: &Environment,
+    ) -> String {
+        match table {
+            Some(table) if text.starts_with("SELECT ") => shown_policy(text, table, is_pretty, environment),
+            _ => shown_expression(
+                text,
+                table.map_or(Stored::Default(Type::Unknown), Stored::OfRow),
+                is_pretty,
+                environment,
+            ),
+        }
     }
 
-    fn shown_trigger_condition(&self, text: &str, table: &Table, environment: &Environment) -> String {
-        extensions::qualified(&Stored::Trigger(table).shown(text, environment), environment)
+    fn shown_trigger_condition(
+        &self,
+        text: &str,
+        table: &Table,
+        is_pretty: bool,
+        environment: &Environment,
+    ) -> String {
+        shown_expression(text, Stored::Trigger(table), is_pretty, environment)
     }
 
     fn shown_body(&self, routine: &Routine, environment: &Environment) -> String {
-        extensions::qualified(&Stored::Body(routine).shown(&routine.body, environment), environment)
+        shown_body(routine, environment)
     }
 
     fn check_domain(&self, domain: &UserType, value: &Value, environment: &Environment) -> Result<()> {

@@ -7,10 +7,6 @@ use super::{Definition, id, optional, text};
 use std::collections::BTreeSet;
 use trandb_sql_catalog::catalog::{PUBLIC_ROLE, Policy, PolicyCommand, Table};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::text::quote_name;
-use trandb_sql_planner::bind::References;
-use trandb_sql_types::parse::ast::Alias;
-use trandb_sql_types::parse::token::{Token, tokens};
 use trandb_sql_types::types::Type::{self, Bool, Name, Oid, OneChar, Text};
 use trandb_sql_types::value::Row;
 
@@ -25,59 +21,16 @@ fn command(policy: &Policy) -> (&'static str, &'static str) {
     }
 }
 
-/// Replaces the names that a condition had for its table and columns by the present ones.
-fn with_present_names(condition: &str, table: &Table, alias: &Alias) -> String {
-    let tokens: Vec<Token<'_>> = tokens(condition).collect();
-    let text_at = |at: usize| tokens.get(at).map_or("", |token| token.text);
-    let replacement = |at: usize| {
-        let name = tokens[at].name()?;
-        match (text_at(at.wrapping_sub(1)), text_at(at + 1)) {
-            (_, "(") | (":", _) => None,
-            (_, ".") => (name == alias.name.name).then_some(&table.name),
-            (".", _) if tokens.get(at.wrapping_sub(2))?.name()? != alias.name.name => None,
-            _ => {
-                let mut columns =
-                    alias.columns.iter().zip(table.columns.iter().filter(|column| column.is_visible()));
-                columns.find(|(old, new)| old.name == name && new.name != name).map(|(_, new)| &new.name)
-            }
-        }
-    };
-    (0..tokens.len())
-        .map(|at| replacement(at).map_or_else(|| text_at(at).to_owned(), |name| quote_name(name)))
-        .collect()
-}
-
-/// The text of a condition for `CREATE POLICY`. After a rename, its stored query has the old names as an alias.
-fn condition(query: &str, table: &Table, environment: &Environment) -> Option<String> {
-    let (condition, alias) = Policy::parse(&environment.shown_query(query)).ok()?;
-    let Some(alias) = alias.filter(|alias| alias.name.name != table.name || !alias.columns.is_empty()) else {
-        return Some(format!("({condition})"));
-    };
-
-    let (renamed, name) =
-        (with_present_names(&condition.to_string(), table, &alias), quote_name(&table.name));
-    let renamed_query = format!(
-        "SELECT {renamed} FROM ONLY {}.{name}",
-        quote_name(&environment.catalog.schema_name(table.schema))
-    );
-    let [old, new] = [query, &renamed_query]
-        .map(|query| References::of(query, environment).ok().map(|found| found.columns));
-    if old.is_some() && old == new {
-        return Some(format!("({renamed})"));
-    }
-    // The new names would be captured.
-    let columns: Vec<String> = alias.columns.iter().map(|column| quote_name(&column.name)).collect();
-    let columns = if columns.is_empty() { String::new() } else { format!(" ({})", columns.join(", ")) };
-    Some(format!("(SELECT {condition} FROM (SELECT {name}.*) AS {}{columns})", quote_name(&alias.name.name)))
-}
-
-/// Each row ends with the two conditions.
-fn rows(environment: &Environment, head: impl Fn(&Table, &Policy) -> Row) -> Vec<Row> {
+/// Each row ends with the two conditions, which are printed if `is_shown`.
+fn rows(environment: &Environment, is_shown: bool, head: impl Fn(&Table, &Policy) -> Row) -> Vec<Row> {
     let mut rows = Vec::new();
     for table in environment.catalog.tables() {
+        let condition = |query: &String| {
+            if is_shown { environment.shown_expression(query, Some(table), false) } else { query.clone() }
+        };
         for policy in &table.security.policies {
-            let conditions = [&policy.using, &policy.check]
-                .map(|query| optional(query.as_ref().and_then(|query| condition(query, table, environment))));
+            let conditions =
+                [&policy.using, &policy.check].map(|query| optional(query.as_ref().map(condition)));
             rows.push(head(table, policy).into_iter().chain(conditions).collect());
         }
     }
@@ -85,7 +38,7 @@ fn rows(environment: &Environment, head: impl Fn(&Table, &Policy) -> Row) -> Vec
 }
 
 fn by_oid(environment: &Environment) -> Vec<Row> {
-    rows(environment, |table, policy| {
+    rows(environment, false, |table, policy| {
         let roles = array(policy.roles.iter().map(|role| id(environment.directory().current_id(*role))));
         vec![
             id(policy.id),
@@ -102,7 +55,7 @@ fn by_name(environment: &Environment) -> Vec<Row> {
     let name = |role: &u32| {
         if *role == PUBLIC_ROLE { "public".to_owned() } else { environment.directory().name(*role) }
     };
-    rows(environment, |table, policy| {
+    rows(environment, true, |table, policy| {
         vec![
             text(environment.catalog.schema_name(table.schema)),
             text(&table.name),

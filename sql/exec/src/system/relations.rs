@@ -277,7 +277,7 @@ pub(super) const TABLES: &[Definition] = &[
         tablespace: Name,
         hasindexes: Bool = table.all_indexes().next().is_some(),
         ispopulated: Bool = held.is_there,
-        definition: Text = environment.shown_query(&held.query),
+        definition: Text = environment.shown_query(&held.query) + ";",
     },
     computed! {
         12_004 PG_CATALOG.pg_views(environment, catalog)
@@ -285,6 +285,6 @@ pub(super) const TABLES: &[Definition] = &[
         schemaname: Name = catalog.schema_name(view.schema),
         viewname: Name = view.name,
         viewowner: Name = owner_name_of(view.id, environment),
-        definition: Text = environment.shown_query(&view.query),
+        definition: Text = environment.shown_query(&view.query) + ";",
     },
 ];

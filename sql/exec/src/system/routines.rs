@@ -7,7 +7,7 @@ use trandb_sql_catalog::catalog::routines::{Language, Mode};
 use trandb_sql_catalog::catalog::{BuiltInTrigger, PG_CATALOG, Routine, Volatility};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{acl_value, owner_oid};
-use trandb_sql_expr::functions::routines::standard_body;
+use trandb_sql_expr::functions::routines::{default_of, standard_body};
 use trandb_sql_expr::functions::system::OWNER;
 use trandb_sql_planner::bind::routines::variadic_element;
 use trandb_sql_types::types::Type;
@@ -52,7 +52,8 @@ fn mode_code(mode: Mode) -> Value {
 fn row(routine: &Routine, environment: &Environment) -> Row {
     let (all, standard_body) = (routine.all_parameters(), standard_body(routine, environment));
     let has_modes = all.iter().any(|parameter| parameter.mode != Mode::In);
-    let defaults: Vec<&str> = all.iter().filter_map(|parameter| parameter.default.as_deref()).collect();
+    let defaults: Vec<String> =
+        all.iter().filter_map(|parameter| default_of(parameter, environment)).collect();
     let variadic = all
         .iter()
         .find(|parameter| parameter.mode == Mode::Variadic)

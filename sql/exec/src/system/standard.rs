@@ -1,6 +1,7 @@
 //! The views of `information_schema` about schemas, relations, columns, domains and routines.
 
 use super::attributes::attributes;
+use super::data_types::domain_default;
 use super::definition::{Definition, computed};
 use super::relations::{Class, classes, sequences, views};
 use trandb_sql_catalog::catalog::routines::Parameter;
@@ -10,6 +11,7 @@ use trandb_sql_catalog::catalog::{
 };
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::{is_accessible, owner_name_of};
+use trandb_sql_expr::functions::routines::default_of;
 use trandb_sql_expr::functions::system::typed_default_of;
 use trandb_sql_planner::bind::updatability;
 use trandb_sql_types::types::Type::{Int4, Name, Text};
@@ -146,7 +148,7 @@ fn columns(
 
 fn column_default(class: Class<'_>, column: &Column, environment: &Environment) -> Option<String> {
     let default = typed_default_of(column, environment).filter(|_| column.generated.is_none())?;
-    Some(environment.shown_expression(&default, class.table))
+    Some(environment.shown_expression(&default, class.table, false))
 }
 
 fn is_nullable(column: &Column, catalog: &Catalog) -> bool {
@@ -260,7 +262,7 @@ pub(super) const TABLES: &[Definition] = &[
         identity_minimum: Text = identity.map(|sequence| sequence.min.to_string()),
         identity_cycle: Text = yes(identity.is_some_and(|sequence| sequence.cycles)),
         is_generated: Text = if column.generated.is_some() { "ALWAYS" } else { "NEVER" },
-        generation_expression: Text = column.generated,
+        generation_expression: Text = column.generated.as_ref().and(typed_default_of(&column, environment)).map(|text| environment.shown_expression(&text, class.table, false)),
         is_updatable: Text = yes(is_writable(class, Some(column.id), environment)),
     },
     computed! {
@@ -269,7 +271,7 @@ pub(super) const TABLES: &[Definition] = &[
         table_catalog: Name = catalog.database_name(),
         table_schema: Name = catalog.schema_name(view.schema),
         table_name: Name = view.name,
-        view_definition: Text = environment.shown_query(&view.query),
+        view_definition: Text = environment.shown_query(&view.query) + ";",
         check_option: Text = view.option("check_option").unwrap_or("none").to_uppercase(),
         is_updatable: Text = yes(updatability(view, environment).can_update),
         is_insertable_into: Text = yes(updatability(view, environment).can_update),
@@ -312,7 +314,7 @@ pub(super) const TABLES: &[Definition] = &[
         character_set_schema: Name,
         character_set_name: Name,
         collation_name: Name,
-        domain_default: Text = domain.default.as_ref().map(|text| environment.shown_expression(text, None)),
+        domain_default: Text = domain_default(domain, environment).map(|text| environment.shown_expression(&text, None, false)),
         udt_catalog: Name = catalog.database_name(),
         udt_schema: Name = ty.schema,
         udt_name: Name = ty.base.catalog_name(),
@@ -331,7 +333,7 @@ pub(super) const TABLES: &[Definition] = &[
         type_udt_schema: Name = (!routine.is_procedure).then_some(&ty.schema),
         type_udt_name: Name = (!routine.is_procedure).then(|| ty.base.catalog_name()),
         routine_body: Text = if routine.language_name() == "sql" { "SQL" } else { "EXTERNAL" },
-        routine_definition: Text = routine.body,
+        routine_definition: Text = if routine.has_standard_body() { "" } else { &*routine.body },
         external_language: Text = routine.language_name().to_uppercase(),
         is_deterministic: Text = yes(routine.volatility == Volatility::Immutable),
         is_null_call: Text = (!routine.is_procedure).then(|| yes(routine.is_strict)),
@@ -350,6 +352,6 @@ pub(super) const TABLES: &[Definition] = &[
         udt_catalog: Name = catalog.database_name(),
         udt_schema: Name = ty.schema,
         udt_name: Name = ty.base.catalog_name(),
-        parameter_default: Text = parameter.default,
+        parameter_default: Text = default_of(&parameter, environment),
     },
 ];

@@ -78,7 +78,7 @@ pub(super) fn triggers(environment: &Environment) -> Vec<Row> {
             row.insert(3, text(event.keyword()));
             row.extend([
                 Value::Int(relation.triggers().iter().filter(fires_no_later).count() as i64),
-                optional(condition(relation, trigger, environment)),
+                optional(condition(relation, trigger, false, environment)),
                 text(action(trigger, environment)),
                 text(trigger.level()),
                 text(trigger.timing.keyword()),

@@ -13,16 +13,37 @@ use trandb_sql_catalog::store::Begin;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value};
 
+/// How a query is printed.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Layout {
+    /// Omits the parentheses that are not needed.
+    pub is_pretty: bool,
+    /// The items of a list share a line up to this width. A negative one is unlimited.
+    pub wrap_column: i32,
+}
+
 /// Descriptions of the catalog that need the binder, which is a later layer.
 pub trait Introspection: std::fmt::Debug + Sync {
-    /// Returns a stored query as a session would write it.
-    fn shown_query(&self, text: &str, environment: &Environment) -> String;
+    /// Returns a stored query in PostgreSQL's canonical form, with the names that a session needs.
+    fn shown_query(&self, text: &str, layout: Layout, environment: &Environment) -> String;
 
-    /// The same for a stored expression.
-    fn shown_expression(&self, text: &str, table: Option<&Table>, environment: &Environment) -> String;
+    /// The same for a stored expression, or the stored query of a policy.
+    fn shown_expression(
+        &self,
+        text: &str,
+        table: Option<&Table>,
+        is_pretty: bool,
+        environment: &Environment,
+    ) -> String;
 
     /// The same for the condition of a trigger on a table.
-    fn shown_trigger_condition(&self, text: &str, table: &Table, environment: &Environment) -> String;
+    fn shown_trigger_condition(
+        &self,
+        text: &str,
+        table: &Table,
+        is_pretty: bool,
+        environment: &Environment,
+    ) -> String;
 
     /// The same for the SQL-standard body of a routine.
     fn shown_body(&self, routine: &Routine, environment: &Environment) -> String;
@@ -220,12 +241,14 @@ impl Environment {
 
     /// Returns a stored query as the session would write it.
     pub fn shown_query(&self, text: &str) -> String {
-        self.introspection.map_or_else(|| text.to_owned(), |layer| layer.shown_query(text, self))
+        self.introspection
+            .map_or_else(|| text.to_owned(), |layer| layer.shown_query(text, Layout::default(), self))
     }
 
     /// The same for an expression, over the rows of a table if there is one.
-    pub fn shown_expression(&self, text: &str, table: Option<&Table>) -> String {
-        self.introspection.map_or_else(|| text.to_owned(), |layer| layer.shown_expression(text, table, self))
+    pub fn shown_expression(&self, text: &str, table: Option<&Table>, is_pretty: bool) -> String {
+        self.introspection
+            .map_or_else(|| text.to_owned(), |layer| layer.shown_expression(text, table, is_pretty, self))
     }
 
     /// Returns the rows of a system table that this node knows by itself.

@@ -1,13 +1,10 @@
 //! Functions about partitioned tables.
 
 use super::rows::{self, Rows, RowsFunction, one};
-use super::text::{quote_name, quote_text};
+use super::text::quote_text;
 use super::{ANY, Environment, Function, f, local, stable, variadic};
-use trandb_sql_catalog::catalog::{
-    Catalog, Column, ObjectId, PartitionBound, RangeDatum, Table, partition_hash,
-};
+use trandb_sql_catalog::catalog::{Catalog, ObjectId, PartitionBound, RangeDatum, Table, partition_hash};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::parse::{ast, stored_expression};
 use trandb_sql_types::types::Type::{self, Bool, Int4, Int8, Oid, Regclass, Text};
 use trandb_sql_types::value::Value;
 
@@ -72,14 +69,11 @@ fn tree(args: &[Value], environment: &Environment) -> Result<Rows> {
 
 fn key_text(table: &Table, environment: &Environment) -> Option<String> {
     let key = table.partition_key.as_ref()?;
-    let part = |column: &Column| match &column.generated {
-        Some(text) if matches!(stored_expression(text), Ok(ast::Expr::Call(_))) => {
-            environment.shown_expression(text, Some(table))
-        }
-        Some(text) => format!("({})", environment.shown_expression(text, Some(table))),
-        None => quote_name(&column.name),
-    };
-    let parts: Vec<String> = key.columns.iter().filter_map(|id| table.column(*id)).map(part).collect();
+    let parts: Vec<String> = key
+        .columns
+        .iter()
+        .filter_map(|id| super::definitions::key_text(table, *id, false, environment))
+        .collect();
     Some(format!("{} ({})", key.strategy.name().to_uppercase(), parts.join(", ")))
 }
 

@@ -92,18 +92,13 @@ fn name_and_type(parameter: &Parameter, environment: &Environment) -> String {
     if parameter.name.is_empty() { ty } else { format!("{} {ty}", quote_name(&parameter.name)) }
 }
 
-fn default_of(parameter: &Parameter, environment: &Environment) -> Option<String> {
-    let text = environment.shown_expression(parameter.default.as_ref()?, None);
-    let is_string = text.starts_with('\'') && trandb_sql_types::parse::token::significant(&text).count() == 1;
-    let is_concrete = environment
-        .catalog
-        .type_of(parameter.ty)
-        .is_some_and(|ty| !ty.is_pseudo() && !matches!(ty, Type::Char | Type::Bit));
-    Some(if is_concrete && (is_string || text == "NULL") {
-        format!("{text}::{}", name_of_type(parameter.ty, environment))
-    } else {
-        text
-    })
+pub fn default_of(parameter: &Parameter, environment: &Environment) -> Option<String> {
+    let text = super::system::typed_default(
+        parameter.default.clone()?,
+        environment.catalog.type_of(parameter.ty)?,
+        environment,
+    );
+    Some(environment.shown_expression(&text, None, false))
 }
 
 fn parameter_list(routine: &Routine, with_defaults: bool, environment: &Environment) -> String {

@@ -56,25 +56,24 @@ pub fn default_of(column: &Column) -> Option<String> {
     column.generated.as_ref().or(default).cloned()
 }
 
-/// [`default_of`], but a string literal is followed by its type. ORMs recognize a constant default by that.
+/// [`default_of`] with [`typed_default`].
 pub fn typed_default_of(column: &Column, environment: &Environment) -> Option<String> {
-    let (default, ty) = (default_of(column)?, column.ty());
-    if let Some(digits) =
-        default.strip_prefix("\"bit\" 'b").filter(|rest| rest.trim_start_matches(['0', '1']) == "'")
-    {
-        return Some(format!("'{digits}::\"bit\""));
-    }
-    let inner = default.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
-    if ty.is_number() || ty == Bool || inner.is_none_or(|inner| inner.replace("''", "").contains('\'')) {
-        return Some(default);
-    }
-    Some(match ty {
+    Some(typed_default(default_of(column)?, column.ty(), environment))
+}
+
+/// Adds a cast to a default that is a literal without a type, so that it can be printed without its column.
+pub fn typed_default(default: String, ty: Type, environment: &Environment) -> String {
+    let literal = default.trim_start_matches('(').trim_end_matches(')');
+    let is_string =
+        literal.starts_with('\'') && trandb_sql_types::parse::token::significant(literal).count() == 1;
+    match ty {
+        _ if ty.is_pseudo() || !is_string && literal != "NULL" => default,
         // A cast to `character` would keep one character.
         Type::Char => format!("{default}::bpchar"),
         Type::Bit => format!("{default}::\"bit\""),
         Type::Array(Type::Char) => format!("{default}::bpchar[]"),
         _ => format!("{default}::{}", type_name(ty, Modifier::NONE, &environment.catalog, &[])),
-    })
+    }
 }
 
 fn type_called(args: &[Value], environment: &Environment) -> Option<String> {

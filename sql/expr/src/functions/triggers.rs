@@ -15,10 +15,17 @@ pub fn column_names<'a>(relation: &'a Object, trigger: &Trigger) -> Vec<&'a str>
     trigger.columns.iter().filter_map(name).collect()
 }
 
-pub fn condition(relation: &Object, trigger: &Trigger, environment: &Environment) -> Option<String> {
+pub fn condition(
+    relation: &Object,
+    trigger: &Trigger,
+    is_pretty: bool,
+    environment: &Environment,
+) -> Option<String> {
     trigger.condition.as_ref().map(|text| match (relation, environment.introspection) {
-        (Object::Table(table), Some(layer)) => layer.shown_trigger_condition(text, table, environment),
-        _ => environment.shown_expression(text, None),
+        (Object::Table(table), Some(layer)) => {
+            layer.shown_trigger_condition(text, table, is_pretty, environment)
+        }
+        _ => environment.shown_expression(text, None, is_pretty),
     })
 }
 
@@ -64,7 +71,9 @@ pub(crate) fn trigger_definition(id: i64, is_pretty: bool, environment: &Environ
     clauses.extend(trigger.old_table.as_ref().map(|name| format!("OLD TABLE AS {}", quote_name(name))));
     clauses.extend(trigger.new_table.as_ref().map(|name| format!("NEW TABLE AS {}", quote_name(name))));
     clauses.push(format!("FOR EACH {}", trigger.level()));
-    clauses.extend(condition(relation, trigger, environment).map(|condition| format!("WHEN ({condition})")));
+    clauses.extend(
+        condition(relation, trigger, is_pretty, environment).map(|condition| format!("WHEN ({condition})")),
+    );
     clauses.push(action(trigger, environment));
     Some(clauses.join(" "))
 }

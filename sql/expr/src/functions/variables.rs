@@ -17,6 +17,8 @@ pub struct Variables {
     pub conflict: Conflict,
     /// The values of all slots, for a statement that takes no parameters.
     pub constants: Option<Vec<Value>>,
+    /// The function has a SQL-standard body, whose calls were resolved when it was created.
+    pub is_stored: bool,
 }
 
 /// The rows that the statement which fired a trigger has changed.

@@ -226,6 +226,10 @@ pub enum CallSyntax {
     Position,
     /// `OVERLAY(a PLACING b FROM c FOR d)`.
     Overlay,
+    /// `SUBSTRING(a FROM b FOR c)`.
+    Substring,
+    /// `TRIM(BOTH b FROM a)`. The string is the first argument.
+    Trim,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -126,7 +126,8 @@ impl Lowering<'_> {
                     }
                     _ => {}
                 }
-                ("substring", CallSyntax::Plain, args)
+                let has_keywords = matches!(list.kind(), SUBSTRING_FOR_FROM | SUBSTRING_FROM_FOR);
+                ("substring", if has_keywords { CallSyntax::Substring } else { CallSyntax::Plain }, args)
             }
             TRIM_FN => {
                 let list = node.required(node.nodes().last())?;
@@ -141,12 +142,18 @@ impl Lowering<'_> {
                 } else {
                     "btrim"
                 };
-                (name, CallSyntax::Plain, args)
+                (name, CallSyntax::Trim, args)
             }
             ANY_FN | SOME_FN | ALL_FN => return Err(node.syntax_error()),
             _ => return Err(node.required(node.tokens().next())?.unsupported()),
         };
-        Ok(Call::new(implied(name, node.span()), syntax, args))
+        // The name of a plain call may be replaced in the text.
+        let keyword = node.tokens().next().filter(|first| first.text().eq_ignore_ascii_case(name));
+        Ok(Call::new(
+            implied(name, keyword.map_or(Span { end: node.span().start, ..node.span() }, Node::span)),
+            syntax,
+            args,
+        ))
     }
 
     pub(super) fn order_by(&mut self, clause: Node<'_>) -> Result<Vec<SortBy>> {

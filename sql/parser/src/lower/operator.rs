@@ -310,7 +310,13 @@ impl Lowering<'_> {
         }
         let right = self.right(sequence, level, depth)?;
         let Some((kind, _)) = like else {
-            return Ok(Expr::Binary { operator, schema, span: node.span(), left: operand, right });
+            return Ok(like_with_escape(&operator, &operand, &right).unwrap_or(Expr::Binary {
+                operator,
+                schema,
+                span: node.span(),
+                left: operand,
+                right,
+            }));
         };
         let has_escape = sequence.items.pop_if(|next| next.node().kind() == ESCAPE_KW).is_some();
         let escape = has_escape.then(|| self.right(sequence, level, depth)).transpose()?;
@@ -330,6 +336,23 @@ impl Lowering<'_> {
 
 fn call(name: &str, args: Vec<Expr>, operator: Node<'_>) -> Expr {
     Expr::Call(Box::new(Call::new(implied(name, operator.span()), CallSyntax::Plain, args)))
+}
+
+/// Recognizes `a ~~ like_escape(b, c)`, the canonical form of `a LIKE b ESCAPE c`.
+fn like_with_escape(operator: &str, left: &Expr, right: &Expr) -> Option<Expr> {
+    let Expr::Call(call) = right else { return None };
+    let kind = match operator.strip_prefix('!').unwrap_or(operator) {
+        "~~" => LikeKind::Like,
+        "~~*" => LikeKind::ILike,
+        _ => return None,
+    };
+    let is_built_in = call.name.name() == "like_escape"
+        && call.name.qualifier().is_none_or(|schema| schema == "pg_catalog");
+    let [pattern, escape] = &call.args[..] else { return None };
+    (is_built_in && call.is_plain()).then(|| {
+        let [operand, pattern, escape] = [left, pattern, escape].map(|expr| Box::new(expr.clone()));
+        Expr::Like { kind, operand, pattern, escape: Some(escape), negated: operator.starts_with('!') }
+    })
 }
 
 fn is_normalized(operand: Expr, node: Node<'_>, negated: bool) -> Expr {

@@ -232,6 +232,19 @@ impl Display for Call {
                     clause(" FOR ", length, "")
                 );
             }
+            (CallSyntax::Substring, [whole, start, length @ ..]) => {
+                return write!(f, "{name}({whole} FROM {start}{})", clause(" FOR ", length, ""));
+            }
+            // Release 7e9e899 cannot read a side without characters.
+            (CallSyntax::Trim, [whole]) if name.name() == "btrim" => return write!(f, "TRIM({whole})"),
+            (CallSyntax::Trim, [whole, characters]) => {
+                let side = match name.name() {
+                    "ltrim" => "LEADING",
+                    "rtrim" => "TRAILING",
+                    _ => "BOTH",
+                };
+                return write!(f, "TRIM({side} {characters} FROM {whole})");
+            }
             _ => write!(f, "{name}({}{}", when(self.is_distinct, "DISTINCT "), when(self.is_star, "*"))?,
         }
         let positional = self.args.len() - self.arg_names.len();

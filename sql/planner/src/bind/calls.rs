@@ -29,7 +29,8 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         self.check_database(&function.name)?;
         let name = function.name.name();
-        let user_schema = function.name.qualifier().filter(|schema| !SCHEMAS.contains(schema));
+        let has_id = super::function_ids::id_in(&function.name).is_some();
+        let user_schema = function.name.qualifier().filter(|schema| !has_id && !SCHEMAS.contains(schema));
         if let Some(schema) = user_schema.filter(|schema| self.environment.catalog.schema(schema).is_none()) {
             return Err(SqlError::new(
                 state::INVALID_SCHEMA_NAME,
@@ -44,7 +45,8 @@ impl Binder<'_> {
         }
         let user_call = self.user_call(function, &args, columns);
         if !matches!(user_call, Ok(Some(_)))
-            && let Some(call) = self.range_constructor(function, &args)
+            && let Some(call) =
+                self.range_constructor(function, &args).or_else(|| self.cast_call(function, &args))
         {
             return call;
         }
@@ -87,6 +89,9 @@ impl Binder<'_> {
         if let Some(call) = self.time_series_call(function, &args) {
             return call;
         }
+        if self.record.borrow().is_some() && self.cast_target(function, &args).is_some() {
+            self.mention_type(&ast::TypeName::named(function.name.clone()));
+        }
         let call = self.plain_call(name, self.positional(function, args)?)?;
         if let (Kind::Subplan(subplan), Some(written)) = (&call.kind, function.args.first())
             && let SubplanKind::Sequence { args, .. } = &subplan.what
@@ -95,6 +100,22 @@ impl Binder<'_> {
             self.mention_value(written, sequence, false);
         }
         Ok(call)
+    }
+
+    /// The user-defined type that a call such as `app.positive(5)` casts to.
+    pub(super) fn cast_target(&self, call: &ast::Call, args: &[Expr]) -> Option<(Type, Modifier)> {
+        let written = (call.is_plain() && args.len() == 1 && !functions::exists(call.name.name()))
+            .then(|| ast::TypeName::named(call.name.clone()))?;
+        let (ty, modifier) = self.data_type(&written).ok()?;
+        (!ty.is_record() && self.environment.catalog.type_definer(modifier.type_oid(ty)).is_some())
+            .then_some((ty, modifier))
+    }
+
+    /// `plain_call` takes such a cast without a schema, after the aggregates.
+    fn cast_call(&self, call: &ast::Call, args: &[Expr]) -> Option<Result<Expr>> {
+        let (ty, modifier) = call.name.qualifier().and_then(|_| self.cast_target(call, args))?;
+        self.mention_type(&ast::TypeName::named(call.name.clone()));
+        Some(self.coerce(args[0].clone(), ty, modifier, CastKind::Explicit))
     }
 
     /// A call whose last argument is `VARIADIC array`. It is resolved as if it had one element.
@@ -257,8 +278,10 @@ impl Binder<'_> {
     /// As of [`Self::expr`].
     pub fn default(&self, expression: &str, ty: Type, modifier: Modifier) -> Result<Expr> {
         let parsed = trandb_sql_types::parse::stored_expression(expression)?;
-        let mut bound = self.elsewhere(|| self.expr(&parsed, &Scope::default()))?;
-        super::privileges::mark_default(&mut bound);
-        self.coerce(bound, ty, modifier, CastKind::Assignment)
+        self.elsewhere(|| {
+            let mut bound = self.expr(&parsed, &Scope::default())?;
+            super::privileges::mark_default(&mut bound);
+            self.coerce(bound, ty, modifier, CastKind::Assignment)
+        })
     }
 }

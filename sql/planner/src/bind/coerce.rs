@@ -36,7 +36,13 @@ impl Binder<'_> {
     /// `42804` where there is no such cast at this place, and those of literals that are no such value.
     pub fn coerce(&self, expr: Expr, ty: Type, modifier: Modifier, kind: CastKind) -> Result<Expr> {
         let is_explicit = kind == CastKind::Explicit;
-        let cast_of = |expr| Expr { kind: Kind::Cast { expr: Box::new(expr), is_explicit }, ty, modifier };
+        let cast_of = |expr: Expr| {
+            // The canonical form of an index writes the casts that a query leaves out, and the two must be equal.
+            let is_implied =
+                || (ty == Type::Text || ty.is_number()) && can_cast(expr.ty, ty) == Some(CastKind::Implicit);
+            let is_explicit = is_explicit && (modifier != Modifier::NONE || !is_implied());
+            Expr { kind: Kind::Cast { expr: Box::new(expr), is_explicit }, ty, modifier }
+        };
         // Parameters are read without regard to the modifiers of fields.
         let is_unchecked = || {
             modifier.domain().is_some() || matches!(expr.kind, Kind::Param(_)) && has_constrained_members(ty)

@@ -1,10 +1,24 @@
 //! References to columns and to whole rows.
 
 use super::expr::missing_table;
+use super::references::Meaning;
 use super::{Binder, Field, Scope};
-use trandb_sql_expr::plan::Expr;
+use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::error::{Result, state};
-use trandb_sql_types::parse::ast::{self, Accessor, QualifiedName};
+use trandb_sql_types::parse::ast::{self, Accessor, Ident, QualifiedName, Span};
+
+/// Finds the field that a column reference was bound to.
+fn meaning_of(column: &Expr, name: &str, scope: &Scope<'_>) -> Meaning {
+    let Kind::Column { level, index } = column.kind else { return Meaning::SystemColumn };
+    let owner = std::iter::successors(Some(scope), |scope| scope.parent).nth(level);
+    match owner
+        .and_then(|owner| owner.fields.get(index))
+        .filter(|field| field.name == name && !field.is_hidden)
+    {
+        Some(field) => Meaning::Column(Box::new(field.clone())),
+        None => Meaning::SystemColumn,
+    }
+}
 
 impl Binder<'_> {
     pub(super) fn column_or_row(&self, name: &QualifiedName, scope: &Scope<'_>) -> Result<Expr> {
@@ -12,40 +26,59 @@ impl Binder<'_> {
             (Err(error), None)
                 if error.state() == state::UNDEFINED_COLUMN && scope.with_table(name.name()).is_some() =>
             {
-                self.row_of(name.name(), scope)
+                self.row_of(name.name(), scope).inspect(|row| {
+                    self.refer_by_name(name, row, || Meaning::WholeRow);
+                    self.mention_whole_row(name);
+                })
             }
             // `t.f` also means `f(t)`.
             (Err(error), Some(table)) if error.state() == state::UNDEFINED_COLUMN => {
                 let call = ast::Call::new(name.last.clone().into(), ast::CallSyntax::Plain, Vec::new());
-                self.row_of(table, scope)
-                    .and_then(|row| self.user_call(&call, &[row], None))
-                    .ok()
-                    .flatten()
-                    .ok_or(error)
+                let row = self.call_on_row(&call, table, scope);
+                row.inspect(|_| self.mention_call_on_row(name, table)).ok_or(error)
             }
-            (found, _) => found,
+            (found, _) => found.inspect(|column| {
+                self.refer_by_name(name, column, || meaning_of(column, name.name(), scope))
+            }),
         };
-        match name.parent() {
+        let is_variable = found.is_err();
+        let bound = match name.parent() {
             Some(table) if name.qualifiers.len() > 1 => {
                 let found = self.variable(name, self.qualified(&table, scope, found));
                 found.or_else(|error| self.check_database(&table).and(Err(error)))
             }
             _ => self.variable(name, found),
+        }?;
+        if is_variable {
+            self.refer_to_parameter(name, &bound);
         }
+        Ok(bound)
+    }
+
+    /// Calls a user-defined function with a whole row, if there is one that takes it.
+    fn call_on_row(&self, call: &ast::Call, table: &str, scope: &Scope<'_>) -> Option<Expr> {
+        self.user_call(call, &[self.row_of(table, scope).ok()?], None).ok()?
     }
 
     /// A whole-row reference.
     pub(super) fn row_of(&self, table: &str, scope: &Scope<'_>) -> Result<Expr> {
-        let (_, owner) = scope.with_table(table).ok_or_else(|| missing_table(table))?;
+        let (level, owner) = scope.with_table(table).ok_or_else(|| missing_table(table))?;
+        let mut scalar = None;
         for field in
             owner.fields.iter().filter(|field| !field.is_hidden && field.table.as_deref() == Some(table))
         {
             field.check_readable()?;
-            if field.is_whole_row {
-                return self.column(scope, Some(table), &field.name);
-            }
+            scalar = scalar.or(field.is_whole_row.then_some(field));
         }
-        self.copy(&self.whole_row(table, scope).ok_or_else(|| missing_table(table))?)
+        let row = match scalar {
+            Some(field) => self.column(scope, Some(table), &field.name)?,
+            None => self.copy(&self.whole_row(table, scope).ok_or_else(|| missing_table(table))?)?,
+        };
+        self.record(|record| {
+            record.references.columns.push((level, None));
+            record.references.row_types.push((table.to_owned(), row.ty));
+        });
+        Ok(row)
     }
 
     /// The named columns that `t.*` or `(value).*` stands for in a list. None for other expressions.
@@ -66,6 +99,18 @@ impl Binder<'_> {
             }
             _ => return Ok(None),
         };
+        if let ast::Expr::Indirection { base, accessors } = expr {
+            self.record(|found| {
+                let field = |name: &str| {
+                    let last = Accessor::Field(Ident::quoted(name));
+                    let accessors = accessors[..accessors.len() - 1].iter().cloned().chain([last]).collect();
+                    ast::Expr::Indirection { base: base.clone(), accessors }.to_string()
+                };
+                let fields: Vec<String> =
+                    record.ty.attributes().unwrap_or_default().iter().map(|own| field(&own.name)).collect();
+                found.expansions.push((expr.to_string(), fields.join(", ")));
+            });
+        }
         let column =
             |(name, expr): (String, Expr)| Ok((self.copy(&expr)?, Field::new(name, expr.ty, expr.modifier)));
         self.record_fields(&record)?.into_iter().map(column).collect::<Result<_>>().map(Some)
@@ -77,6 +122,14 @@ impl Binder<'_> {
         for expr in exprs {
             match self.expansion(expr, scope)? {
                 Some(columns) => {
+                    if let ast::Expr::WholeRow(table) = expr
+                        && let Some((_, owner)) = scope.with_table(table.name())
+                    {
+                        let span = Span { end: table.span().end + ".*".len() as u32, ..table.span() };
+                        let is_own =
+                            |field: &&Field| !field.is_hidden && field.table.as_deref() == Some(table.name());
+                        self.mention_columns(span, || owner.fields.iter().filter(is_own));
+                    }
                     list.extend(columns.into_iter().map(|(expr, _)| expr));
                     super::bounds::check_columns(list.len())?;
                 }

@@ -55,9 +55,9 @@ fn references(
     kind: Stored<'_>,
     environment: &Environment,
 ) -> Option<Vec<(ObjectId, Option<u32>)>> {
-    let binder = kind.bind(text, environment).ok()?;
-    let objects = binder.named().into_iter().map(|id| (id, None));
-    let columns = binder.record.take()?.references.columns.into_iter().filter_map(|(_, source)| source);
+    let record = kind.record(text, environment).ok()?;
+    let objects = record.named(&environment.catalog).into_iter().map(|id| (id, None));
+    let columns = record.references.columns.into_iter().filter_map(|(_, source)| source);
     Some(objects.chain(columns.map(|(table, column)| (table, Some(column)))).collect())
 }
 

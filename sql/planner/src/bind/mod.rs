@@ -13,6 +13,7 @@
 //! | `scope.rs` | what names stand for |
 //! | `privileges.rs` | the privileges that a statement needs |
 //! | `stored.rs` | texts that the catalog keeps |
+//! | `deparse/` | these texts in PostgreSQL's canonical form |
 //! | `references.rs`, `dependencies.rs` | the objects and columns that these texts use |
 
 mod aggregates;
@@ -25,6 +26,7 @@ mod column_name;
 mod column_refs;
 pub mod continuous;
 mod cte;
+mod deparse;
 pub mod dependencies;
 mod domains;
 mod expr;
@@ -65,6 +67,7 @@ mod window;
 mod window_plan;
 
 pub use change::*;
+pub use deparse::{shown_body, shown_expression, shown_policy, shown_query};
 pub use dependencies::{
     columns_in, dependencies, derive_dependencies, map_definitions, migrate_dependencies,
 };
@@ -76,8 +79,7 @@ pub use references::{ColumnId, FromItem, References};
 
 pub use scope::{Field, NamedQuery, Scope};
 pub use stored::{
-    Stored, edited, is_valid, kept_default, kept_query, shown_expression, shown_query, with_absolute_times,
-    with_new_names,
+    Stored, edited, function_ids, is_valid, kept_default, kept_query, with_absolute_times, with_new_names,
 };
 pub use type_name::{check_collation, is_bytewise};
 pub use window::Windows;

@@ -117,6 +117,7 @@ impl Binder<'_> {
                 SelectItem::Expr { expr, alias } => {
                     let bound = self.expr(expr, names)?;
                     let name = alias.as_ref().map_or_else(|| name_of(expr), |alias| alias.name.clone());
+                    self.refer_to_output(expr, alias.is_some(), &name);
                     let field = Field {
                         source: source_of(&bound, names),
                         ..Field::new(name, bound.ty, bound.modifier)

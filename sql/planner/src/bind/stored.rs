@@ -1,79 +1,38 @@
-//! Queries and expressions that the catalog keeps as text: views, defaults, checks.
+//! Queries and expressions that the catalog stores as text: views, defaults, checks.
 //!
-//! Everybody who reads such a text must find the same objects, whatever schemas he looks through. So a text is kept with the schema of each
-//! object, and with the number of each sequence. It is shown with the names that lead to the same objects in the session that asks.
-//! Likewise, a `timestamptz` literal is stored with its offset.
+//! A stored text has the same meaning in every session, and after every later schema change:
+//!
+//! | part | stored form |
+//! |---|---|
+//! | relation, type | with its schema |
+//! | sequence | its OID |
+//! | user-defined function | its OID (`function_ids.rs`); below cluster version 8, with its schema |
+//! | built-in function | without a schema, or with `pg_catalog` |
+//! | `*` | the list of columns |
+//! | `timestamptz` literal | with its offset |
+
+pub mod function_ids;
+mod mentions;
+
+pub(super) use mentions::Record;
 
 use super::from::table_fields;
-use super::references::{ColumnId, References};
+use super::references::ColumnId;
 use super::{Binder, Field, Scope, settle};
-use std::collections::BTreeSet;
+use mentions::{Mentioned, Reader};
 use std::ops::Range;
-use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Name, ObjectId, Routine, Table};
-use trandb_sql_expr::functions::names::{relation_name, type_name};
-use trandb_sql_expr::functions::text::{quote_name, quote_text};
+use trandb_sql_expr::functions::names::relation_name;
+use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::functions::{CastKind, Environment};
-use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{self, QualifiedName, Span, TypeName};
+use trandb_sql_types::parse::ast::{self, Span};
+use trandb_sql_types::parse::token::significant;
 use trandb_sql_types::parse::{stored_expression, stored_query};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::{Value, to_text};
 
 /// A part of a text, and its replacement.
 pub(super) type Edit = (Span, String);
-
-/// The names, literals and column references that a binder found in a stored definition.
-#[derive(Debug, Default)]
-pub(super) struct Record {
-    mentions: Vec<Mention>,
-    literals: Vec<Literal>,
-    pub(super) references: References,
-}
-
-/// A string literal.
-#[derive(Debug)]
-struct Literal {
-    span: Span,
-    /// Shared with the bound constant, which identifies the literal when it gets its type.
-    text: Arc<str>,
-    /// For each type that it was given: its text with a UTC offset, if that type is `timestamptz`.
-    absolute: Vec<Option<String>>,
-}
-
-/// A place in a text that names an object.
-#[derive(Debug)]
-struct Mention {
-    span: Span,
-    id: ObjectId,
-    what: Mentioned,
-}
-
-#[derive(Debug, PartialEq)]
-enum Mentioned {
-    /// A relation in `FROM`.
-    Relation,
-    /// A type that somebody has made.
-    Type,
-    /// A user-defined function.
-    Function,
-    /// The name of a relation within quotes. Either `::regclass` stands behind it, or a function takes it as that.
-    Value { has_type: bool },
-    /// A type or an operator of an extension, as each [`Reader`] needs it.
-    Extension { stored: String, shown: String },
-    /// A primary key, which no word stands for.
-    Key,
-    /// `*`, with the columns that it stands for. A column that is added later is none of them.
-    Columns(String),
-}
-
-/// The reader of a text: names are written differently for each.
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Reader {
-    Catalog,
-    Session,
-}
 
 /// The text of a view's query for the catalog, and the objects that it names. Its columns may have been given other names.
 ///
@@ -91,10 +50,7 @@ pub fn kept_query(
             "views must not contain data-modifying statements in WITH",
         ));
     }
-    let text = with_absolute_times(&query.to_string(), Stored::Query, environment);
-    let binder = reading(&text, environment)?;
-    let named = binder.named();
-    let mut kept = binder.rewrite(&text, Reader::Catalog);
+    let (mut kept, named) = Stored::Query.normalize(&query.to_string(), true, environment)?;
     if !columns.is_empty() {
         let columns: Vec<String> = columns.iter().map(|name| quote_name(name)).collect();
         kept = format!("SELECT * FROM ({kept}) AS {} ({})", quote_name(view), columns.join(", "));
@@ -107,22 +63,10 @@ pub fn kept_query(
 /// # Errors
 /// Those of the expression.
 pub fn kept_default(expr: &ast::Expr, ty: Type, environment: &Environment) -> Result<String> {
-    let text = with_absolute_times(&expr.to_string(), Stored::Default(ty), environment);
-    Ok(reading_expression(&text, None, environment)?.rewrite(&text, Reader::Catalog))
-}
-
-/// The text of a view's query for the session that asks. If the query cannot be read any more, its text stays as it is.
-pub fn shown_query(text: &str, environment: &Environment) -> String {
-    let text = stored_query(text).map_or_else(|_| text.to_owned(), |query| query.to_string());
-    reading(&text, environment).map(|binder| binder.rewrite(&text, Reader::Session)).unwrap_or(text)
-}
-
-/// The text of an expression, about rows of a table if there is one, for the session that asks.
-pub fn shown_expression(text: &str, table: Option<&Table>, environment: &Environment) -> String {
-    let text = stored_expression(text).map_or_else(|_| text.to_owned(), |expr| expr.to_string());
-    reading_expression(&text, table, environment)
-        .map(|binder| binder.rewrite(&text, Reader::Session))
-        .unwrap_or(text)
+    let text = expr.to_string();
+    Stored::Default(ty)
+        .define(&text, environment)
+        .or_else(|_| Stored::Default(Type::Unknown).define(&text, environment))
 }
 
 /// The kinds of stored definitions.
@@ -153,97 +97,192 @@ impl<'s> Stored<'s> {
         }
     }
 
-    /// The text of a definition for the session that asks. If it does not bind, it stays as it is.
-    pub fn shown(self, text: &str, environment: &Environment) -> String {
-        self.bind(text, environment)
-            .map_or_else(|_| text.to_owned(), |binder| binder.rewrite(text, Reader::Session))
+    /// Resolves the names of a new definition as those of a statement, and returns its stored form.
+    ///
+    /// # Errors
+    /// Those of names and types.
+    pub fn define(self, text: &str, environment: &Environment) -> Result<String> {
+        Ok(self.normalize(text, true, environment)?.0)
+    }
+
+    /// Expands `*` in a stored definition, and writes a whole row as `t.*`, so that no new column can change them. Its literals stay:
+    /// indexes were built from them.
+    pub fn explicit(self, text: &str, environment: &Environment) -> Result<String> {
+        Ok(self.normalize(text, false, environment)?.0)
+    }
+
+    /// Gives the whole row of a table its new name.
+    pub fn with_row_renamed(self, text: &str, (old, new): (&str, &str), environment: &Environment) -> String {
+        let text = self.explicit(text, environment).unwrap_or_else(|_| text.to_owned());
+        edited(&text, whole_row_edits(&text, old, new))
+    }
+
+    /// Returns the stored form of a text, and the objects that it names.
+    fn normalize(
+        self,
+        text: &str,
+        is_new: bool,
+        environment: &Environment,
+    ) -> Result<(String, Vec<ObjectId>)> {
+        let read = |text: &str| {
+            self.read(text, is_new, environment).map(|binder| binder.record.take().unwrap_or_default())
+        };
+        let mut text = text.to_owned();
+        let mut record = read(&text)?;
+        if !record.expansions.is_empty() {
+            let expanded = record
+                .expansions
+                .iter()
+                .fold(text.clone(), |text, (star, fields)| text.replace(star, fields));
+            if let Ok(of_expanded) = read(&expanded) {
+                (text, record) = (expanded, of_expanded);
+            }
+        }
+
+        let write = |expands_stars: bool| {
+            let mut edits = record.edits(|mention| match &mention.what {
+                Mentioned::Columns(_) if !expands_stars => None,
+                // The parentheses keep a select list from expanding it.
+                Mentioned::WholeRow(table) if !is_new => Some(format!("({}.*)", quote_name(table))),
+                _ => mention.name(Reader::Catalog, environment),
+            });
+            edits.extend(record.references.label_edits());
+            edits.extend(record.absolute_times().filter(|_| is_new));
+            edited(&text, edits)
+        };
+        // `*` stays if its columns have no unique names.
+        let stored =
+            Some(write(true)).filter(|stored| !record.has_star() || is_valid(stored, self, environment));
+        Ok((stored.unwrap_or_else(|| write(false)), record.named(&environment.catalog)))
+    }
+
+    /// A definition as it was written, with the names that the session needs. If it does not bind, it stays as it is.
+    pub(super) fn shown(self, text: &str, environment: &Environment) -> String {
+        function_ids::with_names(
+            &self.rewritten(text, environment, |mention| mention.name(Reader::Session, environment)),
+            &environment.catalog,
+        )
+    }
+
+    /// Returns a text that has the definition's meaning as part of a statement, where a user's overload could hide a built-in function.
+    pub fn for_statement(self, text: &str, environment: &Environment) -> String {
+        self.rewritten(text, environment, |mention| match &mention.what {
+            Mentioned::BuiltIn { name, .. } => {
+                let overloads = environment
+                    .catalog
+                    .routines(&Name { schema: None, name: name.clone() }, &environment.path);
+                (!overloads.is_empty()).then(|| format!("pg_catalog.{}", quote_name(name)))
+            }
+            Mentioned::Relation => mention.name(Reader::Catalog, environment),
+            _ => None,
+        })
+    }
+
+    /// Returns the definition with the OID of each user-defined function that it calls.
+    pub fn with_function_ids(self, text: &str, environment: &Environment) -> String {
+        if !function_ids::has_qualified_call(text) {
+            return text.to_owned();
+        }
+        self.rewritten(text, environment, |mention| match &mention.what {
+            Mentioned::Function { name, .. } => Some(function_ids::name_with_id(mention.id, name)),
+            Mentioned::BuiltIn { .. } => mention.name(Reader::Catalog, environment),
+            _ => None,
+        })
+    }
+
+    /// Replaces the mentions for which `name` returns a text. Returns the text unchanged if it does not bind.
+    fn rewritten(
+        self,
+        text: &str,
+        environment: &Environment,
+        name: impl Fn(&mentions::Mention) -> Option<String>,
+    ) -> String {
+        edited(text, self.record(text, environment).map(|record| record.edits(name)).unwrap_or_default())
     }
 
     /// Returns the column references of a definition, in order. None if it does not bind.
     pub fn columns(self, text: &str, environment: &Environment) -> Option<Vec<(usize, Option<ColumnId>)>> {
-        Some(self.bind(text, environment).ok()?.record.take()?.references.columns)
+        Some(self.record(text, environment).ok()?.references.columns)
     }
 
-    pub(super) fn bind<'a>(self, text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
-        match self {
-            Self::Body(routine) => super::routines::read_body(text, routine, environment),
-            Self::Query => reading(text, environment),
-            Self::OfRow(table) => reading_expression(text, Some(table), environment),
-            Self::Generated(table, ty) => {
-                reading_value(text, table_fields(table, &table.name), Some(ty), environment)
+    /// Returns the names, literals and column references of a stored definition.
+    pub(super) fn record(self, text: &str, environment: &Environment) -> Result<Record> {
+        Ok(self.read(text, false, environment)?.record.take().unwrap_or_default())
+    }
+
+    /// Returns a binder that has bound and recorded a text.
+    pub(super) fn read<'a>(
+        self,
+        text: &str,
+        is_new: bool,
+        environment: &'a Environment,
+    ) -> Result<Binder<'a>> {
+        let mut binder = match self {
+            Self::Body(_) => Binder::new(environment, Vec::new()),
+            _ => Binder::stored(environment),
+        };
+        binder.record.replace(Some(Record::new(is_new)));
+        let (fields, ty): (Vec<Field>, _) = match self {
+            Self::Body(routine) => return binder.read_body(text, routine, is_new).map(|()| binder),
+            Self::Query => {
+                settle(binder.query(&stored_query(text)?, None)?);
+                return Ok(binder);
             }
-            Self::Default(ty) => reading_value(text, Vec::new(), Some(ty), environment),
-            Self::Trigger(table) => reading_value(
-                text,
-                ["old", "new"].map(|row| table_fields(table, row)).concat(),
-                None,
-                environment,
-            ),
+            Self::OfRow(table) => (table_fields(table, &table.name), Type::Unknown),
+            Self::Generated(table, ty) => (table_fields(table, &table.name), ty),
+            Self::Default(ty) => (Vec::new(), ty),
+            Self::Trigger(table) => {
+                (["old", "new"].map(|row| table_fields(table, row)).concat(), Type::Unknown)
+            }
+        };
+        let expr = binder.expr(&stored_expression(text)?, &Scope { fields, ..Scope::default() })?;
+        if ty != Type::Unknown {
+            binder.coerce(expr, ty, Modifier::NONE, CastKind::Assignment)?;
         }
+        Ok(binder)
     }
 }
 
 /// Whether a stored definition binds.
 pub fn is_valid(text: &str, kind: Stored<'_>, environment: &Environment) -> bool {
-    kind.bind(text, environment).is_ok()
+    kind.read(text, false, environment).is_ok()
 }
 
 /// Rewrites a stored definition to use the schema-qualified type and relation names of `later`. Returns the text unchanged if it does
 /// not bind.
 pub fn with_new_names(text: &str, kind: Stored<'_>, environment: &Environment, later: &Catalog) -> String {
-    let Ok(binder) = kind.bind(text, environment) else { return text.to_owned() };
     // A query follows a renamed relation in `ddl::dependent_views`, because it may need an alias.
     let is_left = |id: ObjectId| {
         let [old, new] = [&*environment.catalog, later].map(|catalog| catalog.object(id)?.qualified_name());
-        matches!(kind, Stored::Query) && old != new && later.user_type(id).is_none()
+        matches!(kind, Stored::Query | Stored::Body(_)) && old != new && later.user_type(id).is_none()
     };
-    binder.replace_mentions(text, |mention| match mention.what {
+    kind.rewritten(text, environment, |mention| match mention.what {
         Mentioned::Type if !later.type_definer(mention.id).is_some_and(is_left) => {
-            declared_type_name(mention.id, later, &[])
+            mentions::declared_type_name(mention.id, later, &[])
         }
-        Mentioned::Function => function_name(mention.id, later, &[]),
+        Mentioned::Function { has_id: false, .. } => mentions::function_name(mention.id, later, &[]),
         Mentioned::Relation if !is_left(mention.id) => relation_name(mention.id, later, &[]),
-        Mentioned::Value { .. } | Mentioned::Extension { .. } => Some(binder.name(mention, Reader::Catalog)),
-        _ => None,
+        Mentioned::Type | Mentioned::Relation | Mentioned::Columns(_) => None,
+        _ => mention.name(Reader::Catalog, environment),
     })
 }
 
-impl References {
-    /// Returns the edits that give the types in a query their names in `later`.
-    pub fn type_edits(query: &str, environment: &Environment, later: &Catalog) -> Result<Vec<Edit>> {
-        let mentions = reading(query, environment)?.record.take().unwrap_or_default().mentions;
-        let types = mentions.iter().filter(|mention| mention.what == Mentioned::Type);
-        Ok(types
-            .filter_map(|mention| Some((mention.span, declared_type_name(mention.id, later, &[])?)))
-            .collect())
-    }
+/// Returns the edits that turn `old.*` into `new.*`.
+pub(super) fn whole_row_edits(text: &str, old: &str, new: &str) -> Vec<Edit> {
+    let tokens: Vec<_> = significant(text).collect();
+    let rows = tokens
+        .windows(3)
+        .filter(|row| row[1].text == "." && row[2].text == "*" && row[0].name().as_deref() == Some(old));
+    rows.map(|row| (span_of(row[0].range()), quote_name(new))).collect()
 }
 
-fn declared_type_name(oid: u32, catalog: &Catalog, path: &[String]) -> Option<String> {
-    catalog.declared_type(oid).map(|(ty, modifier)| type_name(ty, modifier, catalog, path))
+fn span_of(range: Range<usize>) -> Span {
+    Span { start: range.start as u32, end: range.end as u32 }
 }
 
-/// Returns the name of a function, with its schema unless the path finds it.
-fn function_name(id: ObjectId, catalog: &Catalog, path: &[String]) -> Option<String> {
-    let routine = catalog.routine(id)?;
-    let visible = catalog.routines(&Name { schema: None, name: routine.name.clone() }, path);
-    Some(match visible.iter().any(|found| found.id == id) {
-        true => quote_name(&routine.name),
-        false => {
-            format!("{}.{}", quote_name(&catalog.schema_name(routine.schema)), quote_name(&routine.name))
-        }
-    })
-}
-
-/// Adds the UTC offset to each `timestamptz` literal of a new definition. Returns the text unchanged if it does not bind.
+/// Adds the UTC offset to each `timestamptz` literal of a definition. Returns the text unchanged if it does not bind.
 pub fn with_absolute_times(text: &str, kind: Stored<'_>, environment: &Environment) -> String {
-    let record = kind.bind(text, environment).ok().and_then(|binder| binder.record.take());
-    let edit = |literal: Literal| {
-        let (first, others) = literal.absolute.split_first()?;
-        let absolute = first.as_ref().filter(|_| others.iter().all(|other| other == first))?;
-        Some((literal.span, quote_text(absolute)))
-    };
-    edited(text, record.unwrap_or_default().literals.into_iter().filter_map(edit).collect())
+    edited(text, kind.record(text, environment).unwrap_or_default().absolute_times().collect())
 }
 
 /// Applies edits. Of several that begin at one position, the first counts.
@@ -261,194 +300,4 @@ pub fn edited(text: &str, mut edits: Vec<Edit>) -> String {
     }
     written.push_str(&text[done..]);
     written
-}
-
-/// A binder that has read a query and knows what it mentions.
-pub(super) fn reading<'a>(text: &str, environment: &'a Environment) -> Result<Binder<'a>> {
-    let query = stored_query(text)?;
-    let binder = Binder::stored(environment);
-    binder.record.replace(Some(Record::default()));
-    settle(binder.query(&query, None)?);
-    Ok(binder)
-}
-
-fn reading_expression<'a>(
-    text: &str,
-    table: Option<&Table>,
-    environment: &'a Environment,
-) -> Result<Binder<'a>> {
-    reading_value(
-        text,
-        table.map(|table| table_fields(table, &table.name)).unwrap_or_default(),
-        None,
-        environment,
-    )
-}
-
-/// The same for an expression that may be assigned to a column of type `ty`.
-fn reading_value<'a>(
-    text: &str,
-    fields: Vec<Field>,
-    ty: Option<Type>,
-    environment: &'a Environment,
-) -> Result<Binder<'a>> {
-    let binder = Binder::stored(environment);
-    binder.record.replace(Some(Record::default()));
-    let expr = binder.expr(&stored_expression(text)?, &Scope { fields, ..Scope::default() })?;
-    if let Some(ty) = ty.filter(|ty| *ty != Type::Unknown) {
-        binder.coerce(expr, ty, Modifier::NONE, CastKind::Assignment)?;
-    }
-    Ok(binder)
-}
-
-impl Binder<'_> {
-    pub(super) fn mention_relation(&self, name: &QualifiedName, id: ObjectId) {
-        self.mention_extension_relation(name.span(), id);
-        self.mention(name.span(), id, Mentioned::Relation);
-    }
-
-    pub(super) fn mention_extension(&self, span: Span, stored: String, shown: String) {
-        self.mention(span, 0, Mentioned::Extension { stored, shown });
-    }
-
-    pub(super) fn mention_type(&self, written: &TypeName) {
-        self.mention_spatial_type(written);
-        if self.record.borrow().is_some()
-            && let Ok((ty, modifier)) = self.data_type(&TypeName { is_array: false, ..written.clone() })
-            && self.environment.catalog.type_definer(modifier.type_oid(ty)).is_some()
-        {
-            self.mention(written.name.span(), modifier.type_oid(ty), Mentioned::Type);
-        }
-    }
-
-    pub(super) fn mention_function(&self, name: &QualifiedName, id: ObjectId) {
-        self.mention(name.span(), id, Mentioned::Function);
-    }
-
-    /// A literal, if its value stands for a relation.
-    pub(super) fn mention_value(&self, written: &ast::Expr, value: &Expr, has_type: bool) {
-        let constant = if let Kind::Cast { expr, .. } = &value.kind { expr } else { value };
-        if let (ast::Expr::Literal(_, span), Type::Regclass, Kind::Const(Value::Int(id))) =
-            (written, value.ty, &constant.kind)
-        {
-            self.mention(*span, *id as ObjectId, Mentioned::Value { has_type });
-        }
-    }
-
-    /// Records something, if the text is a stored definition that is being examined.
-    pub(super) fn record(&self, add: impl FnOnce(&mut Record)) {
-        if let Some(record) = &mut *self.record.borrow_mut() {
-            add(record);
-        }
-    }
-
-    fn mention(&self, span: Span, id: ObjectId, what: Mentioned) {
-        self.record(|record| record.mentions.push(Mention { span, id, what }));
-    }
-
-    /// A literal that has no type yet.
-    pub(super) fn mention_literal(&self, span: Span, literal: &Expr) {
-        if let Some(Value::Text(text)) = literal.as_const() {
-            self.record(|record| {
-                record.literals.push(Literal { span, text: text.clone(), absolute: Vec::new() })
-            });
-        }
-    }
-
-    /// A literal has become a value of this type.
-    pub(super) fn mention_constant(&self, literal: &Value, value: &Value, ty: Type) {
-        let Value::Text(text) = literal else { return };
-        // In `INTERVAL '1' DAY` the number must stay as it is.
-        if ty == Type::Interval && text.trim().parse::<f64>().is_ok() {
-            return;
-        }
-        self.record(|record| {
-            if let Some(literal) = record.literals.iter_mut().rfind(|other| Arc::ptr_eq(&other.text, text)) {
-                literal.absolute.push(super::literals::depends_on_session(ty).then(|| to_text(value, ty)));
-            }
-        });
-    }
-
-    /// A `*` that stands for columns.
-    pub(super) fn mention_columns<'a, I: Iterator<Item = &'a Field>>(
-        &self,
-        span: Span,
-        columns: impl FnOnce() -> I,
-    ) {
-        if self.record.borrow().is_none() {
-            return;
-        }
-        let column = |field: &Field| match &field.table {
-            Some(table) => format!("{}.{}", quote_name(table), quote_name(&field.name)),
-            None => quote_name(&field.name),
-        };
-        let columns: Vec<String> = columns().map(column).collect();
-
-        // Without columns it has to stay: nothing else says that.
-        if !columns.is_empty() {
-            self.mention(span, 0, Mentioned::Columns(columns.join(", ")));
-        }
-    }
-
-    /// The query needs the primary key with this number: its groups have one row of a table each.
-    pub(super) fn mention_key(&self, id: ObjectId) {
-        self.mention(Span::default(), id, Mentioned::Key);
-    }
-
-    /// The objects that were mentioned.
-    pub(super) fn named(&self) -> Vec<ObjectId> {
-        let record = self.record.borrow();
-        let named: BTreeSet<ObjectId> = record
-            .iter()
-            .flat_map(|record| &record.mentions)
-            .filter_map(|mention| match mention.what {
-                Mentioned::Type => self.environment.catalog.type_definer(mention.id),
-                _ => Some(mention.id),
-            })
-            .filter(|id| *id > 0)
-            .collect();
-        named.into_iter().collect()
-    }
-
-    /// Does something with another text, whose names stand elsewhere.
-    pub(super) fn elsewhere<T>(&self, run: impl FnOnce() -> T) -> T {
-        let (here, was_stored) = (self.record.take(), self.is_stored.replace(true));
-        let result = run();
-        self.record.replace(here);
-        self.is_stored.set(was_stored);
-        result
-    }
-
-    /// The text that was read, with its names written for somebody else.
-    fn rewrite(&self, text: &str, reader: Reader) -> String {
-        self.replace_mentions(text, |mention| {
-            (mention.what != Mentioned::Key).then(|| self.name(mention, reader))
-        })
-    }
-
-    fn replace_mentions(&self, text: &str, name: impl Fn(&Mention) -> Option<String>) -> String {
-        let mentions = self.record.take().unwrap_or_default().mentions;
-        edited(text, mentions.iter().filter_map(|mention| Some((mention.span, name(mention)?))).collect())
-    }
-
-    fn name(&self, mention: &Mention, reader: Reader) -> String {
-        let path = if reader == Reader::Catalog { &[][..] } else { &self.environment.path[..] };
-        let catalog = &self.environment.catalog;
-        let relation = || relation_name(mention.id, catalog, path).unwrap_or_else(|| mention.id.to_string());
-        let value = match reader {
-            Reader::Catalog => mention.id.to_string(),
-            Reader::Session => quote_text(&relation()),
-        };
-        match &mention.what {
-            Mentioned::Columns(columns) => columns.clone(),
-            Mentioned::Extension { stored, shown } => {
-                if reader == Reader::Catalog { stored } else { shown }.clone()
-            }
-            Mentioned::Relation => relation(),
-            Mentioned::Type => declared_type_name(mention.id, catalog, path).unwrap_or_default(),
-            Mentioned::Function => function_name(mention.id, catalog, path).unwrap_or_default(),
-            Mentioned::Value { has_type: true } | Mentioned::Key => value,
-            Mentioned::Value { has_type: false } => format!("{value}::regclass"),
-        }
-    }
 }

@@ -151,7 +151,7 @@ fn output_name(result: &Expr) -> Option<&str> {
 }
 
 /// Turns a bound call into a source of rows. `column` names a scalar result.
-fn as_table(
+pub(super) fn as_table(
     result: Expr,
     name: &str,
     column: &str,

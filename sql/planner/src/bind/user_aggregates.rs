@@ -187,7 +187,7 @@ impl Binder<'_> {
         }
         self.mention_function(&call.name, routine.id);
 
-        self.require_schema(&self.environment.catalog.object_name(&call.name)?)?;
+        self.require_schema_of(routine, call)?;
         self.environment.authority.require(routine.id, Privileges::EXECUTE, &self.environment.catalog)?;
         let args = self.call_of(routine, args.to_vec())?.args;
         let transition =

@@ -2,7 +2,7 @@
 
 use trandb_sql_expr::plan::{Expr, Kind, Plan, Test};
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::{Comparison, compare};
+use trandb_sql_types::value::{Comparison, Value, compare};
 
 /// The lowest and highest column of the current row that an expression uses, including in its subqueries.
 pub(super) fn extent(expr: &Expr) -> Option<(usize, usize)> {
@@ -162,34 +162,62 @@ pub(crate) fn implies(premises: &[&Expr], conclusion: &Expr) -> bool {
         }
 }
 
+/// A comparison with one of several values, or for `<>` with all of them. A value that is NULL or no constant is None.
+fn against_constants(expr: &Expr) -> Option<(&Expr, Comparison, Vec<Option<&Value>>)> {
+    fn constants(list: &[Expr]) -> Vec<Option<&Value>> {
+        list.iter().map(|item| item.as_const().filter(|value| !value.is_null())).collect()
+    }
+    match &expr.kind {
+        Kind::In { expr, list } => Some((expr, Comparison::Equal, constants(list))),
+        Kind::Not(inner) if let Kind::In { expr, list } = &inner.kind => {
+            Some((expr, Comparison::NotEqual, constants(list)))
+        }
+        // The canonical forms of `IN` and `NOT IN`.
+        Kind::Quantified { test: Test::Compare(op), left, right, all }
+            if matches!((op, all), (Comparison::Equal, false) | (Comparison::NotEqual, true)) =>
+        {
+            let values = match &right.kind {
+                Kind::Const(Value::Array(array)) => {
+                    array.elements.iter().map(|value| Some(value).filter(|value| !value.is_null())).collect()
+                }
+                Kind::Array(list) if list.iter().all(|item| item.ty == left.ty) => constants(list),
+                _ => return None,
+            };
+            Some((left, *op, values))
+        }
+        _ => against_value(expr)
+            .map(|(tested, op, value)| (tested, op, constants(std::slice::from_ref(value)))),
+    }
+}
+
 /// Implication between comparisons of the same expression with constants.
 fn implies_comparison(premise: &Expr, conclusion: &Expr) -> Option<bool> {
-    use Comparison::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual};
-    let constant = |expr: &'_ Expr| expr.as_const().filter(|value| !value.is_null()).cloned();
-    let (tested, op, values) = match &premise.kind {
-        Kind::In { expr, list } => (&**expr, Equal, &list[..]),
-        _ => against_value(premise).map(|(tested, op, value)| (tested, op, std::slice::from_ref(value)))?,
-    };
-    let (same, wanted, limits) = match &conclusion.kind {
-        Kind::In { expr, list } => (&**expr, Equal, &list[..]),
-        _ => against_value(conclusion).map(|(same, op, value)| (same, op, std::slice::from_ref(value)))?,
-    };
+    use Comparison::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual};
+    let ((tested, op, values), (same, wanted, limits)) =
+        (against_constants(premise)?, against_constants(conclusion)?);
     if strip_casts(tested) != strip_casts(same) || tested.ty.is_record() || values.len() * limits.len() > 1000
     {
         return None;
     }
-    let follows = |value: &Expr, limit: &Expr| {
-        let order = compare(&constant(value)?, &constant(limit)?);
+    let follows = |value: Option<&Value>, limit: Option<&Value>| {
+        let order = compare(value?, limit?);
         Some(match (op, wanted) {
             (Equal, _) | (GreaterOrEqual, Greater | GreaterOrEqual) | (LessOrEqual, Less | LessOrEqual) => {
                 wanted.holds(order)
             }
             (Greater, Greater | GreaterOrEqual) => order.is_ge(),
             (Less, Less | LessOrEqual) => order.is_le(),
+            (NotEqual, NotEqual) => order.is_eq(),
             _ => false,
         })
     };
-    Some(values.iter().all(|value| limits.iter().any(|limit| follows(value, limit) == Some(true))))
+    let holds = |value: &Option<&Value>, limit: &Option<&Value>| follows(*value, *limit) == Some(true);
+    Some(match (op, wanted) {
+        (NotEqual, NotEqual) => limits.iter().all(|limit| values.iter().any(|value| holds(value, limit))),
+        (NotEqual, _) => false,
+        (_, NotEqual) => values.iter().all(|value| limits.iter().all(|limit| holds(value, limit))),
+        _ => values.iter().all(|value| limits.iter().any(|limit| holds(value, limit))),
+    })
 }
 
 /// The text that every match of `LIKE` with a constant pattern begins with, and whether the pattern has no wildcard.

@@ -11,6 +11,7 @@ use trandb_sql_catalog::catalog::{
 };
 use trandb_sql_exec::kv::catalog::{corrupt, key_of};
 use trandb_sql_exec::sequences;
+use trandb_sql_planner::bind::function_ids;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::truncated;
 use trandb_sql_types::types::Modifier;
@@ -154,7 +155,7 @@ impl DatabaseCopy {
                 None => part.to_owned(),
             }
         });
-        *text = parts.collect();
+        *text = function_ids::renumbered(&parts.collect::<String>(), |id| self.ids.get(&id).copied());
     }
 
     fn map_dependencies(&mut self, dependencies: Option<&mut Vec<Dependency>>) {

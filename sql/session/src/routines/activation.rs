@@ -167,7 +167,12 @@ impl<'a> Activation<'a> {
 
     pub(super) fn variables(&self, sql: &Sql) -> Variables {
         let names = sql.names.iter().map(|name| (name.clone(), self.types[name.slot])).collect();
-        Variables { names, conflict: self.code.conflict, constants: None }
+        Variables {
+            names,
+            conflict: self.code.conflict,
+            constants: None,
+            is_stored: self.code.routine.has_standard_body(),
+        }
     }
 
     pub(super) fn cached(&mut self, sql: &Sql) -> Arc<Cached> {

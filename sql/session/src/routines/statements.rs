@@ -92,7 +92,8 @@ impl Session {
             )
         };
         let names = params.iter().enumerate().map(name).collect();
-        let variables = Arc::new(Variables { names, conflict: Conflict::UseColumn, constants: None });
+        let variables =
+            Arc::new(Variables { names, conflict: Conflict::UseColumn, constants: None, is_stored: false });
         let values: Row = params.into_iter().map(|(value, _)| value).collect();
 
         let mut outcome = Outcome::default();
@@ -121,11 +122,9 @@ impl Session {
         let is_query = matches!(statement, Statement::Query(_));
         self.nesting.demand = if is_query { demand } else { Demand::All };
         self.nesting.frame.variables = match statement {
-            Statement::Ddl(ddl) if matches!(**ddl, Ddl::CreateTableAs(_)) => Some(Arc::new(Variables {
-                names: variables.names.clone(),
-                conflict: variables.conflict,
-                constants: Some(values.to_vec()),
-            })),
+            Statement::Ddl(ddl) if matches!(**ddl, Ddl::CreateTableAs(_)) => {
+                Some(Arc::new(Variables { constants: Some(values.to_vec()), ..Variables::clone(variables) }))
+            }
             Statement::Explain { statement, .. } if matches!(**statement, Statement::Execute { .. }) => None,
             Statement::Query(_)
             | Statement::Dml(_)

@@ -196,11 +196,14 @@ impl Members {
 
 fn no_partition(table: &Table, key: &[Value]) -> SqlError {
     let columns = table.partition_columns().iter().filter_map(|id| table.column(*id));
-    let (names, values): (Vec<&str>, Vec<String>) = columns
+    let (names, values): (Vec<String>, Vec<String>) = columns
         .zip(key)
         .map(|(column, value)| {
             (
-                &**column.generated.as_ref().unwrap_or(&column.name),
+                column
+                    .generated
+                    .as_deref()
+                    .map_or_else(|| column.name.clone(), trandb_sql_planner::bind::function_ids::without_ids),
                 if value.is_null() { "null".to_owned() } else { to_text(value, column.ty()) },
             )
         })

@@ -1,6 +1,6 @@
 //! All kinds of constraints, and their definitions.
 
-use super::indexes::{column_clause, condition, when};
+use super::indexes::{column_clause, when};
 use crate::functions::Environment;
 use crate::functions::names::{likely_owners, relation_name};
 use crate::functions::system::constraint_of;
@@ -8,7 +8,6 @@ use trandb_sql_catalog::catalog::{
     Catalog, Check, Deferral, Domain, DomainCheck, ForeignKey, Index, Object, ObjectId, OnChange, Table,
     Trigger,
 };
-use trandb_sql_types::parse::token::{Kind, tokens};
 
 /// A row of `pg_constraint`.
 #[derive(Clone, Copy)]
@@ -138,20 +137,12 @@ impl<'a> Constraint<'a> {
             }
             Rule::Check(table, check) => format!(
                 " ({}){}",
-                condition(&check.expression, table, is_pretty, environment),
+                environment.shown_expression(&check.expression, Some(table), is_pretty),
                 when(check.is_no_inherit, " NO INHERIT")
             ),
             Rule::Domain(domain, check) => {
-                let text = condition(
-                    &check.expression,
-                    &domain.value_table(&environment.catalog),
-                    is_pretty,
-                    environment,
-                );
-                let words = tokens(&text).map(|token| {
-                    if token.kind == Kind::Word && token.text == "value" { "VALUE" } else { token.text }
-                });
-                format!(" ({})", words.collect::<String>())
+                let values = domain.value_table(&environment.catalog);
+                format!(" ({})", environment.shown_expression(&check.expression, Some(&values), is_pretty))
             }
             Rule::ForeignKey(table, key) => references(table, key, environment),
             Rule::Trigger(_) => String::new(),

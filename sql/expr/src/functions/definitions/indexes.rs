@@ -21,27 +21,14 @@ pub(super) fn column_clause(before: &str, table: &Table, ids: &[u32]) -> String 
     clause(before, ids.iter().filter_map(|id| table.column(*id)).map(|column| quote_name(&column.name)))
 }
 
-/// Returns a condition, with its top operator in parentheses unless it is to be pretty.
-pub(super) fn condition(stored: &str, table: &Table, is_pretty: bool, environment: &Environment) -> String {
-    let shown = environment.shown_expression(stored, Some(table));
-    match stored_expression(&shown).as_ref().map(Expr::without_parens) {
-        Ok(expr) if is_pretty || matches!(expr, Expr::Call(_) | Expr::Column(_) | Expr::Literal(..)) => {
-            expr.to_string()
-        }
-        Ok(expr) => format!("({expr})"),
-        Err(_) => format!("({shown})"),
-    }
-}
-
-/// Returns a key column or its expression.
-pub(super) fn key_text(table: &Table, id: u32, environment: &Environment) -> Option<String> {
+/// Returns a key column or its expression, which needs parentheses unless it is a call.
+pub(crate) fn key_text(table: &Table, id: u32, is_pretty: bool, environment: &Environment) -> Option<String> {
     let column = table.column(id)?;
     let Some(stored) = column.generated.as_ref().filter(|_| column.is_computed()) else {
         return Some(quote_name(&column.name));
     };
-    let is_call = stored_expression(stored).is_ok_and(|expr| matches!(expr.without_parens(), Expr::Call(_)));
-    let text = condition(stored, table, true, environment);
-    Some(if is_call { text } else { format!("({text})") })
+    let shown = environment.shown_expression(stored, Some(table), is_pretty);
+    Some(if matches!(stored_expression(&shown), Ok(Expr::Call(_))) { shown } else { format!("({shown})") })
 }
 
 /// Whether an index enforces uniqueness, at once or at the end of the transaction.
@@ -67,7 +54,7 @@ pub fn index_definition(table: &Table, index: &Index, is_pretty: bool, environme
             (true, false) => " DESC",
             (true, true) => " DESC NULLS LAST",
         };
-        Some(key_text(table, part.column, environment)? + &class.unwrap_or_default() + order)
+        Some(key_text(table, part.column, is_pretty, environment)? + &class.unwrap_or_default() + order)
     });
     let relation = relation_name(table.id, catalog, if is_pretty { &environment.path[..] } else { &[] })
         .unwrap_or_default();
@@ -88,7 +75,7 @@ pub fn index_definition(table: &Table, index: &Index, is_pretty: bool, environme
             }),
         ),
         predicate.map_or_else(String::new, |stored| {
-            format!(" WHERE {}", condition(stored, table, is_pretty, environment))
+            format!(" WHERE {}", environment.shown_expression(stored, Some(table), is_pretty))
         }),
     ]
     .concat()

@@ -9,8 +9,10 @@ mod partitions;
 
 pub use comments::{comments, shared_comments};
 pub use constraints::{Constraint, Rule, action_names, is_primary};
+pub(super) use indexes::key_text;
 pub use indexes::{index_definition, is_unique};
 
+use super::environment::Layout;
 use super::names::{find_index, number_of, object};
 use super::system::{nothing, optional};
 use super::triggers::trigger_definition;
@@ -33,16 +35,25 @@ fn expression(args: &[Value], environment: &Environment) -> Result<Value> {
         Some(Object::Table(table)) => Some(&**table),
         _ => None,
     };
-    Ok(Value::text(environment.shown_expression(text_at(args, 0), table)))
+    Ok(Value::text(environment.shown_expression(text_at(args, 0), table, is_pretty(args))))
 }
 
 fn view_named(args: &[Value], environment: &Environment) -> Result<Value> {
-    view(&[Value::Int(number_of(text_at(args, 0), Regclass, Some(environment))?)], environment)
+    let id = Value::Int(number_of(text_at(args, 0), Regclass, Some(environment))?);
+    view(&[&[id], &args[1..]].concat(), environment)
 }
 
 fn view(args: &[Value], environment: &Environment) -> Result<Value> {
     let query = object(int_at(args, 0), environment).and_then(Object::query);
-    optional(query.map(|query| format!("{};", environment.shown_query(query))))
+    let layout = match args.get(1) {
+        Some(Value::Int(width)) => Layout { is_pretty: true, wrap_column: *width as i32 },
+        _ => Layout { is_pretty: is_pretty(args), wrap_column: 0 },
+    };
+    optional(
+        query
+            .zip(environment.introspection)
+            .map(|(query, layer)| layer.shown_query(query, layout, environment) + ";"),
+    )
 }
 
 fn constraint(args: &[Value], environment: &Environment) -> Result<Value> {
@@ -58,7 +69,7 @@ fn index(args: &[Value], environment: &Environment) -> Result<Value> {
     optional(match usize::try_from(int_at(args, 1) - 1) {
         Err(_) => Some(index_definition(table, index, is_pretty(args), environment)),
         Ok(position) => {
-            columns.nth(position).and_then(|column| indexes::key_text(table, *column, environment))
+            columns.nth(position).and_then(|column| key_text(table, *column, is_pretty(args), environment))
         }
     })
 }

@@ -52,7 +52,7 @@ fn of_level(table: &Table, environment: &Environment) -> Option<String> {
     let key: Vec<String> = parent
         .partition_columns()
         .iter()
-        .map(|id| key_text(parent, *id, environment))
+        .map(|id| key_text(parent, *id, false, environment))
         .collect::<Option<_>>()?;
     within(parent, &key, table.bound.as_ref()?).or_else(|| {
         let siblings = environment

@@ -1,41 +1,117 @@
 //! Examines a SQL-standard body, which is a stored definition like the query of a view.
 
+use crate::bind::references::{Meaning, NameUse};
 use crate::bind::{Binder, Scope};
 use std::borrow::Cow;
-use trandb_sql_catalog::catalog::Routine;
 use trandb_sql_catalog::catalog::routines::Language;
-use trandb_sql_expr::functions::Environment;
+use trandb_sql_catalog::catalog::{Relation, Routine};
 use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::variables::{Variables, parameter_names};
+use trandb_sql_expr::plan::ChangeKind;
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::parse::ast::Statement;
+use trandb_sql_types::parse::ast::{Assignment, CteBody, Dml, DmlKind, Ident, MergeAction, Statement, With};
 use trandb_sql_types::parse::plpgsql::Conflict;
 
-/// Returns a binder that has recorded the objects and columns that the body uses.
-pub fn read_body<'a>(text: &str, routine: &Routine, environment: &'a Environment) -> Result<Binder<'a>> {
-    let catalog = &environment.catalog;
-    let types = CallSignature::new(routine, &routine.parameter_types(catalog), catalog)?.parameters;
-    let names = parameter_names(routine).into_iter().map(|name| (name.clone(), types[name.slot])).collect();
-    let mut binder = Binder::new(environment, Vec::new());
-    binder.body.variables =
-        Some(Cow::Owned(Variables { names, conflict: Conflict::UseColumn, constants: None }));
-    binder.record.replace(Some(Default::default()));
+fn assigned(assignment: &Assignment) -> &[Ident] {
+    match assignment {
+        Assignment::Column(name, _) | Assignment::Part(name, ..) => std::slice::from_ref(name),
+        Assignment::Row(names, _) | Assignment::Subquery(names, _) => names,
+    }
+}
 
-    if routine.language == Language::SqlReturn {
-        return binder.expr(&trandb_sql_parser::expression(text)?, &Scope::default()).map(|_| binder);
-    }
-    for (statement, _) in trandb_sql_types::parse::script(text, &|_| false)?.statements {
-        match &statement {
-            Statement::Query(query) => drop(binder.whole_query(query)?),
-            Statement::Dml(dml) => drop(binder.change(dml)?),
-            other => {
-                return Err(SqlError::unsupported(format!(
-                    "{} in an unquoted SQL function body",
-                    other.command()
-                )));
-            }
+/// Returns the columns that a statement names as the targets of values.
+fn targets(dml: &Dml) -> Vec<&Ident> {
+    match &dml.kind {
+        DmlKind::Insert(insert) => {
+            let updates =
+                insert.on_conflict.iter().flat_map(|conflict| conflict.assignments.iter().flatten());
+            insert.columns.iter().chain(updates.flat_map(assigned)).collect()
         }
-        binder.named.take();
+        DmlKind::Update { assignments, .. } => assignments.iter().flat_map(assigned).collect(),
+        DmlKind::Delete { .. } => Vec::new(),
+        DmlKind::Merge(merge) => {
+            let actions = merge.clauses.iter().flat_map(|clause| match &clause.action {
+                MergeAction::Update(assignments) => assignments.iter().flat_map(assigned).collect(),
+                MergeAction::Insert { columns, .. } => columns.iter().collect(),
+                MergeAction::Nothing | MergeAction::Delete => Vec::new(),
+            });
+            actions.collect()
+        }
     }
-    Ok(binder)
+}
+
+impl Binder<'_> {
+    /// Binds a body, in order to record the objects and columns that it uses.
+    pub(in crate::bind) fn read_body(&mut self, text: &str, routine: &Routine, is_new: bool) -> Result<()> {
+        let catalog = &self.environment.catalog;
+        let types = CallSignature::new(routine, &routine.parameter_types(catalog), catalog)?.parameters;
+        let names =
+            parameter_names(routine).into_iter().map(|name| (name.clone(), types[name.slot])).collect();
+        let variables =
+            Variables { names, conflict: Conflict::UseColumn, constants: None, is_stored: !is_new };
+        self.body.variables = Some(Cow::Owned(variables));
+
+        if routine.language == Language::SqlReturn {
+            return self.expr(&trandb_sql_parser::expression(text)?, &Scope::default()).map(drop);
+        }
+        for (statement, _) in trandb_sql_types::parse::script(text, &|_| false)?.statements {
+            match &statement {
+                Statement::Query(query) => {
+                    self.whole_query(query)?;
+                    self.refer_to_targets_in(query.with.as_ref())?;
+                }
+                Statement::Dml(dml) => self.read_change(dml)?,
+                other => {
+                    return Err(SqlError::unsupported(format!(
+                        "{} in an unquoted SQL function body",
+                        other.command()
+                    )));
+                }
+            }
+            self.named.take();
+        }
+        Ok(())
+    }
+
+    fn read_change(&self, dml: &Dml) -> Result<()> {
+        let (change, _) = self.change(dml)?;
+        // Without a column list, an insert depends on the first columns.
+        if let ChangeKind::Insert { places, .. } = &change.kind {
+            let columns =
+                places.iter().map(|place| (0, Some((change.table.id, change.table.columns[*place].id))));
+            self.record(|record| record.references.columns.extend(columns));
+        }
+        self.refer_to_targets(dml)?;
+        self.refer_to_targets_in(dml.with.as_ref())
+    }
+
+    fn refer_to_targets_in(&self, with: Option<&With>) -> Result<()> {
+        with.iter().flat_map(|with| &with.ctes).try_for_each(|cte| match &cte.body {
+            CteBody::Dml(dml) => self.refer_to_targets(dml),
+            CteBody::Query(_) => Ok(()),
+        })
+    }
+
+    fn refer_to_targets(&self, dml: &Dml) -> Result<()> {
+        let table = match self.named_relation(&dml.table)? {
+            Relation::Table(table) => table,
+            Relation::View(view) => crate::bind::view_as_table(&view, &self.environment.catalog).into(),
+            _ => return Ok(()),
+        };
+        for name in targets(dml) {
+            let Some(column) = table.column_named(&name.name) else { continue };
+            let (id, ty) = ((table.id, column.id), (column.ty(), column.modifier()));
+            self.record(|record| {
+                record.references.columns.push((0, Some(id)));
+                let used = NameUse {
+                    written: name.clone().into(),
+                    meaning: Meaning::Target(id),
+                    ty,
+                    names_output: false,
+                };
+                record.references.names.push(used);
+            });
+        }
+        Ok(())
+    }
 }

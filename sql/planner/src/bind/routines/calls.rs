@@ -1,17 +1,29 @@
 //! Chooses among the overloads of a user-defined function or procedure.
 
 use super::arguments::Candidate;
-use crate::bind::{Binder, Field, Scope, dotted, object_name};
+use super::built_ins::built_in_signatures;
+use crate::bind::stored::function_ids::id_in;
+use crate::bind::{Binder, Field, Scope, dotted};
 use std::sync::Arc;
+use trandb_sql_catalog::catalog::extensions::extension_of;
 use trandb_sql_catalog::catalog::routines::Mode;
-use trandb_sql_catalog::catalog::{Catalog, Routine, Volatility};
+use trandb_sql_catalog::catalog::{Catalog, Name, Routine, Volatility};
 use trandb_sql_expr::functions::overload::{Polymorphic, choose};
 use trandb_sql_expr::functions::routines::CallSignature;
-use trandb_sql_expr::functions::{CastKind, Environment, is_legacy_name, resolve};
+use trandb_sql_expr::functions::{CastKind, Environment};
 use trandb_sql_expr::plan::{Expr, Kind, RoutineCall, RowsCall, RowsSource, SubplanKind};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast;
-use trandb_sql_types::types::Type;
+use trandb_sql_types::parse::ast::{self, CallSyntax};
+use trandb_sql_types::types::{Modifier, Type};
+
+/// The function that a call means.
+pub(in crate::bind) struct Resolved<'a> {
+    pub(in crate::bind) routine: &'a Arc<Routine>,
+    /// The type of each argument.
+    pub(in crate::bind) types: Vec<(Type, Modifier)>,
+    /// The first argument that is an element of a variadic parameter.
+    pub(in crate::bind) first_collected: Option<usize>,
+}
 
 fn shown(call: &ast::Call, args: &[Expr]) -> String {
     let names = std::iter::repeat_n(String::new(), args.len() - call.arg_names.len())
@@ -34,15 +46,39 @@ fn may_be_built_in(call: &ast::Call, catalog: &Catalog) -> bool {
     })
 }
 
+/// Whether a call is a construct of the grammar, which no function can overload.
+fn is_syntax(call: &ast::Call) -> bool {
+    let is_keyword = call.name.qualifier().is_none() && !call.name.last.is_quoted;
+    call.syntax != CallSyntax::Plain
+        || is_keyword && matches!(call.name.name(), "coalesce" | "greatest" | "grouping" | "least" | "nullif")
+}
+
 impl<'a> Binder<'a> {
-    /// The user-defined routines that have the name of a call.
+    /// The user-defined routines that a call may mean.
     fn user_routines(&self, call: &ast::Call) -> Result<Vec<&'a Arc<Routine>>> {
         let Environment { catalog, path, .. } = self.environment;
-        // A stored definition has the schema of each user-defined function, so the caller's search path cannot add one.
-        if !catalog.has_routines() || self.is_in_view_or_policy() && call.name.qualifier().is_none() {
+        // A stored definition qualifies each user-defined function.
+        if !catalog.has_routines()
+            || is_syntax(call)
+            || call.name.qualifier().is_none() && self.has_resolved_calls()
+        {
             return Ok(Vec::new());
         }
-        Ok(catalog.routines(&object_name(&call.name)?, path))
+        Ok(match id_in(&call.name) {
+            Some(id) => Vec::from_iter(
+                catalog.routine(id).filter(|routine| !catalog.schema_name(routine.schema).is_empty()),
+            ),
+            None => catalog.routines(&self.environment.catalog.object_name(&call.name)?, path),
+        })
+    }
+
+    /// Requires `USAGE` on the schema of a function, unless a stored definition calls it.
+    pub(in crate::bind) fn require_schema_of(&self, routine: &Routine, call: &ast::Call) -> Result<()> {
+        if call.name.qualifier().is_none() || self.has_resolved_calls() {
+            return Ok(());
+        }
+        let schema = Some(self.environment.catalog.schema_name(routine.schema));
+        self.require_schema(&Name { schema, name: routine.name.clone() })
     }
 
     fn candidates(
@@ -84,12 +120,22 @@ impl<'a> Binder<'a> {
             return Ok(None);
         }
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
-        let mut best =
-            choose(&candidates.iter().map(|candidate| candidate.types.clone()).collect::<Vec<_>>(), &types);
-        let Some(first) = best.first().map(|at| &candidates[*at]) else { return Ok(None) };
-        if self.prefers_built_in(call, first, &types) {
-            return Ok(None);
+        let mut signatures: Vec<Vec<Type>> =
+            candidates.iter().map(|candidate| candidate.types.clone()).collect();
+        if call.name.qualifier().is_none() && call.arg_names.is_empty() && !candidates[0].routine.is_native()
+        {
+            signatures.extend(built_in_signatures(call.name.name(), &types, &self.environment.catalog));
         }
+        let (mut best, mut built_ins): (Vec<usize>, Vec<usize>) =
+            choose(&signatures, &types).into_iter().partition(|at| *at < candidates.len());
+
+        // Of two functions with the same parameters, the search path decides.
+        best.retain(|at| {
+            let is_same = |other: &usize| signatures[*other] == signatures[*at];
+            !built_ins.iter().any(is_same) || self.precedes_built_in(candidates[*at].routine)
+        });
+        built_ins.retain(|other| best.iter().all(|at| signatures[*other] != signatures[*at]));
+        let Some(first) = best.first().map(|at| &candidates[*at]) else { return Ok(None) };
 
         // Among equal base types: the exact domains, then the earlier schema, then the one that is not variadic.
         if best.iter().all(|at| candidates[*at].types == first.types) {
@@ -105,7 +151,7 @@ impl<'a> Binder<'a> {
             best.retain(|at| Some(rank(at)) == highest);
         }
         match best[..] {
-            [at] => Ok(Some(candidates.swap_remove(at))),
+            [at] if built_ins.is_empty() => Ok(Some(candidates.swap_remove(at))),
             _ => Err(SqlError::new(
                 state::AMBIGUOUS_FUNCTION,
                 format!("{} {} is not unique", first.routine.kind_name(), shown(call, args)),
@@ -113,35 +159,13 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// A built-in function of a later release never hides a user's.
-    fn prefers_built_in(&self, call: &ast::Call, candidate: &Candidate<'_>, types: &[Type]) -> bool {
-        let (Environment { catalog, path, .. }, name) = (self.environment, call.name.name());
-        let Some(built_in) = resolve(name, types)
-            .ok()
-            .filter(|_| call.name.qualifier().is_none() && call.arg_names.is_empty())
-        else {
-            return false;
-        };
-        if !is_legacy_name(name) {
-            return self.is_stored.get() && self.record.borrow().is_none();
-        }
-        // A stored definition keeps the function that it was created with.
-        if self.is_stored.get() {
-            return true;
-        }
+    /// Whether a routine hides a built-in function with the same parameters. It always hides that of an extension.
+    fn precedes_built_in(&self, routine: &Routine) -> bool {
+        let Environment { catalog, path, .. } = self.environment;
         let position = |schema: &str| path.iter().position(|listed| listed == schema);
-        match choose(
-            &[
-                built_in.types(types).map(|(parameters, _)| parameters).unwrap_or_default(),
-                candidate.types.clone(),
-            ],
-            types,
-        )[..]
-        {
-            [only] => only == 0,
-            _ => position("pg_catalog")
-                .is_none_or(|last| Some(last) < position(&catalog.schema_name(candidate.routine.schema))),
-        }
+        extension_of(&routine.name).is_some()
+            || position("pg_catalog")
+                .is_some_and(|own| position(&catalog.schema_name(routine.schema)) < Some(own))
     }
 
     /// The user-defined function of a call, if it is one.
@@ -151,6 +175,29 @@ impl<'a> Binder<'a> {
         args: &[Expr],
     ) -> Result<Option<&'a Arc<Routine>>> {
         Ok(self.best_candidate(call, args)?.map(|candidate| candidate.routine))
+    }
+
+    /// The user-defined function of a call, and the types that its arguments get.
+    pub(in crate::bind) fn resolve_parameters(
+        &self,
+        call: &ast::Call,
+        args: &[Expr],
+    ) -> Result<Option<Resolved<'a>>> {
+        let Some(Candidate { routine, parameters, positions, types, collects }) =
+            self.best_candidate(call, args)?
+        else {
+            return Ok(None);
+        };
+        let actual = Polymorphic::bind(&types, &args.iter().map(|arg| arg.ty).collect::<Vec<_>>())?;
+        let declared =
+            |(ty, at): (&Type, &usize)| match self.environment.catalog.declared_type(parameters[*at].ty) {
+                Some(declared) if declared.0 == *ty && !ty.is_polymorphic() => Ok(declared),
+                _ => Ok((actual.concrete(*ty)?, Modifier::NONE)),
+            };
+        let types = types.iter().zip(&positions).map(declared).collect::<Result<_>>()?;
+        let first_collected =
+            positions.iter().position(|at| collects && parameters[*at].mode == Mode::Variadic);
+        Ok(Some(Resolved { routine, types, first_collected }))
     }
 
     /// One expression for each input parameter.
@@ -236,8 +283,11 @@ impl<'a> Binder<'a> {
                 format!("the aggregate {} cannot be called here", routine.name),
             ));
         }
-        self.require_schema(&object_name(&call.name)?)?;
-        if !routine.is_native() {
+        if routine.is_native() {
+            self.require_schema(&self.environment.catalog.object_name(&call.name)?)?;
+            self.mention_built_in(&call.name);
+        } else {
+            self.require_schema_of(routine, call)?;
             self.mention_function(&call.name, routine.id);
         }
         self.call_of(routine, self.arrange(candidate, args)?)
@@ -254,13 +304,20 @@ impl<'a> Binder<'a> {
             let Environment { catalog, path, .. } = self.environment;
             let names_parameters = !call.arg_names.is_empty()
                 && !trandb_sql_expr::functions::exists(call.name.name())
-                && (!catalog.routines(&object_name(&call.name)?, path).is_empty()
+                && !self.has_resolved_calls()
+                && (!catalog.routines(&self.environment.catalog.object_name(&call.name)?, path).is_empty()
                     || !self.natives(call).is_empty());
-            return if may_be_built_in(call, catalog) && !names_parameters {
-                Ok(None)
-            } else {
-                Err(undefined("function", call, args))
-            };
+            if !may_be_built_in(call, catalog) || names_parameters {
+                return Err(undefined("function", call, args));
+            }
+            if self.record.borrow().is_some()
+                && !is_syntax(call)
+                && !catalog.has_range_named(call.name.name())
+                && self.cast_target(call, args).is_none()
+            {
+                self.mention_built_in(&call.name);
+            }
+            return Ok(None);
         };
         if candidate.routine.is_procedure {
             let message = format!("{} is a procedure", shown(call, args));

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod body;
+mod built_ins;
 mod calls;
 mod cursors;
 mod natives;
@@ -9,7 +10,6 @@ mod signatures;
 mod variables;
 
 pub use arguments::variadic_element;
-pub use body::read_body;
 pub use calls::is_stable_call;
 pub use cursors::add_row_key;
 pub use signatures::mode_of;

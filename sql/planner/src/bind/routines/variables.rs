@@ -1,7 +1,9 @@
 //! Resolves the names of variables and transition tables.
 
+use crate::bind::references::Meaning;
 use crate::bind::{Binder, Field, Query, dotted};
 use std::borrow::Cow;
+use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::functions::variables::{Declared, TransitionTables, Variables};
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -46,6 +48,29 @@ impl<'a> Binder<'a> {
     /// Views, defaults and policies do not see them.
     fn variables(&self) -> Option<&Variables> {
         self.body.variables.as_deref().filter(|_| !self.is_stored.get() && !self.is_in_view_or_policy())
+    }
+
+    pub(in crate::bind) fn is_in_stored_body(&self) -> bool {
+        self.variables().is_some_and(|variables| variables.is_stored)
+    }
+
+    /// Records a name that was bound to a parameter, or to one of its fields.
+    pub(in crate::bind) fn refer_to_parameter(&self, name: &QualifiedName, bound: &Expr) {
+        let Some(variables) = self.variables().filter(|_| self.record.borrow().is_some()) else { return };
+        let mut parts: Vec<&str> =
+            name.qualifiers.iter().chain([&name.last]).map(|part| &*part.name).collect();
+        let (mut parameter, mut fields) = (bound, String::new());
+        while let Kind::Subscript { array, .. } = &parameter.kind {
+            fields = format!(".{}{fields}", quote_name(parts.pop().unwrap_or_default()));
+            parameter = array;
+        }
+        let is_number =
+            |known: &&Name| parameter.kind == Kind::Param(known.slot) && known.name.starts_with('$');
+        let Some(number) = variables.names.iter().map(|(known, _)| known).find(is_number) else { return };
+
+        let numbered =
+            if fields.is_empty() { number.name.clone() } else { format!("({}){fields}", number.name) };
+        self.refer_by_name(name, bound, || Meaning::Parameter(numbered));
     }
 
     fn find_variable(&self, variables: &Variables, name: &QualifiedName) -> Option<Result<Expr>> {

@@ -1,0 +1,51 @@
+-- Built-in and user-defined functions of one name compete by their parameters, and then by the search path.
+CREATE FUNCTION concat(text, text) RETURNS text LANGUAGE sql AS $$ SELECT $1 || ' ' || $2 $$;
+CREATE FUNCTION concat(text, VARIADIC int[]) RETURNS text LANGUAGE sql AS 'SELECT array_to_string($2, $1)';
+SELECT concat('a'::text, 'b'::text), concat('-', 7, 8), concat('a', 'b'), concat('a'::varchar, 'b'::varchar), concat(1, 2);
+SELECT concat('a', 'b', 'c');
+SELECT pg_catalog.concat('a'::text, 'b'::text), public.concat('a', 'b'), concat('-', VARIADIC ARRAY[1, 2]);
+CREATE FUNCTION concat_ws(text, bigint) RETURNS text RETURN 'user';
+SELECT concat_ws('-', 1::bigint), concat_ws('-', true);
+SELECT concat_ws('-', 1);
+CREATE FUNCTION format(text, int) RETURNS text RETURN 'user';
+CREATE FUNCTION to_json(int) RETURNS text RETURN 'user';
+CREATE FUNCTION json_build_object(text, int) RETURNS text RETURN 'user';
+CREATE FUNCTION quote_literal(int) RETURNS text RETURN 'user';
+CREATE FUNCTION pg_typeof(date) RETURNS text RETURN 'user';
+CREATE FUNCTION num_nulls(int) RETURNS text RETURN 'user';
+SELECT format('%s', 1), format('%s', 'a'::text), to_json(1), to_json(true), json_build_object('a', 1), json_build_object('a', true);
+SELECT quote_literal(1), quote_literal(1.5), pg_typeof(current_date), pg_typeof(1), num_nulls(1), num_nulls(1, 2);
+CREATE FUNCTION array_length(int[], int) RETURNS text RETURN 'user';
+CREATE FUNCTION array_append(text[], text) RETURNS text RETURN 'user';
+CREATE FUNCTION unnest(int[]) RETURNS SETOF text LANGUAGE sql AS $$ SELECT 'user' $$;
+SELECT array_length(ARRAY[1], 1), array_length(ARRAY[true], 1), array_append(ARRAY['a'], 'b'), array_append(ARRAY[1], 2), unnest(ARRAY[1]), unnest(ARRAY[true]);
+-- The built-in function fits better.
+CREATE FUNCTION upper(varchar) RETURNS text RETURN 'user';
+CREATE FUNCTION abs(anyelement) RETURNS text LANGUAGE sql AS $$ SELECT 'user' $$;
+CREATE FUNCTION round(float8, int) RETURNS text RETURN 'user';
+CREATE FUNCTION generate_series(numeric, bigint) RETURNS SETOF text LANGUAGE sql AS $$ SELECT 'user' $$;
+CREATE FUNCTION nextval(name) RETURNS text RETURN 'user';
+CREATE SEQUENCE numbers;
+SELECT upper('a'), upper('a'::text), upper('a'::varchar), abs(-1), abs(true), round(1.25, 1), round(1.25::float8, 1), round(5, 1);
+SELECT generate_series(1, 2), generate_series(1.0, 2::bigint), nextval('numbers'::regclass), nextval('numbers'::name);
+CREATE FUNCTION sum(numeric, int DEFAULT 0) RETURNS text RETURN 'user';
+CREATE FUNCTION max(anyelement) RETURNS text LANGUAGE sql AS $$ SELECT 'user' $$;
+CREATE FUNCTION count(date) RETURNS text RETURN 'user';
+CREATE FUNCTION ntile(bigint) RETURNS text RETURN 'user';
+CREATE AGGREGATE avg(text) (SFUNC = textcat, STYPE = text);
+SELECT sum(x), max(x), count(x), avg(x), avg(x::text), sum(1, 2), max(true), count(current_date), ntile(1) OVER (), ntile(1::bigint) FROM (VALUES (1), (2)) v (x);
+-- The same parameters.
+CREATE FUNCTION reverse(text) RETURNS text RETURN 'user';
+CREATE FUNCTION gcd(int, int) RETURNS int RETURN -1;
+CREATE FUNCTION pi(int DEFAULT 0) RETURNS float8 RETURN 3;
+CREATE FUNCTION btrim(text) RETURNS text RETURN 'user';
+CREATE FUNCTION "coalesce"(int, int) RETURNS int RETURN -1;
+CREATE AGGREGATE min(int) (SFUNC = int4mul, STYPE = int);
+SELECT reverse('ab'), gcd(4, 6), pi() > 3, btrim(' a '), coalesce(1, 2), "coalesce"(1, 2), min(x) FROM (VALUES (2), (3)) v (x);
+SET search_path = public, pg_catalog;
+SELECT reverse('ab'), gcd(4, 6), pi() > 3, btrim(' a '), trim(' a '), coalesce(1, 2), min(x) FROM (VALUES (2), (3)) v (x);
+RESET search_path;
+-- The names of extensions that are not installed are free.
+CREATE FUNCTION similarity(varchar, varchar) RETURNS text RETURN 'user';
+CREATE AGGREGATE first(int) (SFUNC = int4pl, STYPE = int);
+SELECT similarity('a', 'b'), first(1);
