@@ -122,7 +122,8 @@ fn replies_are_those_of_postgresql() {
     let addr = std::env::var("WIRE_POSTGRES").unwrap_or_else(|_| cluster.nodes[0].ports.postgres.clone());
     let mut setup = Raw::connect(&addr, &[]);
     setup.query("CREATE SCHEMA tenant", "C CREATE SCHEMA, Z I");
-    for case in [startup, defaults, settings, statements, portals, invalid_text, latin1, errors] {
+    for case in [startup, defaults, settings, statements, current_time, portals, invalid_text, latin1, errors]
+    {
         setup.query("CREATE TABLE tenant.t (a int NOT NULL, b text)", "C CREATE TABLE, Z I");
         case(&addr);
         setup.query("DROP TABLE tenant.t", "C DROP TABLE, Z I");
@@ -221,6 +222,19 @@ fn statements(addr: &str) {
     raw.query("PREPARE a AS SELECT 2", "C PREPARE, Z I");
     raw.sync(&[bind("", "a", 0, &[]), execute("", 0)], "D 2, C SELECT 1, Z I");
     raw.sync(&[parse("a", "SELECT 3")], "E 42P05, Z I");
+}
+
+/// Neither the cache of unnamed statements nor a parameter takes `now` from an earlier transaction.
+fn current_time(addr: &str) {
+    let mut raw = tenant(addr);
+    raw.sync(&[parse("recent", "SELECT $1::timestamptz >= now()")], "Z I");
+    for _ in 0..4 {
+        raw.query("SELECT 'now'::timestamptz = now()", "D t, C SELECT 1, Z I");
+        raw.query("SELECT pg_sleep(0.002)", "D , C SELECT 1, Z I");
+        raw.query("BEGIN", "C BEGIN, Z T");
+        raw.sync(&[bind("", "recent", 0, &[b"now"]), execute("", 0)], "D t, C SELECT 1, Z T");
+        raw.query("COMMIT", "C COMMIT, Z I");
+    }
 }
 
 fn portals(addr: &str) {

@@ -391,6 +391,11 @@ impl Session {
                 let environment = self.environment(self.catalog(false).await?);
                 return number_of(text, ty, Some(&environment)).map(Value::Int);
             }
+            // `now` and `today` must not mean the time of an earlier transaction.
+            if !ty.is_text() && text.contains(['w', 'W', 'y', 'Y']) {
+                self.zone
+                    .set_now(self.open.as_ref().map_or_else(|| self.shared.database.now(), |open| open.now));
+            }
             // Labels may have changed since the statement was prepared.
             let current = if ty.is_user_defined() { self.type_of(ty.oid()).await? } else { None };
             from_text(text, current.unwrap_or(ty))

@@ -5,11 +5,13 @@
 
 use super::{Exec, Outer};
 use futures_util::future::BoxFuture;
-use trandb_sql_expr::eval::{Slot, eval_with};
+use std::borrow::Cow;
+use trandb_sql_expr::eval::{Slot, compare_rows, eval_with};
 use trandb_sql_expr::plan::{Expr, Kind, Subplan, SubplanKind};
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
-use trandb_sql_types::value::{Value, equal};
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::{Comparison, Value, compare, equal};
 
 impl Exec<'_> {
     /// Evaluates any expression.
@@ -99,6 +101,13 @@ impl Exec<'_> {
                     let operand = self.compute(operand, row, outer).await?;
                     self.branch(operand, branches, row, outer).await?.or(otherwise.as_deref())
                 }
+                Kind::In { expr: wanted, list } => return self.is_in(wanted, list, row, outer).await,
+                Kind::Compare { op, left, right }
+                    if left.ty == Type::Record
+                        && let (Kind::Row(lefts), Kind::Row(rights)) = (&left.kind, &right.kind) =>
+                {
+                    return self.compare_constructors(*op, (lefts, rights), row, outer).await;
+                }
                 _ => return self.operation(expr, row, outer).await,
             };
             match branch {
@@ -164,11 +173,55 @@ impl Exec<'_> {
         Ok(None)
     }
 
-    /// An operator, function or constructor. Its operands are evaluated first, up to the last one that waits.
+    /// As in PostgreSQL, a match spares only the items that depend on the row.
+    async fn is_in(&mut self, wanted: &Expr, list: &[Expr], row: &[Value], outer: &Outer) -> Result<Value> {
+        spend(list.len() * STEP)?;
+        let wanted = self.compute(wanted, row, outer).await?;
+        let (mut is_found, mut has_null) = (false, wanted.is_null());
+        for item in list {
+            if is_found && (!item.has_effects() || item.reaches(0)) {
+                continue;
+            }
+            let item = match item.as_const() {
+                Some(value) => Cow::Borrowed(value),
+                None => Cow::Owned(self.compute(item, row, outer).await?),
+            };
+            has_null |= item.is_null();
+            is_found |= !wanted.is_null() && !item.is_null() && compare(&wanted, &item).is_eq();
+        }
+        Ok(if has_null && !is_found { Value::Null } else { Value::Bool(is_found) })
+    }
+
+    /// Evaluates the fields of two row constructors in pairs, up to the first pair that differs.
+    async fn compare_constructors(
+        &mut self,
+        op: Comparison,
+        (lefts, rights): (&[Expr], &[Expr]),
+        row: &[Value],
+        outer: &Outer,
+    ) -> Result<Value> {
+        let (mut left_values, mut right_values) = (Vec::new(), Vec::new());
+        for (left, right) in lefts.iter().zip(rights) {
+            let (left, right) =
+                (self.compute(left, row, outer).await?, self.compute(right, row, outer).await?);
+            let differs = !left.is_null() && !right.is_null() && compare(&left, &right).is_ne();
+            left_values.push(left);
+            right_values.push(right);
+            if differs {
+                break;
+            }
+        }
+        compare_rows(op, &left_values, &right_values)
+    }
+
+    /// An operator, function or constructor. Its operands are evaluated first, up to the last one that waits or has effects.
     async fn operation(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
         let mut operands = expr.children();
         operands.retain(|operand| operand.as_const().is_none() && operand.as_column().is_none());
-        let count = operands.iter().rposition(|operand| operand.needs_database()).map_or(0, |last| last + 1);
+        let count = operands
+            .iter()
+            .rposition(|operand| operand.needs_database() || operand.has_effects())
+            .map_or(0, |last| last + 1);
         let mut computed = Vec::with_capacity(count);
         for &operand in &operands[..count] {
             computed.push((operand, self.compute(operand, row, outer).await?));

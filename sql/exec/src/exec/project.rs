@@ -31,7 +31,7 @@ impl<'p> Project<'p> {
             let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
             self.waiting = rows.into_iter();
         }
-        let needs_database = self.exprs.iter().any(Expr::needs_database);
+        let may_wait = self.exprs.iter().any(|expr| expr.needs_database() || expr.has_effects());
         let answers_rows = self.exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
         let (mut made, room) = (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_room());
         while made.len() < BATCH && room.is_left() {
@@ -46,7 +46,7 @@ impl<'p> Project<'p> {
             if answers_rows {
                 self.expanding =
                     Some(Box::pin(SideBySide::of_selected(self.exprs, &row, outer, exec)).await?);
-            } else if needs_database {
+            } else if may_wait {
                 made.push(exec.compute_all(self.exprs, &row, outer).await?);
             } else {
                 made.push(

@@ -57,7 +57,7 @@ pub(super) fn slice(
 }
 
 /// Compares rows column by column: the first that differ decide, and NULL among the columns before leaves it open.
-pub(super) fn compare_rows(op: Comparison, left: &[Value], right: &[Value]) -> Result<Value> {
+pub fn compare_rows(op: Comparison, left: &[Value], right: &[Value]) -> Result<Value> {
     use Comparison::{Equal, NotEqual};
     if left.len() != right.len() {
         return Err(SqlError::new(state::DATATYPE_MISMATCH, "unequal number of entries in row expressions"));

@@ -7,6 +7,7 @@ mod order;
 mod ordered_set;
 
 pub use accumulator::Accumulator;
+pub use containers::compare_rows;
 pub use order::order;
 pub use ordered_set::ordered_set;
 
@@ -17,7 +18,7 @@ use crate::functions::{Environment, Function, cast};
 use crate::plan::{Expr, Kind, SubplanKind, Test};
 use trandb_sql_types::value::scalars::CallTypes;
 
-use containers::{array, compare_rows, slice, subscript};
+use containers::{array, slice, subscript};
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::{Value, compare, size};
 

@@ -102,7 +102,7 @@ fn fit_arguments(args: &[Type], parameter: impl Fn(usize) -> Option<Type>) -> Op
             let is_preferred = matches!(
                 wanted,
                 Type::Text | Type::Float8 | Type::Timestamptz | Type::Interval | Type::Bool | Type::Oid
-            );
+            ) || (given, wanted) == (Type::Unknown, Type::Name);
             preferred += usize::from(is_preferred && !given.is_spatial());
         }
     }
@@ -117,7 +117,7 @@ pub fn resolve(name: &str, args: &[Type]) -> Result<&'static Function> {
     let is_ambiguous = matches!(
         (args, name),
         ([Type::Unknown, Type::Unknown], "+" | "-" | "*" | "/" | "%")
-            | ([Type::Date | Type::Time, Type::Unknown] | [Type::Unknown, Type::Date | Type::Time], "+")
+            | ([Type::Date, Type::Unknown] | [Type::Unknown, Type::Date], "+")
     );
     if is_ambiguous {
         let message = format!("operator is not unique: {} {name} {}", args[0], args[1]);

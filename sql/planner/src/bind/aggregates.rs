@@ -41,8 +41,10 @@ impl Binder<'_> {
             }
             _ => {}
         }
-        let first = args.first().map(|first| {
-            if first.ty == Type::Unknown && matches!(name, "min" | "max") { Type::Text } else { first.ty }
+        let first = args.first().map(|first| match (first.ty, name, args) {
+            (Type::Unknown, "min" | "max", _) => Type::Text,
+            (Type::Unknown, "string_agg", [_, separator]) if separator.ty == Type::Bytea => Type::Bytea,
+            (ty, ..) => ty,
         });
         let Some((kind, ty)) = AggregateKind::named(name, first).transpose()? else { return Ok(None) };
         if kind == AggregateKind::CountRows && !call.is_star && call.over.is_none() {

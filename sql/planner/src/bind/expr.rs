@@ -1,5 +1,6 @@
 //! Expressions.
 
+use super::parameters::untyped_parameter;
 use super::records::is_null;
 use super::{Binder, Query, Scope, check_collation, offset, unknown};
 use std::sync::Arc;
@@ -261,6 +262,7 @@ impl Binder<'_> {
         }
         let value = self.expr(operand, scope)?;
         match operator {
+            "+" if untyped_parameter(&value).is_some() => self.implicit(value, Type::Float8),
             "+" => Ok(value),
             "@" => self.call_bound("abs", vec![value]),
             "|/" => self.call_bound("sqrt", vec![self.implicit(value, Type::Float8)?]),

@@ -181,6 +181,20 @@ impl Binder<'_> {
         let is_citext = args.first().is_some_and(|first| first.ty == Type::Citext);
         let name = if is_citext { without_case(name) } else { name };
         self.add_citext_flag(name, &mut args)?;
+        // An untyped end of a period is a timestamp like the others, unless it only reads as an interval.
+        if name == "overlaps"
+            && let Some(ty) = args
+                .iter()
+                .map(|arg| arg.ty)
+                .find(|ty| ty.category() == 'D')
+                .filter(|ty| *ty == Type::Timestamp)
+        {
+            for arg in args.iter_mut().filter(|arg| arg.ty == Type::Unknown) {
+                if let Ok(time) = self.implicit(arg.clone(), ty) {
+                    *arg = time;
+                }
+            }
+        }
 
         let types: Vec<Type> = args.iter().map(|arg| arg.ty).collect();
         let function = self.visible_function(name, &types)?;

@@ -139,8 +139,20 @@ impl Binder<'_> {
             return Err(SqlError::new("2202H", format!("tablesample method {method} requires 1 argument")));
         }
 
-        let number = |arg| self.implicit(self.expr(arg, scope)?, Type::Float8);
-        let mut args = sample.args.iter().chain(&sample.seed).map(number).collect::<Result<Vec<_>>>()?;
+        let number = |(arg, inferred)| {
+            let value = self.expr(arg, scope)?;
+            super::parameters::untyped_parameter(&value)
+                .into_iter()
+                .for_each(|number| self.set_param(number, inferred));
+            self.implicit(value, Type::Float8)
+        };
+        let mut args = sample
+            .args
+            .iter()
+            .chain(&sample.seed)
+            .zip([Type::Float4, Type::Float8])
+            .map(number)
+            .collect::<Result<Vec<_>>>()?;
         if sample.seed.is_some() {
             let row = columns(&query.fields);
             for place in table.rows.columns.iter().filter_map(|part| table.place(part.column)) {

@@ -2,6 +2,7 @@
 
 use super::append;
 use super::part::{Part, assigned};
+use super::source::{begin_row_by_row, is_row_by_row};
 use super::writer::Locked;
 use crate::exec::{BATCH, Exec, Operator, Outer, table_access};
 use std::sync::Arc;
@@ -27,19 +28,25 @@ pub(super) async fn insert(
 ) -> Result<()> {
     let change = part.change;
     // The source must not find the new rows.
-    let source =
-        if source.may_read(change.table.id) || change.table.is_partitioned() && change.is_read_by(source) {
-            exec.name_rows_of(GATHERED, source, &Outer::default()).await?;
-            &Plan::Named { id: GATHERED, width: places.len() }
-        } else {
-            source
-        };
+    let may_read =
+        source.may_read(change.table.id) || change.table.is_partitioned() && change.is_read_by(source);
+    let is_row_by_row = may_read && is_row_by_row(source);
+    let source = if may_read && !is_row_by_row {
+        exec.name_rows_of(GATHERED, source, &Outer::default()).await?;
+        &Plan::Named { id: GATHERED, width: places.len() }
+    } else {
+        source
+    };
     if conflict.is_some_and(|conflict| conflict.update.is_some()) {
         exec.pending().touched.get_or_insert_default();
         part.writer.may_move = false;
     }
 
-    let mut running = Operator::new(source, Outer::default());
+    let mut running = if is_row_by_row {
+        begin_row_by_row(change, source, exec)
+    } else {
+        Operator::new(source, Outer::default())
+    };
     let mut next = Some(std::mem::take(&mut part.incoming));
     let mut appends = None;
     while let Some(mut rows) = next {

@@ -27,6 +27,7 @@ mod part;
 mod references;
 mod row_table;
 mod run;
+mod source;
 mod statement;
 mod triggers;
 mod unique;

@@ -87,6 +87,19 @@ fn null_of(column: &Column) -> Expr {
     Expr { kind: Kind::Const(Value::Null), ty: column.ty(), modifier: column.modifier() }
 }
 
+/// Merges a single row of `VALUES` with the defaults if their order matters. PostgreSQL evaluates both in the order of the columns.
+pub(super) fn in_column_order(source: &mut Plan, places: &mut Vec<usize>, defaults: &mut Vec<(usize, Expr)>) {
+    if let Plan::Values(rows) = source
+        && let [row] = &mut rows[..]
+        && row.iter().any(|value| value.needs_database() || value.has_effects())
+    {
+        let mut all: Vec<(usize, Expr)> =
+            places.drain(..).zip(row.drain(..)).chain(defaults.drain(..)).collect();
+        all.sort_by_key(|(place, _)| *place);
+        (*places, *row) = all.into_iter().unzip();
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn insert(
         &self,
@@ -108,8 +121,9 @@ impl Binder<'_> {
             Some(query) => {
                 let mut found = self.open_query(query, None, &self.base().named)?;
                 for (column, &(place, path)) in list.items.iter().enumerate().take(found.fields.len()) {
-                    if path.is_empty() {
-                        self.infer_column(&mut found, column, target.table.columns[place].ty())?;
+                    if found.fields[column].ty == Type::Unknown {
+                        let part = self.subscripts(null_of(&target.table.columns[place]), path, &self.base());
+                        part.iter().try_for_each(|part| self.infer_column(&mut found, column, part.ty))?;
                     }
                 }
                 let found = self.settle_parameters(found)?;

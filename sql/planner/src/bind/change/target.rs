@@ -185,8 +185,9 @@ impl Binder<'_> {
             && self.environment.catalog.references_to(target.table.id).is_empty();
         (change.checks, change.rules) = (checks, Arc::new(rules));
         match &mut change.kind {
-            ChangeKind::Insert { places, defaults, conflict, .. } => {
+            ChangeKind::Insert { source, places, defaults, conflict } => {
                 self.add_defaults(&target.table, places, defaults)?;
+                super::insert::in_column_order(source, places, defaults);
                 if let Some(conflict) = conflict {
                     conflict.indexes = self.arbiter_indexes(&target.table, arbiter)?;
                 }
