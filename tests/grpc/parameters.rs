@@ -11,7 +11,8 @@ const DAY: i32 = 19_792;
 const HOUR: i64 = 3_600_000_000;
 const MIDNIGHT: i64 = DAY as i64 * 24 * HOUR;
 
-const SCHEMA: [&str; 5] = [
+const SCHEMA: [&str; 6] = [
+    "CREATE EXTENSION postgis",
     "CREATE TABLE t (id int PRIMARY KEY, qty int, small smallint, big bigint, d date, flag bool, doc jsonb, u uuid)",
     "INSERT INTO t VALUES (1, 7, 300, 5, '2024-03-10', true, '[4, 5]')",
     "CREATE FUNCTION f(int) RETURNS text RETURN 'integer'",
@@ -155,6 +156,7 @@ fn types_are_inferred_where_values_do_not_bind() {
     let midnights = list([zoned(0, 1), zoned(0, 2)]);
     check(vec![
         ("SELECT id FROM t WHERE flag = $1", vec![int(1)], Ok(int(1))),
+        ("SELECT id FROM t WHERE qty::varchar = $1", vec![int(7)], Ok(int(1))),
         ("SELECT substr('abc', $1)", vec![float(2.0)], Ok(text("bc"))),
         ("SELECT substr('abc', $1) || qty / $2 FROM t", vec![float(2.0), float(2.0)], Ok(text("bc3.5"))),
         ("SELECT $1::jsonb", vec![float(1.5)], Ok(text("1.5"))),
@@ -193,6 +195,11 @@ fn arrays_of_every_type_are_lists() {
         ("SELECT ARRAY['ok', NULL, 'a,\"b']::mood[]", vec![], Ok(list([text("ok"), null(), text("a,\"b")]))),
         ("SELECT ARRAY[doc, 'null'] FROM t", vec![], Ok(list([text("[4, 5]"), text("null")]))),
         ("SELECT '{{10:00},{NULL}}'::time[]", vec![], Ok(list([list([text("10:00:00")]), list([null()])]))),
+        (
+            "SELECT cardinality($1::geometry[])",
+            vec![list([text("POINT(1 2)"), text("POINT(1 3)")])],
+            Ok(int(2)),
+        ),
         ("SELECT '{}'::uuid[]", vec![], Ok(list([]))),
         ("SELECT ARRAY[interval '1 day']", vec![], Ok(list([text("1 day")]))),
         ("SELECT ARRAY['t'::regclass]", vec![], Ok(list([text("t")]))),

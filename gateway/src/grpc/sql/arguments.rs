@@ -44,14 +44,18 @@ pub(super) fn depends_on_type(value: &proto::Value) -> bool {
     match &value.kind {
         Some(Kind::BytesValue(_)) => true,
         Some(Kind::TimestampValue(_)) => value.utc_offset.is_some_and(|offset| offset != 0),
-        Some(Kind::ArrayValue(array)) => array.values.iter().any(depends_on_type),
+        Some(Kind::ArrayValue(array)) => array
+            .values
+            .iter()
+            .any(|value| matches!(value.kind, Some(Kind::TextValue(_))) || depends_on_type(value)),
         _ => false,
     }
 }
 
-/// Whether a type also accepts values of another kind, in languages that lack it.
+/// Whether a type also accepts values of another kind, in languages that lack it, or separates the elements of its arrays differently.
 pub(super) fn reinterprets(ty: Type) -> bool {
     matches!(ty.element().unwrap_or(ty), Type::Date | Type::Uuid | Type::Json | Type::Jsonb)
+        || ty.element().is_some_and(|element| element.delimiter() != ',')
 }
 
 /// The clock reading of an instant at an offset from UTC.
@@ -89,7 +93,7 @@ pub(super) fn literal(value: proto::Value, ty: Type) -> Result<Option<String>> {
         Kind::DateValue(days) => date(days),
         Kind::ArrayValue(array) => {
             let elements = array.values.into_iter().map(|value| array_element(value, ty));
-            format!("{{{}}}", elements.collect::<Result<Vec<_>>>()?.join(","))
+            format!("{{{}}}", elements.collect::<Result<Vec<_>>>()?.join(&element.delimiter().to_string()))
         }
     }))
 }

@@ -78,6 +78,7 @@ fn with_base(ty: Type, base: Type) -> Type {
 #[derive(Clone, Copy, Default)]
 struct Uses {
     all: usize,
+    as_varchar: usize,
     casts_to_date: usize,
     comparisons_with_integer: usize,
 }
@@ -99,7 +100,12 @@ impl Usage {
     /// Adds one of the statement's expressions, without its subqueries.
     pub fn add(&mut self, expr: &Expr) {
         match &expr.kind {
-            Kind::Param(_) => self.count(expr, |uses| &mut uses.all),
+            Kind::Param(_) => {
+                self.count(expr, |uses| &mut uses.all);
+                if expr.ty == Type::Varchar {
+                    self.count(expr, |uses| &mut uses.as_varchar);
+                }
+            }
             Kind::Cast { expr: inner, .. } if base(expr.ty) == Type::Date => {
                 self.count(inner, |uses| &mut uses.casts_to_date);
             }
@@ -116,6 +122,12 @@ impl Usage {
             _ => {}
         }
         expr.for_each_child(&mut |child| self.add(child));
+    }
+
+    /// The types that the statement needs of its `inferred` parameters. Text is also inferred for one that is compared with a `varchar`.
+    pub fn needed_types(&self, inferred: &[Type]) -> Vec<Type> {
+        let needed = |(&ty, uses): (&Type, &Uses)| if uses.as_varchar > 0 { Type::Varchar } else { ty };
+        inferred.iter().zip(&self.params).map(needed).collect()
     }
 
     fn add_comparison(&mut self, tested: &Expr, value: &Expr) {

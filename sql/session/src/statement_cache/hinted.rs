@@ -90,16 +90,22 @@ impl Session {
             None => vec![Type::Unknown; parameters_in(text).min(hints.len())],
         };
         let hints = &hints[..hints.len().min(inferred.len())];
-        let each = |choose: fn(Hint, Type) -> Type| -> Vec<Type> {
-            hints.iter().zip(&inferred).map(|(hint, ty)| choose(*hint, *ty)).collect()
+        let each = |choose: fn(Hint, Type) -> Type, types: &[Type]| -> Vec<Type> {
+            hints.iter().zip(types).map(|(hint, ty)| choose(*hint, *ty)).collect()
         };
 
-        let mut declared = each(Hint::declared);
+        let mut declared = each(Hint::declared, &inferred);
         let typed = match self.try_types(text, &declared).await? {
             Ok(typed) => typed,
             Err(error) => {
                 let wanted = declared;
-                declared = if untyped.is_some() { each(Hint::fallback) } else { each(|hint, _| hint.ty()) };
+                declared = match &untyped {
+                    Some(untyped) => match self.parameter_usage(untyped).await? {
+                        Some(usage) => each(Hint::fallback, &usage.needed_types(&inferred)),
+                        None => each(Hint::fallback, &inferred),
+                    },
+                    None => hints.iter().map(|hint| hint.ty()).collect(),
+                };
                 let Ok(fallback) = self.try_types(text, &declared).await? else { return Err(error) };
                 self.declare_most(text, &inferred, &wanted, &mut declared).await?.unwrap_or(fallback)
             }
