@@ -89,3 +89,19 @@ fn an_overload_cannot_change_a_definition_before_the_upgrade() {
     assert_meanings_are_kept(&mut old, "harmless overloads");
     assert_eq!(memory.records_with("pg_function_"), 0, "version 7 cannot read a call by OID");
 }
+
+#[test]
+fn a_definition_that_is_shown_as_written_names_no_other_overload() {
+    let mut session = session(Memory::default());
+    let body = "SELECT pg_get_function_sqlbody('merged'::regproc)";
+    for text in [
+        "CREATE FUNCTION kind(bigint) RETURNS text RETURN 'big'",
+        "CREATE TABLE t (a int)",
+        "CREATE FUNCTION merged() RETURNS void BEGIN ATOMIC MERGE INTO t USING t s ON kind(s.a) = '' WHEN MATCHED THEN DELETE; END",
+    ] {
+        run(&mut session, text).expect(text);
+    }
+    assert!(shown(&mut session, body).contains(" ON kind(s.a) = '' "));
+    run(&mut session, "CREATE FUNCTION kind(int) RETURNS text RETURN 'int'").expect("is created");
+    assert!(shown(&mut session, body).contains(" ON pg_function_"));
+}

@@ -27,6 +27,7 @@ CREATE FUNCTION lower(varchar) RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT 
 CREATE AGGREGATE total(int) (SFUNC = int4mul, STYPE = int, INITCOND = '0');
 CREATE AGGREGATE sum(int) (SFUNC = int4mul, STYPE = int, INITCOND = '0');
 CREATE FUNCTION generate_series(int, bigint) RETURNS SETOF int LANGUAGE sql AS 'SELECT 1';
+SELECT pg_get_indexdef('t_kind'::regclass) ~ '\(a\)::bigint';
 SET search_path = public, pg_catalog;
 SELECT kind(a), lower(v), total(a), sum(a) FROM t GROUP BY a, v;
 INSERT INTO t (a) VALUES (2) RETURNING *;
@@ -147,6 +148,14 @@ ALTER TABLE pairs RENAME TO couples;
 SELECT *, pg_get_viewdef('pair_rows') FROM pair_rows;
 DROP VIEW pair_rows;
 ALTER TABLE couples DROP first;
+-- A dump creates a function before the key of its `ON CONFLICT`.
+CREATE TABLE counts (k int, n int);
+SET check_function_bodies = off;
+CREATE FUNCTION tally(int) RETURNS int BEGIN ATOMIC INSERT INTO counts VALUES ($1, 1) ON CONFLICT (k) DO UPDATE SET n = counts.n + 1 RETURNING n; END;
+RESET check_function_bodies;
+ALTER TABLE counts ADD PRIMARY KEY (k);
+ALTER TABLE counts RENAME k TO key;
+SELECT tally(1), tally(1);
 -- Whole rows in checks and trigger conditions.
 CREATE TABLE filled (a int, CHECK (filled IS DISTINCT FROM NULL AND to_jsonb(filled) ->> 'a' IS NOT NULL));
 CREATE TRIGGER note AFTER UPDATE ON filled FOR EACH ROW WHEN (old IS DISTINCT FROM new) EXECUTE FUNCTION note();

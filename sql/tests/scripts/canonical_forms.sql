@@ -194,6 +194,7 @@ CREATE TABLE defaults (
     v mood DEFAULT 'sad', w interval DEFAULT '90 minutes', x timestamptz DEFAULT now() + interval '1 day', y code DEFAULT 'ab', z bit(2) DEFAULT B'10',
     aa text DEFAULT 'n' || nextval('numbers'), ab bigint DEFAULT 1 + 2, ac varchar(9) DEFAULT 'a'::varchar, ad json DEFAULT '[]'::json,
     ae int DEFAULT '7', af bytea DEFAULT '', ag bigint DEFAULT (extract(epoch FROM now()) * 1000)::bigint, ah text DEFAULT app.tenant(), ai smallint DEFAULT 1::smallint,
+    aj int DEFAULT NULL, ak varchar(3) DEFAULT NULL,
     total numeric GENERATED ALWAYS AS (b * e) STORED, label text GENERATED ALWAYS AS (j || ' ' || upper(i)) STORED, big bigint GENERATED ALWAYS AS (b + 1) STORED
 );
 SELECT attname, pg_get_expr(adbin, adrelid), pg_get_expr(adbin, adrelid, true) FROM pg_attrdef JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum) WHERE adrelid = 'defaults'::regclass ORDER BY adnum;
@@ -253,5 +254,8 @@ CREATE FUNCTION plus(a int, b numeric) RETURNS numeric RETURN CASE WHEN a > 0 TH
 CREATE FUNCTION counted(wanted varchar) RETURNS bigint RETURN (SELECT count(*) FROM renamed WHERE name = wanted);
 CREATE FUNCTION changed(id int, label text) RETURNS int BEGIN ATOMIC INSERT INTO renamed VALUES (id, NULL, 'one') ON CONFLICT (i) DO UPDATE SET name = excluded.name WHERE renamed.amount > 0; INSERT INTO renamed (i, name) SELECT i + 9, 'two' FROM renamed; INSERT INTO renamed (i) VALUES (20), (21); DELETE FROM renamed r USING t WHERE r.i = t.b; SELECT 1, label; UPDATE renamed SET name = label, amount = DEFAULT WHERE i = id RETURNING i; END;
 SELECT pg_get_function_sqlbody(oid) FROM pg_proc WHERE proname IN ('plus', 'counted', 'changed') ORDER BY proname;
+ALTER TABLE renamed RENAME i TO id;
+ALTER TABLE renamed RENAME TO last_name;
+SELECT pg_get_function_sqlbody(oid) FROM pg_proc WHERE proname = 'changed';
 SELECT pg_get_function_arguments(oid), pg_get_expr(proargdefaults, 0) FROM pg_proc WHERE proname = 'wide';
 SELECT parameter_default FROM information_schema.parameters WHERE specific_name LIKE 'wide%' ORDER BY ordinal_position;

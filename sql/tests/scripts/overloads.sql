@@ -48,4 +48,5 @@ RESET search_path;
 -- The names of extensions that are not installed are free.
 CREATE FUNCTION similarity(varchar, varchar) RETURNS text RETURN 'user';
 CREATE AGGREGATE first(int) (SFUNC = int4pl, STYPE = int);
-SELECT similarity('a', 'b'), first(1);
+CREATE FUNCTION row_id() RETURNS text RETURN 'user';
+SELECT similarity('a', 'b'), first(1), row_id();

@@ -50,9 +50,10 @@ pub fn constraint_of(index: &Index) -> u32 {
     index.id | 1 << 31
 }
 
-/// The default of a column as a statement would write it. The numbers of an identity column are none.
+/// The default of a column as a statement would write it. The numbers of an identity column are none, nor is a plain NULL.
 pub fn default_of(column: &Column) -> Option<String> {
-    let default = column.default.as_ref().filter(|_| column.identity.is_none());
+    let is_null = |default: &String| default == "NULL" && column.modifier() == Modifier::NONE;
+    let default = column.default.as_ref().filter(|default| column.identity.is_none() && !is_null(default));
     column.generated.as_ref().or(default).cloned()
 }
 

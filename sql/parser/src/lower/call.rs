@@ -142,7 +142,9 @@ impl Lowering<'_> {
                 } else {
                     "btrim"
                 };
-                (name, CallSyntax::Trim, args)
+                // Release 7e9e899 cannot read a stored `LEADING` or `TRAILING` without characters.
+                let has_syntax = args.len() == 2 || args.len() == 1 && name == "btrim";
+                (name, if has_syntax { CallSyntax::Trim } else { CallSyntax::Plain }, args)
             }
             ANY_FN | SOME_FN | ALL_FN => return Err(node.syntax_error()),
             _ => return Err(node.required(node.tokens().next())?.unsupported()),

@@ -235,15 +235,15 @@ impl Display for Call {
             (CallSyntax::Substring, [whole, start, length @ ..]) => {
                 return write!(f, "{name}({whole} FROM {start}{})", clause(" FOR ", length, ""));
             }
-            // Release 7e9e899 cannot read a side without characters.
-            (CallSyntax::Trim, [whole]) if name.name() == "btrim" => return write!(f, "TRIM({whole})"),
+            // In a stored definition, `TRIM` in capitals gives its column the name that release 7e9e899 did.
+            (CallSyntax::Trim, [whole]) => return write!(f, "trim({whole})"),
             (CallSyntax::Trim, [whole, characters]) => {
                 let side = match name.name() {
                     "ltrim" => "LEADING",
                     "rtrim" => "TRAILING",
                     _ => "BOTH",
                 };
-                return write!(f, "TRIM({side} {characters} FROM {whole})");
+                return write!(f, "trim({side} {characters} FROM {whole})");
             }
             _ => write!(f, "{name}({}{}", when(self.is_distinct, "DISTINCT "), when(self.is_star, "*"))?,
         }

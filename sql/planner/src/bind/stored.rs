@@ -158,10 +158,25 @@ impl<'s> Stored<'s> {
 
     /// A definition as it was written, with the names that the session needs. If it does not bind, it stays as it is.
     pub(super) fn shown(self, text: &str, environment: &Environment) -> String {
-        function_ids::with_names(
-            &self.rewritten(text, environment, |mention| mention.name(Reader::Session, environment)),
-            &environment.catalog,
-        )
+        let Ok(record) = self.record(text, environment) else {
+            return function_ids::with_names(text, &environment.catalog);
+        };
+        let write = |reader_of_functions: Reader| {
+            let reader = |what: &Mentioned| {
+                if let Mentioned::Function { .. } = what { reader_of_functions } else { Reader::Session }
+            };
+            edited(text, record.edits(|mention| mention.name(reader(&mention.what), environment)))
+        };
+        let has_same_objects = |shown: &String| {
+            let read = self.read(shown, true, environment).ok().and_then(|binder| binder.record.take());
+            read.is_some_and(|read| read.named(&environment.catalog) == record.named(&environment.catalog))
+        };
+        // Without casts, a name may lead to another overload. The OID then stays, so that restoring a dump fails instead.
+        let with_ids = write(Reader::Catalog);
+        [write(Reader::Session), function_ids::with_names(&with_ids, &environment.catalog)]
+            .into_iter()
+            .find(has_same_objects)
+            .unwrap_or(with_ids)
     }
 
     /// Returns a text that has the definition's meaning as part of a statement, where a user's overload could hide a built-in function.

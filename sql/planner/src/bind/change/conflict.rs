@@ -98,6 +98,10 @@ impl Binder<'_> {
 
     /// See [`Conflict::indexes`].
     pub(super) fn arbiter_indexes(&self, table: &Table, arbiter: Option<Arbiter>) -> Result<Vec<ObjectId>> {
+        // A dump creates a function before the indexes that its body needs.
+        if self.record.borrow().is_some() {
+            return Ok(Vec::new());
+        }
         let indexes = match &arbiter {
             None => table.all_indexes().collect(),
             Some(Arbiter::Constraint(name)) => vec![constraint_named(table, name)?],

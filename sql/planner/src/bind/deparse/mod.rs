@@ -26,7 +26,7 @@ use trandb_sql_catalog::catalog::{Column, Policy, Routine, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::environment::Layout;
 use trandb_sql_expr::functions::names::relation_name;
-use trandb_sql_types::error::{Result, SqlError};
+use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, QueryBody, SelectItem, Statement, TableRef};
 use trandb_sql_types::parse::{script, stored_expression, stored_query};
 use trandb_sql_types::types::{Modifier, Type};
@@ -84,8 +84,11 @@ fn canonical(
     };
     let printed = print(&printer, &text)?;
 
-    let read =
-        kind.read(&as_stored(&printed), true, environment)?.record.take().unwrap_or_default().references;
+    let read = match kind.read(&as_stored(&printed), true, environment) {
+        // No cast tells a function from a later overload with more, optional parameters.
+        Err(error) if error.state() == state::AMBIGUOUS_FUNCTION => return Ok(printed),
+        read => read?.record.take().unwrap_or_default().references,
+    };
     let sources = |found: &References| {
         let of_relations = |(relation, _): &ColumnId| {
             found.items.iter().any(|item| item.relation == *relation)
@@ -150,7 +153,7 @@ pub fn shown_expression(text: &str, kind: Stored<'_>, is_pretty: bool, environme
         canonical((text, kind), is_pretty, environment, print, str::to_owned)
             .unwrap_or_else(|_| kind.shown(text, environment))
     };
-    match stored_expression(text).map_or_else(|_| stored_expression(&format!("ROW({text})")).ok(), |_| None) {
+    match stored_expression(text).err().and_then(|_| stored_expression(&format!("ROW({text})")).ok()) {
         Some(ast::Expr::Row(list)) => {
             let shown = list.iter().map(|expr| one(&expr.to_string()));
             shown

@@ -9,7 +9,9 @@ use trandb_sql_expr::functions::routines::CallSignature;
 use trandb_sql_expr::functions::variables::{Variables, parameter_names};
 use trandb_sql_expr::plan::ChangeKind;
 use trandb_sql_types::error::{Result, SqlError};
-use trandb_sql_types::parse::ast::{Assignment, CteBody, Dml, DmlKind, Ident, MergeAction, Statement, With};
+use trandb_sql_types::parse::ast::{
+    Assignment, ConflictTarget, CteBody, Dml, DmlKind, Expr, Ident, MergeAction, Statement, With,
+};
 use trandb_sql_types::parse::plpgsql::Conflict;
 
 fn assigned(assignment: &Assignment) -> &[Ident] {
@@ -19,13 +21,24 @@ fn assigned(assignment: &Assignment) -> &[Ident] {
     }
 }
 
-/// Returns the columns that a statement names as the targets of values.
+/// Returns the columns that a statement names as the targets of values, or as the keys of `ON CONFLICT`.
 fn targets(dml: &Dml) -> Vec<&Ident> {
     match &dml.kind {
         DmlKind::Insert(insert) => {
             let updates =
                 insert.on_conflict.iter().flat_map(|conflict| conflict.assignments.iter().flatten());
-            insert.columns.iter().chain(updates.flat_map(assigned)).collect()
+            let keys = insert.on_conflict.iter().flat_map(|conflict| match &conflict.target {
+                Some(ConflictTarget::Index { keys, .. }) => &keys[..],
+                _ => &[],
+            });
+            let keys = keys.filter_map(|key| {
+                if let Expr::Column(name) = key {
+                    name.qualifier().is_none().then_some(&name.last)
+                } else {
+                    None
+                }
+            });
+            insert.columns.iter().chain(keys).chain(updates.flat_map(assigned)).collect()
         }
         DmlKind::Update { assignments, .. } => assignments.iter().flat_map(assigned).collect(),
         DmlKind::Delete { .. } => Vec::new(),
@@ -109,6 +122,7 @@ impl Binder<'_> {
                     ty,
                     names_output: false,
                 };
+                record.references.names.retain(|other| other.written != used.written);
                 record.references.names.push(used);
             });
         }

@@ -6,11 +6,16 @@ use trandb_sql_expr::functions::{ANY, ANY_ARRAY, resolve, rows_named};
 use trandb_sql_expr::plan::LockFunction;
 use trandb_sql_types::types::Type::{self, *};
 
+/// Functions that PostgreSQL does not have, and whose names are therefore free.
+const INTERNAL: [&str; 4] = ["json_time", "jsonb_assign", "row_id", "similar_to"];
+
 const NUMBERS: [Type; 6] = [Int2, Int4, Int8, Numeric, Float4, Float8];
 
 /// Returns the parameters of the built-in functions that a call with these arguments could mean.
 pub(super) fn built_in_signatures(name: &str, args: &[Type], catalog: &Catalog) -> Vec<Vec<Type>> {
-    if extension_of(name).is_some_and(|extension| !catalog.has_extension(extension)) {
+    if INTERNAL.contains(&name)
+        || extension_of(name).is_some_and(|extension| !catalog.has_extension(extension))
+    {
         return Vec::new();
     }
     let declared = |ty: &Type| match *ty {
