@@ -4,9 +4,9 @@
 //! that the role has lost. So it lends no rights for the past: the session's role must itself be able to read every relation, with all its
 //! rows. The exception is a view that shows all rows, so that a privilege on it equals one on some columns of its table.
 
-use crate::bind::{Binder, Field};
+use crate::bind::{Binder, DEPTH_MAX, Field};
 use std::sync::Arc;
-use trandb_sql_catalog::catalog::{ObjectId, Relation, View};
+use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, Relation, View};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::{Expr, JoinTree, Query, QueryBody, Select, SelectItem, TableRef};
@@ -37,6 +37,18 @@ fn is_projection(query: &Query) -> bool {
         && !Query { order_by: Vec::new(), ..query.clone() }.has_clauses()
 }
 
+/// Whether a past view shows all rows of a table, as it does today.
+fn hides_no_rows(view: &View, catalog: &Catalog, depth: usize) -> bool {
+    let is_open = |id: &ObjectId| match catalog.object(*id) {
+        Some(Object::View(inner)) => depth < DEPTH_MAX && hides_no_rows(inner, catalog, depth + 1),
+        _ => true,
+    };
+    view.option("security_invoker") != Some("true")
+        && catalog.is_unchanged_since(view)
+        && stored_query(&view.query).is_ok_and(|query| is_projection(&query))
+        && view.needs.iter().all(is_open)
+}
+
 impl Binder<'_> {
     /// Binds the query of a view, whose `owner` stands in for the session's role if the view hides no rows.
     pub(super) fn with_history_of<T>(
@@ -46,13 +58,8 @@ impl Binder<'_> {
         bind: impl FnOnce() -> T,
     ) -> T {
         let catalog = &self.environment.catalog;
-        let hides_no_rows = || {
-            view.option("security_invoker") != Some("true")
-                && catalog.is_unchanged_since(view)
-                && stored_query(&view.query).is_ok_and(|query| is_projection(&query))
-        };
         // A continuous aggregate is a table, although it computes its newest rows.
-        if !(catalog.is_past() && (catalog.table(view.id).is_some() || hides_no_rows())) {
+        if !(catalog.is_past() && (catalog.table(view.id).is_some() || hides_no_rows(view, catalog, 0))) {
             return bind();
         }
 
