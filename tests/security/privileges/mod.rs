@@ -1,7 +1,9 @@
 //! SQL privileges. `generated` compares them with PostgreSQL; the tests here cover what it cannot judge.
 
 mod generated;
+mod history;
 mod logins;
+mod noninterference;
 mod owners;
 mod storage;
 mod table_locks;
