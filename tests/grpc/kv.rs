@@ -130,6 +130,8 @@ fn calls_need_the_right_cluster_user_and_privilege_and_streams_end_with_the_node
         let mut session = super::sql::session(&bob).await;
         assert_eq!(session.text("SELECT current_user").await, "bob");
         assert_eq!(session.text("CREATE TABLE t (a int)").await, "42501");
+        super::sql::session(&ada).await.text("ALTER USER bob NOLOGIN").await;
+        assert_eq!(refusal(bob.kv().get(get("k")).await), "unauthenticated");
         let native = trandb_client::Client::builder().build(cluster.addrs()).unwrap();
         assert_eq!(
             native.execute("SELECT 1", &[]).await.unwrap_err().code,

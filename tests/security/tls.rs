@@ -171,6 +171,12 @@ fn a_certificate_may_be_enough_to_sign_in() {
         (0, ..) => Ok(()),
         (_, _, error) => Err(error),
     });
+
+    // It is subject to `NOLOGIN`.
+    let create = ["user", "create", "ada", "--roles", "admin", "--new-password-file", text(&password)];
+    assert_eq!(cluster.ask(node, &create).0, 0);
+    assert_eq!(cluster.ask(node, &["sql", "--command", "ALTER USER admin NOLOGIN"]).0, 0);
+    assert_eq!(cluster.ask(node, &["get", "key"]).0, 77);
 }
 
 #[test]

@@ -3,6 +3,9 @@
 //! `just upgrade-test` builds the previous release and runs this.
 
 use crate::harness::{Cluster, Node, Ports, StopOnDrop, chosen, eventually, trandb};
+use crate::security::privileges::{run, sign_in, superuser};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use postgres::NoTls;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -81,13 +84,48 @@ fn check_sql(addr: &str, acknowledged: &BTreeSet<i64>, tables: i64) {
     }
 }
 
+/// The node programs of the previous release and of this one.
+fn programs() -> [PathBuf; 2] {
+    let previous =
+        PathBuf::from(std::env::var_os(PREVIOUS).unwrap_or_else(|| panic!("{PREVIOUS} is not set")));
+    [previous, chosen(env!("CARGO_BIN_EXE_trandb-node"))]
+        .map(|program| program.canonicalize().expect("is built"))
+}
+
+#[test]
+#[ignore = "long/upgrade: needs the program of release 1595379"]
+fn a_warning_names_the_users_whose_restrictions_predate_the_upgrade() {
+    let ([previous, current], folder) = (programs(), tempfile::tempdir().expect("a folder"));
+    let link = folder.path().join("node");
+    point(&link, &previous);
+    let mut cluster =
+        Cluster::start_on(vec![(Ports::free(1).remove(0), through(&link))], &["--partitions", "2"]);
+    let node = &mut cluster.nodes[0];
+    run(
+        &mut superuser(node),
+        "CREATE ROLE bob PASSWORD 'example'; CREATE USER eve PASSWORD 'example' VALID UNTIL '2001-01-01';
+        CREATE USER olga VALID UNTIL 'infinity'",
+    );
+
+    stop_in_order(node);
+    point(&link, &current);
+    node.restart();
+    node.wait_logged("does not restrict the key-value protocols, for: bob, eve.");
+    let status = |credentials: &str| {
+        let basic = format!("Basic {}", STANDARD.encode(credentials));
+        node.http("GET", "/admin/upgrade", &[("authorization", &basic)], b"")
+    };
+    assert!(status("bob:example").text().contains("for: bob, eve."));
+
+    run(&mut sign_in(node, "ada"), "ALTER USER bob NOLOGIN; ALTER USER eve CREATEDB");
+    assert_eq!(status("bob:example").status, 401);
+    assert!(status("eve:example").text().contains("for: eve."));
+}
+
 #[test]
 #[ignore = "long/upgrade: needs the previous release's program"]
 fn a_rolling_upgrade_under_load_loses_nothing() {
-    let previous =
-        PathBuf::from(std::env::var_os(PREVIOUS).unwrap_or_else(|| panic!("{PREVIOUS} is not set")));
-    let previous = previous.canonicalize().expect("the previous release is built");
-    let current = chosen(env!("CARGO_BIN_EXE_trandb-node")).canonicalize().expect("this release is built");
+    let [previous, current] = programs();
     let current = current.as_path();
     let folder = tempfile::tempdir().expect("a folder");
     let links = ["0", "1", "2"].map(|name| folder.path().join(name));
