@@ -53,13 +53,15 @@ const PRIVILEGES: &[&str] = &[
     "DELETE, REFERENCES, TRIGGER",
 ];
 
-/// Privileges with their objects, where not every combination is valid. `USAGE` on the schema is left out: `nextval` does not need it here.
+/// Privileges with their objects, where not every combination is valid.
 const OTHERS: &[&str] = &[
     "SELECT (id) ON parent, child, v",
     "SELECT (n), UPDATE (n) ON parent",
     "INSERT (n) ON shop.t",
     "ALL (id) ON parent",
     "CREATE ON SCHEMA shop",
+    "USAGE ON SCHEMA shop",
+    "USAGE ON SCHEMA shop",
     "REFERENCES (id) ON parent",
 ];
 
@@ -107,7 +109,9 @@ const PROBES: &[&str] = &[
     "UPDATE v SET id = 5 WHERE id = 2",
     "SELECT parent FROM parent WHERE id = 1",
     "LOCK TABLE v IN SHARE MODE",
-    "CREATE TABLE shop.own (id int REFERENCES parent)",
+    "CREATE TABLE shop.own (id int)",
+    // PostgreSQL needs `USAGE` for the foreign key, because it looks the new table up by name.
+    "SELECT FROM to_regclass('shop.own'); CREATE TABLE shop.own (id int REFERENCES parent)",
     "SET LOCAL ROLE sales; SELECT count(n) FROM parent",
     "TRUNCATE child",
     "TRUNCATE parent CASCADE",
@@ -115,6 +119,9 @@ const PROBES: &[&str] = &[
     "SELECT nextval('shop.t_id_seq') > 0",
     "SELECT nextval('s') = currval('s')",
     "SELECT setval('shop.s', 5)",
+    "SELECT 'shop.t'::regclass, to_regtype('shop.t')",
+    "SELECT to_regclass('shop.none')",
+    "SELECT has_table_privilege('shop.t', 'SELECT')",
     "SELECT last_value > 0 FROM s",
     "SELECT count(*) FROM pg_stats WHERE tablename = 'parent'",
     "SELECT has_table_privilege('parent', 'UPDATE'), has_table_privilege('eve', 'v', 'SELECT, DELETE')",

@@ -110,7 +110,10 @@ impl Authority {
             (self.rights(catalog).on(table, catalog), column.is_some_and(|column| column.identity.is_some()))
         });
         let has_table = on_table.contains(Privileges::DML);
-        let writes_identity = is_identity && on_table.intersects(Privileges::INSERT | Privileges::UPDATE);
+        let writes = |(table, _)| {
+            self.rights(catalog).has_columns(table, Privileges::INSERT | Privileges::UPDATE, &[], catalog)
+        };
+        let writes_identity = is_identity && sequence.owner.is_some_and(writes);
 
         let any_of = match function {
             SequenceFunction::Default if has_table || writes_identity => return Ok(()),

@@ -63,7 +63,7 @@ impl Binder<'_> {
     ) -> Result<Value> {
         let convert = |value, from| cast(value, from, ty, modifier, is_explicit, Some(self.environment));
         let named = ty.element().unwrap_or(ty);
-        if self.is_stored.get() && named.is_catalog_name() {
+        if named.is_catalog_name() && self.has_resolved_calls() {
             return self.stored_numbers(literal, ty);
         }
         if self.is_stored.get() && self.record.borrow().is_none() {

@@ -47,7 +47,7 @@ impl Binder<'_> {
 
     /// Requires `USAGE` on the schema of a qualified name, unless it was resolved when its definition was stored.
     pub fn require_schema(&self, name: &Name) -> Result<()> {
-        if self.is_stored.get() || self.is_in_view_or_policy() {
+        if name.schema.is_none() || self.has_resolved_calls() {
             return Ok(());
         }
         self.environment.authority.require_schema(name, &self.environment.catalog)

@@ -9,7 +9,7 @@ use trandb_sql_types::parse::ast::QualifiedName;
 impl Binder<'_> {
     /// Refuses the name of a function, a table or a collation in another database.
     pub(super) fn check_database(&self, name: &QualifiedName) -> Result<()> {
-        if name.qualifiers.len() < 2 || self.is_stored.get() {
+        if name.qualifiers.len() < 2 || self.has_resolved_calls() {
             return Ok(());
         }
         self.environment.catalog.object_name(name).map(drop)
@@ -23,7 +23,7 @@ impl Binder<'_> {
         found: Result<T>,
     ) -> Result<T> {
         let (found, catalog) = (found?, &self.environment.catalog);
-        let Some(schema) = table.qualifier().filter(|_| !self.is_stored.get()) else { return Ok(found) };
+        let Some(schema) = table.qualifier().filter(|_| !self.has_resolved_calls()) else { return Ok(found) };
         catalog.object_name(table)?;
 
         let fields = scope.with_table(table.name()).map(|(_, owner)| &owner.fields[..]).unwrap_or_default();

@@ -68,7 +68,11 @@ impl<'a> Binder<'a> {
             Some(id) => Vec::from_iter(
                 catalog.routine(id).filter(|routine| !catalog.schema_name(routine.schema).is_empty()),
             ),
-            None => catalog.routines(&self.environment.catalog.object_name(&call.name)?, path),
+            None => {
+                self.check_database(&call.name)?;
+                let schema = call.name.qualifier().map(str::to_owned);
+                catalog.routines(&Name { schema, name: call.name.name().to_owned() }, path)
+            }
         })
     }
 
