@@ -74,7 +74,10 @@ impl Editor<'_> {
             "index" => self.create_index(at + 1),
             "view" => self.create_view(at, name),
             "database" => self.database_options(name + 1),
-            "schema" => self.string_to_name(name),
+            "schema" => {
+                self.unqualify(name);
+                self.string_to_name(name);
+            }
             "type" => {
                 self.string_to_name(name);
                 let open = self.after_name(name) + 2;
@@ -172,6 +175,9 @@ impl Editor<'_> {
         let kind = 1 + usize::from(self.matches(1, "materialized"));
         let first = kind + if self.matches(kind + 1, "if exists") { 3 } else { 1 };
         self.names(first);
+        if self.matches(kind, "schema") {
+            self.items(first..self.len()).into_iter().for_each(|name| self.unqualify(name.start));
+        }
 
         let mut last = self.len() - 1;
         if last > first
@@ -237,8 +243,10 @@ impl Editor<'_> {
         if self.matches(0, "exec") {
             self.replace(0, "EXECUTE");
         }
-        if self.len() > 2 && !self.matches(2, "(|.|using") {
-            self.insert_before(2, "(");
+        self.unqualify(1);
+        let arguments = self.after_name(1);
+        if arguments < self.len() && !self.matches(arguments, "(|using") {
+            self.insert_before(arguments, "(");
             self.insert_after(self.len() - 1, ")");
         }
     }

@@ -36,6 +36,9 @@ use std::ops::Range;
 /// The bytes that the search for reserved words may parse again in one text. Beyond them, the syntax error stands.
 const REPARSED_BYTES_MAX: usize = 16 << 20;
 
+/// A client's text has a lower limit: these bytes, and 16 times its length.
+const REPARSED_BYTES_MIN: usize = 2 << 20;
+
 type Lower<'f, T> = &'f dyn Fn(Node<'_>) -> Result<T>;
 
 struct Reader<'f, T> {
@@ -45,7 +48,7 @@ struct Reader<'f, T> {
     lower: Lower<'f, T>,
     /// Whether a result has no unimplemented part.
     is_supported: fn(&T) -> bool,
-    /// The rest of [`REPARSED_BYTES_MAX`].
+    /// The bytes that may still be parsed again.
     budget: usize,
 }
 
@@ -92,8 +95,8 @@ pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
     let is_supported = |script: &Script| {
         !script.statements.iter().any(|(statement, _)| matches!(statement, Statement::Unsupported(_)))
     };
-    let mut reader =
-        Reader { origin: 0, dialect: Dialect::Postgres, lower, is_supported, budget: REPARSED_BYTES_MAX };
+    let budget = REPARSED_BYTES_MAX.min(REPARSED_BYTES_MIN + 16 * text.len());
+    let mut reader = Reader { origin: 0, dialect: Dialect::Postgres, lower, is_supported, budget };
     let whole = match reader.as_postgres(text, 0) {
         (result, true) => return result,
         (whole, false) => whole,

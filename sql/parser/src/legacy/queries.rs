@@ -151,7 +151,7 @@ impl Editor<'_> {
         }
     }
 
-    fn unqualify(&mut self, name: usize) {
+    pub(super) fn unqualify(&mut self, name: usize) {
         self.remove(name..self.after_name(name) - 1);
     }
 

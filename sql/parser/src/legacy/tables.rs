@@ -146,9 +146,9 @@ impl Editor<'_> {
     fn index_options(&mut self, mut at: usize) {
         loop {
             let start = at;
-            for option in ["using btree|hash", "algorithm|lock = _", "algorithm|lock _"] {
-                at = self.skip(at, option);
-            }
+            at = self.skip(at, "using btree|hash");
+            at = self
+                .skip(at, if self.matches(at + 1, "=") { "algorithm|lock = _" } else { "algorithm|lock _" });
             if self.is(at + 1, Kind::String) {
                 at = self.skip(at, "comment _");
             }

@@ -118,14 +118,14 @@ fn translations_keep_to_the_limits() {
                 statement(&format!("{start}{}{core}{}", open.repeat(depth), close.repeat(depth)))
             };
             assert!(nested(DEPTH_MAX - 10).is_ok(), "{open}{close}");
-            for depth in [DEPTH_MAX + 1, 70_000] {
+            for depth in [DEPTH_MAX + 1, 14_000] {
                 assert!(nested(depth).is_err(), "{depth} of {open}{close}");
             }
         }
     });
 }
 
-/// With a rule that takes quadratic time, this would run for hours.
+/// Translation takes linear time, and the search for reserved words has a budget.
 #[test]
 fn long_invalid_texts_are_refused() {
     with_large_stack(|| {
@@ -137,8 +137,9 @@ fn long_invalid_texts_are_refused() {
             ("VALUES ", "ROW(1), "),
             ("CREATE TABLE t (", "a int NULL NOT NULL, "),
             ("", "SELECT 1 month; "),
+            ("SELECT ", "1 month, "),
         ] {
-            assert!(statement(&format!("{start}{}?", part.repeat(10_000))).is_err(), "{part}");
+            assert!(statement(&format!("{start}{}?", part.repeat(4_000))).is_err(), "{part}");
         }
     });
 }

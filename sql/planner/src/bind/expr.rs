@@ -17,7 +17,8 @@ impl Binder<'_> {
     /// # Errors
     /// Those of names, types and what is not supported.
     pub fn expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
-        self.operands(|| self.any_expr(expr, scope)).map(|bound| self.with_row_type(bound))
+        let bind = || self.legacy_expr(expr, scope).unwrap_or_else(|| self.any_expr(expr, scope));
+        self.or_as_release(|| self.operands(bind)).map(|bound| self.with_row_type(bound))
     }
 
     fn any_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {

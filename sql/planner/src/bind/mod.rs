@@ -10,6 +10,7 @@
 //! | `hints.rs` | the types of parameters, from their values |
 //! | `records.rs` | row types |
 //! | `routines/` | calls and bodies of user-defined functions |
+//! | `legacy.rs` | the meanings of release 7e9e899, where PostgreSQL's fail |
 //! | `scope.rs` | what names stand for |
 //! | `privileges.rs` | the privileges that a statement needs |
 //! | `stored.rs` | texts that the catalog keeps |
@@ -36,6 +37,7 @@ pub mod graph;
 mod group;
 pub mod hints;
 mod json;
+mod legacy;
 mod limit;
 mod literals;
 mod lock;
@@ -86,7 +88,6 @@ pub use window::Windows;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use trandb_sql_catalog::catalog::Name;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -117,6 +118,7 @@ pub struct Binder<'a> {
     security: privileges::Security,
     /// The text is a stored definition, whose types must resolve under any search path.
     is_stored: Cell<bool>,
+    reading: Cell<legacy::Reading>,
     /// The statement calls a function of gap filling.
     has_gapfill: Cell<bool>,
     /// It reads only the stored rows of continuous aggregates, as a refresh does.
@@ -144,22 +146,6 @@ pub fn dotted(name: &QualifiedName) -> String {
     name.qualifiers.iter().chain([&name.last]).map(|part| &*part.name).collect::<Vec<_>>().join(".")
 }
 
-/// A name with or without a schema.
-///
-/// # Errors
-/// `0A000` for another database.
-pub fn object_name(name: &QualifiedName) -> Result<Name> {
-    match &name.qualifiers[..] {
-        [] | [_] => {}
-        [database, _] if database.name == trandb_sql_types::DATABASE => {}
-        _ => {
-            let message = format!("cross-database references are not implemented: \"{}\"", dotted(name));
-            return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
-        }
-    }
-    Ok(Name { schema: name.qualifier().map(str::to_owned), name: name.name().to_owned() })
-}
-
 impl<'a> Binder<'a> {
     /// For a statement whose parameters have these types, as far as its client says.
     pub fn new(environment: &'a Environment, params: Vec<Type>) -> Self {
@@ -176,6 +162,7 @@ impl<'a> Binder<'a> {
             record: RefCell::default(),
             security: privileges::Security::default(),
             is_stored: Cell::new(false),
+            reading: Cell::default(),
             has_gapfill: Cell::new(false),
             is_materialized_only: false,
             body: routines::Body::default(),

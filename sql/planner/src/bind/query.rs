@@ -54,6 +54,15 @@ impl Binder<'_> {
         parent: Option<&Scope<'_>>,
         named: &Rc<Vec<NamedQuery>>,
     ) -> Result<Query> {
+        self.or_as_release(|| self.query_clauses(query, parent, named))
+    }
+
+    fn query_clauses(
+        &self,
+        query: &ast::Query,
+        parent: Option<&Scope<'_>>,
+        named: &Rc<Vec<NamedQuery>>,
+    ) -> Result<Query> {
         let mut scope = Names { parent, named: named.clone(), ..Names::default() };
         let with = self.with(query.with.as_ref(), &mut scope)?;
         let order = &query.order_by;

@@ -109,7 +109,7 @@ impl Binder<'_> {
     /// Binds a select list, with `*` expanded.
     pub fn outputs(&self, projection: &[SelectItem], names: &Names<'_>) -> Result<(Vec<Expr>, Vec<Field>)> {
         let mut all: (Vec<Expr>, Vec<Field>) = Default::default();
-        for item in projection {
+        for item in self.legacy_outputs(projection).iter() {
             match item {
                 SelectItem::Expr { expr, .. } if let Some(columns) = self.expansion(expr, names)? => {
                     all.extend(columns)

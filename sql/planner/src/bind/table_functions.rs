@@ -66,6 +66,7 @@ impl Binder<'_> {
         let of_alias: Vec<_> = alias
             .iter()
             .flat_map(|alias| alias.columns.iter().cloned().zip(alias.types.iter().cloned()))
+            .filter(|_| !matches!(items, [(call, [])] if self.ignores_alias_types(call)))
             .collect();
         if !of_alias.is_empty() && (with_number || !matches!(items, [(_, [])])) {
             return Err(SqlError::new(

@@ -324,7 +324,9 @@ impl Binder<'_> {
     /// Does something with another text, whose names stand elsewhere.
     pub(in crate::bind) fn elsewhere<T>(&self, run: impl FnOnce() -> T) -> T {
         let (here, was_stored) = (self.record.take(), self.is_stored.replace(true));
+        let reading = self.reading.take();
         let result = run();
+        self.reading.set(reading);
         self.record.replace(here);
         self.is_stored.set(was_stored);
         result

@@ -1,0 +1,263 @@
+//! Binds what release 7e9e899 accepted, and what PostgreSQL's rules parse but cannot bind. The parser's `legacy/` handles the syntax.
+//!
+//! A statement or a stored definition is bound by PostgreSQL's rules first. If that fails, and it has a form that the release read
+//! differently, it is bound again with all such forms in their old meaning. If that fails too, the first error is reported.
+
+use super::{Binder, Scope};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use trandb_sql_expr::eval::{Context, eval};
+use trandb_sql_expr::functions::{CastKind, is_legacy_name};
+use trandb_sql_expr::plan::{Expr, Kind};
+use trandb_sql_types::error::{Result, state};
+use trandb_sql_types::parse::ast::{self, Call, Ident, SelectItem, TypeName};
+use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::Value;
+
+/// The rules by which the current text is being bound.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Reading {
+    /// Binding has not begun.
+    #[default]
+    None,
+    Postgres,
+    /// By PostgreSQL's rules, and the text has a form that the release read differently.
+    PostgresFirst,
+    Release,
+}
+
+/// Functions that took more kinds of arguments.
+const LENIENT_FUNCTIONS: &[&str] = &[
+    "array_append",
+    "array_position",
+    "array_prepend",
+    "array_remove",
+    "jsonb_extract_path_text",
+    "row",
+    "substr",
+    "substring",
+    "timestamp",
+    "timestamptz",
+];
+
+/// Whether an operator had the precedence of comparisons: pattern operators did, and so did `OPERATOR(pg_catalog.=)`.
+fn is_test(operator: &str) -> bool {
+    let matches_pattern = matches!(operator, "~" | "~*" | "!~" | "!~*" | "~~" | "~~*" | "!~~" | "!~~*");
+    matches_pattern || matches!(operator, "=" | "<>" | "<" | "<=" | ">" | ">=")
+}
+
+/// Whether an operator computes a value, and has the same precedence as these tests in PostgreSQL.
+fn is_computation(operator: &str) -> bool {
+    matches!(operator, "||" | "->" | "->>" | "#>" | "#>>" | "|" | "&" | "#" | "<<" | ">>")
+}
+
+/// Returns the last operand of a chain of operators.
+fn last_operand(expr: &ast::Expr) -> &ast::Expr {
+    match expr {
+        ast::Expr::Binary { right: last, .. } | ast::Expr::Prefix { operand: last, .. } => last_operand(last),
+        _ => expr,
+    }
+}
+
+fn replace_last_operand(expr: &mut ast::Expr, new: ast::Expr) {
+    match expr {
+        ast::Expr::Binary { right: last, .. } | ast::Expr::Prefix { operand: last, .. } => {
+            replace_last_operand(last, new)
+        }
+        _ => *expr = new,
+    }
+}
+
+impl Binder<'_> {
+    /// Binds a whole text, or a part of the one that is being bound.
+    pub(super) fn or_as_release<T>(&self, bind: impl Fn() -> Result<T>) -> Result<T> {
+        if self.reading.get() != Reading::None {
+            return bind();
+        }
+        let (params, named) = (self.params.borrow().clone(), self.named.borrow().clone());
+        self.reading.set(Reading::Postgres);
+        let mut result = bind();
+
+        let is_misfit = result.as_ref().is_err_and(|error| {
+            error.state() != state::INSUFFICIENT_PRIVILEGE
+                && matches!(error.state().get(..2), Some("22" | "42"))
+        });
+        if is_misfit && self.reading.get() == Reading::PostgresFirst {
+            self.params.replace(params);
+            self.named.replace(named);
+            self.reading.set(Reading::Release);
+            let second = bind();
+            // A missing privilege is a matter of the user, and not of the reading.
+            if !second.as_ref().is_err_and(|error| error.state() != state::INSUFFICIENT_PRIVILEGE) {
+                result = second;
+            }
+        }
+        self.reading.set(Reading::None);
+        result
+    }
+
+    /// Notes a form that the release read differently. Returns whether it has its old meaning now.
+    fn reads_as_release(&self) -> bool {
+        if self.reading.get() == Reading::Postgres {
+            self.reading.set(Reading::PostgresFirst);
+        }
+        self.reading.get() == Reading::Release
+    }
+
+    /// Binds an expression in its old meaning. Returns None where PostgreSQL's rules apply.
+    pub(super) fn legacy_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Option<Result<Expr>> {
+        Some(match expr {
+            ast::Expr::Call(call) => return self.legacy_call(call, scope),
+            ast::Expr::Binary { operator, left, right, schema: None, .. }
+                if is_computation(operator) && self.reads_as_release() =>
+            {
+                self.legacy_operators(left, (operator.as_str(), &**right), scope)
+            }
+            // The schema of a built-in type had no effect.
+            ast::Expr::Cast { operand, ty, is_postfix }
+                if ty.name.qualifier().is_some()
+                    && self.reads_as_release()
+                    && self.data_type(ty).is_err() =>
+            {
+                let ty = Box::new(TypeName { name: ty.name.last.clone().into(), ..(**ty).clone() });
+                self.expr(&ast::Expr::Cast { operand: operand.clone(), ty, is_postfix: *is_postfix }, scope)
+            }
+            ast::Expr::Default if self.reads_as_release() => {
+                self.expr(&ast::Expr::Column(Ident::quoted("default").into()), scope)
+            }
+            _ => return None,
+        })
+    }
+
+    fn legacy_call(&self, call: &Call, scope: &Scope<'_>) -> Option<Result<Expr>> {
+        let as_time = |value| self.coerce(value, Type::Time, Modifier::NONE, CastKind::Explicit);
+        Some(match call.name.name() {
+            "gcd" | "lcm" if call.is_plain() => self.widened_call(call, scope),
+            "current_time" if self.reads_as_release() => self.call(call, scope).and_then(as_time),
+            name if LENIENT_FUNCTIONS.contains(&name) && call.is_plain() && self.reads_as_release() => {
+                self.lenient_call(call, scope)
+            }
+            _ => return None,
+        })
+    }
+
+    /// `gcd` and `lcm` of integers returned `bigint`. They still do for constants whose result overflows `integer`.
+    fn widened_call(&self, call: &Call, scope: &Scope<'_>) -> Result<Expr> {
+        let bound =
+            self.call(call, scope).map_err(|error| error.at_offset(super::offset(call.name.span())))?;
+        let Kind::Call { function, args } = &bound.kind else { return Ok(bound) };
+        let is_constant =
+            || bound.is_immutable() && !bound.any(&mut |part| matches!(part.kind, Kind::Column { .. }));
+        let overflows = || {
+            let context =
+                Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment: self.environment };
+            !bound.needs_database()
+                && eval(&bound, &[], context)
+                    .is_err_and(|error| error.state() == state::NUMERIC_VALUE_OUT_OF_RANGE)
+        };
+        if bound.ty != Type::Int4 || !is_constant() || !overflows() {
+            return Ok(bound);
+        }
+        let args = args.iter().map(|arg| self.implicit(arg.clone(), Type::Int8)).collect::<Result<_>>()?;
+        self.call_bound(function.name, args)
+    }
+
+    fn lenient_call(&self, call: &Call, scope: &Scope<'_>) -> Result<Expr> {
+        let mut args = call.args.iter().map(|arg| self.expr(arg, scope)).collect::<Result<Vec<_>>>()?;
+        if let Ok(bound) = self.call_with(call, args.clone(), None, scope) {
+            return Ok(bound);
+        }
+        match (call.name.name(), args.len()) {
+            ("row", _) => Ok(Expr::new(Kind::Row(args), Type::Record)),
+            ("timestamp", 1) => {
+                self.coerce(args.remove(0), Type::Timestamp, Modifier::NONE, CastKind::Explicit)
+            }
+            ("timestamptz", 1) => {
+                self.coerce(args.remove(0), Type::Timestamptz, Modifier::NONE, CastKind::Explicit)
+            }
+            ("substr" | "substring", count) => {
+                args.extend((count == 1).then(|| Expr::value(Value::Int(1), Type::Int4)));
+                self.call_bound("substring", args)
+            }
+            (name, _) => {
+                let args = args.into_iter().map(|arg| self.label_as_text(arg)).collect::<Result<_>>()?;
+                self.call_bound(name, args)
+            }
+        }
+    }
+
+    /// Enums and `timestamptz` values were accepted beside arrays of text, and in JSON paths.
+    fn label_as_text(&self, value: Expr) -> Result<Expr> {
+        match value.ty {
+            Type::Enum(_) | Type::Timestamptz => {
+                self.coerce(value, Type::Text, Modifier::NONE, CastKind::Explicit)
+            }
+            _ => Ok(value),
+        }
+    }
+
+    /// Binds a chain of operators. After a test, they are part of its right operand: `a ~ b || c` was `a ~ (b || c)`.
+    fn legacy_operators<'e>(
+        &self,
+        mut first: &'e ast::Expr,
+        last: (&'e str, &'e ast::Expr),
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        let (mut steps, mut subject) = (vec![last], None);
+        while subject.is_none()
+            && let ast::Expr::Binary { operator, left, right, schema: None, .. } = first
+        {
+            if is_test(operator) {
+                (subject, first) = (Some((operator.as_str(), self.expr(left, scope)?)), &**right);
+            } else if is_computation(operator) {
+                steps.push((operator.as_str(), &**right));
+                first = left;
+            } else {
+                break;
+            }
+        }
+
+        let mut value = self.expr(first, scope)?;
+        for (operator, operand) in steps.into_iter().rev() {
+            let operand = self.expr(operand, scope)?;
+            let has_array = value.ty.element().or(operand.ty.element()) == Some(Type::Text);
+            value = if has_array {
+                self.binary(operator, self.label_as_text(value)?, self.label_as_text(operand)?)?
+            } else {
+                self.binary(operator, value, operand)?
+            };
+        }
+        match subject {
+            Some((operator, subject)) => self.binary(operator, subject, value),
+            None => Ok(value),
+        }
+    }
+
+    /// In `SELECT email 'Address'`, the string was an alias. PostgreSQL reads a constant of the type `email`.
+    pub(super) fn legacy_outputs<'s>(&self, items: &'s [SelectItem]) -> Cow<'s, [SelectItem]> {
+        let mut all = Cow::Borrowed(items);
+        for (at, item) in items.iter().enumerate() {
+            let SelectItem::Expr { expr, alias: None } = item else { continue };
+            let (column, alias) = match last_operand(expr) {
+                ast::Expr::TypedLiteral(literal)
+                    if literal.ty.modifiers.is_empty()
+                        && self.reads_as_release()
+                        && self.data_type(&literal.ty).is_err() =>
+                {
+                    (literal.ty.name.clone(), Some(Ident::quoted(&*literal.text)))
+                }
+                ast::Expr::Default if self.reads_as_release() => (Ident::quoted("default").into(), None),
+                _ => continue,
+            };
+            let mut expr = expr.clone();
+            replace_last_operand(&mut expr, ast::Expr::Column(column));
+            all.to_mut()[at] = SelectItem::Expr { expr, alias };
+        }
+        all
+    }
+
+    /// Whether the types in a function's alias, as in `unnest(a) u (x int)`, have no effect.
+    pub(super) fn ignores_alias_types(&self, call: &Call) -> bool {
+        is_legacy_name(call.name.name()) && self.reads_as_release()
+    }
+}
