@@ -81,9 +81,9 @@ use trandb_sql_ddl::Keyspaces;
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_exec::locks::Locks;
 use trandb_sql_exec::sequences::Given;
-use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::access::role_id;
 use trandb_sql_expr::functions::names::number_of;
+use trandb_sql_expr::functions::{Environment, cast};
 use trandb_sql_planner::bind::Field;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::Statement;
@@ -390,6 +390,10 @@ impl Session {
             if ty.is_object_number() && ty != Type::Oid {
                 let environment = self.environment(self.catalog(false).await?);
                 return number_of(text, ty, Some(&environment)).map(Value::Int);
+            }
+            if ty.element().is_some_and(Type::is_catalog_name) {
+                let environment = self.environment(self.catalog(false).await?);
+                return cast(Value::text(text), Type::Text, ty, Modifier::NONE, false, Some(&environment));
             }
             // `now` and `today` must not mean the time of an earlier transaction.
             if !ty.is_text() && text.contains(['w', 'W', 'y', 'Y']) {

@@ -25,6 +25,7 @@ SELECT lag(price, 1, 0) OVER w, ntile(2) OVER w, sum(id) OVER (ORDER BY id ROWS 
 MERGE INTO posts USING (SELECT 9 AS id) AS s ON posts.id = s.id WHEN NOT MATCHED THEN INSERT (id, at) VALUES (s.id, '2020-01-09');
 SELECT time '10:00' + '1 hour', (timestamp '2020-01-01', '2020-01-03') OVERLAPS (timestamp '2020-01-02', '2020-01-04'), +1.5, string_agg('a', ','::bytea);
 INSERT INTO posts (id, scores[1]) SELECT 10, 5 RETURNING scores;
+SELECT 23::oid = ANY ('{int,int8}'::regtype[]), '{posts}'::regclass[];
 -- The first use of a parameter decides its type, and later ones see that type.
 PREPARE scaled AS SELECT price * $1 FROM posts WHERE id < $1 ORDER BY id;
 EXECUTE scaled (1.4);
