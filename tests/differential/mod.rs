@@ -7,6 +7,7 @@
 //! | `DIFFERENTIAL_SEED` | the seed of the first round | 1 |
 //! | `DIFFERENTIAL_TRANSACTIONS` | how many to run of each workload | 200 or 60 |
 //! | `DIFFERENTIAL_NODES` | the size of the cluster; transactions go through all its nodes | 1 |
+//! | `DIFFERENTIAL_LITERALS` | how many literals of a statement become its only parameter in turn | 1 |
 //! | `DIFFERENTIAL_PLANT` | a fault to plant in debug nodes, which the test should find | |
 //! | `TRANDB_BIN_DIR` | a directory with another `trandb-node` | |
 //! | `POSTGRES_BIN_DIR` | the directory of `initdb` and `postgres` | Debian's |
@@ -16,9 +17,11 @@ mod documents;
 mod dumps;
 mod models;
 mod pair;
+mod parameters;
 pub(crate) mod reference;
 mod states;
 mod templates;
+mod wire;
 mod workload;
 
 use crate::harness::{Cluster, eventually};

@@ -3,6 +3,7 @@
 use crate::harness::eventually;
 use postgres::{Client, Config, NoTls};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -69,6 +70,11 @@ impl Postgres {
             .spawn()
             .expect("the server starts");
         Self { server, directory }
+    }
+
+    /// A connection on which nothing has been sent yet.
+    pub(crate) fn socket(&self) -> UnixStream {
+        UnixStream::connect(self.directory.path().join(".s.PGSQL.5432")).expect("PostgreSQL listens")
     }
 
     pub(crate) fn connect(&self, user: &str) -> Client {

@@ -8,7 +8,7 @@ mod functions;
 mod migrations;
 mod pushdown;
 mod recency;
-mod recorded_scripts;
+pub(crate) mod recorded_scripts;
 mod resource_limits;
 pub(crate) mod row_locks;
 mod schema_changes;

@@ -180,7 +180,7 @@ fn difference(client: &mut Client, (statement, expected): &Step) -> Option<Strin
 }
 
 /// Statements end with a semicolon at the end of a line, outside `$$`.
-fn statements(script: &str) -> Vec<String> {
+pub(crate) fn statements(script: &str) -> Vec<String> {
     let (mut all, mut statement) = (Vec::new(), String::new());
     for line in script.lines() {
         statement.extend([line, "\n"]);
