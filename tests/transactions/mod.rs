@@ -11,5 +11,6 @@ mod metrics;
 mod named;
 mod prompt;
 mod protocols;
+mod rechecks;
 mod snapshots;
 mod sql;

@@ -7,6 +7,7 @@
 //! | `encoding` | the stored encodings of keys and rows |
 //! | `store` | the arguments of key-value requests |
 //! | `catalog` | the definitions of objects |
+//! | `row_version` | the versions of rows |
 //! | `stored` | the stored rows of a table |
 //! | `index` | index kinds |
 //! | `columnar` | compressed batches of a hypertable |
@@ -24,6 +25,7 @@ pub mod deferred;
 pub mod encoding;
 pub mod index;
 pub mod privileges;
+pub mod row_version;
 pub mod statistics;
 pub mod store;
 pub mod stored;

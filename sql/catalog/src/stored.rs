@@ -5,6 +5,7 @@ use crate::encoding::{
     Cell, KeyBuilder, Locator, Part, decode_columns, decode_key, decode_row, each_key_column, encode_row,
     is_exact,
 };
+use crate::row_version::{RowVersion, VERSION_CELL, scan_column};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use trandb_sql_types::budget::spend;
@@ -24,12 +25,27 @@ pub struct StoredRow {
     pub values: Row,
     /// Columns that this node does not know.
     pub others: Vec<(u64, Bytes)>,
+    /// Only [`read_row`] sets it.
+    pub version: RowVersion,
 }
 
 impl StoredRow {
     #[inline]
     pub fn new(table: &Table, values: Row) -> Self {
-        Self { key: row_key(table, &values), values, others: Vec::new() }
+        Self::with_key(row_key(table, &values), values)
+    }
+
+    #[inline]
+    pub fn with_key(key: Bytes, values: Row) -> Self {
+        Self { key, values, others: Vec::new(), version: RowVersion::NONE }
+    }
+
+    /// Its stored value, with the version that it has.
+    ///
+    /// # Errors
+    /// As of [`row_value`].
+    pub fn value(&self, table: &Table) -> Result<Bytes> {
+        versioned_value(table, &self.values, &self.others, self.version)
     }
 }
 
@@ -70,12 +86,28 @@ pub fn is_alone(table: &Table, index: &Index, values: &[Value]) -> bool {
         && (index.options.nulls_not_distinct || !index.columns.iter().any(|part| is_null(part.column)))
 }
 
-/// The value that a row is stored as.
+/// The value that a row without a version is stored as.
 ///
 /// # Errors
 /// `0A000` for values that cannot be stored.
 #[inline]
 pub fn row_value(table: &Table, values: &[Value], others: &[(u64, Bytes)]) -> Result<Bytes> {
+    versioned_value(table, values, others, RowVersion::NONE)
+}
+
+/// The same with a version. It follows the columns, so that readers of these do not pass it.
+///
+/// # Errors
+/// As of [`row_value`].
+#[inline]
+pub fn versioned_value(
+    table: &Table,
+    values: &[Value],
+    others: &[(u64, Bytes)],
+    version: RowVersion,
+) -> Result<Bytes> {
+    let version = if version == RowVersion::NONE { Value::Null } else { version.into() };
+    let version = Cell { id: VERSION_CELL, ty: Type::Int8, value: &version, writes_null: false };
     let cell = |(column, value)| {
         let is_stored = |column: &&Column| !column.is_dropped && !table.is_in_key(column);
         Some(column).filter(is_stored).map(|column| Cell {
@@ -85,7 +117,7 @@ pub fn row_value(table: &Table, values: &[Value], others: &[(u64, Bytes)]) -> Re
             writes_null: column.missing.is_some(),
         })
     };
-    encode_row(table.columns.iter().zip(values).filter_map(cell), others)
+    encode_row(table.columns.iter().zip(values).filter_map(cell).chain([version]), others)
 }
 
 /// Reads some columns of a table's rows, and makes rows of these alone.
@@ -110,13 +142,13 @@ impl RowReader {
         let mut columns = Vec::new();
         let mut empty = Vec::with_capacity(places.len());
         for (to, place) in places.iter().enumerate() {
-            let column = &table.columns[*place];
+            let column = scan_column(table, *place);
             empty.push(match &column.missing {
                 Some(text) if !column.is_dropped => from_text(text, column.ty())?,
                 _ => Value::Null,
             });
             if !column.is_dropped && !table.is_in_key(column) {
-                let number = column.id as usize;
+                let number = if *place < table.columns.len() { column.id } else { VERSION_CELL } as usize;
                 columns.resize(columns.len().max(number + 1), None);
                 columns[number] = Some((to, column.ty()));
             }
@@ -155,7 +187,7 @@ impl RowReader {
     pub fn read(&self, key: Bytes, value: Bytes) -> Result<StoredRow> {
         let mut values = Row::new();
         self.read_into((&key, &value), &value, &mut values)?;
-        Ok(StoredRow { key, values, others: Vec::new() })
+        Ok(StoredRow::with_key(key, values))
     }
 
     /// The same into a row that was used before. `memory` contains the value.
@@ -222,8 +254,15 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
         _ => Ok(Value::Null),
     };
     spend(value.len())?;
-    let mut values = table.columns.iter().map(missing).collect::<Result<Row>>()?;
+    let mut values = Row::with_capacity(table.columns.len() + 1);
+    for column in &table.columns {
+        values.push(missing(column)?);
+    }
+    values.push(Value::Null);
     let place = |id: u32| {
+        if id == VERSION_CELL {
+            return Some((table.columns.len(), Type::Int8));
+        }
         table
             .columns
             .iter()
@@ -231,6 +270,7 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
             .map(|place| (place, table.columns[place].ty()))
     };
     let others = decode_row(value, &mut values, place)?;
+    let version = values.pop().as_ref().and_then(RowVersion::of).unwrap_or_default();
     for (column, value) in table.columns.iter().zip(&mut values) {
         if column.is_dropped {
             *value = Value::Null;
@@ -253,5 +293,5 @@ pub fn read_row(table: &Table, key: Bytes, value: Bytes) -> Result<StoredRow> {
         }
     }
     debug_assert!(table.columns.iter().all(|column| column.ty() != Type::Unknown));
-    Ok(StoredRow { key, values, others })
+    Ok(StoredRow { key, values, others, version })
 }

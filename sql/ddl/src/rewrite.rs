@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Object, ObjectId, Sequence, Table};
 use trandb_sql_catalog::store::{Amendment, Reading, Taken};
-use trandb_sql_catalog::stored::{row_key, row_value};
+use trandb_sql_catalog::stored::row_key;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::Expr;
 use trandb_sql_planner::bind::of_row;
@@ -70,7 +70,7 @@ impl Schema<'_> {
                     self.sequences.row_ids.assign(table, &mut row.values, self.environment);
                 }
                 refuse_null(table, &row.values)?;
-                let value = row_value(table, &row.values, &row.others)?;
+                let value = row.value(table)?;
                 let name = table.rows.name.clone();
                 let taken: Taken = Box::new(move || {
                     let message = format!("could not create unique index \"{name}\"");

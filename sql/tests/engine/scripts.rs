@@ -47,7 +47,7 @@ scripts! {
     composite_types cursors datetime_formats deferred definitions dependencies dml_clauses dml_partitions dml_views domains dumped
     enums evaluation expressions extremes functions generated_columns geometry_columns geometry_formats gin indexes ingest inheritance json
     json_documents lateral locking merge migrations modes network_and_bits numbers overloads partitions plpgsql procedures psql queries
-    query_aggregates query_frames query_from query_functions ranges refused rewrites routines savepoints schema sequences settings
+    query_aggregates query_frames query_from query_functions ranges refused rewrites routines row_versions savepoints schema sequences settings
     spatial_functions spatial_index statistics strictness syntax system_catalog temporary text_search times together tools
     transactions triggers types views with zones
     cached_plans evaluation_order parameters type_modifiers

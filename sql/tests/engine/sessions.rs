@@ -475,3 +475,48 @@ fn a_series_is_not_gathered_in_memory() {
     let error = run(&mut session, &format!("SELECT array_agg(n) {endless}")).expect_err("is too much");
     assert_eq!(error.state(), "53200");
 }
+
+#[test]
+fn xmin_detects_updates_of_rows_without_a_version() {
+    let memory = Memory::default();
+    let session = |memory: Memory| {
+        Session::new(Arc::new(Shared::new(Arc::new(memory), Arc::default(), 64 << 20)), "trandb", 1)
+    };
+    let update = |session: &mut Session, value: i32, seen: &str| {
+        shown(session, &format!("UPDATE t SET n = {value} WHERE xmin = '{}' RETURNING xmin", seen.trim()))
+    };
+
+    let mut old = session(memory.at_version_7());
+    run(&mut old, "CREATE TABLE t (id int PRIMARY KEY, n int)").expect("is created");
+    let first = shown(&mut old, "INSERT INTO t VALUES (1, 1) RETURNING xmin");
+    let second = update(&mut old, 2, &first);
+    assert_eq!(update(&mut old, 3, &first), "");
+    // Nodes of the previous release would keep a version or fail on it, so none is stored.
+    assert_eq!(update(&mut old, 2, &second), second);
+    run(&mut old, "UPDATE t SET id = 2").expect("moves the row");
+    let moved = shown(&mut old, "SELECT xmin FROM t");
+
+    let mut new = session(memory);
+    let third = update(&mut new, 2, &moved);
+    assert_eq!(shown(&mut new, "SELECT xmin FROM t"), third);
+    assert_ne!(third, moved);
+    // This node has not learned of the upgrade yet.
+    assert_eq!(shown(&mut old, "UPDATE t SET n = n RETURNING n"), "2\n");
+    assert_ne!(shown(&mut new, "SELECT xmin FROM t"), third);
+}
+
+#[test]
+fn a_variable_or_column_named_xmin_hides_the_system_column() {
+    let mut session = Session::new(Arc::new(shared(1 << 20)), "trandb", 1);
+    for text in [
+        "CREATE TABLE points AS SELECT x FROM generate_series(1, 5) x",
+        "CREATE TABLE boxes AS SELECT 7 AS xmin",
+        "CREATE FUNCTION right_of(xmin int) RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM points WHERE x > xmin'",
+        "CREATE FUNCTION left_of(xmin int) RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN count(*) FROM points WHERE x < xmin; END'",
+    ] {
+        run(&mut session, text).expect(text);
+    }
+    assert_eq!(shown(&mut session, "SELECT right_of(2), left_of(2)"), "3|1\n");
+    assert_eq!(shown(&mut session, "UPDATE boxes SET xmin = xmin + 1 RETURNING xmin"), "8\n");
+    assert_eq!(shown(&mut session, "SELECT xmin FROM boxes, points WHERE x = 1 FOR UPDATE"), "8\n");
+}

@@ -3,6 +3,7 @@
 use super::column;
 use super::stream::{corrupt, put_block, put_varint, take_block, take_varint};
 use crate::catalog::Table;
+use crate::row_version::scan_column;
 use bytes::Bytes;
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
@@ -57,7 +58,7 @@ impl<'a> Batch<'a> {
     /// The values of the column at this position in the table.
     pub fn column(&self, table: &Table, place: usize) -> Result<Vec<Value>> {
         spend(self.rows * size_of::<Value>())?;
-        let column = &table.columns[place];
+        let column = scan_column(table, place);
         let value = match (self.columns.iter().find(|(id, _)| *id == column.id), &column.missing) {
             _ if column.is_dropped => Value::Null,
             (Some((_, block)), _) => return column::decode(block, self.rows, column.ty()),

@@ -58,7 +58,9 @@ impl EntryReader {
 
         let mut included = Vec::new();
         for position in (0..ordinals.len()).filter(|position| !is_read[*position]) {
-            let column = Some(&table.columns[ordinals[position]])
+            let column = table
+                .columns
+                .get(ordinals[position])
                 .filter(|column| stored_columns(index).contains(&column.id))?;
             included.resize(included.len().max(column.id as usize + 1), None);
             included[column.id as usize] = Some((position, column.ty()));
@@ -79,7 +81,7 @@ impl EntryReader {
                 })?;
             }
         }
-        Ok(StoredRow { key, values, others: Vec::new() })
+        Ok(StoredRow::with_key(key, values))
     }
 }
 

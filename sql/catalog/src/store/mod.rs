@@ -221,6 +221,12 @@ pub enum Placement {
 /// The keyspace that holds the catalog: see [`crate::catalog`].
 pub const CATALOG: &str = "sql-catalog";
 
+/// The key prefix, in that keyspace, of the records that lead from a row's former key to its new one.
+pub const FORWARDING: &str = "moved/";
+
+/// How long such a record is kept. Only statements that began before it was written need it.
+pub const FORWARDING_LIFETIME: std::time::Duration = std::time::Duration::from_secs(7 * 24 * 3600);
+
 /// What the names of keyspaces begin with that only one session has, in its memory.
 const TEMPORARY: &str = "temporary-";
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::store::{Begin, Lock, LockMode, Put, Range, Reading};
-use trandb_sql_catalog::stored::{read_row, row_value};
+use trandb_sql_catalog::stored::read_row;
 use trandb_sql_exec::kv::{Database, KvTransaction};
 use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::Environment;
@@ -64,7 +64,7 @@ async fn entries_of(
             };
         }
         if row.values != before {
-            let value = Some(row_value(table, &row.values, &row.others)?);
+            let value = Some(row.value(table)?);
             puts.push(Put {
                 keyspace: table.rows.keyspace.clone(),
                 key: row.key.clone(),

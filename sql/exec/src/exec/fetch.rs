@@ -59,7 +59,10 @@ pub(super) async fn rows_of(
     let (table, index) = (&scan.table, access.index_of(&scan.table));
     let read = |key, value| match &scan.reader {
         Some(reader) => reader.read(key, value),
-        None => read_row(table, key, value),
+        None => read_row(table, key, value).map(|mut row| {
+            row.values.extend(scan.has_version.then(|| row.version.into()));
+            row
+        }),
     };
     if access.index.is_none() {
         return entries.into_iter().map(|(key, value)| read(key, value).map(Some)).collect();

@@ -118,7 +118,7 @@ impl Exec<'_> {
                 let row = &kept.rows[at];
                 let own = kept.keys.iter().map(|(key, _)| self.value(key, row, outer));
                 if equal(&own.collect::<Result<Vec<_>>>()?, &wanted) {
-                    found.push(StoredRow { key: Bytes::new(), values: row.clone(), others: Vec::new() });
+                    found.push(StoredRow::with_key(Bytes::new(), row.clone()));
                 }
             }
             Ok(Some(found))

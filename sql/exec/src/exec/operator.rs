@@ -115,11 +115,10 @@ impl<'p> Operator<'p> {
                 input.compute_no_more_than_asked();
                 State::Limit { input, plan: (count, skip), left: None }
             }
-            Plan::Lock { input, tables, condition, wait } => State::Lock(Box::new(Locking {
+            Plan::Lock { input, tables, recheck, .. } => State::Lock(Box::new(Locking {
                 input: Self::new(input, outer.clone()),
                 tables,
-                condition: condition.as_ref(),
-                wait: *wait,
+                recheck,
                 found: Vec::new().into_iter(),
             })),
             other => State::Waiting(other),

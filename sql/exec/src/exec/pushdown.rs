@@ -186,7 +186,7 @@ fn reader_of(scan: &Scan) -> Result<RowReader> {
     match &scan.reader {
         _ if let Some(reader) = scan.access.index.and_then(|_| index_reader(scan)) => Ok(reader),
         Some(reader) => Ok((**reader).clone()),
-        None => RowReader::new(&scan.table, &(0..scan.table.columns.len()).collect::<Vec<_>>()),
+        None => RowReader::new(&scan.table, &(0..scan.width()).collect::<Vec<_>>()),
     }
 }
 

@@ -82,7 +82,7 @@ impl Names<'_> {
 
 /// The name of a table's column, or the expression of a hidden one.
 pub(super) fn column_name(table: &Table, ordinal: usize) -> String {
-    let column = &table.columns[ordinal];
+    let column = trandb_sql_catalog::row_version::scan_column(table, ordinal);
     column
         .generated
         .as_deref()

@@ -1,9 +1,10 @@
 //! Internal functions that the binder adds to the relations in `FROM`.
 
-use super::{ANY, Environment, Function, f, text_at, variadic, volatile};
+use super::{ANY, Environment, Function, f, local, text_at, variadic, volatile};
 use md5::{Digest, Md5};
+use trandb_sql_catalog::row_version::{RowVersion, checksum};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::types::Type::{Bool, Float8, Int8, Text};
+use trandb_sql_types::types::Type::{Bool, Float8, Int8, Text, Xid};
 use trandb_sql_types::value::{Value, pack};
 
 /// Whether a row is in a `TABLESAMPLE`. The arguments are the percentage and, for `REPEATABLE`, the seed and the row's key.
@@ -31,7 +32,20 @@ fn unpopulated(args: &[Value], _: &Environment) -> Result<Value> {
         .hint("Use the REFRESH MATERIALIZED VIEW command."))
 }
 
+/// The system column `xmin`, from a row's version and its columns. A row without a version gets a checksum of these, so that an
+/// update is noticed there too.
+fn xmin(args: &[Value], _: &Environment) -> Result<Value> {
+    let Some(mut version) = RowVersion::of(&args[0]) else { return Ok(Value::Null) };
+    if version.xmin() == 0 {
+        let mut bytes = Vec::new();
+        pack(&args[1..], &mut bytes);
+        version = RowVersion::inserted_by(checksum(&[&bytes]).into());
+    }
+    Ok(Value::Int(version.xmin().into()))
+}
+
 pub(super) const FUNCTIONS: &[Function] = &[
+    local(variadic("::xmin", &[Int8, ANY], Xid, xmin)),
     volatile(variadic("::tablesample", &[Float8, ANY], Bool, is_sampled)),
     volatile(f("::unpopulated", &[Text], Int8, unpopulated)),
 ];

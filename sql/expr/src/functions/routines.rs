@@ -203,8 +203,14 @@ fn is_visible(args: &[Value], environment: &Environment) -> Result<Value> {
 }
 
 /// A number for the transaction: its start time in microseconds, and ten bits of its session's process ID.
-fn transaction_id(_: &[Value], environment: &Environment) -> Result<Value> {
-    Ok(Value::Int(environment.now << 10 | i64::from(environment.connection).rem_euclid(1021)))
+fn current_transaction(_: &[Value], environment: &Environment) -> Result<Value> {
+    Ok(Value::Int(transaction_id(environment)))
+}
+
+/// The transaction's start time, then ten bits that tell concurrent sessions apart. These also depend on the high bits of the time,
+/// so that the low 32 bits, which rows store as `xmin`, repeat no more often than random ones.
+pub fn transaction_id(environment: &Environment) -> i64 {
+    environment.now << 10 | (i64::from(environment.connection) + (environment.now >> 22)).rem_euclid(1021)
 }
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -225,8 +231,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
             default_of(routine.declared.get(usize::try_from(int_at(args, 1) - 1).ok()?)?, environment)
         })
     }),
-    local(stable(f("txid_current", &[], Type::Int8, transaction_id))),
-    local(stable(f("pg_current_xact_id", &[], Type::Xid8, transaction_id))),
+    local(stable(f("txid_current", &[], Type::Int8, current_transaction))),
+    local(stable(f("pg_current_xact_id", &[], Type::Xid8, current_transaction))),
     stable(f("pg_trigger_depth", &[], Int4, |_, environment| {
         Ok(Value::Int(environment.frame.trigger_depth))
     })),

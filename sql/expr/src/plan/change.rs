@@ -1,6 +1,6 @@
 //! Plans of `INSERT`, `UPDATE`, `DELETE` and `MERGE`.
 
-use super::{Expr, Plan};
+use super::{Expr, LockWait, Plan};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table, TriggerEvent};
 use trandb_sql_catalog::store::LockMode;
@@ -28,16 +28,21 @@ pub struct Change {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TargetKind {
     Table,
-    /// A table with its descendants. Each row ends with the OID of its own table, and a record of its key there.
+    /// A table with its descendants. Its columns are followed by the OID of the row's own table, and a record of its key there.
     Tree,
     /// A view with an `INSTEAD OF` trigger.
     View,
 }
 
 impl TargetKind {
-    /// The number of columns in the target's rows.
+    /// The number of columns in the target's rows. Except in a view, the last one is the row's version.
     pub fn width(self, table: &Table) -> usize {
-        table.columns.len() + if self == Self::Tree { 2 } else { 0 }
+        let system_columns = match self {
+            Self::Table => 1,
+            Self::Tree => 3,
+            Self::View => 0,
+        };
+        table.columns.len() + system_columns
     }
 }
 
@@ -49,6 +54,9 @@ pub struct LockedTable {
     /// The position of its first column.
     pub place: usize,
     pub mode: LockMode,
+    pub wait: LockWait,
+    /// It is on the nullable side of an outer join, whose row outlasts its own.
+    pub is_nullable: bool,
 }
 
 /// A condition that must be true of a row of the target.

@@ -10,6 +10,7 @@ mod expr;
 mod expr_walk;
 mod join;
 mod nested;
+mod recheck;
 mod rows;
 mod scan;
 mod spatial;
@@ -23,6 +24,7 @@ pub use change::*;
 pub use expr::{Expr, Kind, SortKey, Subplan, SubplanKind, Test};
 pub use join::{Join, JoinKind, Lookup};
 pub use nested::RoutineCall;
+pub use recheck::Recheck;
 pub use rows::{RowsCall, RowsSource};
 
 pub use scan::{Access, Bound, Direction, KeyValues, Scan, Search};
@@ -173,10 +175,10 @@ pub enum Plan {
         input: Box<Plan>,
         /// The tables, each with the place of its first column and the mode of its locks.
         tables: Vec<LockedTable>,
-        /// What must hold of a row that has changed meanwhile.
-        condition: Option<Expr>,
-        /// What to do where somebody else has the lock.
-        wait: LockWait,
+        /// The steps for a row that has changed since the snapshot.
+        recheck: Vec<Recheck>,
+        /// It stands for the locking clause of an enclosing query, which may take the locks itself, after its own joins and filters.
+        is_inherited: bool,
     },
 }
 

@@ -1,6 +1,6 @@
 //! Table scans and their access paths.
 
-use super::{Estimate, Expr, Nearest, SpatialAccess};
+use super::{Estimate, Expr, Kind, Nearest, SpatialAccess};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::index::{SearchColumn, SearchOperator};
@@ -10,6 +10,8 @@ use trandb_sql_catalog::stored::RowReader;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Scan {
     pub table: Arc<Table>,
+    /// The row's version follows the columns of the table.
+    pub has_version: bool,
     /// The keys to read. They may include rows that `filter` then removes.
     pub access: Access,
     pub filter: Option<Expr>,
@@ -187,6 +189,7 @@ impl Scan {
     pub fn new(table: Arc<Table>, computed: Arc<[(usize, Expr)]>) -> Self {
         Self {
             table,
+            has_version: false,
             access: Access::default(),
             filter: None,
             computed,
@@ -204,12 +207,25 @@ impl Scan {
             && self.table.compression().is_none()
     }
 
+    /// Whether it reads one row by its primary key, and its filter tests nothing else.
+    pub fn tests_only_key(&self) -> bool {
+        let conjuncts = Expr::conjuncts_of(self.filter.as_ref());
+        let is_equality = |conjunct: &&Expr| {
+            matches!(&conjunct.kind, Kind::Compare { left, .. } if !left.ty.is_record())
+                && conjunct.is_movable()
+        };
+        self.reads_one_key()
+            && conjuncts.len() == self.access.prefix.len()
+            && conjuncts.iter().all(is_equality)
+    }
+
     /// The ordinal in the table of one of its output columns.
     pub fn ordinal(&self, column: usize) -> usize {
         self.reader.as_ref().map_or(column, |reader| reader.places[column])
     }
 
     pub fn width(&self) -> usize {
-        self.reader.as_ref().map_or(self.table.columns.len(), |reader| reader.places.len())
+        let all = self.table.columns.len() + usize::from(self.has_version);
+        self.reader.as_ref().map_or(all, |reader| reader.places.len())
     }
 }

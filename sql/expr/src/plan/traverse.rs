@@ -3,6 +3,7 @@
 use super::{Aggregate, Estimate, Expr, Plan, Scan};
 use std::ops::Range;
 use trandb_sql_catalog::catalog::Index;
+use trandb_sql_catalog::row_version::scan_column;
 
 /// The assumed number of walks from one vertex.
 const WALKS: f64 = 100.0;
@@ -118,7 +119,7 @@ impl<'p> Branch<'p> {
 
     /// Prefers the index that lacks the fewest of the scan's columns.
     fn of_scan(scan: &'p Scan, key: &[usize]) -> Option<Self> {
-        let (table, id) = (&scan.table, |column: usize| scan.table.columns[scan.ordinal(column)].id);
+        let (table, id) = (&scan.table, |column: usize| scan_column(&scan.table, scan.ordinal(column)).id);
         let key: Vec<u32> = key.iter().copied().map(id).collect();
         let lacks = |index: &Index| {
             (0..scan.width()).filter(|column| index.needs().all(|own| own != id(*column))).count()

@@ -1,6 +1,6 @@
 //! Looking at plans, and changing them, with all expressions in them.
 
-use super::{Change, Expr, Plan, SortKey, WindowCall};
+use super::{Change, Expr, Plan, Recheck, SortKey, WindowCall};
 use trandb_sql_catalog::catalog::ObjectId;
 
 use trandb_sql_catalog::store::Once;
@@ -64,7 +64,9 @@ impl Plan {
                 [&traversal.input].into_iter().chain(&traversal.tables).map(|plan| (plan, 0)).collect(),
             ),
             Self::Recursive { start, step, .. } => (Vec::new(), vec![(start, 0), (step, 0)]),
-            Self::Lock { input, condition, .. } => (condition.iter().collect(), vec![(input, 0)]),
+            Self::Lock { input, recheck, .. } => {
+                (recheck.iter().flat_map(Recheck::exprs).collect(), vec![(input, 0)])
+            }
         }
     }
 
@@ -226,7 +228,7 @@ impl Plan {
             }
             Self::Sort { keys, .. } => of_keys(keys).collect(),
             Self::Limit { count, skip, .. } => count.iter_mut().chain(skip).collect(),
-            Self::Lock { condition, .. } => condition.iter_mut().collect(),
+            Self::Lock { recheck, .. } => recheck.iter_mut().flat_map(Recheck::exprs_mut).collect(),
         }
     }
 

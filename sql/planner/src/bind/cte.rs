@@ -19,11 +19,14 @@ pub(super) struct Cte {
 }
 
 /// Runs the queries of a `WITH` clause before a plan. A volatile `SELECT` is left out if neither the plan nor `outside` reads it.
-pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan, outside: &[&Expr]) -> Plan {
+pub(super) fn with_ctes(ctes: Vec<Cte>, plan: Plan, outside: &mut [&mut Expr]) -> Plan {
     ctes.into_iter().rfold(plan, |mut input, Cte { id, mut rows, is_materialized }| {
         let is_read =
             || input.cte_references(id) > 0 || outside.iter().any(|expr| expr.cte_references(id) > 0);
         if rows.is_volatile() && rows.changes().is_empty() && !is_read() {
+            return input;
+        }
+        if super::locking_cte::stream(id, &rows, &mut input, outside) {
             return input;
         }
         // A recursive query may end only through its reader's `LIMIT`, so this cannot be left to the optimizer.
@@ -136,7 +139,7 @@ impl Binder<'_> {
             let mut scope = scope.clone();
             let inner = self.with(query.with.as_ref(), &mut scope)?;
             let Query { plan, fields } = self.recursive_union(cte, (left, right), all, scope)?;
-            Ok(Some(Query { plan: with_ctes(inner, plan, &[]), fields }))
+            Ok(Some(Query { plan: with_ctes(inner, plan, &mut []), fields }))
         })
     }
 

@@ -1,12 +1,15 @@
 //! What stands in `FROM`: tables, views, subqueries, functions, and how they are joined.
 
+use super::lock::{clause_for, inheriting, mark_inherited, not_lockable, refuse_named};
 use super::scope::Origin;
 use super::select::refuse_aggregates;
 use super::{Binder, Field, Query, Scope, settle};
 use trandb_sql_catalog::catalog::Table;
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{self, Alias, Ident, JoinCondition, JoinTree, QueryBody, TableRef};
+use trandb_sql_types::parse::ast::{
+    self, Alias, Ident, JoinCondition, JoinTree, LockingClause, QueryBody, TableRef,
+};
 use trandb_sql_types::value::Comparison;
 
 /// The columns of a table, as a scan answers them.
@@ -28,6 +31,8 @@ struct Place<'a> {
     scope: &'a Scope<'a>,
     /// Replaces the scope's parent for a `LATERAL` item. It has the same levels, but shows the items to the left.
     lateral: Option<&'a Scope<'a>>,
+    /// The locking clauses of its query.
+    locks: &'a [LockingClause],
 }
 
 impl Place<'_> {
@@ -45,7 +50,7 @@ impl Place<'_> {
         let shown = Scope { fields: left.fields.clone(), ..Scope::below(self.lateral) };
         let hidden = Scope::below(self.scope.parent);
         let scope = Scope { parent: Some(&hidden), ..self.scope.clone() };
-        let mut right = bind(Place { scope: &scope, lateral: Some(&shown) })?;
+        let mut right = bind(Place { scope: &scope, lateral: Some(&shown), locks: self.locks })?;
         if right.plan.has_aggregate(1) {
             let message = "aggregate functions are not allowed in FROM clause of their own query level";
             return Err(SqlError::new(state::GROUPING_ERROR, message));
@@ -74,12 +79,17 @@ fn has_lateral(tree: &JoinTree) -> bool {
 }
 
 impl Binder<'_> {
-    /// Binds a `FROM` clause.
-    pub(super) fn from(&self, from: &[JoinTree], scope: &Scope<'_>) -> Result<Query> {
+    /// Binds a `FROM` clause. Each table that `locks` apply to gets an inherited [`Plan::Lock`].
+    pub(super) fn from(
+        &self,
+        from: &[JoinTree],
+        locks: &[LockingClause],
+        scope: &Scope<'_>,
+    ) -> Result<Query> {
         let Some((first, others)) = from.split_first() else {
             return Ok(Query { plan: Plan::Nothing, fields: Vec::new() });
         };
-        let place = Place { scope, lateral: scope.parent };
+        let place = Place { scope, lateral: scope.parent, locks };
         others.iter().try_fold(self.joined(first, place)?, |left, item| {
             let right = place.right_of(&left, has_lateral(item), |place| self.joined(item, place))?;
             self.join(left, right, JoinKind::Inner, (&JoinCondition::None, None), scope)
@@ -108,12 +118,13 @@ impl Binder<'_> {
 
     fn factor(&self, factor: &TableRef, place: Place<'_>) -> Result<Query> {
         self.count_table()?;
-        let Place { scope, lateral } = place;
+        let Place { scope, lateral, locks } = place;
+        let lock = clause_for(factor, locks);
         let arguments = || Scope { parent: lateral, named: scope.named.clone(), ..Scope::default() };
         match factor {
             TableRef::Table { name, alias, only, sample } => {
                 let query = self
-                    .table(name, alias.as_ref(), *only, scope)
+                    .table(name, alias.as_ref(), *only, lock.as_ref(), scope)
                     .map_err(|error| error.at_offset(super::offset(name.span())))?;
                 match sample {
                     Some(sample) => self.sample(query, sample, scope),
@@ -121,28 +132,38 @@ impl Binder<'_> {
                 }
             }
             TableRef::Function { call, with_ordinality, alias } => {
+                refuse_named(lock.as_ref())?;
                 self.table_functions(&[(call, &[])], *with_ordinality, alias.as_ref(), &arguments())
             }
             TableRef::RowsFrom { calls, with_ordinality, alias } => {
+                refuse_named(lock.as_ref())?;
                 let calls: Vec<_> = calls.iter().map(|(call, columns)| (call, &columns[..])).collect();
                 self.table_functions(&calls, *with_ordinality, alias.as_ref(), &arguments())
             }
             TableRef::Subquery { query: subquery, is_lateral, alias } => {
                 let parent = if *is_lateral { lateral } else { scope.parent };
-                let mut query = settle(self.nested(|| self.query_in(subquery, parent, &scope.named))?);
+                let locking = inheriting(subquery, lock.as_ref());
+                let bind = || self.query_in(locking.as_ref().unwrap_or(subquery), parent, &scope.named);
+                let mut query = settle(self.nested(bind)?);
+                if lock.is_some() && subquery.locks.is_empty() {
+                    mark_inherited(&mut query.plan);
+                }
                 rename(&mut query.fields, alias.as_ref(), None)?;
                 if !matches!(subquery.body, QueryBody::Values(_)) {
                     query.fields.iter_mut().for_each(|field| field.origin = Origin::Derived);
                 }
                 Ok(query)
             }
+            TableRef::Graph { .. } if lock.is_some() => Err(not_lockable()),
             TableRef::Graph { table, alias } => {
                 let mut query = self.nested(|| self.graph_table(table, &arguments()))?;
                 rename(&mut query.fields, alias.as_ref(), None)?;
                 Ok(query)
             }
             TableRef::Nested { tree, alias } => {
-                let mut query = self.joined(tree, place)?;
+                let aliased = lock.map(|lock| LockingClause { of: Vec::new(), ..lock });
+                let locks = if alias.is_some() { aliased.as_slice() } else { locks };
+                let mut query = self.joined(tree, Place { locks, ..place })?;
                 if alias.is_some() {
                     // The alias hides the tables, and with them their own columns of a `USING`.
                     for field in &mut query.fields {

@@ -1,123 +1,124 @@
 //! `FOR UPDATE` and `FOR SHARE`.
+//!
+//! Each locked table in `FROM` first gets a [`Plan::Lock`] of its own, and views and subqueries inherit the clause. `recheck.rs` then
+//! merges these nodes into one above the query's joins, filters and sort.
 
+use super::recheck::hoist_locks;
 use super::scope::Origin;
-use super::{Binder, Field};
-use trandb_sql_catalog::catalog::{Object, PolicyCommand, Relation};
+use super::{Binder, Field, Query};
+use trandb_sql_catalog::catalog::{PolicyCommand, Relation};
 use trandb_sql_catalog::privileges::Privileges;
 use trandb_sql_catalog::store::LockMode;
-use trandb_sql_expr::plan::{
-    Change, ChangeKind, Expr, JoinKind, Kind, LockWait, LockedTable, Plan, SortKey, TargetKind,
-};
+use trandb_sql_expr::plan::{Expr, Kind, LockWait, LockedTable, Plan, Recheck, SortKey, pass_through};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{self, LockStrength, LockingClause};
+use trandb_sql_types::parse::ast::{self, LockStrength, LockingClause, QueryBody, TableRef};
 
 impl Binder<'_> {
-    /// Sorts rows and then locks them. In this order a `LIMIT` locks only the rows that it answers.
-    pub(super) fn lock(
+    /// [`Self::secured`] for a relation that a locking clause applies to. It also needs the privilege and the policies of `UPDATE`.
+    pub(super) fn locked_relation(
         &self,
-        input: Plan,
-        keys: Vec<SortKey>,
-        condition: Option<Expr>,
-        locks: &[LockingClause],
-        fields: &[Field],
-    ) -> Result<Plan> {
-        let wait = match locks.iter().map(|lock| lock.wait).max() {
-            Some(ast::LockWait::NoWait) => LockWait::Fail,
-            Some(ast::LockWait::SkipLocked) => LockWait::Skip,
-            _ => LockWait::Wait,
-        };
-        check_names(locks, fields)?;
-        if let Some((view, mode)) = self.only_view(&input, fields).zip(locks.iter().map(mode_of).max()) {
-            return self.lock_view(view, fields, (keys, condition), (mode, wait));
-        }
-        let tables = self.locked_tables(locks, fields)?;
-        let updatable = self.locked_policies(&tables, PolicyCommand::Update, fields)?;
-        let visible = self.locked_policies(&tables, PolicyCommand::Select, fields)?;
-        let condition = Expr::all(visible.into_iter().chain(updatable.clone()).chain(condition).collect());
-        Ok(Plan::Lock { input: Box::new(input.filter(updatable).sort(keys)), tables, condition, wait })
-    }
-
-    /// Returns the view that is the only item of `FROM`.
-    fn only_view(&self, input: &Plan, fields: &[Field]) -> Option<Relation> {
-        match (input, self.environment.catalog.object(fields.first()?.row_type?)?) {
-            (Plan::Filter { input, .. }, _) => self.only_view(input, fields),
-            (Plan::Join(_), _) => None,
-            (_, Object::View(view)) if view.columns.len() == fields.len() => {
-                Some(Relation::View(view.clone()))
-            }
-            _ => None,
-        }
-    }
-
-    /// Sorts and locks the rows of the table under a view, and computes the view's columns from them afterwards.
-    fn lock_view(
-        &self,
-        view: Relation,
-        fields: &[Field],
-        (mut keys, condition): (Vec<SortKey>, Option<Expr>),
-        (mode, wait): (LockMode, LockWait),
-    ) -> Result<Plan> {
-        let exprs = super::scope::columns(fields)
-            .into_iter()
-            .chain(keys.iter().map(|key| key.expr.clone()))
-            .collect();
-        let change = self.empty_update(view, condition, exprs).map_err(|error| {
-            if error.state() == state::OBJECT_NOT_IN_PREREQUISITE_STATE { not_lockable() } else { error }
-        })?;
-        let Change { table, target, kind, returning, .. } = change;
-        let (ChangeKind::Update { found, condition, .. }, Some(mut outputs), false) =
-            (kind, returning, target == TargetKind::View)
-        else {
-            return Err(not_lockable());
-        };
-        keys.iter_mut().zip(outputs.split_off(fields.len())).for_each(|(key, expr)| key.expr = expr);
-        let tables = vec![LockedTable { table, target, place: 0, mode }];
-        Ok(Plan::Lock { input: Box::new(found.sort(keys)), tables, condition, wait }.project(outputs))
-    }
-
-    /// The conditions of the locked tables' policies for a command.
-    fn locked_policies(
-        &self,
-        tables: &[LockedTable],
-        command: PolicyCommand,
-        fields: &[Field],
-    ) -> Result<Vec<Expr>> {
-        let mut conditions = Vec::new();
-        for LockedTable { table, place, .. } in tables {
-            for (_, condition) in self.policies(table, command, false)? {
-                if fields[*place].is_null_extended {
-                    let message = "FOR UPDATE cannot be applied to the nullable side of an outer join";
-                    return Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message));
-                }
-                conditions.push(condition.moved(&|column| place + column));
-            }
-        }
-        Ok(conditions)
-    }
-
-    /// The tables that the clauses name, each with its strongest mode.
-    fn locked_tables(&self, locks: &[LockingClause], fields: &[Field]) -> Result<Vec<LockedTable>> {
-        let mut tables = Vec::new();
-        for (place, field) in fields.iter().enumerate() {
-            let names_it =
-                |lock: &LockingClause| lock.of.iter().any(|table| Some(&table.name) == field.table.as_ref());
-            let is_named = locks.iter().any(names_it);
-            let Some(mode) =
-                locks.iter().filter(|lock| lock.of.is_empty() || names_it(lock)).map(mode_of).max()
-            else {
-                continue;
-            };
-            match field.origin {
-                Origin::Table => {
-                    let Some((table, target)) = self.table_at(fields, place) else { continue };
-                    self.require_columns(table.id, Privileges::UPDATE, &[])?;
-                    tables.push(LockedTable { table: table.clone(), target, place, mode });
-                }
-                Origin::Other if !is_named => {}
+        relation: &Relation,
+        rows: Query,
+        lock: &LockingClause,
+    ) -> Result<Query> {
+        let first = rows.fields.first().map(|field| field.origin);
+        let table = first.and_then(|_| self.table_at(&rows.fields, 0));
+        let Some((table, target)) = table else {
+            match relation {
+                Relation::View(view) => self.require_columns(view.id, Privileges::UPDATE, &[])?,
+                _ if first == Some(Origin::Other) => refuse_named(Some(lock))?,
                 _ => return Err(not_lockable()),
             }
+            return self.secured(relation, rows);
+        };
+
+        let wait = match lock.wait {
+            ast::LockWait::NoWait => LockWait::Fail,
+            ast::LockWait::SkipLocked => LockWait::Skip,
+            ast::LockWait::Wait => LockWait::Wait,
+        };
+        let locked = LockedTable {
+            table: table.clone(),
+            target,
+            place: 0,
+            mode: mode_of(lock),
+            wait,
+            is_nullable: false,
+        };
+        let recheck = vec![Recheck::Exists(0..rows.fields.len())];
+        let plan =
+            Plan::Lock { input: Box::new(rows.plan), tables: vec![locked], recheck, is_inherited: true };
+        let mut query = self.secured(relation, Query { plan, fields: rows.fields })?;
+
+        self.require_columns(table.id, Privileges::UPDATE, &[])?;
+        let policies = self.policies(table, PolicyCommand::Update, false)?;
+        if !policies.is_empty() {
+            query.plan =
+                self.barrier(query.plan, policies.into_iter().map(|(_, condition)| condition).collect());
         }
-        Ok(tables)
+        Ok(query)
+    }
+}
+
+/// Sorts rows and then locks them. In this order a `LIMIT` locks only the rows that it returns.
+pub(super) fn lock(
+    mut input: Plan,
+    mut keys: Vec<SortKey>,
+    locks: &[LockingClause],
+    fields: &[Field],
+) -> Result<Plan> {
+    check_names(locks, fields)?;
+    let Some(hoisted) = hoist_locks(&mut input) else { return Ok(input.sort(keys)) };
+    keys.iter_mut().for_each(|key| key.expr = key.expr.moved(&|column| hoisted.places[column]));
+
+    let mut plan = input.sort(keys);
+    if !hoisted.tables.is_empty() {
+        let (tables, recheck) = (hoisted.tables, hoisted.steps);
+        plan = Plan::Lock { input: Box::new(plan), tables, recheck, is_inherited: false };
+    }
+    Ok(plan.project(pass_through(hoisted.places)))
+}
+
+/// Combines the clauses that apply to an item of `FROM`. The result has names if one of them names the item.
+pub(super) fn clause_for(item: &TableRef, locks: &[LockingClause]) -> Option<LockingClause> {
+    let name = match item {
+        TableRef::Table { name, alias: None, .. } => Some(name.name()),
+        TableRef::Function { call, alias: None, .. } => Some(call.name.name()),
+        TableRef::Table { alias, .. }
+        | TableRef::Function { alias, .. }
+        | TableRef::RowsFrom { alias, .. }
+        | TableRef::Subquery { alias, .. }
+        | TableRef::Graph { alias, .. }
+        | TableRef::Nested { alias, .. } => alias.as_ref().map(|alias| alias.name.name.as_str()),
+    };
+    let applies =
+        |lock: &&LockingClause| lock.of.is_empty() || lock.of.iter().any(|of| Some(of.name.as_str()) == name);
+    let clauses = || locks.iter().filter(applies);
+    Some(LockingClause {
+        strength: clauses().max_by_key(|lock| mode_of(lock))?.strength,
+        wait: clauses().map(|lock| lock.wait).max()?,
+        of: clauses().flat_map(|lock| lock.of.clone()).collect(),
+    })
+}
+
+/// A view or subquery with the clause of its enclosing query added, for all its tables. None if that changes nothing.
+pub(super) fn inheriting(query: &ast::Query, lock: Option<&LockingClause>) -> Option<ast::Query> {
+    let lock = LockingClause { of: Vec::new(), ..lock?.clone() };
+    let mut locking = query.clone();
+    match &query.body {
+        QueryBody::Values(_) => return None,
+        QueryBody::Paren(inner) => locking.body = QueryBody::Paren(Box::new(inheriting(inner, Some(&lock))?)),
+        _ => locking.locks.push(lock),
+    }
+    Some(locking)
+}
+
+/// Leaves the locks of a query that has only inherited its clause to the enclosing query, unless it has a `LIMIT`.
+pub(super) fn mark_inherited(plan: &mut Plan) {
+    match plan {
+        Plan::Project { input, .. } => mark_inherited(input),
+        Plan::Lock { is_inherited, .. } => *is_inherited = true,
+        _ => {}
     }
 }
 
@@ -142,33 +143,9 @@ pub(super) fn refuse_combined_rows(is_grouped: bool, exprs: &[&mut Expr]) -> Res
     Ok(())
 }
 
-/// The conditions of the inner joins in `FROM`. A row that has changed while its lock was awaited must still meet them.
-pub(super) fn join_conditions(plan: &Plan) -> Vec<Expr> {
-    match plan {
-        Plan::Join(join) => {
-            let mut all = Vec::new();
-            if matches!(join.kind, JoinKind::Inner | JoinKind::Left) {
-                all.extend(join_conditions(&join.left));
-            }
-            if matches!(join.kind, JoinKind::Inner | JoinKind::Right) && !join.is_lateral {
-                let right = join_conditions(&join.right);
-                all.extend(right.iter().map(|on| on.moved(&|column| join.left_width + column)));
-            }
-            all.extend(join.on.clone().filter(|_| join.kind == JoinKind::Inner));
-            all
-        }
-        // `USING` puts copies of its columns in front of the others.
-        Plan::Project { input, exprs } => {
-            let place = |index| exprs.iter().rposition(|expr| expr.kind == Kind::Column { level: 0, index });
-            let above = |on: Expr| {
-                let mut is_visible = true;
-                on.columns(0, &mut |column| is_visible &= place(column).is_some());
-                is_visible.then(|| on.moved(&|column| place(column).unwrap_or(column)))
-            };
-            join_conditions(input).into_iter().filter_map(above).collect()
-        }
-        _ => Vec::new(),
-    }
+/// A clause without `OF` passes over functions and CTEs. One that names them is refused.
+pub(super) fn refuse_named(lock: Option<&LockingClause>) -> Result<()> {
+    if lock.is_some_and(|lock| !lock.of.is_empty()) { Err(not_lockable()) } else { Ok(()) }
 }
 
 fn check_names(locks: &[LockingClause], fields: &[Field]) -> Result<()> {
@@ -180,7 +157,7 @@ fn check_names(locks: &[LockingClause], fields: &[Field]) -> Result<()> {
     Ok(())
 }
 
-fn not_lockable() -> SqlError {
-    SqlError::unsupported("FOR UPDATE on anything but tables, or one automatically updatable view,")
-        .hint("Name the tables with FOR UPDATE OF, or write FOR UPDATE inside the subquery.")
+pub(super) fn not_lockable() -> SqlError {
+    SqlError::unsupported("FOR UPDATE on anything but tables, views and subqueries")
+        .hint("Name the tables with FOR UPDATE OF.")
 }

@@ -1,13 +1,12 @@
 //! Reads of a table with its descendants, and the expressions of partition keys and partition constraints.
 
-use super::from::table_fields;
-use super::scope::{Origin, TABLE_NUMBER};
-use super::{Binder, Field, Query, of_row};
+use super::system_columns::target_fields;
+use super::{Binder, Query, of_row};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, PartitionBound, Partitions, RangeDatum, Table};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::partition::HASH_REMAINDER;
-use trandb_sql_expr::plan::{Expr, Kind, Plan};
+use trandb_sql_expr::plan::{Expr, Kind, Plan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
@@ -119,26 +118,13 @@ impl Binder<'_> {
         if !only {
             self.environment.catalog.require_whole_tree(&table)?;
         }
-        if !only && (table.is_partitioned() || self.environment.catalog.has_children(table.id)) {
-            return self.tree(&table);
-        }
-        Ok(Query { fields: table_fields(&table, &table.name), plan: self.scan(table)? })
+        let is_tree = !only && (table.is_partitioned() || self.environment.catalog.has_children(table.id));
+        let fields =
+            target_fields(&table, if is_tree { TargetKind::Tree } else { TargetKind::Table }, &table.name);
+        Ok(Query { fields, plan: if is_tree { self.scan_tree(&table)? } else { self.scan(table)? } })
     }
 
-    /// Reads a table and its descendants. See [`Self::scan_tree`] for the columns.
-    pub(super) fn tree(&self, table: &Arc<Table>) -> Result<Query> {
-        let hidden = |(name, ty)| Field {
-            table: Some(table.name.clone()),
-            is_hidden: true,
-            origin: Origin::Table,
-            ..Field::new(name, ty, Modifier::NONE)
-        };
-        let mut fields = table_fields(table, &table.name);
-        fields.extend([(TABLE_NUMBER, Type::Oid), ("ctid", Type::Record)].map(hidden));
-        Ok(Query { plan: self.scan_tree(table)?, fields })
-    }
-
-    /// Returns the rows of a table and its descendants: the table's columns, `tableoid`, and the row's key in its own table.
+    /// Returns the rows of a table and its descendants: the table's columns, `tableoid`, the row's key in its own table, and its version.
     pub(super) fn scan_tree(&self, table: &Arc<Table>) -> Result<Plan> {
         let members = self.environment.catalog.members(table.id);
         self.scan_members(table, &members)
@@ -181,6 +167,7 @@ impl Binder<'_> {
             ),
             Type::Record,
         ));
+        exprs.push(Expr::column(member.columns.len(), Type::Int8, Modifier::NONE));
         Ok(Plan::Project { input: Box::new(self.scan(member.clone())?), exprs })
     }
 }

@@ -77,7 +77,7 @@ impl Binder<'_> {
             }
         };
         result.plan = self.limited(result.plan, self.limit(query, &scope)?, query.with_ties)?;
-        result.plan = with_ctes(with, result.plan, &[]);
+        result.plan = with_ctes(with, result.plan, &mut []);
         Ok(result)
     }
 

@@ -1,6 +1,7 @@
 //! Named relations in `FROM`: tables, views, CTEs and system tables.
 
 use super::from::rename;
+use super::lock::{inheriting, mark_inherited};
 use super::scope::{Origin, TABLE_NUMBER, columns};
 use super::{Binder, Field, Query, Scope, settle};
 use std::rc::Rc;
@@ -9,7 +10,7 @@ use trandb_sql_catalog::catalog::{PG_CATALOG, Relation, Table, View};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Plan, Scan};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::parse::ast::{self, Alias, TableSample};
+use trandb_sql_types::parse::ast::{self, Alias, LockingClause, TableSample};
 use trandb_sql_types::types::{Modifier, Type};
 
 impl Binder<'_> {
@@ -18,6 +19,7 @@ impl Binder<'_> {
         name: &ast::QualifiedName,
         alias: Option<&Alias>,
         only: bool,
+        lock: Option<&LockingClause>,
         scope: &Scope<'_>,
     ) -> Result<Query> {
         let written = name;
@@ -27,6 +29,7 @@ impl Binder<'_> {
         {
             let mut fields = query.fields.clone();
             rename(&mut fields, alias, Some(&name.name))?;
+            super::lock::refuse_named(lock)?;
             return Ok(Query { plan: Plan::Named { id: query.id, width: fields.len() }, fields });
         }
         // Stored definitions do not qualify system tables, and the reader's own tables must not replace these.
@@ -43,6 +46,7 @@ impl Binder<'_> {
             && let Some(mut query) = self.transition_table(&name.name)
         {
             rename(&mut query.fields, alias, Some(&name.name))?;
+            super::lock::refuse_named(lock)?;
             return Ok(query);
         }
 
@@ -50,7 +54,11 @@ impl Binder<'_> {
         let relation = self.environment.catalog.relation(&name, &self.environment.path)?;
         let id = relation.id();
         self.mention_relation(written, id);
-        let mut query = self.secured(&relation, self.relation(relation.clone(), only)?)?;
+        let rows = self.relation(relation.clone(), only, lock)?;
+        let mut query = match lock {
+            Some(lock) => self.locked_relation(&relation, rows, lock)?,
+            None => self.secured(&relation, rows)?,
+        };
         rename(&mut query.fields, alias, Some(&name.name))?;
         self.refer_to_relation(id, (written, &name.name), alias, &query.fields);
         Ok(query)
@@ -59,11 +67,11 @@ impl Binder<'_> {
     pub(super) fn scan(&self, table: Arc<Table>) -> Result<Plan> {
         let computed = super::computed(&table, self.environment)?.into();
 
-        Ok(Plan::Scan(Scan::new(table, computed)))
+        Ok(Plan::Scan(Scan { has_version: true, ..Scan::new(table, computed) }))
     }
 
     /// All rows of a relation.
-    fn relation(&self, relation: Relation, only: bool) -> Result<Query> {
+    fn relation(&self, relation: Relation, only: bool, lock: Option<&LockingClause>) -> Result<Query> {
         Ok(match relation {
             // Definitions may refer to an unpopulated materialized view, so the error waits until it is read.
             Relation::Table(table) if table.holds.as_ref().is_some_and(|held| !held.is_there) => {
@@ -87,15 +95,19 @@ impl Binder<'_> {
                 let fields = fields.map(|(name, ty)| Field::new(name, ty, Modifier::NONE)).to_vec();
                 Query { plan: Plan::Sequence(sequence), fields }
             }
-            Relation::View(view) => self.view(&view)?,
+            Relation::View(view) => self.view(&view, lock)?,
         })
     }
 
-    pub(super) fn view(&self, view: &Arc<View>) -> Result<Query> {
+    pub(super) fn view(&self, view: &Arc<View>, lock: Option<&LockingClause>) -> Result<Query> {
         let query = trandb_sql_types::parse::stored_query(&view.query)?;
-        let bind = || self.nested(|| self.query_in(&query, None, &Rc::default()));
+        let (locking, is_inherited) = (inheriting(&query, lock), lock.is_some() && query.locks.is_empty());
+        let bind = || self.nested(|| self.query_in(locking.as_ref().unwrap_or(&query), None, &Rc::default()));
         let mut query = settle(self.as_owner_of(view, || self.elsewhere(bind))?);
         self.keep_column_types(&mut query, view)?;
+        if is_inherited {
+            mark_inherited(&mut query.plan);
+        }
         for (number, (field, (name, _, _))) in (1..).zip(query.fields.iter_mut().zip(&view.columns)) {
             field.name.clone_from(name);
             field.source = Some((view.id, number));

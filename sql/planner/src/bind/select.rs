@@ -2,7 +2,7 @@
 
 use super::column_name::name_of;
 
-use super::lock::{join_conditions, refuse_combined_rows};
+use super::lock::{lock, refuse_combined_rows};
 use super::{Binder, Field, Query, scope};
 use scope::Scope as Names;
 use std::rc::Rc;
@@ -33,7 +33,7 @@ impl Binder<'_> {
         {
             return Err(SqlError::new(state::SYNTAX_ERROR, "SELECT * with no tables specified is not valid"));
         }
-        let from = self.from(&select.from, scope)?;
+        let from = self.from(&select.from, locks, scope)?;
         let windows = Rc::new(super::window::windows(&select.windows)?);
         let names = Names { fields: from.fields, windows, ..scope.clone() };
         let selection = || {
@@ -43,8 +43,6 @@ impl Binder<'_> {
         };
         let (conditions, (outputs, fields)) =
             self.in_clause_order(selection, || self.outputs(&select.items, &names))?;
-        let rechecked =
-            (!locks.is_empty()).then(|| [join_conditions(&from.plan), conditions.clone()].concat());
         let input = from.plan.filter(conditions);
         let mut selected = Selected { input, scope_fields: names.fields.clone(), outputs, fields };
         // What is sorted by, and what stands in `DISTINCT ON`, may need other columns than those selected.
@@ -87,10 +85,10 @@ impl Binder<'_> {
         if self.has_gapfill.get() {
             grouped = self.fill_gaps(&mut selected.input, &mut all, grouped)?;
         }
-        if let Some(conditions) = rechecked {
+        if !locks.is_empty() {
             let is_distinct = select.distinct != Distinct::All;
             refuse_combined_rows(grouped.is_some() || is_distinct, &all)?;
-            selected.input = self.lock(selected.input, keys, Expr::all(conditions), locks, &names.fields)?;
+            selected.input = lock(selected.input, keys, locks, &names.fields)?;
             return finish(selected, Vec::new(), on, false);
         }
         let mut width = grouped.unwrap_or(selected.scope_fields.len());

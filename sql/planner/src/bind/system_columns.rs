@@ -1,30 +1,46 @@
-//! The system columns `tableoid` and `ctid`. Rows do not store them, so they are expressions on a table's other columns.
+//! The system columns `tableoid`, `ctid` and `xmin`. They are expressions on a table's other columns and the row's version.
 //!
-//! A row has no physical address. Its `ctid` is the text of its key, which identifies it within its table.
+//! A row has no physical address. Its `ctid` is the text of its key, which identifies it within its table. In PostgreSQL an update gives
+//! the row a new one, so in the recheck of a changed row it is NULL.
 
+use super::from::table_fields;
 use super::scope::{Origin, TABLE_NUMBER};
 use super::{Binder, Field, Scope};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::Table;
+use trandb_sql_catalog::row_version::{XMIN, scan_column};
 use trandb_sql_expr::functions::CastKind;
 use trandb_sql_expr::plan::{Expr, Kind, TargetKind};
 use trandb_sql_types::error::{Result, SqlError, state};
+use trandb_sql_types::parse::ast::Ident;
 use trandb_sql_types::types::{Modifier, Type};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::value::{Comparison, Value};
 
 const ROW_ID: &str = "ctid";
 
 /// The system columns that describe row versions.
-const VERSION_COLUMNS: [&str; 4] = ["xmin", "xmax", "cmin", "cmax"];
+const VERSION_COLUMNS: [&str; 4] = [XMIN, "xmax", "cmin", "cmax"];
 
-/// The two columns that follow those of a table which is read with its descendants.
-pub(super) fn tree_fields(alias: &str) -> [Field; 2] {
-    [(TABLE_NUMBER, Type::Oid), (ROW_ID, Type::Record)].map(|(name, ty)| Field {
+/// The columns of a table as a statement reads or changes it. See [`TargetKind::width`].
+pub(super) fn target_fields(table: &Table, kind: TargetKind, alias: &str) -> Vec<Field> {
+    let hidden = |name: &str, ty: Type| Field {
         table: Some(alias.to_owned()),
         is_hidden: true,
         origin: Origin::Table,
         ..Field::new(name, ty, Modifier::NONE)
-    })
+    };
+    let mut fields = table_fields(table, alias);
+    if kind == TargetKind::Tree {
+        fields.extend([hidden(TABLE_NUMBER, Type::Oid), hidden(ROW_ID, Type::Record)]);
+    }
+    if kind != TargetKind::View {
+        fields.push(Field { source: Some(version_source(table)), ..hidden(XMIN, Type::Int8) });
+    }
+    fields
+}
+
+fn version_source(table: &Table) -> (u32, u32) {
+    (table.id, scan_column(table, table.columns.len()).id)
 }
 
 impl<'a> Binder<'a> {
@@ -59,6 +75,9 @@ impl<'a> Binder<'a> {
         {
             return Ok(None);
         }
+        if name == XMIN && qualifier.is_none() && self.is_other_than_column(XMIN, scope) {
+            return Ok(None);
+        }
         for (level, fields) in scopes().enumerate() {
             let places = (0..fields.len()).filter(|place| is_meant(&fields[*place]));
             let mut tables = places.filter_map(|place| Some((place, self.table_at(fields, place)?)));
@@ -77,51 +96,62 @@ impl<'a> Binder<'a> {
         Ok(None)
     }
 
+    /// Whether a variable or a table has this name. Earlier releases had no `xmin`, so these keep their meaning.
+    fn is_other_than_column(&self, name: &str, scope: &Scope<'_>) -> bool {
+        let no_column = Err(SqlError::new(state::UNDEFINED_COLUMN, name));
+        scope.with_table(name).is_some() || self.variable(&Ident::quoted(name).into(), no_column).is_ok()
+    }
+
     /// `fields` begin with those of the table.
     fn system_value(&self, name: &str, table: &Table, kind: TargetKind, fields: &[Field]) -> Result<Expr> {
-        if VERSION_COLUMNS.contains(&name) {
+        let column = |place: usize| Expr::column(place, fields[place].ty, fields[place].modifier);
+        // The row of a constraint, a policy or a trigger has none.
+        let version = Some(kind.width(table) - 1)
+            .filter(|place| {
+                fields.get(*place).is_some_and(|field| field.source == Some(version_source(table)))
+            })
+            .map(column);
+        if VERSION_COLUMNS.contains(&name) && (name != XMIN || version.is_none()) {
             let message = format!("column \"{name}\" does not exist");
             return Err(SqlError::new(state::UNDEFINED_COLUMN, message)
-                .hint("Rows have no transaction IDs. Only INSERT can return xmax."));
+                .hint("Queries can read xmin, and INSERT can return xmax."));
         }
         fields.iter().take(table.columns.len()).try_for_each(Field::check_readable)?;
-        let column = |place: usize| Expr::column(place, fields[place].ty, fields[place].modifier);
-        let value = if kind == TargetKind::Tree {
-            column(table.columns.len() + usize::from(name == ROW_ID))
-        } else {
-            let key: Vec<Expr> = table
-                .rows
-                .columns
-                .iter()
-                .filter_map(|part| table.place(part.column))
-                .filter(|place| *place < fields.len())
-                .map(column)
-                .collect();
-            let is_missing = key
-                .first()
-                .filter(|_| fields[0].is_null_extended)
-                .map(|part| Expr::new(Kind::IsNull(Box::new(part.clone())), Type::Bool));
-            let value = if name == ROW_ID {
-                Expr::new(Kind::Row(key), Type::Record)
-            } else {
-                Expr::value(Value::Int(table.id.into()), Type::Oid)
-            };
-            let ty = value.ty;
-            match is_missing {
-                Some(is_missing) => Expr::new(
-                    Kind::Case {
-                        branches: vec![(is_missing, Expr::value(Value::Null, ty))],
-                        otherwise: Some(Box::new(value)),
-                    },
-                    ty,
-                ),
-                None => value,
+
+        if name == XMIN {
+            let visible = (0..table.columns.len()).filter(|place| table.columns[*place].is_visible());
+            return self.call_bound("::xmin", version.into_iter().chain(visible.map(column)).collect());
+        }
+        let value = match (kind, name) {
+            (TargetKind::Tree, TABLE_NUMBER) => return Ok(column(table.columns.len())),
+            (TargetKind::Tree, _) => column(table.columns.len() + 1),
+            (_, TABLE_NUMBER) => Expr::value(Value::Int(table.id.into()), Type::Oid),
+            _ => {
+                let key = table.rows.columns.iter().filter_map(|part| table.place(part.column));
+                Expr::new(
+                    Kind::Row(key.filter(|place| *place < fields.len()).map(column).collect()),
+                    Type::Record,
+                )
             }
         };
-        if name == ROW_ID {
-            self.coerce(value, Type::Text, Modifier::NONE, CastKind::Explicit)
-        } else {
-            Ok(value)
-        }
+        let (value, is_valid) = match name {
+            ROW_ID => {
+                (self.coerce(value, Type::Text, Modifier::NONE, CastKind::Explicit)?, version.map(is_current))
+            }
+            _ => (value, version.filter(|_| fields[0].is_null_extended).map(is_not_null)),
+        };
+        let Some(is_valid) = is_valid else { return Ok(value) };
+        let ty = value.ty;
+        Ok(Expr::new(Kind::Case { branches: vec![(is_valid, value)], otherwise: None }, ty))
     }
+}
+
+/// See [`RowVersion::superseding`](trandb_sql_catalog::row_version::RowVersion::superseding).
+fn is_current(version: Expr) -> Expr {
+    let (left, right) = (Box::new(version), Box::new(Expr::value(Value::Int(0), Type::Int8)));
+    Expr::new(Kind::Compare { op: Comparison::GreaterOrEqual, left, right }, Type::Bool)
+}
+
+fn is_not_null(version: Expr) -> Expr {
+    Expr::new(Kind::Not(Box::new(Expr::new(Kind::IsNull(Box::new(version)), Type::Bool))), Type::Bool)
 }

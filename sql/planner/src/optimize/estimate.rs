@@ -137,7 +137,10 @@ impl<'a> Estimator<'a> {
     fn column_at<'p>(&self, plan: &'p Plan, column: usize) -> Option<ColumnInfo<'p>> {
         spend(STEP).ok()?;
         match plan {
-            Plan::Scan(scan) => Some(table_column(&scan.table, scan.ordinal(column))),
+            Plan::Scan(scan) => {
+                let ordinal = scan.ordinal(column);
+                (ordinal < scan.table.columns.len()).then(|| table_column(&scan.table, ordinal))
+            }
             Plan::System(table) => {
                 let rows = self.catalog_rows(table);
                 let is_key = table

@@ -37,7 +37,9 @@ pub enum Keys {
 pub(super) fn key_column(scan: &Scan, expr: &Expr) -> Option<usize> {
     let expr = strip_casts(expr);
     match &expr.kind {
-        Kind::Column { level: 0, index } => Some(scan.ordinal(*index)),
+        Kind::Column { level: 0, index } => {
+            Some(scan.ordinal(*index)).filter(|ordinal| *ordinal < scan.table.columns.len())
+        }
         // A `character` loses its trailing spaces both in a key and in this cast.
         Kind::Cast { expr: inner, .. }
             if (inner.ty, expr.ty, expr.modifier) == (Type::Char, Type::Text, Modifier::NONE) =>

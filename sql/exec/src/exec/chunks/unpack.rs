@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Hypertable, Index, Table, TimeSpan};
 use trandb_sql_catalog::columnar::Batch;
+use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Lock, LockMode, Reading, Values};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone};
 use trandb_sql_expr::plan::LockWait;
@@ -84,7 +85,7 @@ pub(super) async fn unpack(
 
     exec.store.put(keyspace, key.clone(), None, None).await?;
     for row in batch.select(table, 0..table.columns.len())? {
-        write::insert(table, &row, exec).await?;
+        write::insert_version(table, &row, RowVersion::NONE, exec).await?;
     }
     exec.store.flush().await?;
     exec.pause(batch.rows).await.map(|()| true)

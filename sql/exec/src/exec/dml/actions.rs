@@ -125,7 +125,7 @@ impl<'a> Children<'a> {
         exec: &mut Exec<'_>,
     ) -> Result<Option<StoredRow>> {
         loop {
-            let Some(mut row) = self.found.next() else {
+            let Some(row) = self.found.next() else {
                 if !std::mem::take(&mut self.needs_scan) {
                     return Ok(None);
                 }
@@ -133,7 +133,7 @@ impl<'a> Children<'a> {
                 continue;
             };
             let seen = columns(self.table, &self.columns, &row.values);
-            match lock(self.table, &mut row.values, mode, exec).await? {
+            match lock(self.table, &row, mode, exec).await? {
                 Some(row) if equal(&columns(self.table, &self.columns, &row.values), &seen) => {
                     return Ok(Some(row));
                 }

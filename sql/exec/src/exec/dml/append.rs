@@ -7,7 +7,7 @@ use super::part::Part;
 use super::write;
 use crate::exec::{BATCH, Exec, WRITE_OBSERVERS, table_access};
 use trandb_sql_catalog::store::Put;
-use trandb_sql_catalog::stored::{row_key, row_value};
+use trandb_sql_catalog::stored::{row_key, versioned_value};
 use trandb_sql_expr::plan::{ChangeKind, Plan};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
@@ -50,6 +50,7 @@ pub(super) async fn append(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let (table, mut rows) = (&part.change.table, rows.into_iter());
+    let version = write::written_version(exec);
     part.changed.count += rows.len() as u64;
     while rows.len() > 0 {
         let (mut puts, mut bytes) = (Vec::with_capacity(rows.len().min(BATCH)), 0);
@@ -62,7 +63,7 @@ pub(super) async fn append(
             write::check(table, &part.change.rules, &row, exec).await?;
             WRITE_OBSERVERS.iter().for_each(|observer| observer.row_written(table, &row, exec));
 
-            let (key, value) = (row_key(table, &row), row_value(table, &row, &[])?);
+            let (key, value) = (row_key(table, &row), versioned_value(table, &row, &[], version)?);
             bytes += key.len() + value.len();
             puts.push(Put { keyspace: table.rows.keyspace.clone(), key, value: Some(value), is_new: false });
         }

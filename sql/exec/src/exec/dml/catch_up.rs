@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Deferral, OnChange, Table};
 use trandb_sql_catalog::store::{Begin, Once, Range, Reading, TransactionSize};
-use trandb_sql_catalog::stored::{StoredRow, read_row, row_value};
+use trandb_sql_catalog::stored::{StoredRow, read_row, versioned_value};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Rows that are looked at together.
@@ -88,13 +88,17 @@ pub fn catch_up<'f>(
         }
         next = Some(Bytes::new());
         while let Some(keys) = written_keys(table, &mut next, exec).await? {
-            for StoredRow { key, mut values, others } in rows(&mut *exec.store, table, keys).await? {
+            for StoredRow { key, mut values, others, version } in rows(&mut *exec.store, table, keys).await? {
                 if !is_only_automatic {
                     write::generate(&rules, &mut values, exec).await?;
                     write::check(table, &rules, &values, exec).await?;
                     write::check_partition(table, &rules, &values, exec).await?;
                     exec.store
-                        .write(&table.rows.keyspace, key.clone(), Some(row_value(table, &values, &others)?))
+                        .write(
+                            &table.rows.keyspace,
+                            key.clone(),
+                            Some(versioned_value(table, &values, &others, version)?),
+                        )
                         .await?;
                 }
                 let values = Arc::from(values);

@@ -1,11 +1,12 @@
 //! Finds and locks the rows of `UPDATE` and `DELETE`.
 
-use super::lock::recheck_row;
-use super::member::{Member, Members, locate};
+use super::member::{Member, locate};
+use super::part::Part;
+use super::recheck::{is_touched, lock_newest, recheck_target};
 use super::writer::Locked;
-use crate::exec::{Exec, Outer, key_of, table_access};
+use crate::exec::{Exec, Outer, key_of};
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{Lock, LockMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
@@ -22,8 +23,10 @@ struct Candidate {
     key: Bytes,
     /// The target's row, followed by those that it was joined with.
     found: Row,
-    /// The stored row, once it is locked.
-    value: Option<Bytes>,
+    /// Its further matches in the join. One of them is used if the first fails its recheck.
+    alternatives: Vec<Row>,
+    /// Its newest version, once it is locked.
+    newest: Option<StoredRow>,
 }
 
 /// The rows to change, each once.
@@ -32,8 +35,6 @@ pub(super) struct ToChange {
     lock: Option<LockMode>,
     found: std::vec::IntoIter<Candidate>,
     locked: std::vec::IntoIter<Candidate>,
-    /// The row of a lookup by primary key, which needs no recheck.
-    only: Option<Locked>,
     /// See [`Locked::rewrites`].
     rewrites: u64,
 }
@@ -42,35 +43,25 @@ impl ToChange {
     pub(super) async fn find(
         plan: &Plan,
         mode: LockMode,
-        members: &mut Members,
+        part: &mut Part<'_>,
         exec: &mut Exec<'_>,
     ) -> Result<Self> {
-        let (root, lock) = (members.root.clone(), (members.kind != TargetKind::View).then_some(mode));
-        let (mut found, mut only, rewrites) = (Vec::new(), None, exec.nested_rewrites());
-        match plan {
-            Plan::Scan(scan)
-                if members.kind == TargetKind::Table
-                    && scan.reads_one_key()
-                    && !exec.store.has_single_snapshot() =>
-            {
-                only = lock_one(scan, mode, exec).await?.map(|row| Locked { member: root, row, rewrites });
-            }
-            _ => {
-                let mut seen = BTreeSet::new();
-                for row in exec.collect(plan, &Outer::default()).await? {
-                    let (table, key) = locate(root.table(), members.kind, &row, &exec.environment.catalog)?;
-                    if lock.is_none() || seen.insert((table.id, key.clone())) {
-                        found.push(Candidate {
-                            member: members.get(table, exec.environment)?,
-                            key,
-                            found: row,
-                            value: None,
-                        });
-                    }
-                }
-            }
+        let lock = (part.change.target != TargetKind::View).then_some(mode);
+        let (mut found, mut locked, rewrites) = (Vec::new(), Vec::new(), exec.nested_rewrites());
+        if let Some(scan) = simple_scan(plan, part, exec)
+            && let Some(row) = lock_if_free(scan, mode, exec).await?
+        {
+            locked.extend(row.map(|(found, newest)| Candidate {
+                member: part.writer.members.root.clone(),
+                key: newest.key.clone(),
+                found,
+                alternatives: Vec::new(),
+                newest: Some(newest),
+            }));
+        } else {
+            found = Box::pin(candidates(plan, part, exec)).await?;
         }
-        Ok(Self { lock, found: found.into_iter(), locked: Vec::new().into_iter(), only, rewrites })
+        Ok(Self { lock, found: found.into_iter(), locked: locked.into_iter(), rewrites })
     }
 
     /// Returns the next row that still meets the condition once it is locked, and the row of the plan for it.
@@ -79,28 +70,25 @@ impl ToChange {
         condition: Option<&Expr>,
         exec: &mut Exec<'_>,
     ) -> Result<Option<(Row, Locked)>> {
-        if let Some(only) = self.only.take() {
-            return Ok(Some((only.row.values.clone(), only)));
-        }
         loop {
-            let Some(Candidate { member, key, mut found, value }) = self.locked.next() else {
+            let Some(Candidate { member, key, found, alternatives, newest }) = self.locked.next() else {
                 if self.found.len() == 0 {
                     return Ok(None);
                 }
-                self.lock_batch(exec).await?;
+                Box::pin(self.lock_batch(exec)).await?;
                 continue;
             };
-            let row = match self.lock {
-                None => Some(StoredRow {
-                    key,
-                    values: found[..member.table().columns.len()].to_vec(),
-                    others: Vec::new(),
-                }),
-                Some(_) if exec.pending().has_touched(member.table(), &key) => None,
-                Some(_) => recheck_row(&member.layout, &mut found, (key, value), condition, exec).await?,
-            };
-            if let Some(row) = row {
-                return Ok(Some((found, Locked { member, row, rewrites: self.rewrites })));
+            let (table, rewrites) = (member.table(), self.rewrites);
+            if self.lock.is_none() {
+                let row = StoredRow::with_key(key, found[..table.columns.len()].to_vec());
+                return Ok(Some((found, Locked { member, row, rewrites })));
+            }
+
+            let Some(row) = newest.filter(|row| !is_touched(table, &row.key, exec)) else { continue };
+            for mut found in std::iter::once(found).chain(alternatives) {
+                if recheck_target(&member.layout, &mut found, &row, condition, exec).await? != Some(false) {
+                    return Ok(Some((found, Locked { member, row, rewrites })));
+                }
             }
         }
     }
@@ -112,10 +100,10 @@ impl ToChange {
             batch.iter_mut().for_each(|row| by_table.entry(row.member.table().id).or_default().push(row));
             for rows in by_table.into_values() {
                 let seen: Vec<_> = rows.iter().map(|row| (&row.key, &row.found[..])).collect();
-                let table = rows[0].member.table();
-                let values =
-                    table_access(table).lock_rows(table, &seen, (mode, LockWait::Wait), exec).await?;
-                rows.into_iter().zip(values.into_iter().flatten()).for_each(|(row, value)| row.value = value);
+                let newest = lock_newest(&rows[0].member.layout, &seen, (mode, LockWait::Wait), exec).await?;
+                rows.into_iter()
+                    .zip(newest.into_iter().flatten())
+                    .for_each(|(row, newest)| row.newest = newest);
             }
         }
         (self.locked, self.rewrites) = (batch.into_iter(), exec.nested_rewrites());
@@ -123,14 +111,49 @@ impl ToChange {
     }
 }
 
-/// Finds and locks the only row that a scan can return, in one step.
-async fn lock_one(scan: &Scan, mode: LockMode, exec: &mut Exec<'_>) -> Result<Option<StoredRow>> {
-    let Some(key) = key_of(scan, &Outer::default(), exec).await? else { return Ok(None) };
-    let Some(value) = exec.lock(&scan.table.rows.keyspace, &key, Lock::Present(mode)).await? else {
-        return Ok(None);
-    };
+/// Runs the plan on the statement's snapshot.
+async fn candidates(plan: &Plan, part: &mut Part<'_>, exec: &mut Exec<'_>) -> Result<Vec<Candidate>> {
+    let (change, mut all, mut places) = (part.change, Vec::<Candidate>::new(), BTreeMap::new());
+    for found in exec.collect(plan, &Outer::default()).await? {
+        let (table, key) = locate(&change.table, change.target, &found, &exec.environment.catalog)?;
+        let place = *places.entry((table.id, key.clone())).or_insert(all.len());
+        if place < all.len() && change.target != TargetKind::View {
+            all[place].alternatives.push(found);
+            continue;
+        }
+        let member = part.writer.members.get(table, exec.environment)?;
+        all.push(Candidate { member, key, found, alternatives: Vec::new(), newest: None });
+    }
+    Ok(all)
+}
+
+/// The scan of a statement that names one row by its primary key, and neither tests nor reads anything else. It needs no snapshot.
+fn simple_scan<'p>(plan: &'p Plan, part: &Part<'_>, exec: &Exec<'_>) -> Option<&'p Scan> {
+    let Plan::Scan(scan) = plan else { return None };
+    let is_simple = part.change.target == TargetKind::Table
+        && part.is_whole_statement
+        && !exec.store.has_single_snapshot()
+        && scan.tests_only_key()
+        && !part.change.exprs().into_iter().any(Expr::needs_database);
+    is_simple.then_some(scan)
+}
+
+/// Finds and locks the row of a [`simple_scan`] in one request, and also returns it as the scan would. None if another transaction has
+/// the lock: only a snapshot tells whether the statement must wait for it.
+async fn lock_if_free(
+    scan: &Scan,
+    mode: LockMode,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Option<(Row, StoredRow)>>> {
+    let Some(key) = key_of(scan, &Outer::default(), exec).await? else { return Ok(Some(None)) };
+    let value =
+        match exec.try_lock(&scan.table.rows.keyspace, &key, Lock::Present(mode), LockWait::Skip).await? {
+            Some(Some(value)) => value,
+            Some(None) => return Ok(Some(None)),
+            None => return Ok(None),
+        };
     let row = read_row(&scan.table, key, value)?;
-    let fits = !exec.pending().has_touched(&scan.table, &row.key)
-        && exec.is_met(scan.filter.as_ref(), &row.values).await?;
-    Ok(fits.then_some(row))
+    let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
+    let is_met = exec.is_met(scan.filter.as_ref(), &found).await?;
+    Ok(Some(is_met.then_some((found, row))))
 }

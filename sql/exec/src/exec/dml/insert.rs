@@ -3,6 +3,7 @@
 use super::append;
 use super::part::{Part, assigned};
 use super::source::{begin_row_by_row, is_row_by_row};
+use super::write::written_version;
 use super::writer::Locked;
 use crate::exec::{BATCH, Exec, Operator, Outer, table_access};
 use std::sync::Arc;
@@ -98,12 +99,16 @@ async fn upsert(part: &mut Part<'_>, conflict: &Conflict, row: Row, exec: &mut E
             .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
     }
 
-    let both = [member.layout.in_target(&existing.values), member.layout.in_target(row)].concat();
+    let mut both = member.layout.in_target(&existing.values).into_owned();
+    both.push(existing.version.into());
+    both.extend(member.layout.in_target(row).into_owned());
+    both.push(written_version(exec).into());
     let mut old = Locked { member, row: existing, rewrites: exec.nested_rewrites() };
+    // The constraint has found the row regardless of policies, so these must pass before any other expression sees it.
+    part.writer.check(CheckedRow::Existing(TriggerEvent::Update), &both, exec).await?;
     if !exec.is_met(conflict.condition.as_ref(), &both).await? {
         return Ok(());
     }
-    part.writer.check(CheckedRow::Existing(TriggerEvent::Update), &old.member, &old.row.values, exec).await?;
     let row = assigned(assignments, &old, &both, exec).await?;
     let row = part.writer.update(&mut old, row, exec).await?;
     part.output(row, XMAX_UPDATED, exec).await

@@ -1,74 +1,50 @@
-//! Taking the locks of rows that were found, and looking at them again.
+//! Locks the rows that constraints find. These bypass the snapshot and the policies.
 
-use super::access::Seen;
-use super::member::{Layout, locate};
-use super::movement::require_deleted;
+use super::recheck::{concurrent_update, is_updated};
 use super::references::columns;
-use crate::exec::{Exec, Operator, Outer, find_unique, rows_with, table_access};
+use crate::exec::{Exec, find_unique, rows_with, table_access};
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::store::{Lock, LockMode, Reading};
-use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row, row_key};
-use trandb_sql_expr::plan::{Expr, LockWait, LockedTable};
-use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::value::{Row, Value, equal};
+use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
+use trandb_sql_expr::plan::LockWait;
+use trandb_sql_types::error::Result;
+use trandb_sql_types::value::{Value, equal};
 
-/// Locks a row and returns it as it is then. None if it is gone.
+/// Locks a row and returns it as it is then. None if it is no longer at its key.
 ///
 /// # Errors
-/// `40001` where all statements of the transaction see one moment, and the row has changed since.
+/// `40001` if all statements of the transaction share one snapshot, and the row has changed since.
 pub(super) async fn lock(
     table: &Arc<Table>,
-    found: &mut Row,
+    seen: &StoredRow,
     mode: LockMode,
     exec: &mut Exec<'_>,
 ) -> Result<Option<StoredRow>> {
-    let key = row_key(table, found);
-    let value = lock_row(table, (&key, found), mode, exec).await?;
-    recheck_row(&Layout::plain(table), found, (key, value), None, exec).await
-}
-
-/// The same with the key and value of a row that is locked. `found` begins with the target's row as it was seen, which is brought up
-/// to date. None also if the row has changed and no longer meets the condition.
-pub(super) async fn recheck_row(
-    layout: &Layout,
-    found: &mut [Value],
-    (key, value): (Bytes, Option<Bytes>),
-    condition: Option<&Expr>,
-    exec: &mut Exec<'_>,
-) -> Result<Option<StoredRow>> {
-    let Some(value) = value else {
-        if layout.is_tree || table_access(&layout.table).partitioning_column(&layout.table).is_some() {
-            Box::pin(require_deleted(&layout.table, &key, exec)).await?;
-        }
+    let rows = [(&seen.key, &seen.values[..])];
+    let locked = table_access(table).lock_rows(table, &rows, (mode, LockWait::Wait), exec).await?;
+    let Some(value) = locked.and_then(|mut values| values.pop()?) else {
         return if exec.store.has_single_snapshot() { Err(concurrent_update()) } else { Ok(None) };
     };
-    let now = read_row(&layout.table, key, value)?;
-    let current = layout.in_target(&now.values);
-    let seen = &mut found[..current.len()];
-    if *current == *seen {
-        return Ok(Some(now));
-    }
-    // `NaN` differs from itself above, but not here.
-    if exec.store.has_single_snapshot() && !equal(&current, seen) {
-        return Err(concurrent_update());
-    }
-    seen.clone_from_slice(&current);
-    Ok(exec.is_met(condition, found).await?.then_some(now))
+    let newest = read_row(table, seen.key.clone(), value)?;
+    let version = if mode == LockMode::KeyShare { seen.version } else { newest.version };
+    is_updated((&seen.values, seen.version), (&newest.values, version), exec)?;
+    Ok(Some(newest))
 }
 
-/// Waits for the lock of one row. None if the row is gone.
-pub(super) async fn lock_row(
-    table: &Arc<Table>,
-    row: Seen<'_>,
-    mode: LockMode,
-    exec: &mut Exec<'_>,
-) -> Result<Option<Bytes>> {
-    Ok(table_access(table)
-        .lock_rows(table, &[row], (mode, LockWait::Wait), exec)
-        .await?
-        .and_then(|mut values| values.pop()?))
+/// For `ON CONFLICT DO NOTHING`: the row with this key, after the transaction that is changing it has ended. Only a free key stays locked.
+///
+/// # Errors
+/// `40001` if all statements of the transaction share one snapshot, and that does not show the row.
+async fn await_row(table: &Table, key: Bytes, exec: &mut Exec<'_>) -> Result<Option<StoredRow>> {
+    let Some(value) = exec.lock(&table.rows.keyspace, &key, Lock::Absent).await? else { return Ok(None) };
+    if exec.store.has_single_snapshot()
+        && exec.store.get(&table.rows.keyspace, key.clone(), Reading::Checked).await?.as_ref() != Some(&value)
+    {
+        return Err(concurrent_update());
+    }
+    read_row(table, key, value).map(Some)
 }
 
 /// [`super::TableAccess::find_conflict`] among the rows that have index entries.
@@ -91,7 +67,10 @@ pub(super) async fn find_in_index(
     let entry_of = |row: &[Value]| entry_key(table, index, row, &Bytes::new()).0;
     let (entry, is_primary) = (entry_of(new), index.id == table.rows.id);
     let has_single_snapshot = exec.store.has_single_snapshot();
-    if updates && is_primary && !has_single_snapshot {
+    if !updates && is_primary {
+        return await_row(table, entry, exec).await;
+    }
+    if is_primary && !has_single_snapshot {
         let value = exec.lock(&index.keyspace, &entry, Lock::Any(LockMode::Update)).await?;
         return value.map(|value| read_row(table, entry, value)).transpose();
     }
@@ -100,12 +79,12 @@ pub(super) async fn find_in_index(
     let how = if has_single_snapshot { Reading::Checked } else { Reading::Current };
     let mut has_entry = false;
     loop {
-        if let Some(mut seen) = find_unique(exec, table, index, new, how).await?.filter(still_conflicts) {
-            if !updates {
-                return Ok(Some(seen));
-            }
-            let locked = lock(table, &mut seen.values, LockMode::Update, exec).await?;
-            if let Some(row) = locked.filter(still_conflicts) {
+        if let Some(seen) = find_unique(exec, table, index, new, how).await?.filter(still_conflicts) {
+            let newest = match updates {
+                true => lock(table, &seen, LockMode::Update, exec).await?,
+                false => await_row(table, seen.key, exec).await?,
+            };
+            if let Some(row) = newest.filter(still_conflicts) {
                 return Ok(Some(row));
             }
         } else if has_entry {
@@ -136,87 +115,12 @@ pub(super) async fn find_unindexed(
         table.is_in(index, &row.values) && equal(&columns(table, &ids, &row.values), &wanted)
     };
     // A row that changed while its lock was awaited may be back under another key.
-    while let Some(mut row) = rows_with(exec, table, &ids, &wanted).await?.into_iter().find(matches) {
-        let locked = lock(table, &mut row.values, mode, exec).await?;
+    while let Some(row) = rows_with(exec, table, &ids, &wanted).await?.into_iter().find(matches) {
+        let locked = lock(table, &row, mode, exec).await?;
         if let Some(row) = locked.filter(matches) {
             return Ok(Some(row));
         }
         exec.check()?;
     }
     Ok(None)
-}
-
-pub(in crate::exec) fn concurrent_update() -> SqlError {
-    SqlError::new(state::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
-}
-
-/// `FOR UPDATE` at work. It locks one row each time it is asked, so that rows behind a `LIMIT` stay free.
-pub(crate) struct Locking<'p> {
-    pub input: Operator<'p>,
-    pub tables: &'p [LockedTable],
-    /// A row that changed while its lock was awaited must still meet this condition.
-    pub condition: Option<&'p Expr>,
-    pub wait: LockWait,
-    /// Rows that were found and are not locked yet.
-    pub found: std::vec::IntoIter<Row>,
-}
-
-impl Locking<'_> {
-    /// The next row as it is once it is locked, or an empty batch; none at the end.
-    ///
-    /// # Errors
-    /// As of [`lock`], and `55P03` where another transaction holds a lock and the statement says `NOWAIT`.
-    pub(crate) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
-        let Some(mut row) = self.found.next() else {
-            let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
-            self.found = rows.into_iter();
-            return Ok(Some(Vec::new()));
-        };
-        let is_kept = self.lock(&mut row, outer, exec).await?;
-        Ok(Some(if is_kept { vec![row] } else { Vec::new() }))
-    }
-
-    /// Locks all parts of a row. False if the row is skipped, has gone, or no longer fits.
-    async fn lock(&mut self, row: &mut Row, outer: &Outer, exec: &mut Exec<'_>) -> Result<bool> {
-        let seen = row.clone();
-        for LockedTable { table: root, target, place, mode } in self.tables {
-            let part = &row[*place..*place + target.width(root)];
-            // The side of an outer join that has no row has nothing to lock.
-            if part.iter().all(Value::is_null) {
-                continue;
-            }
-            let (table, key) = locate(root, *target, part, &exec.environment.catalog)?;
-            if exec.written.as_ref().is_some_and(|written| written.has_touched(table, &key)) {
-                return Ok(false);
-            }
-            let values =
-                table_access(table).lock_rows(table, &[(&key, part)], (*mode, self.wait), exec).await?;
-            let value = match values.and_then(|mut values| values.pop()) {
-                // `SKIP LOCKED` may leave out a row that has just moved.
-                Some(None) if self.wait == LockWait::Skip && !exec.store.has_single_snapshot() => {
-                    return Ok(false);
-                }
-                Some(value) => value,
-                None if self.wait == LockWait::Skip => return Ok(false),
-                None => {
-                    let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
-                    return Err(SqlError::new(state::LOCK_NOT_AVAILABLE, message));
-                }
-            };
-            // This mode allows changes of the row's other columns.
-            if *mode == LockMode::KeyShare && value.is_some() && exec.store.has_single_snapshot() {
-                continue;
-            }
-            if recheck_row(&Layout::new(root, *target, table), &mut row[*place..], (key, value), None, exec)
-                .await?
-                .is_none()
-            {
-                return Ok(false);
-            }
-        }
-        match self.condition.filter(|_| *row != seen) {
-            Some(condition) => Ok(exec.compute(condition, row, outer).await?.is_true()),
-            None => Ok(true),
-        }
-    }
 }

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Partitions, Table};
+use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::stored::row_key;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Rules, TargetKind};
@@ -34,8 +35,13 @@ impl Layout {
         }
     }
 
-    pub(super) fn plain(table: &Arc<Table>) -> Self {
-        Self::new(table, TargetKind::Table, table)
+    /// The position of the version in a row of the target.
+    pub(super) fn version_place(&self) -> usize {
+        self.places.as_ref().map_or(self.table.columns.len(), Vec::len) + if self.is_tree { 2 } else { 0 }
+    }
+
+    pub(super) fn version_in(&self, row: &[Value]) -> RowVersion {
+        RowVersion::of(&row[self.version_place()]).unwrap_or_default()
     }
 
     /// The position in the table of a column of the target.
@@ -43,7 +49,7 @@ impl Layout {
         self.places.as_ref().map_or(Some(place), |places| *places.get(place)?)
     }
 
-    /// Returns a row as a scan of the target does.
+    /// Returns a row as a scan of the target does, without its version.
     pub(super) fn in_target<'r>(&self, row: impl Into<Cow<'r, [Value]>>) -> Cow<'r, [Value]> {
         let row = row.into();
         let Some(places) = &self.places else { return row };

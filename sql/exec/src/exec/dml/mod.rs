@@ -1,14 +1,14 @@
 //! The execution of `INSERT`, `UPDATE`, `DELETE`, `MERGE` and `COPY FROM`.
 //!
 //! ```text
-//! each row:      lock, recheck ─▶ route ─▶ BEFORE triggers ─▶ generated columns ─▶ policies, checks ─▶ write ─▶ queue
+//! each row:      filter on the snapshot ─▶ lock ─▶ recheck ─▶ route ─▶ BEFORE triggers ─▶ generated columns
+//!                ─▶ policies, checks ─▶ write ─▶ queue
 //! statement end: unique keys ─▶ foreign key actions ─▶ foreign key checks ─▶ AFTER triggers
 //! commit:        deferred triggers ─▶ deferred violations
 //! ```
 //!
-//! A row is locked before it is changed, and its condition is evaluated again if it has changed meanwhile. At `REPEATABLE READ` and
-//! above, that is a serialization failure instead. Every row goes through a `Writer`, also that of a foreign key action,
-//! except in `append` and within a table access method.
+//! `recheck.rs` describes the first three steps. Every row goes through a `Writer`, also that of a foreign key action, except in
+//! `append` and within a table access method.
 
 mod access;
 mod actions;
@@ -19,11 +19,13 @@ mod deferred;
 mod find;
 mod insert;
 mod lock;
+mod lock_rows;
 mod member;
 mod merge;
 mod movement;
 mod parents;
 mod part;
+mod recheck;
 mod references;
 mod row_table;
 mod run;
@@ -39,10 +41,10 @@ pub(super) use access::{Seen, TableAccess, Work, WriteObserver};
 pub use catch_up::catch_up;
 pub(super) use catch_up::changed_concurrently;
 pub use deferred::check_deferred;
-pub(crate) use lock::Locking;
-pub(super) use lock::concurrent_update;
+pub(crate) use lock_rows::Locking;
 pub use parents::{entry_of, index_of, is_key_of, to_partition};
 pub use part::Changed;
+pub(super) use recheck::concurrent_update;
 pub use references::columns;
 pub(super) use row_table::RowTable;
 pub use run::{run, run_copy_batch};

@@ -1,6 +1,8 @@
 //! Finds and locks the rows that foreign keys refer to.
 
-use super::lock::{concurrent_update, find_unindexed};
+use super::lock::find_unindexed;
+use super::movement::require_in_partition;
+use super::recheck::concurrent_update;
 use crate::exec::Exec;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -145,7 +147,10 @@ async fn lock_rows_of(
             return Ok(present(entries, rows));
         }
         let keys: Vec<Bytes> = rows.iter().flatten().cloned().collect();
-        exec.store.lock(&table.rows.keyspace, &keys, KEY_SHARE).await?;
+        let values = exec.store.lock(&table.rows.keyspace, &keys, KEY_SHARE).await?;
+        if let Some(gone) = values.iter().position(Option::is_none) {
+            Box::pin(require_in_partition(table, &keys[gone], exec)).await?;
+        }
         locked = rows;
     }
 }

@@ -1,10 +1,11 @@
 //! One change of a statement while it runs: its assignments and its result.
 
 use super::find::ToChange;
+use super::write::written_version;
 use super::writer::{Locked, Writer};
 use crate::exec::Exec;
 use trandb_sql_catalog::store::LockMode;
-use trandb_sql_expr::plan::{Assignments, Change, Expr, Kind, Plan, SubplanKind};
+use trandb_sql_expr::plan::{Assignments, Change, Expr, Kind, Plan, SubplanKind, TargetKind};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value};
 
@@ -49,7 +50,7 @@ impl<'a> Part<'a> {
         assignments: &Assignments,
         exec: &mut Exec<'_>,
     ) -> Result<()> {
-        let mut rows = ToChange::find(found, LockMode::Update, &mut self.writer.members, exec).await?;
+        let mut rows = ToChange::find(found, LockMode::Update, self, exec).await?;
         // A volatile function sees the rows that the statement has changed already. Subqueries and other functions must not.
         let is_volatile = assignments.iter().any(|(_, expr)| expr.any(&mut is_volatile_call));
         if is_volatile {
@@ -84,11 +85,10 @@ impl<'a> Part<'a> {
     }
 
     pub(super) async fn delete(&mut self, mut old: Locked, found: Row, exec: &mut Exec<'_>) -> Result<()> {
-        let is_deleted = self.writer.delete(&mut old, exec).await?;
-        self.output(is_deleted.then_some(found), &[], exec).await
+        if self.writer.delete(&mut old, exec).await? { self.count(&found, exec).await } else { Ok(()) }
     }
 
-    /// Counts a row, unless it was skipped. `RETURNING` sees it followed by `rest`.
+    /// Counts a new row, unless it was skipped. `RETURNING` sees it followed by its version and `rest`.
     pub(super) async fn output(
         &mut self,
         row: Option<Row>,
@@ -96,12 +96,19 @@ impl<'a> Part<'a> {
         exec: &mut Exec<'_>,
     ) -> Result<()> {
         let Some(mut row) = row else { return Ok(()) };
+        if self.change.returning.is_some() {
+            row.extend((self.change.target != TargetKind::View).then(|| written_version(exec).into()));
+            row.extend_from_slice(rest);
+        }
+        self.count(&row, exec).await
+    }
+
+    async fn count(&mut self, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
         self.changed.count += 1;
         if let Some(returning) = &self.change.returning {
-            row.extend_from_slice(rest);
             let mut values = Vec::with_capacity(returning.len());
             for expr in returning {
-                values.push(exec.of_row(expr, &row).await?);
+                values.push(exec.of_row(expr, row).await?);
             }
             exec.charge(values.iter().map(Value::weight).sum())?;
             self.changed.rows.push(values);

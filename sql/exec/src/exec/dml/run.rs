@@ -88,7 +88,7 @@ async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
             Box::pin(merge::merge(&mut part, found, condition, clauses, exec)).await?
         }
         ChangeKind::Delete { found, condition } => {
-            let mut rows = ToChange::find(found, LockMode::Exclusive, &mut part.writer.members, exec).await?;
+            let mut rows = ToChange::find(found, LockMode::Exclusive, &mut part, exec).await?;
             while let Some((found, old)) = rows.next(condition.as_ref(), exec).await? {
                 part.delete(old, found, exec).await?;
             }

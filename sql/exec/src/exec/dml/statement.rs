@@ -24,8 +24,8 @@ pub struct Written {
     states: Vec<Box<dyn Any + Send + Sync>>,
     /// The rows that it has written, if several of its parts may find the same row. Only the first changes it.
     pub(super) touched: Option<BTreeSet<(ObjectId, Bytes)>>,
-    /// The partitions that it has moved rows out of.
-    pub(super) moved_from: BTreeSet<ObjectId>,
+    /// The forwarding records that it has written, by table and slot.
+    pub(super) moved_from: BTreeSet<(ObjectId, u32)>,
     /// The number of rows that it has updated or deleted.
     rewrites: u64,
     /// The memory of the queues that outlive a batch of `COPY`.

@@ -1,13 +1,16 @@
 //! Writing single rows, with their index entries.
 
+use super::movement;
 use crate::exec::Exec;
 use crate::kv::Fault;
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::index::{Entry, entries, remove_common};
+use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{Lock, LockMode, Taken};
-use trandb_sql_catalog::stored::{StoredRow, row_key, row_value};
+use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
+use trandb_sql_expr::functions::routines::transaction_id;
 use trandb_sql_expr::plan::Rules;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::zone::Clock;
@@ -197,12 +200,33 @@ async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>)
     Ok(())
 }
 
+/// The version of the rows that the transaction inserts, if rows have versions.
+pub(super) fn own_version(exec: &Exec<'_>) -> RowVersion {
+    RowVersion::inserted_by(transaction_id(exec.environment))
+}
+
+/// The version that a new row gets. An older node would keep a version when it updates the row.
+pub(super) fn written_version(exec: &Exec<'_>) -> RowVersion {
+    if exec.database.has_version_8() { own_version(exec) } else { RowVersion::NONE }
+}
+
 /// Writes a new row. That there is such a row already may be told later: when others are written, or at the end of the statement.
 ///
 /// # Errors
 /// `23505` where there is such a row.
 pub(in crate::exec) async fn insert(table: &Arc<Table>, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
-    let (key, value) = (row_key(table, row), row_value(table, row, &[])?);
+    let version = written_version(exec);
+    insert_version(table, row, version, exec).await
+}
+
+/// The same with a given version.
+pub(in crate::exec) async fn insert_version(
+    table: &Arc<Table>,
+    row: &[Value],
+    version: RowVersion,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    let (key, value) = (row_key(table, row), versioned_value(table, row, &[], version)?);
     // A key that was made up for the row is new.
     if !table.has_primary_key() && table.indexes.is_empty() {
         return exec.store.put(&table.rows.keyspace, key, Some(value), None).await;
@@ -240,9 +264,14 @@ pub(in crate::exec) async fn update(
             .all(|id| table.place(id).is_some_and(|place| is_identical(&before.values[place], &row[place])))
     };
     let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
-    let value = row_value(table, row, &before.others)?;
+    let version = match exec.database.has_version_8() || before.version != RowVersion::NONE {
+        true => before.version.updated_by(own_version(exec), &before.key),
+        false => RowVersion::NONE,
+    };
+    let value = versioned_value(table, row, &before.others, version)?;
     let is_moved = key != before.key;
     if is_moved {
+        Box::pin(movement::record(table, before, Some(&key), exec)).await?;
         exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
     }
     let taken = is_moved.then(|| taken(table, None, &Arc::from(row)));

@@ -45,20 +45,30 @@ impl<'a> Writer<'a> {
         self.members.kind == TargetKind::View
     }
 
-    /// Evaluates the policies or check options of one kind.
-    pub(super) async fn check(
+    /// Evaluates the policies or check options of one kind on a row of the target.
+    pub(super) async fn check(&self, kind: CheckedRow, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+        for check in self.checks.iter().filter(|check| check.row == kind) {
+            if !exec.of_row(&check.condition, row).await?.is_true() {
+                return Err(check.error.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// The same on a new row of one of its tables.
+    async fn check_new(
         &self,
         kind: CheckedRow,
         member: &Member,
         row: &[Value],
         exec: &mut Exec<'_>,
     ) -> Result<()> {
-        for check in self.checks.iter().filter(|check| check.row == kind) {
-            if !exec.of_row(&check.condition, &member.layout.in_target(row)).await?.is_true() {
-                return Err(check.error.clone());
-            }
+        if self.checks.iter().all(|check| check.row != kind) {
+            return Ok(());
         }
-        Ok(())
+        let mut row = member.layout.in_target(row).into_owned();
+        row.push(write::written_version(exec).into());
+        self.check(kind, &row, exec).await
     }
 
     pub(super) async fn insert(&mut self, row: Row, exec: &mut Exec<'_>) -> Result<Option<Row>> {
@@ -82,7 +92,7 @@ impl<'a> Writer<'a> {
         let (table, rules) = (member.table(), &*member.rules);
         exec.sequences.row_ids.assign(table, &mut row, exec.environment);
         write::generate(rules, &mut row, exec).await?;
-        self.check(CheckedRow::New(command), &member, &row, exec).await?;
+        self.check_new(CheckedRow::New(command), &member, &row, exec).await?;
         write::check(table, rules, &row, exec).await?;
 
         let is_routed = !Arc::ptr_eq(&member, &self.members.root);
@@ -121,7 +131,7 @@ impl<'a> Writer<'a> {
         row: Row,
         exec: &mut Exec<'_>,
     ) -> Result<Row> {
-        self.check(CheckedRow::Written, member, &row, exec).await?;
+        self.check_new(CheckedRow::Written, member, &row, exec).await?;
         let row = member.layout.in_target(row).into_owned();
         triggers::capture(
             self.members.root.table(),
@@ -149,14 +159,10 @@ impl<'a> Writer<'a> {
             if !exec.is_met(rules.partition.as_ref(), &row).await? {
                 return Box::pin(self.move_row(old, row, exec)).await;
             }
-            self.check(CheckedRow::New(TriggerEvent::Update), &member, &row, exec).await?;
+            self.check_new(CheckedRow::New(TriggerEvent::Update), &member, &row, exec).await?;
             write::check(table, rules, &row, exec).await?;
             self.require_unchanged(old, "updated", exec).await?;
 
-            if table_access(table).partitioning_column(table).is_some_and(|at| row[at] != old.row.values[at])
-            {
-                Box::pin(movement::flag(table, exec)).await?;
-            }
             write::update(table, &old.row, &row, exec).await?;
             exec.count_rewrite();
             references::note_parent(&member, &old.row.values, Some((&member, &row)), exec);
@@ -176,10 +182,10 @@ impl<'a> Writer<'a> {
             return Err(write::outside_partition(old.member.table(), &row));
         }
         exec.lock(&old.member.table().rows.keyspace, &old.row.key, Lock::Any(LockMode::Exclusive)).await?;
-        movement::flag(old.member.table(), exec).await?;
         if !self.remove(old, exec).await? {
             return Ok(None);
         }
+        movement::record(old.member.table(), &old.row, None, exec).await?;
 
         let moved = self
             .prepare_insert(old.member.layout.in_target(row).into_owned(), TriggerEvent::Update, exec)

@@ -18,7 +18,7 @@ pub use views::{check_updatable, updatability, view_as_table};
 use super::select::refuse_aggregates;
 use super::{Binder, Field, Scope};
 use target::{Draft, Target};
-use trandb_sql_catalog::catalog::{Relation, TriggerEvent};
+use trandb_sql_catalog::catalog::TriggerEvent;
 use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan, has_overlap};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Dml, DmlKind, JoinTree};
@@ -56,25 +56,10 @@ impl Binder<'_> {
 
         let mut change = self.resolve_target(&target, draft)?;
         let source = change.source_mut().take();
-        *change.source_mut() = super::query::with_ctes(with, source, &change.exprs());
+        let source = super::query::with_ctes(with, source, &mut change.exprs_mut());
+        *change.source_mut() = source;
         change.has_overlap = has_overlap(change.source(), Some(&change));
         Ok((change, fields))
-    }
-
-    /// Plans an update of a view that assigns nothing, which finds the rows that `FOR UPDATE` locks. The expressions are over the view's row.
-    pub(super) fn empty_update(
-        &self,
-        view: Relation,
-        condition: Option<Expr>,
-        returning: Vec<Expr>,
-    ) -> Result<Change> {
-        let target = self.target(view, false, Some(TriggerEvent::Update))?;
-        let mut draft = Draft::new(
-            &target,
-            ChangeKind::Update { found: Plan::Nothing, condition, assignments: Vec::new() },
-        );
-        draft.change.returning = Some(returning);
-        self.resolve_target(&target, draft)
     }
 
     /// Binds all but `RETURNING`. Adds the other columns that it can name to the scope.
@@ -104,7 +89,7 @@ impl Binder<'_> {
 
     /// Binds `FROM` or `USING`, and adds its columns to the scope.
     fn other_relations(&self, from: &[JoinTree], scope: &mut Scope<'_>) -> Result<Plan> {
-        let others = self.from(from, &self.base())?;
+        let others = self.from(from, &[], &self.base())?;
         scope.fields.extend(others.fields);
         Ok(others.plan)
     }

@@ -3,8 +3,7 @@
 use super::conflict::Arbiter;
 use super::views::{ViewBase, view_as_table};
 use super::write_rules;
-use crate::bind::from::table_fields;
-use crate::bind::system_columns::tree_fields;
+use crate::bind::system_columns::target_fields;
 use crate::bind::{Binder, Field};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Relation, Table, TriggerEvent};
@@ -27,11 +26,7 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) fn fields(&self, alias: &str) -> Vec<Field> {
-        let mut fields = table_fields(&self.table, alias);
-        if self.kind == TargetKind::Tree {
-            fields.extend(tree_fields(alias));
-        }
-        fields
+        target_fields(&self.table, self.kind, alias)
     }
 
     pub(super) fn width(&self) -> usize {
@@ -92,6 +87,8 @@ impl Draft {
             let end = if has_excluded && position >= returned { 2 * width } else { width };
             expr.columns(0, &mut |place| places.extend((place < end).then(|| place % width)));
         }
+        // The row's version is only read together with other columns.
+        places.retain(|place| *target == TargetKind::View || *place != width - 1);
         places.extend(self.arbiter.iter().flat_map(|arbiter| arbiter.places(table)));
         places
     }
@@ -252,9 +249,9 @@ impl Binder<'_> {
     fn target_rows(&self, target: &Target, filters: &[Filter]) -> Result<Plan> {
         let rows = match (&target.relation, target.kind) {
             (Relation::View(view), _) if view.option("security_barrier") == Some("true") => {
-                self.barrier(self.view(view)?.plan, Vec::new())
+                self.barrier(self.view(view, None)?.plan, Vec::new())
             }
-            (Relation::View(view), _) => self.view(view)?.plan,
+            (Relation::View(view), _) => self.view(view, None)?.plan,
             (_, TargetKind::Tree) => self.scan_tree(&target.table)?,
             _ => self.scan(target.table.clone())?,
         };

@@ -97,7 +97,8 @@ impl Binder<'_> {
         table: &QualifiedName,
     ) -> Result<(trandb_sql_expr::plan::Plan, Scope<'static>)> {
         self.count_table()?;
-        let Query { plan, fields } = self.elsewhere(|| self.table(table, None, false, &Scope::default()))?;
+        let Query { plan, fields } =
+            self.elsewhere(|| self.table(table, None, false, None, &Scope::default()))?;
         Ok((plan, Scope { fields, ..Scope::default() }))
     }
 

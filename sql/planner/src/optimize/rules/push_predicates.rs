@@ -7,7 +7,7 @@ use crate::optimize::predicate::{
     against_value, comparison, equality, extent, is_pushable, size, strip_casts, try_substitute, uses_only,
 };
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan, returns_sets};
+use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, Plan, Recheck, returns_sets};
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::types::Type;
 use trandb_sql_types::value::Comparison;
@@ -84,6 +84,11 @@ fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Environment) {
             traversal.tables.iter_mut().for_each(|table| push(table, Vec::new(), environment));
         }
         Plan::Sort { input, .. } => push(input, std::mem::take(&mut predicates), environment),
+        // Rows that the enclosing query discards are not locked.
+        Plan::Lock { input, recheck, .. } => {
+            recheck.extend(predicates.iter().cloned().map(Recheck::Require));
+            push(input, std::mem::take(&mut predicates), environment);
+        }
         Plan::With { rows, input, .. } => {
             push(rows, Vec::new(), environment);
             push(input, std::mem::take(&mut predicates), environment);

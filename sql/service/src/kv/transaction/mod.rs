@@ -21,8 +21,8 @@ use trandb_cluster::wire::{self, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId, NodeId, Timestamp, TxnId};
 use trandb_sql::kv::KvTransaction;
 use trandb_sql::store::{
-    Begin, CATALOG, Isolation, Lease, Lock, LockMode, Once, Page, Put, Range, Reading, TransactionId,
-    TransactionList, Values,
+    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, Lock, LockMode, Once, Page, Put,
+    Range, Reading, TransactionId, TransactionList, Values,
 };
 use trandb_sql::{Result, SqlError, state};
 
@@ -223,10 +223,11 @@ impl Transaction {
             }
         }
         let write = |Put { keyspace, key, value, is_new }| TxnWrite {
+            lifetime: (&*keyspace == CATALOG && key.starts_with(FORWARDING.as_bytes()))
+                .then(|| FORWARDING_LIFETIME.into()),
             key: named(&keyspace, key),
             value,
             condition: condition(is_new),
-            lifetime: None,
         };
         TxnOp::Writes(puts.into_iter().map(write).collect())
     }
