@@ -1,8 +1,10 @@
 //! SQL on real nodes.
 
 mod activity;
+mod advisory_locks;
 mod background_jobs;
 mod contention;
+mod cursors;
 mod disconnects;
 mod functions;
 mod migrations;

@@ -101,7 +101,7 @@ impl Session {
                 self.change_setting(name, None, false).and_then(|()| done("RESET"))
             }
             Statement::Fetch { cursor, direction, returns_rows } => {
-                self.fetch(&cursor.name, *direction, *returns_rows)
+                Box::pin(self.fetch(&cursor.name, *direction, *returns_rows)).await
             }
             Statement::Close(cursor) => self.close(cursor.as_ref().map(|cursor| &*cursor.name)),
             Statement::Discard(what) => Box::pin(self.discard(*what)).await,

@@ -1,10 +1,13 @@
-//! Cursors: queries whose rows are asked for a few at a time. All rows are gathered when one is declared.
+//! Cursors: queries whose rows are asked for a few at a time. All rows are found when one is declared. With `FOR UPDATE`, each is locked
+//! when it is first fetched.
 
 use super::{Answer, Session, Status};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::ObjectId;
+use trandb_sql_catalog::store::LockTimeout;
+use trandb_sql_exec::exec::UnlockedRows;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::Field;
+use trandb_sql_planner::bind::{Field, Query};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{Declare, FetchDirection, Statement};
 use trandb_sql_types::value::{Row, Value};
@@ -12,10 +15,19 @@ use trandb_sql_types::value::{Row, Value};
 /// Cursors of one session at the most.
 const CURSORS_MAX: usize = 1000;
 
+/// The rest of a locking query, with the state of the statement that opened its cursor.
+pub(super) struct Unfetched {
+    rows: UnlockedRows,
+    environment: Arc<Environment>,
+    params: Vec<Value>,
+}
+
 /// Rows, and a place among them.
 pub(super) struct Cursor {
     pub(super) fields: Vec<Field>,
     pub(super) rows: Vec<Row>,
+    /// The rows that follow `rows`.
+    unfetched: Option<Box<Unfetched>>,
     pub(super) names: Option<Arc<Environment>>,
     /// The number of the present row. The first one has 1; 0 and the number behind the last one are places, too.
     at: usize,
@@ -37,8 +49,10 @@ impl Cursor {
         (mut fields, mut rows): (Vec<Field>, Vec<Row>),
         names: Option<Arc<Environment>>,
         may_go_back: bool,
+        unfetched: Option<Box<Unfetched>>,
     ) -> Self {
-        let bytes = rows.iter().flatten().map(Value::weight).sum();
+        let bytes = rows.iter().flatten().map(Value::weight).sum::<usize>()
+            + unfetched.as_ref().map_or(0, |unfetched| unfetched.rows.bytes());
         let table = fields
             .pop_if(|field| field.is_hidden && field.name.is_empty())
             .and_then(|key| key.source)
@@ -49,6 +63,7 @@ impl Cursor {
             keys,
             fields,
             rows,
+            unfetched,
             names,
             at: 0,
             bytes,
@@ -91,7 +106,19 @@ impl Cursor {
         Ok(self.row(to).into_iter().collect())
     }
 
-    pub(super) fn fetch(&mut self, direction: FetchDirection) -> Result<Vec<Row>> {
+    /// How many rows from the start a fetch depends on.
+    fn rows_needed(&self, direction: FetchDirection) -> usize {
+        let last = match direction {
+            FetchDirection::Absolute(..0) => i64::MAX,
+            FetchDirection::Absolute(number) => number,
+            FetchDirection::Count(steps) | FetchDirection::Relative(steps) => {
+                (self.at as i64).saturating_add(steps)
+            }
+        };
+        usize::try_from(last).unwrap_or(0)
+    }
+
+    fn fetch(&mut self, direction: FetchDirection) -> Result<Vec<Row>> {
         let (at, last) = (self.at as i64, self.rows.len() as i64);
         match direction {
             FetchDirection::Count(steps) => self.some(steps),
@@ -175,14 +202,82 @@ impl Session {
         Ok(())
     }
 
+    /// Runs the query of a cursor up to its locks. None if it takes none, or must take all at once.
+    pub(super) async fn find_unlocked(
+        &mut self,
+        query: &Query,
+        params: &[Value],
+        environment: &Arc<Environment>,
+    ) -> Result<Option<Box<Unfetched>>> {
+        let rows = UnlockedRows::find(&query.plan, &mut self.exec(environment, params)).await?;
+        Ok(rows.map(|rows| {
+            Box::new(Unfetched { rows, environment: environment.clone(), params: params.to_vec() })
+        }))
+    }
+
+    /// Locks rows until a cursor has so many, or all.
+    async fn lock_cursor_rows(&mut self, name: &str, wanted: usize) -> Result<()> {
+        let Some(mut unfetched) = self.cursor(name)?.unfetched.take() else { return Ok(()) };
+        let (known, mut locked) = (self.cursor(name)?.rows.len(), Vec::new());
+        let result = self.lock_next_rows(&mut unfetched, wanted.saturating_sub(known), &mut locked).await;
+
+        let cursor = self.cursor(name)?;
+        cursor.unfetched = Some(unfetched);
+        for mut row in locked {
+            cursor.keys.extend(cursor.table.and_then(|_| row.pop()));
+            cursor.rows.push(row);
+        }
+        result
+    }
+
+    async fn lock_next_rows(
+        &mut self,
+        unfetched: &mut Unfetched,
+        count: usize,
+        locked: &mut Vec<Row>,
+    ) -> Result<()> {
+        let Unfetched { rows, environment, params } = unfetched;
+        self.transaction().store.lock_timeout = LockTimeout::new(self.settings.all().get("lock_timeout"));
+        self.begin_statement().await?;
+        let mut exec = self.exec(environment, params);
+        while locked.len() < count
+            && let Some(row) = rows.next(&mut exec).await?
+        {
+            exec.charge(row.iter().map(Value::weight).sum())?;
+            locked.push(row);
+        }
+        self.do_as_told(environment).await
+    }
+
+    /// Before a routine ends its transaction: locks the remaining rows of the cursors that outlast it.
+    pub(super) async fn complete_kept_cursors(&mut self) -> Result<()> {
+        let kept = self.cursors.iter().filter(|(_, cursor)| cursor.is_kept && cursor.unfetched.is_some());
+        for name in kept.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.lock_cursor_rows(&name, usize::MAX).await?;
+            self.cursor(&name)?.unfetched = None;
+        }
+        Ok(())
+    }
+
+    /// Moves a cursor, and returns the rows that it passes.
+    pub(super) async fn fetch_rows(&mut self, name: &str, direction: FetchDirection) -> Result<Vec<Row>> {
+        let cursor = self.cursor(name)?;
+        let wanted = cursor.rows_needed(direction);
+        if cursor.unfetched.is_some() && wanted > cursor.rows.len() {
+            Box::pin(self.lock_cursor_rows(name, wanted)).await?;
+        }
+        self.cursor(name)?.fetch(direction)
+    }
+
     pub(super) fn declare(
         &mut self,
         declared: &Declare,
         (fields, rows): (Vec<Field>, Vec<Row>),
         names: Option<Arc<Environment>>,
+        unfetched: Option<Box<Unfetched>>,
     ) -> Result<Answer> {
-        let cursor =
-            Cursor { is_held: declared.with_hold, ..Cursor::new((fields, rows), names, declared.may_scroll) };
+        let cursor = Cursor::new((fields, rows), names, declared.may_scroll, unfetched);
+        let cursor = Cursor { is_held: declared.with_hold, ..cursor };
         self.add_cursor(declared.name.name.clone(), cursor)?;
         Ok(Answer::Done("DECLARE CURSOR".to_owned()))
     }
@@ -201,14 +296,14 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn fetch(
+    pub(super) async fn fetch(
         &mut self,
         name: &str,
         direction: FetchDirection,
         returns_rows: bool,
     ) -> Result<Answer> {
+        let rows = self.fetch_rows(name, direction).await?;
         let cursor = self.cursor(name)?;
-        let rows = cursor.fetch(direction)?;
         if !returns_rows {
             return Ok(Answer::Done(format!("MOVE {}", rows.len())));
         }

@@ -3,6 +3,7 @@
 use super::define::Definition;
 use super::pause::{paused, paused_copy};
 use super::planning::reads_tables;
+use super::routines::Demand;
 use super::{Answer, Planned, Prepared, Receiver, Session};
 use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::catalog::{Catalog, ObjectId, Relation, TEMPORARY};
@@ -209,8 +210,17 @@ impl Session {
             self.refuse_read_only(statement)?;
         }
         let names = names_for(&query.fields, environment);
+        let is_cursor = match statement {
+            Statement::Declare(declared) => !declared.with_hold,
+            _ => self.nesting.demand == Demand::Cursor,
+        };
+        let unfetched = match is_cursor {
+            true => Box::pin(self.find_unlocked(query, params, environment)).await?,
+            false => None,
+        };
         let mut exec = self.exec(environment, params);
         let (rows, taken) = match receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes) {
+            _ if unfetched.is_some() => (Vec::new(), 0),
             None => (exec.collect(&query.plan, &Arc::from([])).await?, 0),
             Some((receiver, taken)) => {
                 (hand_on(&mut exec, query, names.as_deref(), receiver, taken).await?, *taken)
@@ -220,8 +230,11 @@ impl Session {
 
         let (fields, tag) = (query.fields.clone(), format!("SELECT {}", taken + rows.len() as u64));
         match statement {
-            Statement::Declare(declared) => self.declare(declared, (fields, rows), names),
-            _ => Ok(Answer::Rows { fields, rows, tag, names, taken }),
+            Statement::Declare(declared) => self.declare(declared, (fields, rows), names, unfetched),
+            _ => {
+                self.routines.unfetched = unfetched;
+                Ok(Answer::Rows { fields, rows, tag, names, taken })
+            }
         }
     }
 

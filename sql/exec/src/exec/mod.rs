@@ -20,6 +20,7 @@ mod groups;
 mod join;
 mod keys;
 mod locking;
+mod locking_cursor;
 mod lookup;
 mod nested;
 mod operator;
@@ -41,6 +42,7 @@ mod window;
 pub use fetch::key_of;
 pub(crate) use fetch::{find_unique, rows_with};
 
+pub use locking_cursor::UnlockedRows;
 pub use nested::{Host, Invocation, TriggerCall};
 pub use operator::Operator;
 
@@ -95,6 +97,8 @@ pub struct Exec<'a> {
     pub memory_max: usize,
     /// Changes whose foreign keys are checked at the end of the statement. None: the statement has not begun to change rows.
     pub written: Option<Written>,
+    /// It fetches from a cursor, and does not lock the rows that its transaction has changed since the cursor found them.
+    skips_own_changes: bool,
     memory: usize,
     /// Rows since others last had their turn.
     worked: usize,
@@ -165,6 +169,7 @@ impl<'a> Exec<'a> {
             is_cancelled,
             memory_max,
             written: None,
+            skips_own_changes: false,
             memory: 0,
             worked: 0,
             turn: Allowance::of(TURN),

@@ -441,7 +441,7 @@ async fn filter(rows: Vec<Row>, condition: &Expr, outer: &Outer, exec: &mut Exec
     Ok(kept)
 }
 
-async fn limits(
+pub(super) async fn limits(
     (count, skip): (&Option<Expr>, &Option<Expr>),
     outer: &Outer,
     exec: &mut Exec<'_>,

@@ -141,6 +141,7 @@ impl Interpreter<'_> {
             return Err(SqlError::new(state::INVALID_TRANSACTION_TERMINATION, "invalid transaction termination")
                 .hint("Only CALL and DO can end a transaction, outside of transaction blocks and of blocks with EXCEPTION."));
         }
+        Box::pin(session.complete_kept_cursors()).await?;
         let modes = chains.then(|| session.modes());
         match commits {
             // After a conflict nothing is committed, and the statement can still be retried.

@@ -44,7 +44,8 @@ impl Interpreter<'_> {
             }
             (CursorSource::Bound(_), None) => return Err(SqlError::internal("a cursor has no query")),
         };
-        let cursor = Cursor::new(outcome.into_rows()?, Some(self.call.environment()), may_scroll);
+        let unfetched = self.call.session.routines.unfetched.take().filter(|_| !outcome.is_change);
+        let cursor = Cursor::new(outcome.into_rows()?, Some(self.call.environment()), may_scroll, unfetched);
         self.call.session.add_cursor(name, cursor)
     }
 
@@ -57,14 +58,14 @@ impl Interpreter<'_> {
     }
 
     /// Returns the number of rows passed.
-    pub(super) fn fetch_into(
+    pub(super) async fn fetch_into(
         &mut self,
         name: &str,
         direction: FetchDirection,
         targets: &[Target],
     ) -> Result<u64> {
-        let cursor = self.call.session.cursor(name)?;
-        let (mut rows, row_type) = (cursor.fetch(direction)?, record_of(&cursor.fields)?);
+        let mut rows = self.call.session.fetch_rows(name, direction).await?;
+        let row_type = record_of(&self.call.session.cursor(name)?.fields)?;
         let count = rows.len() as u64;
         if !targets.is_empty() {
             self.assign_row(targets, rows.pop(), row_type)?;
@@ -82,7 +83,7 @@ impl Interpreter<'_> {
             Direction::Fixed(direction) => *direction,
             Direction::Computed(direction, count) => direction(self.integer(count, "cursor position").await?),
         };
-        let count = self.fetch_into(&self.cursor_name(slot)?, direction, targets)?;
+        let count = self.fetch_into(&self.cursor_name(slot)?, direction, targets).await?;
         self.set_row_count(count);
         Ok(())
     }

@@ -150,7 +150,10 @@ impl<'a> Interpreter<'a> {
                 self.assign_row(targets, Some(row), *row_type)?;
             }
             Iterations::Cursor(target, name) => {
-                return Ok(self.fetch_into(name, FetchDirection::Count(1), std::slice::from_ref(target))? > 0);
+                return Ok(self
+                    .fetch_into(name, FetchDirection::Count(1), std::slice::from_ref(target))
+                    .await?
+                    > 0);
             }
             Iterations::Elements(targets, ty, values) => {
                 match (values.next().map(|value| with_field_types((value, *ty))), &targets[..]) {

@@ -34,7 +34,7 @@ use trandb_sql_expr::functions::variables::Frame;
 use trandb_sql_types::types::Type;
 
 /// The rows that a function needs of a query.
-#[derive(Default, Clone, Copy)]
+#[derive(Default, Clone, Copy, PartialEq)]
 pub(super) enum Demand {
     #[default]
     All,
@@ -82,6 +82,8 @@ pub(super) struct Routines {
     /// The actual type of the last `record` that a function returned.
     pub(super) record_type: Option<Type>,
     pub(super) unnamed_cursors: u64,
+    /// What the last query for [`Demand::Cursor`] has left for its fetches.
+    pub(super) unfetched: Option<Box<crate::cursors::Unfetched>>,
     /// Statements since other tasks last had a turn.
     steps: usize,
     /// When the transaction was last kept alive.

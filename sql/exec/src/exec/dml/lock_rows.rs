@@ -3,8 +3,9 @@
 use super::member::{Layout, locate};
 use super::recheck::{is_absent, is_touched, lock_newest, recheck, replace_seen};
 use crate::exec::{Exec, Operator, Outer};
-use trandb_sql_catalog::store::LockMode;
-use trandb_sql_catalog::stored::StoredRow;
+use bytes::Bytes;
+use trandb_sql_catalog::store::{LockMode, Range, Reading, is_temporary};
+use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::{LockWait, LockedTable, Recheck};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
@@ -47,6 +48,9 @@ impl Locking<'_> {
             }
 
             let layout = Layout::new(root, *target, table);
+            if exec.skips_own_changes && Box::pin(has_own_change(&layout, &key, part, exec)).await? {
+                return Ok(false);
+            }
             let locked = lock_newest(&layout, &[(&key, &*part)], (*mode, *wait), exec).await?;
             let is_changed = match locked.map(|mut rows| rows.pop().flatten()) {
                 None if *wait == LockWait::Skip => return Ok(false),
@@ -71,6 +75,26 @@ impl Locking<'_> {
         }
         Ok(versions.is_empty() || recheck(self.recheck, row, &versions, outer, exec).await?)
     }
+}
+
+/// Whether this transaction has updated or deleted a row of the target since it was seen.
+async fn has_own_change(layout: &Layout, key: &Bytes, seen: &[Value], exec: &mut Exec<'_>) -> Result<bool> {
+    let keyspace = &layout.table.rows.keyspace;
+    if !is_temporary(keyspace) {
+        let end = Some(Bytes::from([&key[..], &[0]].concat()));
+        let range =
+            Range { keyspace: keyspace.clone(), start: key.clone(), end, limit: 1, how: Reading::Current };
+        if exec.store.written(range).await?.entries.iter().all(|(written, _)| written != key) {
+            return Ok(false);
+        }
+    }
+
+    let Some(value) = exec.store.get(keyspace, key.clone(), Reading::Current).await? else { return Ok(true) };
+    let now = read_row(&layout.table, key.clone(), value)?;
+    let current = layout.in_target(&now.values);
+    let has_other_values = *current != seen[..current.len()] && !equal(&current, &seen[..current.len()]);
+    // Decompression also writes a row, without changing it.
+    Ok(has_other_values || now.version != layout.version_in(seen) && layout.table.compression().is_none())
 }
 
 /// Whether a row of the target agrees with a newer version in all columns that a foreign key can refer to.

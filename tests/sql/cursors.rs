@@ -1,0 +1,66 @@
+//! Cursors with `FOR UPDATE` beside another session. The expected answers are those of PostgreSQL 15.
+
+use crate::sql::row_locks::{ask, ask_blocked, run, start};
+
+const FREE: &str = "SELECT id FROM t ORDER BY id FOR UPDATE SKIP LOCKED";
+
+#[test]
+#[ignore = "ci"]
+fn a_cursor_locks_the_rows_that_it_fetches() {
+    let (_cluster, mut a, mut b) = start();
+    run(&mut a, "BEGIN; DECLARE c CURSOR FOR SELECT n FROM t WHERE n < 100 ORDER BY id FOR UPDATE");
+    assert_eq!(ask(&mut b, FREE), "1 2 3");
+    assert_eq!([ask(&mut a, "FETCH c"), ask(&mut b, FREE)], ["10", "2 3"]);
+
+    // It sees no new rows, and rechecks those that have changed.
+    run(&mut b, "INSERT INTO t VALUES (4, 40); UPDATE t SET n = 200 WHERE id = 2");
+    run(&mut b, "BEGIN; UPDATE t SET n = 31 WHERE id = 3");
+    assert_eq!(ask_blocked(&mut a, "FETCH c", &mut b, "COMMIT")[0], "31");
+    assert_eq!(ask(&mut a, "DELETE FROM t WHERE CURRENT OF c RETURNING id; FETCH ALL c; COMMIT"), "3");
+
+    // Skipped rows do not count for the limit, and those of the offset are locked.
+    run(&mut a, "INSERT INTO t SELECT generate_series(5, 3000)");
+    run(&mut a, &format!("BEGIN; DECLARE c CURSOR FOR {FREE} OFFSET 1 LIMIT 2000"));
+    run(&mut b, "BEGIN; SELECT FROM t WHERE id = 2 FOR UPDATE");
+    assert_eq!(ask(&mut a, "FETCH 2 c"), "4 5");
+    assert_eq!(ask(&mut b, &format!("ROLLBACK; {FREE} LIMIT 2")), "2 6");
+    assert_eq!(ask(&mut a, "MOVE 1997 c; FETCH ALL c"), "2003");
+    assert_eq!(ask(&mut b, &format!("{FREE} LIMIT 2")), "2 2004");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_cursor_of_a_routine_locks_the_rows_that_it_fetches() {
+    let (_cluster, mut a, mut b) = start();
+    for (body, free) in [
+        ("OPEN c(0); FETCH c INTO r; FETCH c INTO r", "3"),
+        ("FOR r IN c(1) LOOP EXIT; END LOOP", "1 3"),
+        ("OPEN d FOR EXECUTE 'SELECT FROM t WHERE id > $1 ORDER BY id FOR SHARE' USING 0; MOVE d", "2 3"),
+    ] {
+        let variables =
+            "c CURSOR (k int) FOR SELECT * FROM t WHERE id > k ORDER BY id FOR UPDATE; d refcursor; r record";
+        run(&mut a, &format!("BEGIN; DO $$ DECLARE {variables}; BEGIN {body}; END $$"));
+        assert_eq!(ask(&mut b, FREE), free, "{body}");
+        run(&mut a, "COMMIT");
+    }
+
+    let body = "FOR r IN c LOOP UPDATE t SET n = r.n + 1 WHERE id = r.id; COMMIT; END LOOP";
+    run(&mut a, &format!("DO $$ DECLARE c CURSOR FOR SELECT * FROM t FOR UPDATE; BEGIN {body}; END $$"));
+    assert_eq!(ask(&mut b, "SELECT sum(n) FROM t"), "63");
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_cursor_skips_rows_that_its_transaction_has_changed_since() {
+    let (_cluster, mut a, _) = start();
+    run(&mut a, "INSERT INTO t VALUES (4, 40)");
+    for level in ["READ COMMITTED", "REPEATABLE READ"] {
+        run(&mut a, &format!("BEGIN ISOLATION LEVEL {level}; UPDATE t SET n = n + 1 WHERE id IN (1, 2)"));
+        run(&mut a, "DECLARE c CURSOR FOR SELECT n FROM t ORDER BY id FOR UPDATE");
+        run(
+            &mut a,
+            "UPDATE t SET n = 0 WHERE id = 2; DELETE FROM t WHERE id = 3; SAVEPOINT s; DELETE FROM t; ROLLBACK TO s",
+        );
+        assert_eq!(ask(&mut a, "FETCH ALL c; ROLLBACK"), "11 40", "{level}");
+    }
+}
