@@ -3,10 +3,13 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trandb_backend as message;
-use trandb_sql::store::{Activity, Signal};
+use trandb_sql::store::{Activity, Signal, TransactionList};
 
 pub(crate) fn to_message(activity: &Activity) -> message::Activity {
-    transcode(activity)
+    // The encoder asks twice whether this list is empty, and the session changes it meanwhile.
+    let transactions = TransactionList::default();
+    transactions.entries().clone_from(&activity.transactions.entries());
+    transcode(&Activity { transactions, ..activity.clone() })
 }
 
 pub(crate) fn from_message(activity: &message::Activity) -> Activity {
