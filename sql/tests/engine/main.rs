@@ -9,6 +9,7 @@ mod layers;
 mod memory;
 mod models;
 mod plans;
+mod qualified_names;
 mod released;
 mod schema_changes;
 mod scripts;
