@@ -1,6 +1,12 @@
 CREATE TABLE t (a int PRIMARY KEY, b text, d date, j jsonb, r int[], ts timestamptz);
 INSERT INTO t VALUES (1, 'one', '2024-03-01', '{"k": "o"}', '{1,2}', '2024-01-01'), (2, 'two', '2024-04-02', '{"k": "x"}', '{3}', '2024-02-01');
+SELECT a FROM t WHERE b ~ '^' || 'o';
+SELECT a FROM t WHERE b ~* j ->> 'k' || 'N' AND a > 0;
+SELECT a FROM t WHERE b ~~ 'o' || '%';
+SELECT CASE WHEN b !~ 'o' || 'n' THEN 1 END FROM t ORDER BY a;
 SELECT a FROM t WHERE b LIKE 'o%' = true;
+SELECT a FROM t WHERE a OPERATOR(pg_catalog.=) 1 | 0;
+SELECT a FROM t WHERE a OPERATOR(pg_catalog.=) 0 | 1 AND b OPERATOR(pg_catalog.~) 'o' || 'n';
 SELECT a FROM t WHERE a OPERATOR(pg_catalog.=) 1 IS TRUE;
 SELECT a FROM t WHERE @ a + 1 = 2;
 SELECT a FROM t WHERE a IS DISTINCT FROM 1 AND true;

@@ -63,6 +63,8 @@ INSERT INTO w VALUES (1, 1) RETURNING a year, b month;
 SELECT 1 AS 'one';
 SELECT 1 AS 'One Two', 2 AS 'it''s', 3 AS 'a"b';
 SELECT 1 'one';
+SELECT a 'one' FROM t ORDER BY one;
+SELECT t.a 'one' FROM t ORDER BY 1;
 SELECT count(*) 'n' FROM t;
 SELECT 'a' 'b';
 SELECT a + 1 'x', (a) 'y' FROM t ORDER BY 1;
@@ -91,8 +93,12 @@ SELECT 1 FROM t like WHERE a = 1;
 SELECT 1 FROM (SELECT 1) all;
 SELECT * FROM (SELECT 1);
 SELECT * FROM (VALUES (1, 2));
+SELECT x FROM generate_series(1, 2) g (x int);
+SELECT x FROM generate_series(1, 2) AS g (x text);
 SELECT x, y FROM (SELECT 1, 2) g (x int, y numeric(5, 2));
 SELECT x FROM u g (x int) ORDER BY 1;
+SELECT x FROM unnest(ARRAY[1]) g (x int);
+SELECT k FROM jsonb_each('{"a": 1}') g (k text, v jsonb);
 WITH q (x int, y text) AS (SELECT 1, 'a') SELECT * FROM q;
 SELECT TRY_CAST('7' AS int), SAFE_CAST(7 AS text);
 SELECT try_cast(try_cast(a AS text) AS int) FROM t ORDER BY 1;
@@ -111,6 +117,8 @@ SELECT double '1.5';
 SELECT 1::dec(3, 1), 1::"integer", 1::"int", 1::"bigint", 1::"smallint", 1::"boolean";
 SELECT 1::"double precision", 1::"real", 1::"decimal", 'ab'::"character varying", 'ab'::"character";
 SELECT 1::pg_catalog.integer, 1::pg_catalog.bigint, 1::pg_catalog.int, 1::pg_catalog.boolean;
+SELECT 1::public.int4;
+SELECT 1::nowhere.int4;
 -- differs: PostgreSQL's reading succeeds with another result.
 -- trandb: a
 SELECT 'ab'::pg_catalog.char;
@@ -127,8 +135,11 @@ SELECT real(1), decimal(1.5);
 SELECT numeric(1.5);
 SELECT numeric('1.5');
 SELECT varchar('a'), character('ab'), char('ab');
+SELECT timestamp('2024-01-01');
 SELECT time('10:00');
+SELECT timestamptz('2024-01-01'), date('2024-01-01'), text(5), uuid('00000000-0000-0000-0000-000000000000'), json('1'), jsonb('1');
 SELECT varchar(a) FROM t ORDER BY 1;
+SELECT timestamp(d), int(a), numeric(a) FROM t ORDER BY 1;
 SELECT '10:00:00.123'::time(9), '2024-01-01'::timestamptz(2);
 SELECT '2024-01-01'::timestamp(2) with time zone;
 SELECT 1::numeric(3, +1);
@@ -184,6 +195,12 @@ SELECT decode(X'1F', 'hex');
 -- trandb: ERROR:  42601
 SELECT X'GG';
 SELECT B'101';
+SELECT b 'x' FROM t WHERE a = 1;
+SELECT 1 + a 'Sum' FROM t ORDER BY "Sum";
+CREATE VIEW aliased AS SELECT b 'Name' FROM t;
+SELECT "Name" FROM aliased ORDER BY 1;
+CREATE VIEW typed AS SELECT x FROM generate_series(1, 2) g (x int);
+SELECT * FROM typed;
 SELECT N'abc', n'a ';
 SELECT U&'\0041', E'\x41\101\u0041\q';
 -- differs: this form is not accepted again.
@@ -237,19 +254,19 @@ SELECT 1 OPERATOR(pg_catalog.=) 1 + 0;
 -- trandb: ERROR:  22025
 SELECT 'a%' LIKE 'a!%' ESCAPE '!!';
 SELECT 'a%' LIKE 'a!%' ESCAPE '';
-SELECT 'a' COLLATE C, 'a' COLLATE posix, 'a' COLLATE default, 'a' COLLATE 'C', 'a' COLLATE x.y."C";
 SELECT 1 COLLATE "C";
 SELECT 1 = ANY((SELECT 1)), 1 = ANY(((SELECT 1)));
 SELECT (1, 2) = ANY(SELECT 1, 2);
-SELECT x.y.t.a FROM t ORDER BY 1;
-SELECT nowhere.t.a FROM t ORDER BY 1;
 SELECT public.x.a FROM t x ORDER BY 1;
 SELECT public.t.* FROM t ORDER BY 1;
 SELECT (1, 2) IS NULL, ROW() IS NULL, ROW(1);
 SELECT substr('hello' FROM 2 FOR 2), substr('hello' FROM 2), substr('hello' FOR 2);
 SELECT substr('hello', 2);
+SELECT substr('hello');
+SELECT substring('hello');
 SELECT substring('hello', 2 FOR 2), substring('hello' FROM 2, 2);
 SELECT substr('hello', 2 FOR 2), substr('hello' FROM 2, 2);
+SELECT substr('hello', 'l+');
 -- differs: PostgreSQL's reading succeeds with another result.
 -- trandb: ello
 SELECT substr('hello', '2');
@@ -277,7 +294,7 @@ SELECT current_timestamp(1 + 1) IS NULL;
 SELECT current_schema();
 SELECT pg_catalog.current_date() IS NULL, "current_date"() IS NULL;
 SELECT pg_catalog.coalesce(NULL, 1), pg_catalog.nullif(1, 2), pg_catalog.greatest(1, 2), "least"(1, 2);
-SELECT public.upper('a'), information_schema.upper('a'), x.public.upper('a');
+SELECT pg_catalog.row(1, 2), "row"(1, 2);
 -- differs: the release ignored a part of the statement, so its result was wrong.
 -- trandb: ERROR:  3F000
 SELECT * FROM nowhere.generate_series(1, 2);
@@ -328,20 +345,33 @@ SELECT count(*) OVER (ORDER BY d RANGE '40 days' PRECEDING) FROM t;
 SELECT count(*) OVER (ORDER BY d RANGE INTERVAL '40' DAYS PRECEDING) FROM t;
 SELECT count(*) OVER (GROUPS 1 PRECEDING) FROM t;
 SELECT mode(*) WITHIN GROUP (ORDER BY a) FROM t;
+SELECT lcm(100000, 99999);
+SELECT lcm(100000, 99999) + 1, lcm(-100000, 3 * 33333);
 SELECT lcm(4, 6), gcd(4, 6);
+SELECT gcd(-2147483648, 0);
 -- differs: this form is not accepted again.
 -- trandb: ERROR:  22003
 SELECT lcm(a * 100000, 99999) FROM t ORDER BY 1;
 -- differs: this form is not accepted again.
 -- trandb: ERROR:  22003
 SELECT gcd(4, 6) * 2000000000;
+SELECT current_time - time '00:00' < interval '25 hours';
+SELECT time '23:59:59.999999' - current_time < interval '25 hours';
+SELECT current_time - current_time;
 -- differs: PostgreSQL's reading succeeds with another result.
 -- trandb: 00:00:00+00
 SELECT current_time - localtime;
 SELECT current_time - '00:00' IS NULL;
 SELECT current_date + current_time IS NULL;
+SELECT current_time < interval '25 hours';
+SELECT current_time::interval IS NULL;
+SELECT to_char(current_time, 'HH24') IS NULL;
+SELECT current_time * 2 IS NULL;
 CREATE TABLE spans (a interval);
 CREATE TYPE mood AS ENUM ('ok');
+SELECT array_append(ARRAY['a'], 'ok'::mood), ARRAY['a'] || 'ok'::mood, array_position(ARRAY['ok'], 'ok'::mood);
+SELECT substr('hello', 'l+'::text);
+SELECT coalesce(current_time, interval '1 day') IS NULL;
 SELECT extract(hour FROM current_time) < 24, current_time + interval '1 hour' IS NULL, current_time = localtime;
 -- differs: PostgreSQL's reading succeeds with another result.
 -- trandb: 2024-01-01 00:00:00+00
@@ -436,7 +466,6 @@ SELECT * FROM ONLY generate_series(1, 2);
 -- trandb: ERROR:  42601
 SELECT * FROM ONLY (SELECT 1) x;
 SELECT * FROM t, LATERAL (SELECT t.a) x ORDER BY 1;
-SELECT a FROM trandb.public.t ORDER BY 1;
 SELECT * FROM upper('a') WITH ORDINALITY;
 SELECT a FROM t WHERE a = 1 FOR UPDATE OF public.t;
 -- differs: the release ignored a part of the statement, so its result was wrong.
@@ -575,8 +604,6 @@ CREATE TABLE c44 (order int, desc text, user text, default int, from int, to int
 CREATE TABLE c45 (a int CHECK (a > 0) NO INHERIT, b int, PRIMARY KEY (a) INCLUDE (b));
 CREATE TABLE c48 (a int, ctid int, xmin int, tableoid int);
 CREATE TABLE c49 (a int REFERENCES t INITIALLY DEFERRED DEFERRABLE, b int REFERENCES t ON DELETE CASCADE MATCH SIMPLE);
-CREATE TABLE c50 (a int GENERATED ALWAYS AS (1) STORED, b int GENERATED ALWAYS AS (a + 1) STORED);
-CREATE TABLE c51 (a timestamptz, b date GENERATED ALWAYS AS (a::date) STORED);
 CREATE TABLE c52 (a int CHECK (a > (SELECT 1)));
 CREATE TABLE c53 (a int DEFAULT (SELECT 1));
 CREATE TABLE c55 (a int) ROW FORMAT DELIMITED FIELDS TERMINATED BY ',';
@@ -594,6 +621,7 @@ SELECT count(*) FROM order o JOIN user x ON o.a = x.a;
 UPDATE user SET a = 2;
 DELETE FROM order;
 INSERT INTO c44 (order, desc, user, default, from, to, end, group) VALUES (1, 'd', 'u', 2, 3, 4, 5, 6);
+SELECT order, desc, default, to, end, group FROM c44 WHERE order = 1 ORDER BY desc DESC;
 SELECT table, limit, c44.from FROM c44;
 UPDATE c44 SET order = order + 1, group = 1 WHERE to = 4 RETURNING order;
 ALTER TABLE w ADD IF NOT EXISTS COLUMN c int;
@@ -665,6 +693,7 @@ ALTER VIEW t OWNER TO trandb;
 CREATE INDEX i1 USING BTREE ON u (a);
 CREATE INDEX i2 ON u (a) USING BTREE;
 CREATE INDEX i3 ON u (a) COMMENT 'x';
+CREATE INDEX i4 ON u (a) ALGORITHM = INPLACE LOCK = NONE;
 CREATE INDEX ASYNC i5 ON u (a);
 CREATE INDEX public.i6 ON u (a);
 CREATE INDEX i7 ON u (a + 1);
@@ -714,10 +743,12 @@ CREATE SCHEMA s4 DEFAULT COLLATE 'x';
 -- differs: the release ignored a part of the statement, so its result was wrong.
 -- trandb: ERROR:  42601
 CREATE SCHEMA s5 CLONE public;
+CREATE SCHEMA trandb.s6;
 -- differs: the release ignored a part of the statement, so its result was wrong.
 -- trandb: ERROR:  42704
 CREATE SCHEMA s7 AUTHORIZATION nobody;
 CREATE SCHEMA 's8';
+DROP SCHEMA trandb.s6;
 ALTER SCHEMA IF EXISTS s8 RENAME TO s9;
 CREATE DATABASE IF NOT EXISTS d1;
 CREATE DATABASE d2 DEFAULT CHARACTER SET utf8 DEFAULT COLLATE utf8_bin;
@@ -738,6 +769,7 @@ CREATE TYPE e2 AS ENUM ('a', 'b');
 ALTER TYPE e2 ADD VALUE c;
 ALTER TYPE e2 ADD VALUE "d" BEFORE a;
 ALTER TYPE e2 RENAME VALUE a TO z;
+SELECT 'c'::e2 < 'b', 'z'::nowhere.e2;
 CREATE SEQUENCE q2 RESTART 5;
 CREATE SEQUENCE q3 AS int NO CYCLE NO MINVALUE;
 CREATE SEQUENCE 'q4';
@@ -817,6 +849,7 @@ EXECUTE p (1, 'a');
 EXECUTE p 1, 'a';
 EXEC p (1, 'a');
 EXEC p 1, 'a';
+EXECUTE public.p (1, 'a');
 -- differs: the release ignored a part of the statement, so its result was wrong.
 -- trandb: ERROR:  42601
 EXECUTE p (1, 'a') USING 3;

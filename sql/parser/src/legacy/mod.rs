@@ -11,17 +11,21 @@
 //! | `editor.rs` | the tokens of a statement, their clauses, and their replacements |
 //! | `expressions.rs`, `queries.rs`, `tables.rs`, `commands.rs` | the translations |
 //! | `reserved.rs` | reserved words as names |
+//! | `conditions.rs` | the grouping of pattern operators in definitions |
 //!
 //! Each form keeps the meaning that it had in that release, and no translation changes a part that is valid in PostgreSQL. A clause that
 //! the release ignored is dropped only if that cannot make a result wrong; stored definitions must open, so they drop it regardless.
 //! The planner's `bind/legacy.rs` handles the forms that parse and fail to bind.
 
 mod commands;
+mod conditions;
 mod editor;
 mod expressions;
 mod queries;
 mod reserved;
 mod tables;
+
+pub(crate) use conditions::regrouped;
 
 use crate::ast::Statement;
 use crate::cst::Node;

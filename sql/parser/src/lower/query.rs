@@ -7,6 +7,7 @@ use crate::ast::{
 };
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
+use crate::legacy::regrouped;
 use crate::precedence::Dialect;
 use squawk_parser::SyntaxKind::*;
 
@@ -276,7 +277,7 @@ impl Lowering<'_> {
                 }
                 TARGET_LIST => select.items = self.select_list(part)?,
                 FROM_CLAUSE => select.from = self.from(part)?,
-                WHERE_CLAUSE => select.condition = Some(self.inner_expr(part)?),
+                WHERE_CLAUSE => select.condition = Some(regrouped(self.inner_expr(part)?)),
                 GROUP_BY_CLAUSE => {
                     select.group_distinct = part.has(DISTINCT);
                     for list in part.nodes().filter(|list| !matches!(list.kind(), ALL | DISTINCT)) {

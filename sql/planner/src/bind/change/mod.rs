@@ -29,6 +29,10 @@ impl Binder<'_> {
     /// # Errors
     /// Those of names, types and privileges.
     pub fn change(&self, dml: &Dml) -> Result<(Change, Vec<Field>)> {
+        self.or_as_release(|| self.change_clauses(dml))
+    }
+
+    fn change_clauses(&self, dml: &Dml) -> Result<(Change, Vec<Field>)> {
         let mut outer = self.base();
         let with = self.with(dml.with.as_ref(), &mut outer)?;
         self.named.replace(outer.named);
