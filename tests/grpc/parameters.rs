@@ -144,6 +144,7 @@ fn integers_are_typed_like_literals() {
         ("SELECT $1::bigint + $1 * 1000000", million(), Ok(int(1_000_001_000_000))),
         ("SELECT $1 * $1", million(), Ok(int(1_000_000_000_000))),
         ("SELECT $1::float8 * 0 + $1 * $1", vec![int(1 << 40)], Ok(float(2f64.powi(80)))),
+        ("SELECT abs($1)", vec![int(i64::MIN)], Ok(decimal("9223372036854775808"))),
         ("SELECT greatest($1, $2)", vec![int(1), text("5000000000")], Ok(int(5_000_000_000))),
     ]);
 }

@@ -133,6 +133,7 @@ fn hint(value: &proto::Value) -> Result<Hint> {
         }
         Kind::BoolValue(_) => Hint::Typed(Type::Bool),
         Kind::IntValue(value) if i32::try_from(*value).is_ok() => Hint::Typed(Type::Int4),
+        Kind::IntValue(value) if value.checked_mul(2).is_none() => Hint::Huge(Type::Int8),
         Kind::IntValue(_) => Hint::Typed(Type::Int8),
         Kind::FloatValue(value) => number(Type::Float8, f64::from(*value as i32) == *value),
         Kind::DecimalValue(digits) => number(Type::Numeric, digits.parse::<i32>().is_ok()),
@@ -150,6 +151,7 @@ fn hint(value: &proto::Value) -> Result<Hint> {
                 Hint::Untyped => Hint::List(array_of(Type::Text)),
                 Hint::List(ty) => Hint::List(array_of(ty)),
                 Hint::Typed(ty) => Hint::Typed(array_of(ty)),
+                Hint::Huge(ty) => Hint::Huge(array_of(ty)),
                 Hint::Whole(ty) => Hint::Whole(array_of(ty)),
                 Hint::Zoned(ty) => Hint::Zoned(array_of(ty)),
                 Hint::Midnight(ty) => Hint::Midnight(array_of(ty)),

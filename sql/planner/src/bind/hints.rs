@@ -19,6 +19,8 @@ pub enum Hint {
     List(Type),
     /// A value of this type.
     Typed(Type),
+    /// A `bigint` so near the end of its range that a sum or a negation can overflow.
+    Huge(Type),
     /// A float or decimal whose text is also that of an `integer`.
     Whole(Type),
     /// An instant with its offset from UTC, so that it also has a date.
@@ -39,6 +41,7 @@ impl Hint {
             Self::Untyped => [Type::Unknown; 2],
             Self::List(ty) => [ty, Type::Text],
             Self::Typed(ty) => [ty, Type::Unknown],
+            Self::Huge(ty) => [ty, Type::Numeric],
             Self::Whole(ty) => [ty, Type::Int4],
             Self::Zoned(ty) => [ty, Type::Timetz],
             Self::Midnight(ty) => [ty, Type::Date],
@@ -88,6 +91,7 @@ struct Uses {
 pub struct Usage {
     params: Vec<Uses>,
     has_integer_arithmetic: bool,
+    has_bigint_arithmetic: bool,
     has_bigint_product: bool,
 }
 
@@ -116,7 +120,9 @@ impl Usage {
             Kind::Quantified { left, right, .. } => self.add_comparison(left, right),
             Kind::In { expr, list } => list.iter().for_each(|item| self.add_comparison(expr, item)),
             Kind::Call { function, .. } => {
-                self.has_integer_arithmetic |= expr.ty == Type::Int4 && OVERFLOWING.contains(&function.name);
+                let can_overflow = OVERFLOWING.contains(&function.name);
+                self.has_integer_arithmetic |= expr.ty == Type::Int4 && can_overflow;
+                self.has_bigint_arithmetic |= expr.ty == Type::Int8 && can_overflow;
                 self.has_bigint_product |= expr.ty == Type::Int8 && function.name == "*";
             }
             _ => {}
@@ -160,7 +166,12 @@ impl Usage {
             let may_overflow = self.has_integer_arithmetic && (is_wider || inferred[at] == Type::Unknown);
             match (hints[at], base(ty)) {
                 (Hint::Typed(_), Type::Int4) if may_overflow || narrows_string => with_base(ty, Type::Int8),
-                (Hint::Typed(_), Type::Int8) if is_wider && self.has_bigint_product => inferred[at],
+                (Hint::Typed(_), Type::Int8) if is_wider && self.has_bigint_product => {
+                    with_base(ty, Type::Numeric)
+                }
+                (Hint::Huge(_), Type::Int8) if is_wider && self.has_bigint_arithmetic => {
+                    with_base(ty, Type::Numeric)
+                }
                 (Hint::Whole(_), _) if is_only(uses.comparisons_with_integer) => with_base(ty, Type::Int4),
                 (Hint::Zoned(_) | Hint::Midnight(_), _) if is_only(uses.casts_to_date) => {
                     with_base(ty, Type::Date)

@@ -100,7 +100,7 @@ impl Session {
             Err(error) => {
                 let wanted = declared;
                 declared = match &untyped {
-                    Some(untyped) => match self.parameter_usage(untyped).await? {
+                    Some(untyped) => match self.parameter_usage(untyped, &[]).await? {
                         Some(usage) => each(Hint::fallback, &usage.needed_types(&inferred)),
                         None => each(Hint::fallback, &inferred),
                     },
@@ -111,7 +111,8 @@ impl Session {
             }
         };
 
-        let Some(usage) = self.parameter_usage(&typed).await?.filter(|_| typed.params.len() >= hints.len())
+        let Some(usage) =
+            self.parameter_usage(&typed, &declared).await?.filter(|_| typed.params.len() >= hints.len())
         else {
             return Ok(typed);
         };
@@ -163,11 +164,11 @@ impl Session {
     }
 
     /// None if the statement cannot run anyway, for lack of a privilege.
-    async fn parameter_usage(&mut self, prepared: &Prepared) -> Result<Option<Usage>> {
+    async fn parameter_usage(&mut self, prepared: &Prepared, declared: &[Type]) -> Result<Option<Usage>> {
         let Some(statement) = &prepared.statement else { return Ok(None) };
         let catalog = self.catalog(false).await?;
         let environment = self.environment(catalog);
-        let bound = self.bind_statement(statement, &environment, prepared.params.clone());
+        let bound = self.bind_statement(statement, &environment, declared.to_vec());
         Ok(bound.ok().map(|(planned, _)| usage_in(&planned, prepared.params.len())))
     }
 }
