@@ -175,7 +175,9 @@ fn a_certificate_may_be_enough_to_sign_in() {
     // It is subject to `NOLOGIN`.
     let create = ["user", "create", "ada", "--roles", "admin", "--new-password-file", text(&password)];
     assert_eq!(cluster.ask(node, &create).0, 0);
-    assert_eq!(cluster.ask(node, &["sql", "--command", "ALTER USER admin NOLOGIN"]).0, 0);
+    let sql = ["sql", "--command", "ALTER USER admin NOLOGIN", "--pg", node.ports.postgres.as_str()];
+    let as_ada = ["--user", "ada", "--password-file", text(&password)];
+    assert_eq!(cluster.ask(node, &[&sql[..], &as_ada[..]].concat()).0, 0);
     assert_eq!(cluster.ask(node, &["get", "key"]).0, 77);
 }
 
