@@ -1,32 +1,36 @@
 //! Finds a row that has moved while a statement waited for it. Skipping it like a deleted row would lose the statement's change.
 //!
 //! A transaction that changes a row's key also writes a forwarding record, in the catalog's keyspace. A table has a fixed number of
-//! slots for these, chosen by the old key. A statement that misses a row reads that slot:
+//! slots for these, chosen by the old key. Above `READ COMMITTED`, two writers of a slot would conflict, so each session has one slot of
+//! its own instead. A statement that misses a row reads the slot of its key, and those of the sessions:
 //!
-//! | the slot | the row |
+//! | the slots | the row |
 //! |---|---|
-//! | has the row's new key | is locked there |
-//! | is unchanged since the snapshot | was deleted |
-//! | has any other record | may have moved: `40001`, as PostgreSQL reports for a row that has left its partition |
+//! | have the row's new key | is locked there |
+//! | are unchanged since the snapshot | was deleted |
+//! | have any other new record | may have moved: `40001`, as PostgreSQL reports for a row that has left its partition |
 //!
-//! **Caveats:** two transactions above `READ COMMITTED` conflict if they write the same slot. Below cluster version 8 there is only a
-//! flag for each partition and hypertable that a row has ever left.
+//! **Caveat:** below cluster version 8 there is only a flag for each partition and hypertable that a row has ever left.
 
 use super::member::Layout;
 use super::write::own_version;
-use crate::exec::{Exec, table_access};
+use crate::exec::keys::after;
+use crate::exec::{BATCH, Exec, table_access};
 use crate::kv::repeat_if_unknown;
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
 use trandb_sql_catalog::row_version::{RowVersion, checksum};
-use trandb_sql_catalog::store::{CATALOG, FORWARDING, Lock, LockMode, Reading};
+use trandb_sql_catalog::store::{CATALOG, FORWARDING, Lock, LockMode, Range, Reading};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::{Result, SqlError, state};
 
-/// The forwarding records of one table.
+/// The slots of one table for keys.
 const SLOTS: u32 = 4096;
+
+/// Those for sessions, which share a slot if their process IDs differ by a multiple of this prime.
+const SESSION_SLOTS: i32 = 4093;
 
 /// The size of a row's identity and the checksum of its old key.
 const ORIGIN_BYTES: usize = 8;
@@ -40,6 +44,10 @@ fn slot_of(key: &[u8]) -> u32 {
 
 fn record_key(table: &Table, key: &[u8]) -> Bytes {
     format!("{FORWARDING}{}/{}", table.id, slot_of(key)).into()
+}
+
+fn session_prefix(table: &Table) -> String {
+    format!("{FORWARDING}{}/session/", table.id)
 }
 
 /// Whether the rows of a table keep their identity. Compression removes it.
@@ -73,7 +81,13 @@ pub(super) async fn record(
             Ok(())
         };
     }
-    if !exec.pending().moved_from.insert((table.id, slot_of(&row.key))) {
+    let (slot, key) = if exec.store.has_single_snapshot() {
+        let session = exec.environment.connection.rem_euclid(SESSION_SLOTS);
+        (SLOTS + 1, format!("{}{session}", session_prefix(table)).into())
+    } else {
+        (slot_of(&row.key), record_key(table, &row.key))
+    };
+    if !exec.pending().moved_from.insert((table.id, slot)) {
         return Ok(());
     }
 
@@ -83,7 +97,7 @@ pub(super) async fn record(
         record.extend(origin(row.version.identity(&row.key), &row.key));
         record.extend_from_slice(new_key.map_or(&[][..], |key| &key[..]));
     }
-    exec.store.put(&CATALOG.into(), record_key(table, &row.key), Some(record.into()), None).await
+    exec.store.put(&CATALOG.into(), key, Some(record.into()), None).await
 }
 
 fn origin(identity: u32, key: &[u8]) -> [u8; ORIGIN_BYTES] {
@@ -105,15 +119,23 @@ pub(super) async fn follow(
 
     let keys = gone.iter().map(|(key, _)| record_key(table, key)).collect();
     let records = exec.store.get_all(&CATALOG.into(), keys, Reading::Current).await?;
+    let of_sessions = session_records(table, exec).await?;
     let mut rows = Vec::with_capacity(gone.len());
     for (&sought, record) in gone.iter().zip(records) {
-        let (mut key, mut visited, mut found) = (sought.0.clone(), BTreeSet::new(), None);
-        while record.is_some()
+        let (mut key, identity) = (sought.0.clone(), sought.1.identity(sought.0));
+        let may_have_record = record.is_some()
+            || of_sessions.iter().any(|record| record.is_new || record.new_key(identity, &key).is_some());
+        let (mut visited, mut found) = (BTreeSet::from([key.clone()]), None);
+        while may_have_record
             && found.is_none()
-            && visited.insert(key.clone())
-            && let Some(next) = forwarded(table, &key, sought.1.identity(sought.0), exec).await?
+            && let Some((next, is_new)) = forwarded(table, &key, identity, exec).await?
         {
-            key = next;
+            // The row has returned to a key. If that was before the snapshot, it was deleted there.
+            match visited.insert(next.clone()) {
+                true => key = next,
+                false if is_new => return Err(may_have_moved()),
+                false => break,
+            }
             let read = |value: Option<Bytes>| -> Result<Option<StoredRow>> {
                 let row = value.map(|value| read_row(table, key.clone(), value)).transpose()?;
                 Ok(row.filter(|row| is_same_row(table, sought, row)))
@@ -130,37 +152,87 @@ pub(super) async fn follow(
     Ok(Some(rows))
 }
 
-/// The key that a row has moved to from this one. None if it has not moved.
-async fn forwarded(table: &Table, key: &Bytes, identity: u32, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
-    let slot = record_key(table, key);
-    let Some(record) = exec.store.get(&CATALOG.into(), slot.clone(), Reading::Current).await? else {
-        return Ok(None);
-    };
-    match record.get(size_of::<u32>()..).and_then(|rest| rest.strip_prefix(&origin(identity, key))) {
-        Some([]) => Err(may_have_moved()),
-        Some(new_key) => Ok(Some(record.slice_ref(new_key))),
-        None if is_new(slot, &record, exec).await? => Err(may_have_moved()),
-        None => Ok(None),
+/// The contents of a slot.
+struct Record {
+    bytes: Bytes,
+    /// Another transaction may have written the slot since the snapshot.
+    is_new: bool,
+}
+
+impl Record {
+    /// The transaction's own record counts as new, because it would hide one that is.
+    fn new(bytes: Bytes, at_snapshot: Option<&Bytes>, exec: &Exec<'_>) -> Self {
+        let is_own = bytes.starts_with(&own_version(exec).xmin().to_be_bytes());
+        Self { is_new: is_own || at_snapshot != Some(&bytes), bytes }
+    }
+
+    /// None if it is about another row, and empty if the row has left its partition.
+    fn new_key(&self, identity: u32, key: &[u8]) -> Option<Bytes> {
+        let new_key = self.bytes.get(size_of::<u32>()..)?.strip_prefix(&origin(identity, key))?;
+        Some(self.bytes.slice_ref(new_key))
+    }
+}
+
+/// The records that may be about the row at a key.
+async fn records_for(table: &Table, key: &[u8], exec: &mut Exec<'_>) -> Result<Vec<Record>> {
+    let (mut records, slot) = (session_records(table, exec).await?, record_key(table, key));
+    if let Some(bytes) = exec.store.get(&CATALOG.into(), slot.clone(), Reading::Current).await? {
+        let at_snapshot = exec.store.get(&CATALOG.into(), slot, Reading::Snapshot).await?;
+        records.push(Record::new(bytes, at_snapshot.as_ref(), exec));
+    }
+    Ok(records)
+}
+
+async fn session_records(table: &Table, exec: &mut Exec<'_>) -> Result<Vec<Record>> {
+    let current = read_session_slots(table, Reading::Current, exec).await?;
+    if current.is_empty() {
+        return Ok(Vec::new());
+    }
+    let at_snapshot = read_session_slots(table, Reading::Snapshot, exec).await?;
+    Ok(current.into_iter().map(|(slot, bytes)| Record::new(bytes, at_snapshot.get(&slot), exec)).collect())
+}
+
+async fn read_session_slots(
+    table: &Table,
+    how: Reading,
+    exec: &mut Exec<'_>,
+) -> Result<BTreeMap<Bytes, Bytes>> {
+    let prefix = Bytes::from(session_prefix(table));
+    let (end, mut next, mut slots) = (after(&prefix), Some(prefix), BTreeMap::new());
+    while let Some(start) = next {
+        let range = Range { keyspace: CATALOG.into(), start, end: end.clone(), limit: BATCH, how };
+        let page = exec.store.scan(range).await?;
+        slots.extend(page.entries);
+        next = page.next;
+    }
+    Ok(slots)
+}
+
+/// The key that a row has moved to from this one, and whether that was since the snapshot. None if it has not moved.
+async fn forwarded(
+    table: &Table,
+    key: &Bytes,
+    identity: u32,
+    exec: &mut Exec<'_>,
+) -> Result<Option<(Bytes, bool)>> {
+    let mut records = records_for(table, key, exec).await?;
+    // An older record matters only to a cursor, which has found its row before this snapshot.
+    let is_new = records.iter().any(|record| record.is_new);
+    records.retain(|record| record.is_new == is_new);
+    match records.iter().find_map(|record| record.new_key(identity, key)) {
+        Some(new_key) if !new_key.is_empty() => Ok(Some((new_key, is_new))),
+        None if !is_new => Ok(None),
+        _ => Err(may_have_moved()),
     }
 }
 
 /// Fails if the row that a foreign key check has waited for may have left its partition.
 pub(super) async fn require_in_partition(table: &Table, key: &Bytes, exec: &mut Exec<'_>) -> Result<()> {
-    let slot = record_key(table, key);
-    if table.is_partition()
-        && let Some(record) = exec.store.get(&CATALOG.into(), slot.clone(), Reading::Current).await?
-        && record.len() <= size_of::<u32>() + ORIGIN_BYTES
-        && is_new(slot, &record, exec).await?
-    {
+    let has_left = |record: &Record| record.is_new && record.bytes.len() <= size_of::<u32>() + ORIGIN_BYTES;
+    if table.is_partition() && records_for(table, key, exec).await?.iter().any(has_left) {
         return Err(may_have_moved());
     }
     Ok(())
-}
-
-/// Whether another transaction may have written a slot since the snapshot. The transaction's own record would hide that.
-async fn is_new(slot: Bytes, record: &Bytes, exec: &mut Exec<'_>) -> Result<bool> {
-    let is_own = record.starts_with(&own_version(exec).xmin().to_be_bytes());
-    Ok(is_own || exec.store.get(&CATALOG.into(), slot, Reading::Snapshot).await?.as_ref() != Some(record))
 }
 
 fn may_have_moved() -> SqlError {
