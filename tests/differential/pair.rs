@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 const SHOWN_MAX: usize = 8;
 
 #[derive(Debug, PartialEq)]
-enum Outcome {
+pub(super) enum Outcome {
     /// The rows in sorted order, and the count in the last command tag.
     Done(Vec<String>, u64),
     /// The SQLSTATE.
     Failed(String),
 }
 
-fn execute(client: &mut Client, statement: &str) -> (Outcome, String) {
+pub(super) fn execute(client: &mut Client, statement: &str) -> (Outcome, String) {
     let messages = match client.simple_query(statement) {
         Ok(messages) => messages,
         Err(error) => {

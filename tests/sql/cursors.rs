@@ -1,16 +1,28 @@
 //! Cursors with `FOR UPDATE` beside another session. The expected answers are those of PostgreSQL 15.
 
 use crate::sql::row_locks::{ask, ask_blocked, run, start};
+use postgres::Client;
 
 const FREE: &str = "SELECT id FROM t ORDER BY id FOR UPDATE SKIP LOCKED";
+
+/// Runs a locking query. Unlike the end of a transaction, a rollback to a savepoint has released the locks when it returns.
+fn probe(client: &mut Client, query: &str) -> String {
+    ask(client, &format!("BEGIN; SAVEPOINT s; {query}; ROLLBACK TO s; ROLLBACK"))
+}
+
+/// Waits until the locks of earlier transactions are released.
+fn wait_until_free(client: &mut Client) {
+    assert_eq!(probe(client, "SELECT FROM t FOR UPDATE"), "");
+}
 
 #[test]
 #[ignore = "ci"]
 fn a_cursor_locks_the_rows_that_it_fetches() {
     let (_cluster, mut a, mut b) = start();
+    wait_until_free(&mut b);
     run(&mut a, "BEGIN; DECLARE c CURSOR FOR SELECT n FROM t WHERE n < 100 ORDER BY id FOR UPDATE");
-    assert_eq!(ask(&mut b, FREE), "1 2 3");
-    assert_eq!([ask(&mut a, "FETCH c"), ask(&mut b, FREE)], ["10", "2 3"]);
+    assert_eq!(probe(&mut b, FREE), "1 2 3");
+    assert_eq!([ask(&mut a, "FETCH c"), probe(&mut b, FREE)], ["10", "2 3"]);
 
     // It sees no new rows, and rechecks those that have changed.
     run(&mut b, "INSERT INTO t VALUES (4, 40); UPDATE t SET n = 200 WHERE id = 2");
@@ -20,10 +32,12 @@ fn a_cursor_locks_the_rows_that_it_fetches() {
 
     // Skipped rows do not count for the limit, and those of the offset are locked.
     run(&mut a, "INSERT INTO t SELECT generate_series(5, 3000)");
+    wait_until_free(&mut b);
     run(&mut a, &format!("BEGIN; DECLARE c CURSOR FOR {FREE} OFFSET 1 LIMIT 2000"));
-    run(&mut b, "BEGIN; SELECT FROM t WHERE id = 2 FOR UPDATE");
+    run(&mut b, "BEGIN; SAVEPOINT s; SELECT FROM t WHERE id = 2 FOR UPDATE");
     assert_eq!(ask(&mut a, "FETCH 2 c"), "4 5");
-    assert_eq!(ask(&mut b, &format!("ROLLBACK; {FREE} LIMIT 2")), "2 6");
+    run(&mut b, "ROLLBACK TO s; ROLLBACK");
+    assert_eq!(probe(&mut b, &format!("{FREE} LIMIT 2")), "2 6");
     assert_eq!(ask(&mut a, "MOVE 1997 c; FETCH ALL c"), "2003");
     assert_eq!(ask(&mut b, &format!("{FREE} LIMIT 2")), "2 2004");
 }
@@ -39,8 +53,9 @@ fn a_cursor_of_a_routine_locks_the_rows_that_it_fetches() {
     ] {
         let variables =
             "c CURSOR (k int) FOR SELECT * FROM t WHERE id > k ORDER BY id FOR UPDATE; d refcursor; r record";
+        wait_until_free(&mut b);
         run(&mut a, &format!("BEGIN; DO $$ DECLARE {variables}; BEGIN {body}; END $$"));
-        assert_eq!(ask(&mut b, FREE), free, "{body}");
+        assert_eq!(probe(&mut b, FREE), free, "{body}");
         run(&mut a, "COMMIT");
     }
 
