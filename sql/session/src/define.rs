@@ -17,7 +17,7 @@ use trandb_sql_ddl::{
 };
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::dependencies::{later_built_in, version_7_function};
+use trandb_sql_planner::bind::dependencies::{later_built_in, version_7_function, version_8_function};
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
@@ -214,6 +214,12 @@ impl Session {
         let catalog = Arc::new(catalog);
         for object in changed.iter().filter_map(|id| catalog.object(*id)) {
             catalog.refuse_temporary_requirements(object, &before.catalog)?;
+            if !self.shared.database.has_version_8()
+                && let Some(function) = version_8_function(object, &catalog)
+            {
+                let feature = format!("{function} in a stored definition below cluster version 8");
+                return Err(SqlError::unsupported(feature));
+            }
             if !self.shared.database.has_data_models() {
                 object.require_version_6(version_7_function(object, &catalog))?;
             }

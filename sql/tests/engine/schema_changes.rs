@@ -73,6 +73,21 @@ fn new_records_need_cluster_version_6() {
 }
 
 #[test]
+fn stored_lock_functions_need_cluster_version_8() {
+    let memory = Memory::default();
+    let mut old = Session::new(node(memory.at_version_7()), "trandb", 1);
+    run_all(&mut old, &["CREATE VIEW exclusive AS SELECT pg_try_advisory_lock(1)"]);
+    let of_version_8 = [
+        "CREATE VIEW blockers AS SELECT pg_blocking_pids(1)",
+        "CREATE VIEW shared AS SELECT pg_try_advisory_lock_shared(1)",
+    ];
+    for text in of_version_8 {
+        assert_eq!(shown(&mut old, text), "ERROR:  0A000\n", "{text}");
+    }
+    run_all(&mut Session::new(node(memory), "trandb", 1), &of_version_8);
+}
+
+#[test]
 fn data_models_need_cluster_version_7() {
     let memory = Memory::default();
     let mut old = Session::new(node(memory.at_version_6()), "trandb", 1);

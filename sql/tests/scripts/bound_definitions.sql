@@ -166,3 +166,9 @@ INSERT INTO refilled (filled) VALUES (8);
 UPDATE refilled SET a = 9;
 UPDATE refilled SET a = 9;
 SELECT * FROM log ORDER BY 1;
+-- The fields of a whole row follow a rename.
+CREATE TABLE spread (a int, b int);
+INSERT INTO spread VALUES (1, 2);
+CREATE VIEW spread_fields AS SELECT (spread).* FROM spread;
+ALTER TABLE spread RENAME a TO c;
+SELECT a, b FROM spread_fields;

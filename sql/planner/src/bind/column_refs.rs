@@ -3,6 +3,7 @@
 use super::expr::missing_table;
 use super::references::Meaning;
 use super::{Binder, Field, Scope};
+use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::error::{Result, state};
 use trandb_sql_types::parse::ast::{self, Accessor, Ident, QualifiedName, Span};
@@ -101,7 +102,19 @@ impl Binder<'_> {
         };
         if let ast::Expr::Indirection { base, accessors } = expr {
             self.record(|found| {
+                // The fields of a table's whole row are stored as its columns, which follow a rename.
+                let table = match (&**base, accessors.len()) {
+                    (ast::Expr::Column(name), 1) if name.qualifier().is_none() => Some(name.name()),
+                    (ast::Expr::WholeRow(name), 1) => Some(name.name()),
+                    _ => None,
+                };
+                let rows = &found.references.row_types;
+                let table =
+                    table.filter(|table| rows.iter().any(|(own, ty)| own == table && *ty == record.ty));
                 let field = |name: &str| {
+                    if let Some(table) = table {
+                        return format!("{}.{}", quote_name(table), quote_name(name));
+                    }
                     let last = Accessor::Field(Ident::quoted(name));
                     let accessors = accessors[..accessors.len() - 1].iter().cloned().chain([last]).collect();
                     ast::Expr::Indirection { base: base.clone(), accessors }.to_string()

@@ -40,6 +40,18 @@ fn later_syntax(text: &str) -> Option<String> {
 
 /// Returns a built-in function of cluster version 7 that one of its stored definitions calls.
 pub fn version_7_function(object: &Object, catalog: &Catalog) -> Option<String> {
+    called_built_in(object, catalog, is_version_7_name)
+}
+
+/// The same for cluster version 8.
+pub fn version_8_function(object: &Object, catalog: &Catalog) -> Option<String> {
+    called_built_in(object, catalog, |name| {
+        matches!(name, "pg_blocking_pids" | "pg_isolation_test_session_is_blocked")
+            || name.starts_with("pg_") && name.contains("advisory") && name.ends_with("_shared")
+    })
+}
+
+fn called_built_in(object: &Object, catalog: &Catalog, is_later: fn(&str) -> bool) -> Option<String> {
     let own = || {
         object
             .dependencies()
@@ -48,7 +60,7 @@ pub fn version_7_function(object: &Object, catalog: &Catalog) -> Option<String> 
             .filter_map(|dependency| catalog.routine(dependency.object))
     };
     let is_own = |name: &str| own().any(|routine| routine.name == name);
-    let is_new = |name: &String| is_version_7_name(name) && !is_own(name);
+    let is_new = |name: &String| is_later(name) && !is_own(name);
     let mut found = None;
     map_definitions(object, catalog, |_, text, _| {
         found = found.take().or_else(|| called_names(text).into_iter().find(is_new));
