@@ -29,6 +29,8 @@ impl Binder<'_> {
             .filters
             .splice(..0, Expr::all(conditions).map(|condition| Filter { condition, is_barrier: true }));
 
+        // The conditions of views must not see a row that a policy hides.
+        let of_views = std::mem::take(&mut draft.checks);
         let is_merge = matches!(draft.change.kind, ChangeKind::Merge { .. });
         let checks_existing = is_merge || matches!(draft.change.kind, ChangeKind::Insert { .. });
         for (event, command) in
@@ -47,6 +49,7 @@ impl Binder<'_> {
                     .try_for_each(|command| self.add_policy_checks(draft, row, command))?;
             }
         }
+        draft.checks.extend(of_views);
         Ok(())
     }
 

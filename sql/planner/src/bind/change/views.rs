@@ -219,6 +219,15 @@ impl Binder<'_> {
                     .checks
                     .insert(0, RowCheck { row: CheckedRow::Written, condition: condition.clone(), error });
             }
+            // An upsert finds its row through a constraint, which knows no filters.
+            if has_excluded && draft.change.performs(TriggerEvent::Update) {
+                let error = SqlError::new(
+                    state::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    format!("conflicting row is not visible through view \"{}\"", view.name),
+                );
+                let row = CheckedRow::Existing(TriggerEvent::Update);
+                draft.checks.insert(0, RowCheck { row, condition: condition.clone(), error });
+            }
             draft.filters.insert(0, Filter { condition, is_barrier });
         }
         Ok(())
