@@ -48,7 +48,8 @@ fn qualifiers_must_match_the_table() {
         ("SELECT trandb.public.none.n FROM t", "ERROR:  0A000\n"),
         ("SELECT * FROM a.shop.public.t", "ERROR:  42601\n"),
         ("SELECT 'a.shop.public.t'::regclass", "ERROR:  42601\n"),
-        ("DROP SCHEMA shop.other", "ERROR:  42601\n"),
+        ("DROP SCHEMA trandb.other CASCADE", "ERROR:  0A000\n"),
+        ("DROP SCHEMA shop.other CASCADE", ""),
     ] {
         assert_eq!(shown(&mut session, statement), answer, "{statement}");
     }

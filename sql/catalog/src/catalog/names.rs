@@ -16,20 +16,26 @@ impl Catalog {
 
     /// The same for a name that was not parsed as part of a statement.
     pub fn name_of_parts(&self, qualifiers: &[&str], name: &str) -> Result<Name> {
-        let refuse = |state, problem: &str| {
-            Err(SqlError::new(state, format!("{problem}: \"{}.{name}\"", qualifiers.join("."))))
-        };
         match qualifiers {
-            [database, _]
-                if self.find_database(database).ok() != self.find_database(self.database_name()).ok() =>
-            {
-                refuse(state::FEATURE_NOT_SUPPORTED, "cross-database references are not implemented")
+            [] | [_] => {}
+            [database, schema] => self.check_database(database, &format!("{schema}.{name}"))?,
+            _ => {
+                let message = format!(
+                    "improper qualified name (too many dotted names): {}.{name}",
+                    qualifiers.join(".")
+                );
+                return Err(SqlError::new(state::SYNTAX_ERROR, message));
             }
-            [_, _, _, ..] => refuse(state::SYNTAX_ERROR, "improper qualified name (too many dotted names)"),
-            _ => Ok(Name {
-                schema: qualifiers.last().map(|schema| (*schema).to_owned()),
-                name: name.to_owned(),
-            }),
         }
+        Ok(Name { schema: qualifiers.last().map(|schema| (*schema).to_owned()), name: name.to_owned() })
+    }
+
+    /// Refuses an object of another database.
+    pub fn check_database(&self, database: &str, object: &str) -> Result<()> {
+        if self.find_database(database).ok() == self.find_database(self.database_name()).ok() {
+            return Ok(());
+        }
+        let message = format!("cross-database references are not implemented: \"{database}.{object}\"");
+        Err(SqlError::new(state::FEATURE_NOT_SUPPORTED, message))
     }
 }

@@ -27,7 +27,7 @@ mod tables;
 
 pub(crate) use conditions::regrouped;
 
-use crate::ast::Statement;
+use crate::ast::{Ddl, ObjectKind, Statement};
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use crate::precedence::Dialect;
@@ -85,6 +85,29 @@ impl<T> Reader<'_, T> {
     }
 }
 
+impl Reader<'_, Script> {
+    /// Gives the names of `DROP SCHEMA` their databases back, for which the grammar has no place. They are read as those of tables.
+    fn restore_databases(&mut self, statement: &str, start: usize, script: &mut Script) {
+        let Some((Statement::Ddl(ddl), _)) = script.statements.first_mut() else { return };
+        let Ddl::Drop(schemas) = &mut **ddl else { return };
+        let Some(keyword) = significant(statement).nth(1).filter(|_| schemas.kind == ObjectKind::Schema)
+        else {
+            return;
+        };
+
+        let mut text = statement.to_owned();
+        text.replace_range(keyword.range(), "TABLE ");
+        let (first, is_final) = self.as_postgres(&text, start);
+        let read = if is_final { first } else { self.as_release(&text, start, first) };
+        if let Ok(read) = read
+            && let Some(Ddl::Drop(tables)) =
+                read.statements.first().and_then(|(statement, _)| statement.as_ddl())
+        {
+            schemas.names.clone_from(&tables.names);
+        }
+    }
+}
+
 /// Reads one query or expression, whose first `origin` bytes are not the client's.
 pub(crate) fn single<T>(text: &str, origin: usize, dialect: Dialect, lower: Lower<'_, T>) -> Result<T> {
     let mut reader = Reader { origin, dialect, lower, is_supported: |_| true, budget: REPARSED_BYTES_MAX };
@@ -115,7 +138,7 @@ pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
             _ => reader.as_postgres(statement, start),
         };
         let was_refused = first.is_err();
-        let script = match if is_final { first } else { reader.as_release(statement, start, first) } {
+        let mut script = match if is_final { first } else { reader.as_release(statement, start, first) } {
             Ok(script) => script,
             // The first error of the whole text is in a statement that has been accepted.
             Err(_) if has_legacy => {
@@ -126,6 +149,9 @@ pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
             }
             Err(_) => return whole,
         };
+        if was_refused {
+            reader.restore_databases(statement, start, &mut script);
+        }
         has_legacy |= was_refused;
         all.statements.extend(script.statements.into_iter().map(|(statement, _)| (statement, range.clone())));
         all.long_names.extend(script.long_names);
