@@ -16,7 +16,7 @@ pub enum JobPhase {
     Running,
     /// It waits for its next run, which begins at this time.
     Scheduled(i64),
-    /// It starts whenever a node has work for it.
+    /// It starts whenever a node has work for it, or has been up for long enough.
     OnDemand,
     /// Its owner has paused it.
     Paused,
@@ -65,6 +65,7 @@ fn phase(job: &DueJob, state: &JobState, now: i64) -> Option<JobPhase> {
     Some(match job.task {
         _ if state.leased_until.is_some_and(|until| until > now) => JobPhase::Running,
         Task::Analyze => JobPhase::OnDemand,
+        Task::OrphanCleanup if state.runs == 0 => JobPhase::OnDemand,
         _ if job.is_scheduled => JobPhase::Scheduled(state.next_start(&job.timing).max(now)),
         Task::Policy(..) => JobPhase::Paused,
         _ if state.runs > 0 => JobPhase::Finished,
