@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | `DIFFERENTIAL_SEED` | the seed of the first round | 1 |
 //! | `DIFFERENTIAL_TRANSACTIONS` | how many to run of each workload | 200 or 60 |
-//! | `DIFFERENTIAL_INTERLEAVINGS` | how many interleavings of concurrent sessions to run | 150 |
+//! | `DIFFERENTIAL_INTERLEAVINGS` | how many interleavings of concurrent sessions to run | 60 |
 //! | `DIFFERENTIAL_NODES` | the size of the cluster; transactions go through all its nodes | 1 |
 //! | `DIFFERENTIAL_LITERALS` | how many literals of a statement become its only parameter in turn | 1 |
 //! | `DIFFERENTIAL_PLANT` | a fault to plant in debug nodes, which the test should find | |

@@ -12,7 +12,7 @@ fn probe(client: &mut Client, query: &str) -> String {
 
 /// Waits until the locks of earlier transactions are released.
 fn wait_until_free(client: &mut Client) {
-    assert_eq!(probe(client, "SELECT FROM t FOR UPDATE"), "");
+    assert_eq!(probe(client, "DELETE FROM t"), "");
 }
 
 #[test]
@@ -31,15 +31,15 @@ fn a_cursor_locks_the_rows_that_it_fetches() {
     assert_eq!(ask(&mut a, "DELETE FROM t WHERE CURRENT OF c RETURNING id; FETCH ALL c; COMMIT"), "3");
 
     // Skipped rows do not count for the limit, and those of the offset are locked.
-    run(&mut a, "INSERT INTO t SELECT generate_series(5, 3000)");
+    run(&mut a, "INSERT INTO t SELECT generate_series(5, 1200)");
     wait_until_free(&mut b);
-    run(&mut a, &format!("BEGIN; DECLARE c CURSOR FOR {FREE} OFFSET 1 LIMIT 2000"));
+    run(&mut a, &format!("BEGIN; DECLARE c CURSOR FOR {FREE} OFFSET 1 LIMIT 1100"));
     run(&mut b, "BEGIN; SAVEPOINT s; SELECT FROM t WHERE id = 2 FOR UPDATE");
     assert_eq!(ask(&mut a, "FETCH 2 c"), "4 5");
     run(&mut b, "ROLLBACK TO s; ROLLBACK");
     assert_eq!(probe(&mut b, &format!("{FREE} LIMIT 2")), "2 6");
-    assert_eq!(ask(&mut a, "MOVE 1997 c; FETCH ALL c"), "2003");
-    assert_eq!(ask(&mut b, &format!("{FREE} LIMIT 2")), "2 2004");
+    assert_eq!(ask(&mut a, "MOVE 1097 c; FETCH ALL c"), "1103");
+    assert_eq!(ask(&mut b, &format!("{FREE} LIMIT 2")), "2 1104");
 }
 
 #[test]

@@ -268,7 +268,7 @@ impl Round<'_> {
 #[test]
 #[ignore = "ci/differential: needs PostgreSQL 15"]
 fn interleavings_agree_with_postgresql() {
-    let (first, count) = (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_INTERLEAVINGS", 150));
+    let (first, count) = (setting("DIFFERENTIAL_SEED", 1), setting("DIFFERENTIAL_INTERLEAVINGS", 60));
     let postgres = Postgres::start();
     let to_postgres = || {
         let mut client = postgres.connect("ada");

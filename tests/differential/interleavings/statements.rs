@@ -61,12 +61,13 @@ pub(super) const ROW: &[&str] = &[
     "SELECT * FROM carts WHERE id = {key} {|AND n < 3} FOR {UPDATE|NO KEY UPDATE|SHARE} {||NOWAIT|SKIP LOCKED}",
 ];
 
-/// None of them can fail, because the order of an error and a wait would depend on the plan.
+/// None of them can fail, because the order of an error and a wait would depend on the plan. `IN` compares a column that never
+/// changes, because PostgreSQL rechecks it against the one row that matched before.
 pub(super) const ROWS: &[&str] = &[
     "UPDATE carts SET n = n + 10 WHERE {true|n < {key}|plan = {key}} RETURNING *",
     "UPDATE carts SET n = n + price FROM plans WHERE plans.id = plan RETURNING carts.*",
-    "UPDATE carts SET n = n + 100 FROM lines WHERE cart = carts.id AND lines.id = {key} AND lines.n <= carts.n RETURNING carts.*",
-    "UPDATE carts SET n = n + 100 WHERE plan IN (SELECT id FROM plans WHERE price < 25) RETURNING *",
+    "UPDATE carts SET n = carts.n + 100 FROM lines WHERE cart = carts.id AND lines.n >= carts.n RETURNING carts.*",
+    "UPDATE carts SET n = n + 100 WHERE id IN (SELECT cart FROM lines WHERE n < 3) RETURNING *",
     "DELETE FROM carts WHERE {n = {key}|plan = {key}|NOT EXISTS (SELECT FROM lines WHERE cart = carts.id)} RETURNING *",
     "DELETE FROM carts USING plans WHERE plans.id = plan AND price = {10|20} RETURNING carts.*",
     "DELETE FROM carts WHERE ctid IN (SELECT ctid FROM carts WHERE n <= {key}) RETURNING *",
