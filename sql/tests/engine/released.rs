@@ -49,10 +49,11 @@ fn aliases_name_their_columns() {
 #[test]
 fn parameters_get_the_types_of_the_reading_that_succeeds() {
     let mut session = session_after(&[]);
-    let text = "SELECT try_cast($1 AS int) month WHERE 'ab' ~ $2 || 'b' AND current_time - $3::time < $4";
+    let text =
+        "SELECT try_cast($1 AS int) month WHERE current_time - $2::time < $3 AND current_time * 2 IS NULL";
     let prepared = now(session.prepare(text, Vec::new())).expect("is prepared");
     let types: Vec<String> = prepared.params.iter().map(ToString::to_string).collect();
-    assert_eq!(types, ["integer", "text", "time without time zone", "interval"]);
+    assert_eq!(types, ["integer", "time without time zone", "interval"]);
 
     let prepared =
         now(session.prepare("SELECT 1 day WHERE 'ab' ~ $1 || 'b'", Vec::new())).expect("is prepared");

@@ -3,6 +3,12 @@ INSERT INTO t VALUES (1, 'one', '2024-03-01', '{"k": "o"}', '{1,2}', '2024-01-01
 SELECT a FROM t WHERE b ~ '^' || 'o';
 SELECT a FROM t WHERE b ~* j ->> 'k' || 'N' AND a > 0;
 SELECT a FROM t WHERE b ~~ 'o' || '%';
+CREATE VIEW matching AS SELECT a FROM t WHERE a > 0 AND NOT b ~ '^' || 't' || 'w';
+SELECT * FROM matching;
+CREATE TABLE checked (a text, b text, CHECK (a ~ '^' || b));
+INSERT INTO checked VALUES ('ab', 'a') RETURNING a;
+UPDATE checked SET a = 'ac' WHERE a ~ b || 'b' RETURNING a;
+DELETE FROM checked WHERE a ~ b || 'c' RETURNING a;
 SELECT CASE WHEN b !~ 'o' || 'n' THEN 1 END FROM t ORDER BY a;
 SELECT a FROM t WHERE b LIKE 'o%' = true;
 SELECT a FROM t WHERE a OPERATOR(pg_catalog.=) 1 | 0;

@@ -254,9 +254,16 @@ SELECT 1 OPERATOR(pg_catalog.=) 1 + 0;
 -- trandb: ERROR:  22025
 SELECT 'a%' LIKE 'a!%' ESCAPE '!!';
 SELECT 'a%' LIKE 'a!%' ESCAPE '';
+SELECT 'a' COLLATE C, 'a' COLLATE posix, 'a' COLLATE default, 'a' COLLATE 'C';
 SELECT 1 COLLATE "C";
 SELECT 1 = ANY((SELECT 1)), 1 = ANY(((SELECT 1)));
 SELECT (1, 2) = ANY(SELECT 1, 2);
+-- differs: the release ignored a part of the statement, so its result was wrong.
+-- trandb: ERROR:  0A000
+SELECT x.y.t.a FROM t ORDER BY 1;
+-- differs: the release ignored a part of the statement, so its result was wrong.
+-- trandb: ERROR:  42P01
+SELECT nowhere.t.a FROM t ORDER BY 1;
 SELECT public.x.a FROM t x ORDER BY 1;
 SELECT public.t.* FROM t ORDER BY 1;
 SELECT (1, 2) IS NULL, ROW() IS NULL, ROW(1);
@@ -295,6 +302,7 @@ SELECT current_schema();
 SELECT pg_catalog.current_date() IS NULL, "current_date"() IS NULL;
 SELECT pg_catalog.coalesce(NULL, 1), pg_catalog.nullif(1, 2), pg_catalog.greatest(1, 2), "least"(1, 2);
 SELECT pg_catalog.row(1, 2), "row"(1, 2);
+SELECT public.upper('a'), information_schema.upper('a');
 -- differs: the release ignored a part of the statement, so its result was wrong.
 -- trandb: ERROR:  3F000
 SELECT * FROM nowhere.generate_series(1, 2);
@@ -368,6 +376,7 @@ SELECT current_time::interval IS NULL;
 SELECT to_char(current_time, 'HH24') IS NULL;
 SELECT current_time * 2 IS NULL;
 CREATE TABLE spans (a interval);
+INSERT INTO spans VALUES (current_time - time '00:00') RETURNING a < interval '25 hours';
 CREATE TYPE mood AS ENUM ('ok');
 SELECT array_append(ARRAY['a'], 'ok'::mood), ARRAY['a'] || 'ok'::mood, array_position(ARRAY['ok'], 'ok'::mood);
 SELECT substr('hello', 'l+'::text);
@@ -604,6 +613,12 @@ CREATE TABLE c44 (order int, desc text, user text, default int, from int, to int
 CREATE TABLE c45 (a int CHECK (a > 0) NO INHERIT, b int, PRIMARY KEY (a) INCLUDE (b));
 CREATE TABLE c48 (a int, ctid int, xmin int, tableoid int);
 CREATE TABLE c49 (a int REFERENCES t INITIALLY DEFERRED DEFERRABLE, b int REFERENCES t ON DELETE CASCADE MATCH SIMPLE);
+-- differs: the release's result was wrong.
+-- trandb: ERROR:  42P17
+CREATE TABLE c50 (a int GENERATED ALWAYS AS (1) STORED, b int GENERATED ALWAYS AS (a + 1) STORED);
+-- differs: the release's result was wrong.
+-- trandb: ERROR:  42P17
+CREATE TABLE c51 (a timestamptz, b date GENERATED ALWAYS AS (a::date) STORED);
 CREATE TABLE c52 (a int CHECK (a > (SELECT 1)));
 CREATE TABLE c53 (a int DEFAULT (SELECT 1));
 CREATE TABLE c55 (a int) ROW FORMAT DELIMITED FIELDS TERMINATED BY ',';
