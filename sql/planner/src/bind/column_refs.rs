@@ -103,7 +103,11 @@ impl Binder<'_> {
         if let ast::Expr::Indirection { base, accessors } = expr {
             self.record(|found| {
                 // The fields of a table's whole row are stored as its columns, which follow a rename.
-                let table = match (&**base, accessors.len()) {
+                let mut inner = &**base;
+                while let ast::Expr::Paren(within) = inner {
+                    inner = within;
+                }
+                let table = match (inner, accessors.len()) {
                     (ast::Expr::Column(name), 1) if name.qualifier().is_none() => Some(name.name()),
                     (ast::Expr::WholeRow(name), 1) => Some(name.name()),
                     _ => None,
