@@ -81,8 +81,11 @@ struct Outgoing {
     id: u64,
     frame: Bytes,
     reply: oneshot::Sender<Result<Answer, CallError>>,
-    permit: OwnedSemaphorePermit,
+    permits: Permits,
 }
+
+/// That of a request, and for the poll of a change feed also one of [`Channel::feed_permits`].
+type Permits = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
 
 /// What callers and the task share.
 struct Shared {
@@ -110,6 +113,8 @@ pub(crate) struct Channel {
     queue: mpsc::Sender<Outgoing>,
     permits: Arc<Semaphore>,
     permits_max: usize,
+    /// The poll of an idle feed takes a second. Feeds get only three quarters of the permits, so that they cannot delay other requests.
+    feed_permits: Arc<Semaphore>,
     next_id: AtomicU64,
     shared: Arc<Shared>,
 }
@@ -142,7 +147,8 @@ impl Channel {
             ping: None,
         };
         tokio::spawn(driver.run());
-        Self { node, queue, permits, permits_max, next_id: AtomicU64::new(1), shared }
+        let feed_permits = Arc::new(Semaphore::new((permits_max * 3 / 4).max(1)));
+        Self { node, queue, permits, permits_max, feed_permits, next_id: AtomicU64::new(1), shared }
     }
 
     /// The node at the other end.
@@ -178,14 +184,10 @@ impl Channel {
         trace: Option<TraceContext>,
         deadline: Instant,
     ) -> Result<Answer, CallError> {
-        let permit = match self.permits.clone().try_acquire_owned() {
-            Ok(permit) => permit,
-            Err(_) => match timeout_at(deadline, self.permits.clone().acquire_owned()).await {
-                Ok(Ok(permit)) => permit,
-                Ok(Err(_)) => return Err(CallError::NotSent(gone())),
-                Err(_) => return Err(CallError::Full),
-            },
-        };
+        let is_feed =
+            matches!(&body, Body::Extension(extension) if matches!(**extension, Extension::Watch(_)));
+        let feed_permit = if is_feed { Some(acquire(&self.feed_permits, deadline).await?) } else { None };
+        let permits = (acquire(&self.permits, deadline).await?, feed_permit);
         let remaining = deadline.saturating_duration_since(Instant::now());
         let deadline_ms = (remaining - DEADLINE_MARGIN.min(remaining / 10)).as_millis();
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
@@ -201,7 +203,7 @@ impl Channel {
             return Err(CallError::TooLarge(frame.len()));
         }
         let (reply, answer) = oneshot::channel();
-        if self.queue.try_send(Outgoing { id, frame, reply, permit }).is_err() {
+        if self.queue.try_send(Outgoing { id, frame, reply, permits }).is_err() {
             return Err(CallError::NotSent(gone()));
         }
         match timeout_at(deadline, answer).await {
@@ -210,6 +212,15 @@ impl Channel {
             Err(_) => Err(CallError::Late { silent: self.is_stalled() }),
         }
     }
+}
+
+async fn acquire(permits: &Arc<Semaphore>, deadline: Instant) -> Result<OwnedSemaphorePermit, CallError> {
+    if let Ok(permit) = permits.clone().try_acquire_owned() {
+        return Ok(permit);
+    }
+    let acquired =
+        timeout_at(deadline, permits.clone().acquire_owned()).await.map_err(|_| CallError::Full)?;
+    acquired.map_err(|_| CallError::NotSent(gone()))
 }
 
 /// The contents of a request's frame.
@@ -234,7 +245,7 @@ struct Pending {
     offset: u64,
     reply: oneshot::Sender<Result<Answer, CallError>>,
     /// Held until the answer, even when the caller has left: the node still works on it.
-    _permit: OwnedSemaphorePermit,
+    _permits: Permits,
 }
 
 struct Driver {
@@ -369,7 +380,7 @@ impl Driver {
     }
 
     fn queue(&mut self, outgoing: Outgoing) {
-        let Outgoing { id, frame, reply, permit } = outgoing;
+        let Outgoing { id, frame, reply, permits } = outgoing;
         if reply.is_closed() {
             return;
         }
@@ -383,7 +394,7 @@ impl Driver {
             let _ = reply.send(Err(CallError::NotSent(error)));
             return;
         }
-        self.pending.insert(id, Pending { offset, reply, _permit: permit });
+        self.pending.insert(id, Pending { offset, reply, _permits: permits });
     }
 
     fn accept(&mut self, frame: ServerFrame) -> Result<(), ConnectionError> {

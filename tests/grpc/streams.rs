@@ -6,6 +6,7 @@ use crate::harness::Cluster;
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use std::time::Duration;
+use trandb_client::Client;
 use trandb_proto::{ScanRequest, WatchRequest};
 
 const LIMIT: usize = 4;
@@ -46,5 +47,24 @@ fn open_streams_leave_room_for_other_calls() {
             }
         };
         tokio::time::timeout(Duration::from_secs(30), reopened).await.expect("a closed feed makes room");
+    });
+}
+
+#[test]
+#[ignore = "ci"]
+fn idle_feeds_of_the_rust_client_leave_room_for_other_calls() {
+    let cluster = limited_node();
+    run(async {
+        let address = cluster.nodes[0].ports.native.clone();
+        let client = Client::builder().connections_per_node(1).connect(address).await.unwrap();
+        // In turn with these polls, a call would wait for a minute.
+        let patient = client.with_timeout(Duration::from_secs(120));
+        for _ in 0..60 * LIMIT {
+            let mut feed = patient.watch("idle/");
+            tokio::spawn(async move { while feed.next().await.is_ok() {} });
+        }
+        for nth in 0..20 {
+            client.put(format!("k{nth}"), "v").await.unwrap();
+        }
     });
 }
