@@ -111,6 +111,20 @@ fn views_and_functions_lend_no_rights_on_lost_rows() {
 
 #[test]
 #[ignore = "ci"]
+fn column_privileges_apply_to_the_past() {
+    let cluster = Cluster::single(&["--partitions", "2"]);
+    let (mut app, mut eve) = owner_and_reader(&cluster);
+    run(
+        &mut app,
+        "CREATE TABLE staff (id int PRIMARY KEY, pin text); INSERT INTO staff VALUES (1, 'secret')",
+    );
+    run(&mut app, "GRANT SELECT (id) ON staff TO eve");
+    let past = moment(&mut app);
+    expect_past(&mut eve, &past, &[("SELECT id FROM staff", "1"), ("SELECT pin FROM staff", "42501")]);
+}
+
+#[test]
+#[ignore = "ci"]
 fn only_the_owner_reads_dropped_columns() {
     let cluster = Cluster::single(&["--partitions", "2"]);
     let node = &cluster.nodes[0];

@@ -94,7 +94,7 @@ impl Catalog {
         let is_detached =
             |now: &Arc<Table>| present.ancestors(now).iter().all(|ancestor| ancestor.id != table);
         let mut descendants = self.descendants(table);
-        descendants.retain(|past| present.table(past.id).is_some_and(is_detached));
+        descendants.retain(|past| past.id != table && present.table(past.id).is_some_and(is_detached));
         descendants
     }
 

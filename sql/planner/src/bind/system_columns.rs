@@ -138,7 +138,8 @@ impl<'a> Binder<'a> {
             ROW_ID => {
                 (self.coerce(value, Type::Text, Modifier::NONE, CastKind::Explicit)?, version.map(is_current))
             }
-            _ => (value, version.filter(|_| fields[0].is_null_extended).map(is_not_null)),
+            // It is NULL in the row that an outer join adds. The reference also makes it count as a read of the table.
+            _ => (value, version.map(is_not_null)),
         };
         let Some(is_valid) = is_valid else { return Ok(value) };
         let ty = value.ty;

@@ -85,10 +85,19 @@ impl Draft {
         let returned = returning.as_ref().map_or(0, Vec::len);
         for (position, expr) in self.change.exprs().into_iter().enumerate() {
             let end = if has_excluded && position >= returned { 2 * width } else { width };
-            expr.columns(0, &mut |place| places.extend((place < end).then(|| place % width)));
+            expr.columns(0, &mut |place| match place {
+                _ if place < end => places.push(place % width),
+                // `xmax` follows the row of `RETURNING`, and counts as its version.
+                _ if has_excluded && position < returned && *target != TargetKind::View => {
+                    places.push(width - 1)
+                }
+                _ => {}
+            });
         }
-        // The row's version is only read together with other columns.
-        places.retain(|place| *target == TargetKind::View || *place != width - 1);
+        // Together with other columns, the row's version needs no privilege of its own.
+        if *target != TargetKind::View && places.iter().any(|place| *place != width - 1) {
+            places.retain(|place| *place != width - 1);
+        }
         places.extend(self.arbiter.iter().flat_map(|arbiter| arbiter.places(table)));
         places
     }
