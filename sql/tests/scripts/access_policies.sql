@@ -135,6 +135,7 @@ DROP OWNED BY rls_tenant CASCADE;
 DROP OWNED BY rls_owner CASCADE;
 DROP ROLE rls_owner, rls_tenant;
 -- A system column counts as a read of the table.
+RESET search_path;
 CREATE ROLE rls_writer;
 CREATE TABLE signs (k int PRIMARY KEY, a int);
 INSERT INTO signs VALUES (1, 0), (2, 5);
