@@ -109,3 +109,17 @@ fn a_failed_second_reading_reports_the_first_error() {
     let error = run(&mut session, "SELECT current_time * 2, missing").expect_err("has no such column");
     assert_eq!(error.fields().message, "operator does not exist: time with time zone * integer");
 }
+
+#[test]
+fn a_mistyped_condition_is_a_syntax_error() {
+    let mut session = session_after(&["CREATE TABLE t (id int)"]);
+    for text in [
+        "DELETE FROM t WITH (id = 1)",
+        "UPDATE t WITH (id > 1) SET id = 0",
+        "DELETE FROM t 'id = 1'",
+        "DELETE FROM t AND",
+    ] {
+        let error = now(session.prepare(text, Vec::new())).err();
+        assert_eq!(error.map(|error| error.state().to_owned()).as_deref(), Some("42601"), "{text}");
+    }
+}

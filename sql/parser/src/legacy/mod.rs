@@ -73,6 +73,9 @@ impl<T> Reader<'_, T> {
 
     /// Reads one statement as release 7e9e899 did. Returns `first`, which is PostgreSQL's reading, if that fails too.
     fn as_release(&mut self, text: &str, start: usize, first: Result<T>) -> Result<T> {
+        if is_mistyped_delete(text) {
+            return first;
+        }
         let mut read = |text: &str, shifts: &[(usize, usize)]| {
             let tree = reserved::parse(text, self.origin, self.dialect, &mut self.budget)?;
             (self.lower)(tree.moved(start, shifts).root()).ok()
@@ -106,6 +109,16 @@ impl Reader<'_, Script> {
             schemas.names.clone_from(&tables.names);
         }
     }
+}
+
+/// Whether a `DELETE` has no `WHERE`, but a part of a condition. The release took that for an alias, and deleted all rows.
+fn is_mistyped_delete(statement: &str) -> bool {
+    let has_word = |word: &str| significant(statement).any(|token| token.text.eq_ignore_ascii_case(word));
+    significant(statement).next().is_some_and(|first| first.text.eq_ignore_ascii_case("delete"))
+        && !has_word("where")
+        && !has_word("returning")
+        && (["and", "or", "not"].into_iter().any(has_word)
+            || significant(statement).any(|token| token.string().is_some()))
 }
 
 /// Reads one query or expression, whose first `origin` bytes are not the client's.

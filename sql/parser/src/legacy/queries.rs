@@ -146,7 +146,12 @@ impl Editor<'_> {
 
     /// `FROM t WITH (NOLOCK)`.
     fn table_hints(&mut self, with: usize) {
-        if self.is_stored || self.find(self.inside(with + 1), LOCKING_HINTS).is_none() {
+        let hints = self.inside(with + 1);
+        // A comparison is a mistyped `WHERE`.
+        let compares = |at: usize| self.text(at).starts_with(['=', '<', '>']) && !self.follows(at, "index");
+        if self.is_stored
+            || self.find(hints.clone(), LOCKING_HINTS).is_none() && !hints.into_iter().any(compares)
+        {
             self.remove(with..self.after(with + 1));
         }
     }
