@@ -30,7 +30,7 @@ fn only_the_current_database_can_be_named() {
         assert!(wrong.is_empty(), "{wrong}");
     };
     let thread = std::thread::Builder::new().stack_size(trandb_sql::STACK_BYTES);
-    thread.spawn(check).expect("starts").join().expect("passes");
+    std::thread::scope(|scope| thread.spawn_scoped(scope, check).expect("starts").join()).expect("passes");
 }
 
 #[test]

@@ -329,16 +329,19 @@ impl Printer<'_> {
             .flat_map(|level| &level.ctes)
             .rfind(|(cte, _)| cte == name.name())
             .cloned();
+        let name_of = |id| match self.binder.extension_relation_names(id) {
+            Some((_, shown)) => Some(shown),
+            None => relation_name(id, catalog, if cte.is_some() { &[] } else { path }),
+        };
         let Some(item) = self.references.items.iter().find(|item| item.starts_at(name.span())) else {
             let is_relation = name.qualifier().is_some();
             let wanted = Name { schema: name.qualifier().map(str::to_owned), name: name.name().to_owned() };
             let id =
                 catalog.relation(&wanted, path).ok().filter(|_| is_relation).map(|relation| relation.id());
-            let shown = id.and_then(|id| relation_name(id, catalog, if cte.is_some() { &[] } else { path }));
+            let shown = id.and_then(name_of);
             return Ok((shown.unwrap_or_else(|| quote_name(name.name())), cte.unwrap_or_default().1));
         };
-        let shown = relation_name(item.relation, catalog, if cte.is_some() { &[] } else { path })
-            .map_or_else(unsupported, Ok)?;
+        let shown = name_of(item.relation).map_or_else(unsupported, Ok)?;
         Ok((shown, item.columns.iter().map(|(_, name)| name.clone()).collect()))
     }
 

@@ -82,17 +82,22 @@ impl Binder<'_> {
 
     /// Like [`Self::mention_spatial_type`], for a relation of any extension.
     pub(in crate::bind) fn mention_extension_relation(&self, span: Span, id: ObjectId) {
-        let catalog = &self.environment.catalog;
         if self.record.borrow().is_some()
-            && let Some(table) =
-                catalog.system_tables().find(|table| table.id == id && table.schema == PG_CATALOG)
-            && let Some(extension) = table.extension()
+            && let Some((stored, shown)) = self.extension_relation_names(id)
         {
-            let (home, stored) = (catalog.extension_schema(extension), format!("pg_catalog.{}", table.name));
-            let is_hidden = catalog.is_taken(home, table.name);
-            let shown = if is_hidden { stored.clone() } else { name_in(home, table.name, catalog, &[]) };
             self.mention_extension(span, stored, shown);
         }
+    }
+
+    /// The stored and the shown name of an extension's relation. None for any other relation.
+    pub(in crate::bind) fn extension_relation_names(&self, id: ObjectId) -> Option<(String, String)> {
+        let catalog = &self.environment.catalog;
+        let table = catalog.system_tables().find(|table| table.id == id && table.schema == PG_CATALOG)?;
+        let (home, stored) =
+            (catalog.extension_schema(table.extension()?), format!("pg_catalog.{}", table.name));
+        let is_hidden = catalog.is_taken(home, table.name);
+        let shown = if is_hidden { stored.clone() } else { name_in(home, table.name, catalog, &[]) };
+        Some((stored, shown))
     }
 
     /// Binds an operator with its schema and position. A spatial one is shown with its schema if PostgreSQL would not find it otherwise.
