@@ -40,6 +40,21 @@ fn all_tables_of_a_load_are_analyzed_after_its_client_has_left() {
 
 #[test]
 #[ignore = "ci"]
+fn the_automatic_analyze_does_not_fail_a_serializable_schema_change() {
+    let cluster = Cluster::single(&[]);
+    let [mut loader, mut changer] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
+    run(&mut loader, "CREATE TABLE t (n int)");
+    run(
+        &mut changer,
+        "BEGIN ISOLATION LEVEL SERIALIZABLE; SAVEPOINT a; ALTER TABLE t ADD m int; ROLLBACK TO a",
+    );
+    run(&mut loader, "INSERT INTO t SELECT generate_series(1, 900)");
+    wait_for_job(&cluster, "analyze", |job| message(job) == "idle; runs: 1");
+    assert_eq!(ask(&mut changer, "CREATE TABLE u (n int); COMMIT"), "");
+}
+
+#[test]
+#[ignore = "ci"]
 fn index_builds_resume_after_a_crash_without_clients() {
     let mut cluster = Cluster::single(&[]);
     run(&mut connect(&cluster.nodes[0].ports.postgres), "CREATE DATABASE shop");

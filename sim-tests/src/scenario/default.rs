@@ -42,7 +42,8 @@ mod tests {
     fn storms_include_every_workload_and_reshapes() {
         let plans: Vec<Plan> = (1..=100).map(plan).collect();
         assert!(plans.iter().any(|plan| plan.reshapes));
-        for (place, kind) in WORKLOADS.iter().enumerate() {
+        // `deadlocks` writes no data for a storm's checks, so it has a scenario of its own.
+        for (place, kind) in WORKLOADS.iter().enumerate().filter(|(_, kind)| kind.name != "deadlocks") {
             assert!(plans.iter().any(|plan| plan.workloads.contains(&place)), "{}", kind.name);
         }
     }

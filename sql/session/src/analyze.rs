@@ -1,9 +1,11 @@
 //! `ANALYZE`, on request and after many changes.
 
+use super::catalog_changes::concurrent_change;
 use super::define::Definition;
 use super::{Session, without_transaction};
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{ObjectId, Table};
+use trandb_sql_catalog::store::Isolation;
 use trandb_sql_ddl::sample_table;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_types::error::{Result, state};
@@ -61,10 +63,14 @@ impl Session {
     }
 
     async fn analyze_alone(&mut self, id: ObjectId) -> Result<()> {
-        self.begin(None, None, true, None).await?;
+        self.begin(Some(Isolation::ReadCommitted), None, true, None).await?;
         let environment = self.environment(self.catalog(false).await?);
         if let Some(table) = environment.catalog.table(id).cloned() {
             self.analyze_tables(vec![table], &environment).await?;
+        }
+        // Such a transaction may have released its lock on the table at a savepoint, and would fail if the table changed.
+        if Arc::strong_count(&self.shared.of_node.snapshot_schema_changes) > 1 {
+            return Err(concurrent_change());
         }
         self.commit().await
     }

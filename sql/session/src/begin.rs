@@ -111,6 +111,7 @@ impl Session {
             wanted: Wanted::default(),
             deferred: Arc::default(),
             modified_rows: UncommittedRows::default(),
+            schema_change: None,
             settings: self.settings.clone(),
             kept_settings: self.settings.clone(),
         });

@@ -85,6 +85,9 @@ impl Session {
 
     /// Changes the transaction's catalog. If another transaction commits a conflicting change meanwhile, it runs again on the new catalog.
     async fn change_catalog(&mut self, what: &Definition<'_>) -> Result<Option<Fill>> {
+        if let Some(open) = self.open.as_mut().filter(|open| open.store.has_single_snapshot()) {
+            open.schema_change.get_or_insert_with(|| self.shared.of_node.snapshot_schema_changes.clone());
+        }
         // Nodes of cluster version 1 lock only the version, and record no dependencies.
         if !self.shared.database.is_upgraded()
             && !matches!(what, Definition::Statement(ddl) if creates_temporary(ddl))

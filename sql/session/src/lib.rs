@@ -133,6 +133,8 @@ struct Open {
     wanted: Wanted,
     deferred: Arc<Deferred>,
     modified_rows: modified_rows::UncommittedRows,
+    /// See [`OfNode::snapshot_schema_changes`].
+    schema_change: Option<Arc<()>>,
     /// Settings before the transaction: for `SET LOCAL`, and for the end without effect.
     settings: Settings,
     /// Settings that stay after a commit.

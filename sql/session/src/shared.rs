@@ -35,6 +35,8 @@ pub struct OfNode {
     /// Indexes that are being built.
     pub(super) builds: Arc<Builds>,
     pub(super) modified_rows: super::modified_rows::ModifiedRows,
+    /// Each open transaction above `READ COMMITTED` that has run a schema change holds a reference.
+    pub(super) snapshot_schema_changes: Arc<()>,
 }
 
 /// What the sessions of one user share.
