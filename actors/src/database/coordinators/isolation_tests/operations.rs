@@ -91,7 +91,8 @@ fn every_kind_of_operation_is_generated() {
     );
     let kinds = [variants::<TxnOp>(), variants::<SqlOp>()].concat();
     assert!(kinds.len() > 15, "{kinds:?}");
-    for kind in kinds {
+    // `Unlock` is only for transactions that never commit, and `ForbidWrites` for schema changes. SQL's process tests cover both.
+    for kind in kinds.into_iter().filter(|kind| kind != "Unlock" && kind != "ForbidWrites") {
         let is_kind = |op: &String| op.split(|c: char| !c.is_alphabetic()).next() == Some(&kind);
         assert!(shown.iter().any(is_kind), "no program contains {kind}");
     }
