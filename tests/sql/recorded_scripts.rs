@@ -70,6 +70,8 @@ fn scripts_give_the_same_results_on_disk_across_restarts_splits_and_dropped_tabl
         let is_idle = outside_of_blocks(steps);
         let stateless = steps.iter().take_while(|(statement, _)| !has_session_state(statement)).count();
         let restart_at = (1..=stateless.min(steps.len() / 2)).rfind(|at| is_idle[*at]);
+        // A transaction that has deleted a referenced row fails with 40001 across a split.
+        let split_at = (steps.len() / 3..steps.len()).find(|at| is_idle[*at]);
 
         let mut found = Vec::new();
         for (at, step) in steps.iter().enumerate() {
@@ -77,7 +79,7 @@ fn scripts_give_the_same_results_on_disk_across_restarts_splits_and_dropped_tabl
                 states::restart(&mut cluster);
                 [client, other] = sessions(&cluster);
             }
-            if at == steps.len() / 3 {
+            if Some(at) == split_at {
                 states::split(&cluster);
             }
             if at > 0
