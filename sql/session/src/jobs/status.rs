@@ -9,7 +9,7 @@ use trandb_sql_catalog::catalog::jobs::JobKind;
 use trandb_sql_exec::kv::jobs::{JobState, read_states};
 use trandb_sql_types::error::Result;
 
-/// What a job is doing.
+/// The current activity of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JobPhase {
     /// A node holds its lease.
@@ -33,7 +33,7 @@ pub struct JobStatus {
     pub kind: &'static str,
     /// Its table or database.
     pub target: String,
-    /// What it is doing.
+    /// Its current activity.
     pub phase: JobPhase,
     /// The number of runs that have started.
     pub runs: i64,
