@@ -15,9 +15,9 @@ use trandb_sql_types::parse::ast::{AlterFunction, Ddl};
 /// The objects whose definitions could resolve a call differently after a statement.
 #[derive(Default)]
 pub struct Overloads {
-    /// Those that now call their functions by OID.
+    /// The objects that now call their functions by OID.
     migrated: Vec<ObjectId>,
-    /// Those that still find a function by name, with their present dependencies.
+    /// The objects that still find a function by name, with their present dependencies.
     watched: Vec<(ObjectId, Vec<Dependency>)>,
 }
 

@@ -68,7 +68,7 @@ fn nologin_and_valid_until_bind_every_protocol_on_every_node() {
     );
     run(&mut ada, "ALTER ROLE old LOGIN PASSWORD 'example'");
     assert_eq!(["eve", "old"].map(|user| http(node, user, "GET", "/metrics", "")), [401; 2]);
-    // Nobody could undo these.
+    // These would lock out the last administrator.
     expect(
         &mut ada,
         &[("ALTER USER ada NOLOGIN", "55000"), ("ALTER USER ada VALID UNTIL '2999-01-01'", "55000")],

@@ -166,7 +166,7 @@ impl Catalog {
             .filter(|table| table.extension().is_none_or(|name| self.has_extension(name)))
     }
 
-    /// What a plan that was made for it goes by. The plan of a historical read also depends on the present catalog, and serves no other read.
+    /// The versions that a cached plan depends on. The plan of a historical read also depends on the present catalog, and serves no other read.
     pub fn stamp(&self) -> (i64, u64, Option<i64>) {
         (self.version, self.temporary, self.present.as_ref().map(|present| present.version))
     }

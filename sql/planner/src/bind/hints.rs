@@ -10,7 +10,7 @@ use trandb_sql_types::types::Type;
 /// The functions whose result can exceed the type of their arguments.
 const OVERFLOWING: [&str; 9] = ["+", "-", "*", "/", "@", "<<", "abs", "gcd", "lcm"];
 
-/// What a parameter's value says about its type. Each type may be an array.
+/// The type that a parameter's value suggests. Each type may be an array.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hint {
     /// A string or NULL.

@@ -143,7 +143,7 @@ pub(super) fn refuse_combined_rows(is_grouped: bool, exprs: &[&mut Expr]) -> Res
     Ok(())
 }
 
-/// A clause without `OF` passes over functions and CTEs. One that names them is refused.
+/// A clause without `OF` skips functions and CTEs. A clause that names them is refused.
 pub(super) fn refuse_named(lock: Option<&LockingClause>) -> Result<()> {
     if lock.is_some_and(|lock| !lock.of.is_empty()) { Err(not_lockable()) } else { Ok(()) }
 }

@@ -82,7 +82,7 @@ pub(super) struct Routines {
     /// The actual type of the last `record` that a function returned.
     pub(super) record_type: Option<Type>,
     pub(super) unnamed_cursors: u64,
-    /// What the last query for [`Demand::Cursor`] has left for its fetches.
+    /// The rows of the last query for [`Demand::Cursor`] that its fetches have yet to lock.
     pub(super) unfetched: Option<Box<crate::cursors::Unfetched>>,
     /// Statements since other tasks last had a turn.
     steps: usize,
