@@ -330,7 +330,16 @@ fn reads_stay_in_their_zone_and_the_loss_of_a_zone_stops_nothing() {
     refused(&cluster, &format!("cluster move {id} --from {last} --to {spare}"), "the loss of the zone");
     refused(&cluster, &format!("cluster move {id} --from {spare} --to {last}"), "has no replica");
 
-    cluster.wait_spread();
+    // A leader's reads are not follower reads, and a node with a single replica may lead it. So the second node gets all replicas of its zone.
+    let [first, second] = [0, 1].map(|node| cluster.nodes[node].view().answered_by);
+    cli(&cluster, "setting set balance.enabled off");
+    eventually("all replicas of the zone on its second node", || {
+        let Some(partition) = report(&cluster).partitions.into_iter().find(|it| it.replicas.contains(&first))
+        else {
+            return Ok(());
+        };
+        Err(try_cli(&cluster.addrs(), &format!("cluster move {} --from {first} --to {second}", partition.id)))
+    });
     let served = |node: usize| cluster.nodes[node].metric("trandb_follower_reads_total", &[]);
     let (before, reader) = ([1, 2, 3].map(served), cluster.client());
     eventually("a read by the other node of the zone", || {
