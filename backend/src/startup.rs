@@ -12,7 +12,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::broadcast;
 use trandb_cluster::access::{
-    AccessRequest, AccessResponse, AclChange, Credentials, Rules, SignedIn, UserId,
+    AccessRequest, AccessResponse, AclChange, Credentials, Login, Rules, SignedIn, UserId,
 };
 use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::extension::Extension;
@@ -139,6 +139,15 @@ impl Authorization for Startup {
         _request: AccessRequest,
         _context: RequestContext,
     ) -> BoxFuture<'static, Result<AccessResponse, Error>> {
+        self.refuse()
+    }
+
+    fn set_login(
+        &self,
+        _name: String,
+        _login: Login,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
         self.refuse()
     }
 

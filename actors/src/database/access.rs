@@ -407,16 +407,6 @@ impl Database {
             }
             AccessRequest::PutRole { name, grants, was } => AccessCommand::PutRole { name, grants, was },
             AccessRequest::DropRole { name } => AccessCommand::DropRole { name },
-            AccessRequest::SetLogin { name, login }
-                if self.is_sql && self.context.cluster_version() >= ClusterVersion::V8 =>
-            {
-                AccessCommand::SetLogin { name, login }
-            }
-            AccessRequest::SetLogin { .. } => {
-                return Err(Error::invalid(
-                    "only ALTER ROLE sets NOLOGIN and VALID UNTIL, from cluster version 8 on",
-                ));
-            }
             AccessRequest::DropToken { id } => AccessCommand::DropToken { id },
             AccessRequest::MakeToken { user, lasts_ms } => {
                 let (token, now_ms) = (Token::random(&self.context.random), self.context.clock.now_ms());
@@ -447,6 +437,21 @@ impl Database {
             SystemApplied::AccessChanged(_) => Ok(()),
             other => Err(Error::condition_failed(format!("the system group answered {other:?}"))),
         }
+    }
+
+    /// Sets whether a user may sign in.
+    pub(crate) async fn set_login(
+        &self,
+        name: String,
+        login: Login,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        if !self.is_sql || self.context.cluster_version() < ClusterVersion::V8 {
+            return Err(Error::invalid(
+                "only ALTER ROLE sets NOLOGIN and VALID UNTIL, from cluster version 8 on",
+            ));
+        }
+        self.change_access(AccessCommand::SetLogin { name, login }, context).await.map(drop)
     }
 
     /// Grants or revokes privileges on SQL objects.

@@ -3,7 +3,7 @@
 use super::{Database, RequestContext};
 use std::net::IpAddr;
 use trandb_cluster::Error;
-use trandb_cluster::access::{AccessRequest, AclChange, Grant, Grantee, USER_NAME_BYTES_MAX};
+use trandb_cluster::access::{AccessRequest, AclChange, Grant, Grantee, Login, USER_NAME_BYTES_MAX};
 use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceSettings};
 use trandb_runtime::audit::Event;
@@ -85,6 +85,11 @@ pub(super) fn describe_invitations(request: &InvitationRequest) -> String {
     }
 }
 
+pub(super) fn describe_login(name: &str, login: Login) -> String {
+    let until = numbers([("valid_until_ms", login.valid_until_ms)]);
+    format!("put user {name} login={}{until}", !login.is_disabled)
+}
+
 pub(super) fn describe_access(request: &AccessRequest) -> String {
     match request {
         AccessRequest::List => "list".to_owned(),
@@ -103,10 +108,6 @@ pub(super) fn describe_access(request: &AccessRequest) -> String {
                 ]),
             };
             format!("put user {name}{password}{roles}{external}{limits}")
-        }
-        AccessRequest::SetLogin { name, login } => {
-            let until = numbers([("valid_until_ms", login.valid_until_ms)]);
-            format!("put user {name} login={}{until}", !login.is_disabled)
         }
         AccessRequest::DropUser { name } => format!("drop user {name}"),
         AccessRequest::PutRole { name, grants, .. } => {

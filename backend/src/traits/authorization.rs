@@ -4,7 +4,7 @@ use crate::request::RequestContext;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_cluster::Error;
-use trandb_cluster::access::{AccessRequest, AccessResponse, AclChange, Rules, SignedIn, UserId};
+use trandb_cluster::access::{AccessRequest, AccessResponse, AclChange, Login, Rules, SignedIn, UserId};
 
 /// Checks and changes privileges.
 pub trait Authorization {
@@ -17,6 +17,14 @@ pub trait Authorization {
         request: AccessRequest,
         context: RequestContext,
     ) -> BoxFuture<'static, Result<AccessResponse, Error>>;
+
+    /// Sets whether a user may sign in, for `NOLOGIN` and `VALID UNTIL`. Only SQL may call it.
+    fn set_login(
+        &self,
+        name: String,
+        login: Login,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>>;
 
     /// The current rules, and the user if its credentials are still valid.
     fn rules_for(&self, user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>);

@@ -1,6 +1,6 @@
 //! What clients ask about users, and how they sign in.
 
-use super::{Grant, Login, UserLimits};
+use super::{Grant, UserLimits};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -80,13 +80,6 @@ pub enum AccessRequest {
     DropToken {
         /// Its number.
         id: u64,
-    },
-    /// Set whether a user may sign in. Only SQL sends it, for `NOLOGIN` and `VALID UNTIL`.
-    SetLogin {
-        /// The user's name.
-        name: String,
-        /// Its restrictions.
-        login: Login,
     },
 }
 

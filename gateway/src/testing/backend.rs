@@ -12,8 +12,8 @@ use trandb_backend::{
     RequestContext, Resources, SessionRequest, SignInMethod, SqlIdentity,
 };
 use trandb_cluster::access::{
-    AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Grant, Hidden, Proof, Rules, SignedIn,
-    TokenView, UserId, UserLimits, UserView,
+    AccessRequest, AccessResponse, AccessView, AclChange, Credentials, Grant, Hidden, Login, Proof, Rules,
+    SignedIn, TokenView, UserId, UserLimits, UserView,
 };
 use trandb_cluster::extension::Extension;
 use trandb_cluster::health::{Health, PartitionsHealth};
@@ -147,6 +147,15 @@ impl Authorization for FakeDatabase {
             _ => AccessResponse::Done,
         };
         Box::pin(std::future::ready(Ok(response)))
+    }
+
+    fn set_login(
+        &self,
+        _name: String,
+        _login: Login,
+        _context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async { Err(Error::invalid("this database has no SQL")) })
     }
 
     fn rules_for(&self, _user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>) {

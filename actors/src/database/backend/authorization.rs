@@ -2,13 +2,15 @@
 
 use crate::database::Database;
 use crate::database::access::Asked;
-use crate::database::audit::{describe_access, describe_acls};
+use crate::database::audit::{describe_access, describe_acls, describe_login};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use tokio::time::Instant;
 use trandb_backend::{Authorization, RequestContext};
 use trandb_cluster::Error;
-use trandb_cluster::access::{AccessRequest, AccessResponse, AclChange, Need, Rules, SignedIn, UserId};
+use trandb_cluster::access::{
+    AccessRequest, AccessResponse, AclChange, Login, Need, Rules, SignedIn, UserId,
+};
 
 impl Authorization for Database {
     fn may_look(&self, user: Option<SignedIn>) -> Result<(), Error> {
@@ -28,6 +30,21 @@ impl Authorization for Database {
             let asked =
                 Asked { action: "users", on: describe_access(&request), is_write: request.is_write() };
             let run = Database::access(&database, request, &context);
+            database.operate(&context, allowed, asked, run).await
+        })
+    }
+
+    fn set_login(
+        &self,
+        name: String,
+        login: Login,
+        context: RequestContext,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        let database = self.clone();
+        Box::pin(async move {
+            let allowed = database.allow(&context, &Need::SignedIn);
+            let asked = Asked { action: "users", on: describe_login(&name, login), is_write: true };
+            let run = Database::set_login(&database, name, login, &context);
             database.operate(&context, allowed, asked, run).await
         })
     }

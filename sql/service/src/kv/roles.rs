@@ -66,7 +66,8 @@ impl Source {
                 if login == old {
                     return Ok(());
                 }
-                AccessRequest::SetLogin { name, login }
+                let change = |context| self.backend.set_login(name.clone(), login, context);
+                return self.ask(REQUEST_MAX, change).await.map_err(refused);
             }
             RoleChange::DropUser(name) => AccessRequest::DropUser { name },
             RoleChange::PutRole { name, grants, was } => AccessRequest::PutRole {
