@@ -338,7 +338,8 @@ fn reads_stay_in_their_zone_and_the_loss_of_a_zone_stops_nothing() {
         else {
             return Ok(());
         };
-        Err(try_cli(&cluster.addrs(), &format!("cluster move {} --from {first} --to {second}", partition.id)))
+        let command = format!("cluster move {} --from {first} --to {second}", partition.id);
+        Err(format!("{command}: {:?}", try_cli(&cluster.addrs(), &command)))
     });
     let served = |node: usize| cluster.nodes[node].metric("trandb_follower_reads_total", &[]);
     let (before, reader) = ([1, 2, 3].map(served), cluster.client());
