@@ -12,10 +12,15 @@ use trandb_sql::{Result, SqlError};
 use trandb_sql_service::session::encoding::{Encoding, encode, encode_binary, encode_lossy};
 use trandb_sql_service::session::{RowFormat, report_text};
 
+/// The memory that is kept between rows for the text of a value.
+const TEXT_BYTES_KEPT: usize = 1024;
+
 /// Messages that wait to be sent.
 #[derive(Debug, Default)]
 pub(super) struct Output {
     buffer: BytesMut,
+    /// The text of the value that is being written.
+    text: String,
     encoding: Encoding,
     /// The settings as the client was last told them.
     reported: Option<Settings>,
@@ -192,7 +197,7 @@ impl Output {
     pub(super) fn row(&mut self, row: &[Value], format: RowFormat<'_>) -> Result<()> {
         let start = self.start(b'D');
         self.buffer.put_i16(row.len() as i16);
-        let mut binary = Vec::new();
+        let (mut binary, mut text) = (Vec::new(), std::mem::take(&mut self.text));
         for (at, (value, field)) in row.iter().zip(format.fields).enumerate() {
             let written = if value.is_null() {
                 self.buffer.put_i32(-1);
@@ -200,9 +205,12 @@ impl Output {
             } else if format_of(format.codes, at) == 1 {
                 encode_binary(value, field.ty, self.encoding, &mut binary).map(|()| self.column(&binary))
             } else {
-                self.text_column(&format.text(value, field.ty))
+                self.text_column(format.text_in(value, field.ty, &mut text))
             };
             written.inspect_err(|_| self.buffer.truncate(start))?;
+        }
+        if text.capacity() <= TEXT_BYTES_KEPT {
+            self.text = text;
         }
         self.end(start);
         Ok(())

@@ -12,7 +12,7 @@ use trandb_sql::bind::Field;
 use trandb_sql::functions::Environment;
 use trandb_sql::session::{Settings, shown};
 use trandb_sql::types::Type;
-use trandb_sql::value::Value;
+use trandb_sql::value::{OutputStyle, Value};
 use trandb_sql::{Result, SqlError, state};
 
 /// Longer fields of an error or a notice are truncated, because clients reject them.
@@ -92,6 +92,21 @@ impl RowFormat<'_> {
             Value::Text(text) => Cow::Borrowed(text),
             _ => Cow::Owned(shown(value, ty, self.names)),
         }
+    }
+
+    /// The same, with a buffer that the caller reuses.
+    #[inline]
+    pub fn text_in<'v>(&self, value: &'v Value, ty: Type, buffer: &'v mut String) -> &'v str {
+        match value {
+            Value::Text(text) => return text,
+            Value::Int(_) if !ty.is_integer() => *buffer = shown(value, ty, self.names),
+            Value::Int(_) | Value::Numeric(_) | Value::Timestamp(_) | Value::Json(_) => {
+                buffer.clear();
+                OutputStyle::current().write(value, ty, buffer);
+            }
+            _ => *buffer = shown(value, ty, self.names),
+        }
+        buffer
     }
 }
 

@@ -9,6 +9,7 @@ mod compare;
 mod date_order;
 pub mod datetime;
 mod decimal;
+mod digits;
 pub mod interval;
 pub(crate) mod json;
 pub mod jsonpath;

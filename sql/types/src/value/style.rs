@@ -3,7 +3,8 @@
 //! They apply to results and to casts in statements. Stored text and index entries always use the defaults.
 
 use super::date_order::{DateFormat, DateOrder};
-use super::datetime::{styled_date, styled_timestamp};
+use super::datetime::{styled_date, styled_timestamp, write_timestamp};
+use super::digits::write_integer;
 use super::zone::present;
 use super::{Array, Value, natural_type, to_text};
 use crate::types::Type;
@@ -91,6 +92,20 @@ impl OutputStyle {
     /// Formats a value that is not NULL.
     pub fn text(self, value: &Value, ty: Type) -> String {
         if self.affects(ty) { to_text(&self.formatted(value, ty), ty) } else { to_text(value, ty) }
+    }
+
+    /// Appends [`Self::text`]. The most common types need no allocation.
+    pub fn write(self, value: &Value, ty: Type, out: &mut String) {
+        let written = match value {
+            Value::Int(number) if ty.is_integer() => write_integer(*number, out),
+            Value::Numeric(number) => number.write(out),
+            Value::Timestamp(at) if self.dates == DateFormat::Iso => {
+                write_timestamp(*at, (ty == Type::Timestamptz).then(present).as_ref(), out)
+            }
+            Value::Json(json) => json.write_to(out),
+            _ => out.write_str(&self.text(value, ty)),
+        };
+        written.unwrap_or_default();
     }
 
     /// Replaces each affected value, also in arrays and records, by its text.

@@ -3,6 +3,7 @@
 //! Texts of moments depend on the session's zone, and are made in many places. So it is not handed through all of them: whoever polls a session
 //! does it [within](Within) its zone.
 
+use super::digits::write_digits;
 use super::{DateOrder, OutputStyle};
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
@@ -151,16 +152,25 @@ impl Zone {
 
 /// Formats an offset from UTC as hours, with minutes and seconds where it has some.
 pub(crate) fn offset_text(ahead: i32) -> String {
-    let mut out = String::from(if ahead < 0 { '-' } else { '+' });
-    let ahead = ahead.unsigned_abs();
-    out += &format!("{:02}", ahead / 3600);
+    let mut out = String::new();
+    write_offset(ahead, &mut out).unwrap_or_default();
+    out
+}
+
+/// Appends [`offset_text`].
+pub(super) fn write_offset(ahead: i32, out: &mut String) -> std::fmt::Result {
+    out.push(if ahead < 0 { '-' } else { '+' });
+    let ahead = u64::from(ahead.unsigned_abs());
+    write_digits(ahead / 3600, 2, out)?;
     if !ahead.is_multiple_of(3600) {
-        out += &format!(":{:02}", ahead / 60 % 60);
+        out.push(':');
+        write_digits(ahead / 60 % 60, 2, out)?;
     }
     if !ahead.is_multiple_of(60) {
-        out += &format!(":{:02}", ahead % 60);
+        out.push(':');
+        write_digits(ahead % 60, 2, out)?;
     }
-    out
+    Ok(())
 }
 
 /// Names of all zones, with their abbreviations, seconds ahead of UTC, and whether it is summer time, at a moment.

@@ -3,7 +3,9 @@
 use super::calendar::{HOUR, MINUTE, MONTHS, WEEKDAYS, civil_from_days, weekday};
 use crate::value::DAY;
 use crate::value::date_order::DateFormat;
-use crate::value::zone::{Zone, offset_text};
+use crate::value::digits::write_digits;
+use crate::value::zone::{Zone, write_offset};
+use std::fmt;
 
 /// Formats microseconds as seconds with at least `width` digits, and a fraction if there is one.
 pub(crate) fn seconds_text(micros: u64, width: usize) -> String {
@@ -54,18 +56,46 @@ pub(crate) fn styled_date(days: i32, format: DateFormat) -> String {
     numeric_date(date, format) + era
 }
 
+/// Appends a timestamp in the ISO format.
+pub(crate) fn write_timestamp(timestamp: i64, zone: Option<&Zone>, out: &mut String) -> fmt::Result {
+    if timestamp == i64::MAX || timestamp == i64::MIN {
+        out.push_str(if timestamp < 0 { "-infinity" } else { "infinity" });
+        return Ok(());
+    }
+    let ahead = zone.map(|zone| zone.ahead(timestamp));
+    let local = timestamp.saturating_add(i64::from(ahead.unwrap_or(0)) * 1_000_000);
+    let ((year, month, day), era) = written(local.div_euclid(DAY));
+    let micros = local.rem_euclid(DAY).unsigned_abs();
+    let (seconds, fraction) = (micros / 1_000_000, micros % 1_000_000);
+
+    write_digits(year.unsigned_abs(), 4, out)?;
+    let fields = [u64::from(month), u64::from(day), seconds / 3600, seconds / 60 % 60, seconds % 60];
+    for (separator, field) in ['-', '-', ' ', ':', ':'].into_iter().zip(fields) {
+        out.push(separator);
+        write_digits(field, 2, out)?;
+    }
+    if fraction > 0 {
+        out.push('.');
+        write_digits(fraction, 6, out)?;
+        out.truncate(out.trim_end_matches('0').len());
+    }
+    if let Some(ahead) = ahead {
+        write_offset(ahead, out)?;
+    }
+    out.push_str(era);
+    Ok(())
+}
+
 pub(crate) fn styled_timestamp(timestamp: i64, zone: Option<&Zone>, format: DateFormat) -> String {
-    let local = match timestamp {
-        i64::MAX => return "infinity".to_owned(),
-        i64::MIN => return "-infinity".to_owned(),
-        _ => zone.map_or(timestamp, |zone| zone.to_local(timestamp)),
-    };
+    if format == DateFormat::Iso || timestamp == i64::MAX || timestamp == i64::MIN {
+        let mut text = String::with_capacity(32);
+        write_timestamp(timestamp, zone, &mut text).unwrap_or_default();
+        return text;
+    }
+    let local = zone.map_or(timestamp, |zone| zone.to_local(timestamp));
     let (days, time) = (local.div_euclid(DAY), time_text(local.rem_euclid(DAY)));
     let (date @ (year, month, day), era) = written(days);
-    let zone = zone.map_or_else(String::new, |zone| match format {
-        DateFormat::Iso => offset_text(zone.ahead(timestamp)),
-        _ => format!(" {}", zone.abbreviation(timestamp)),
-    });
+    let zone = zone.map_or_else(String::new, |zone| format!(" {}", zone.abbreviation(timestamp)));
     let DateFormat::Postgres { is_day_first } = format else {
         return format!("{} {time}{zone}{era}", numeric_date(date, format));
     };

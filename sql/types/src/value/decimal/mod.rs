@@ -10,6 +10,7 @@ mod special;
 mod tests;
 mod transcendental;
 
+use super::digits::{write_digits, write_integer};
 use crate::error::{Result, SqlError, state};
 use long::{Long, QUOTIENT_DIGITS_MIN, QUOTIENT_SCALE_MAX, SCALE_MAX};
 use num_bigint::BigInt;
@@ -425,19 +426,28 @@ impl Ord for Decimal {
     }
 }
 
+impl Decimal {
+    pub(super) fn write(&self, out: &mut impl fmt::Write) -> fmt::Result {
+        match self.0 {
+            Form::Short(digits, 0) => write_integer(digits, out),
+            Form::Short(digits, scale @ 1..19) => {
+                if digits < 0 {
+                    out.write_char('-')?;
+                }
+                let (digits, power) = (digits.unsigned_abs(), POWERS[scale as usize].unsigned_abs());
+                write_digits(digits / power, 1, out)?;
+                out.write_char('.')?;
+                write_digits(digits % power, scale as usize, out)
+            }
+            Form::Special(special) => out.write_str(special.name()),
+            _ => write!(out, "{}", self.long()),
+        }
+    }
+}
+
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            Form::Short(digits, 0) => write!(f, "{digits}"),
-            Form::Short(digits, scale @ 1..19) => {
-                let (power, sign) =
-                    (POWERS[scale as usize].unsigned_abs(), if digits < 0 { "-" } else { "" });
-                let digits = digits.unsigned_abs();
-                write!(f, "{sign}{}.{:0width$}", digits / power, digits % power, width = scale as usize)
-            }
-            Form::Special(special) => f.write_str(special.name()),
-            _ => self.long().fmt(f),
-        }
+        self.write(f)
     }
 }
 

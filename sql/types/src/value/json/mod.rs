@@ -262,33 +262,53 @@ pub fn write_text(text: &str, out: &mut String) {
     out.push('"');
 }
 
-impl fmt::Display for Json {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let quoted = |text: &str| {
-            let mut out = String::with_capacity(text.len() + 2);
-            write_text(text, &mut out);
-            out
-        };
+fn write_quoted(text: &str, out: &mut impl fmt::Write) -> fmt::Result {
+    if text.bytes().any(|byte| byte < b' ' || byte == b'"' || byte == b'\\') {
+        let mut escaped = String::with_capacity(text.len() + 2);
+        write_text(text, &mut escaped);
+        return out.write_str(&escaped);
+    }
+    out.write_char('"')?;
+    out.write_str(text)?;
+    out.write_char('"')
+}
+
+impl Json {
+    pub(super) fn write_to(&self, out: &mut impl fmt::Write) -> fmt::Result {
         match self {
-            Self::Null => f.write_str("null"),
-            Self::Bool(value) => write!(f, "{value}"),
-            Self::Number(number) => write!(f, "{number}"),
-            Self::Text(text) => f.write_str(&quoted(text)),
+            Self::Null => out.write_str("null"),
+            Self::Bool(value) => out.write_str(if *value { "true" } else { "false" }),
+            Self::Number(number) => number.write(out),
+            Self::Text(text) => write_quoted(text, out),
             Self::Array(elements) => {
-                f.write_str("[")?;
+                out.write_char('[')?;
                 for (number, element) in elements.iter().enumerate() {
-                    write!(f, "{}{element}", if number > 0 { ", " } else { "" })?;
+                    if number > 0 {
+                        out.write_str(", ")?;
+                    }
+                    element.write_to(out)?;
                 }
-                f.write_str("]")
+                out.write_char(']')
             }
             Self::Object(members) => {
-                f.write_str("{")?;
+                out.write_char('{')?;
                 for (number, (name, value)) in members.iter().enumerate() {
-                    write!(f, "{}{}: {value}", if number > 0 { ", " } else { "" }, quoted(name))?;
+                    if number > 0 {
+                        out.write_str(", ")?;
+                    }
+                    write_quoted(name, out)?;
+                    out.write_str(": ")?;
+                    value.write_to(out)?;
                 }
-                f.write_str("}")
+                out.write_char('}')
             }
         }
+    }
+}
+
+impl fmt::Display for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_to(f)
     }
 }
 
