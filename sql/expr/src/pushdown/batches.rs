@@ -47,7 +47,11 @@ pub(super) fn apply<'a>(steps: &'a [Step], batch: &mut Batch<'a>, parents: &'a [
 }
 
 fn hash_join<'a>(join: &'a HashJoin, batch: &mut Batch<'a>) -> Option<()> {
-    let rows = batch.probe(&join.keys, |key| join.table.matches(key).next())?;
+    let by_integer = match (&join.keys[..], join.table.dense_index()) {
+        ([key], Some(index)) => batch.probe_integers(key, |key| index.first_match(key)),
+        _ => None,
+    };
+    let rows = by_integer.or_else(|| batch.probe(&join.keys, |key| join.table.matches(key).next()))?;
     let (left, right) =
         (batch.current.clone(), batch.add_input(Input::Decoded(&join.table.rows), join.width, rows));
     batch.current = [&left[..], &right].concat().into();

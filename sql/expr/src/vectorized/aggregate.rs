@@ -4,7 +4,8 @@ use super::kernels::{evaluate, predicate};
 use super::{Batch, Layout, Vector, power_of_ten};
 use crate::plan::{Aggregate, AggregateKind, Expr};
 use foldhash::quality::FixedState;
-use std::hash::BuildHasher;
+use std::collections::HashMap;
+use std::hash::{BuildHasher, Hash};
 use std::rc::Rc;
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::value::{Decimal, Row, Value};
@@ -43,7 +44,10 @@ pub(crate) fn aggregate<'a>(
         let rows = rows.filter(|(row, _)| filter.as_ref().is_none_or(|filter| filter.is_true(*row)));
         let mut counts = vec![0; first_rows.len()];
         let values = if aggregate.kind == CountRows {
-            rows.for_each(|(_, group)| counts[group] += 1);
+            match (&mut counts[..], &filter) {
+                ([only], None) => *only = length as i64,
+                (counts, _) => rows.for_each(|(_, group)| counts[group] += 1),
+            }
             vec![Value::Null; first_rows.len()]
         } else {
             let argument = evaluate(aggregate.args.first()?, batch)?;
@@ -72,8 +76,13 @@ fn value(vector: &Vector<'_>, row: usize) -> Option<Value> {
 
 /// Returns the group of each row, and the first row of each group.
 fn assign_groups(keys: &[Rc<Vector<'_>>], length: usize) -> (Vec<usize>, Vec<usize>) {
-    if keys.is_empty() {
-        return (vec![0; length], vec![0; length.min(1)]);
+    match keys {
+        [] => return (vec![0; length], vec![0; length.min(1)]),
+        [key] if key.layout.is_string() => {
+            return assign_by_key(length, |row| (!key.nulls[row]).then(|| key.significant(row)));
+        }
+        [key] => return assign_by_key(length, |row| (!key.nulls[row]).then(|| key.numbers[row])),
+        _ => {}
     }
     let (hasher, mut hashes) = (FixedState::default(), vec![0_u64; length]);
     for key in keys {
@@ -105,6 +114,28 @@ fn assign_groups(keys: &[Rc<Vector<'_>>], length: usize) -> (Vec<usize>, Vec<usi
         })
     };
     (hashes.into_iter().enumerate().map(assign).collect(), first_rows)
+}
+
+/// The same for a single key. A row with the key of the previous one needs no lookup.
+fn assign_by_key<K: Copy + Eq + Hash>(
+    length: usize,
+    key_of: impl Fn(usize) -> K,
+) -> (Vec<usize>, Vec<usize>) {
+    let mut groups = HashMap::with_capacity_and_hasher(length, foldhash::fast::FixedState::default());
+    let (mut first_rows, mut previous): (Vec<usize>, Option<(K, usize)>) = (Vec::new(), None);
+    let assign = |row: usize| {
+        let key = key_of(row);
+        let group = match previous {
+            Some((same, group)) if same == key => group,
+            _ => *groups.entry(key).or_insert_with(|| {
+                first_rows.push(row);
+                first_rows.len() - 1
+            }),
+        };
+        previous = Some((key, group));
+        group
+    };
+    ((0..length).map(assign).collect(), first_rows)
 }
 
 /// Sums the pairs of row and group. A sum has the largest display scale of its terms.

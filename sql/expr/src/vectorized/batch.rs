@@ -105,6 +105,19 @@ impl<'a> Batch<'a> {
         Some(rows)
     }
 
+    /// The same for one integer key. NULL matches nothing.
+    pub(crate) fn probe_integers(
+        &mut self,
+        key: &'a Expr,
+        find: impl Fn(i64) -> Option<usize>,
+    ) -> Option<Vec<usize>> {
+        let key = kernels::evaluate(key, self).filter(|key| key.layout == Layout::Int)?;
+        let row = |(number, is_null): (&i64, &bool)| {
+            if *is_null { NO_ROW } else { find(*number).unwrap_or(NO_ROW) }
+        };
+        Some(key.numbers.iter().zip(&key.nulls).map(row).collect())
+    }
+
     /// Removes the last input's matches for which a predicate is not true.
     pub(crate) fn restrict_matches(&mut self, predicate: &'a Expr) -> Option<()> {
         let result = kernels::predicate(predicate, self)?;
