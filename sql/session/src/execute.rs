@@ -153,9 +153,10 @@ impl Session {
             return Ok(None);
         }
         let catalog = self.catalog(false).await?;
-        Ok(match &*self.planned(prepared, &catalog, false)?.generic {
+        let plans = self.planned(prepared, &catalog, false)?;
+        Ok(match &*plans.generic {
             planned @ Planned::Query(query) if !self.needs_table_locks(planned, &catalog) => {
-                query.plan.once()
+                *plans.once.get_or_init(|| query.plan.once())
             }
             _ => None,
         })

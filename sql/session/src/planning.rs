@@ -6,7 +6,8 @@
 use super::Session;
 use super::advisor::Watch;
 use super::routines::Demand;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use trandb_sql_catalog::store::Once;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Change, Expr, Kind, Plan};
 use trandb_sql_planner::bind::routines::add_row_key;
@@ -42,6 +43,8 @@ pub(super) struct Plans {
     pub(super) reads_clock: bool,
     /// If set, each execution must call [`Session::begin_watched`].
     pub(super) watch: Option<Watch>,
+    /// The result of [`Plan::once`] for the generic plan.
+    pub(super) once: OnceLock<Option<Once>>,
 }
 
 impl Planned {
@@ -91,6 +94,7 @@ impl Plans {
             calls_native: false,
             reads_clock: false,
             watch: None,
+            once: OnceLock::new(),
         }
     }
 }
@@ -205,7 +209,15 @@ impl Session {
         let (calls_stable, calls_native) = (binder.body.calls_stable.get(), binder.body.calls_native.get());
         let reads_clock = binder.body.reads_clock.get();
         Ok((
-            Plans { generic: Arc::new(generic), logical, calls_stable, calls_native, reads_clock, watch },
+            Plans {
+                generic: Arc::new(generic),
+                logical,
+                calls_stable,
+                calls_native,
+                reads_clock,
+                watch,
+                once: OnceLock::new(),
+            },
             params,
         ))
     }

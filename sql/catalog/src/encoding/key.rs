@@ -254,9 +254,10 @@ fn encode_int(number: i64, out: &mut Vec<u8>) {
 
 fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(tag::BYTES);
-    for &byte in bytes {
-        out.push(byte);
-        if byte == 0 {
+    out.reserve(bytes.len() + 3);
+    for piece in bytes.split_inclusive(|byte| *byte == 0) {
+        out.extend_from_slice(piece);
+        if piece.ends_with(&[0]) {
             out.push(0xff);
         }
     }
@@ -315,12 +316,15 @@ impl Reader<'_> {
     }
 
     fn bytes(&mut self) -> Option<Vec<u8>> {
-        let mut out = Vec::new();
+        let (mut out, mask) = (Vec::new(), self.mask);
         loop {
-            match self.byte()? {
-                0 if self.byte()? == 1 => return Some(out),
-                byte => out.push(byte),
+            let (piece, rest) = self.rest.split_at(self.rest.iter().position(|byte| *byte == mask)?);
+            out.extend(piece.iter().map(|byte| byte ^ mask));
+            self.rest = &rest[1..];
+            if self.byte()? == 1 {
+                return Some(out);
             }
+            out.push(0);
         }
     }
 

@@ -19,6 +19,9 @@ impl Exec<'_> {
     /// # Errors
     /// Those of the expression and of the database.
     pub async fn compute(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
+        if matches!(expr.kind, Kind::Const(_) | Kind::Param(_) | Kind::Column { .. }) {
+            return self.value(expr, row, outer);
+        }
         self.expire_function_results();
         if self.is_pending(expr) {
             self.compute_in_order(expr, row, outer).await

@@ -65,13 +65,15 @@ pub(super) async fn rows_of(
         }),
     };
     if access.index.is_none() {
-        return entries.into_iter().map(|(key, value)| read(key, value).map(Some)).collect();
+        return collect_exact(entries.into_iter().map(|(key, value)| read(key, value).map(Some)));
     }
     let row_keys = RowKeys::new(table, index);
     let keys = entries.iter().map(|(key, value)| row_keys.of(key, value));
     let reader = scan.reader.as_ref().filter(|_| access.is_index_only);
     if let Some(reader) = reader.and_then(|reader| EntryReader::new(table, index, &reader.places)) {
-        return entries.iter().zip(keys).map(|(entry, key)| reader.read(entry, key?).map(Some)).collect();
+        return collect_exact(
+            entries.iter().zip(keys).map(|(entry, key)| reader.read(entry, key?).map(Some)),
+        );
     }
     if let Some(reader) = reader
         .filter(|_| access.spatial.is_some())
@@ -83,9 +85,20 @@ pub(super) async fn rows_of(
             return Ok(points);
         }
     }
-    let keys: Vec<Bytes> = keys.collect::<Result<_>>()?;
+    let keys: Vec<Bytes> = collect_exact(keys)?;
     let values = get(&table.rows, keys.clone(), how, exec).await?;
-    keys.into_iter().zip(values).map(|(key, value)| value.map(|value| read(key, value)).transpose()).collect()
+    collect_exact(
+        keys.into_iter().zip(values).map(|(key, value)| value.map(|value| read(key, value)).transpose()),
+    )
+}
+
+/// Collects with one allocation. `collect` into a `Result` ignores the length.
+fn collect_exact<T>(items: impl ExactSizeIterator<Item = Result<T>>) -> Result<Vec<T>> {
+    let mut all = Vec::with_capacity(items.len());
+    for item in items {
+        all.push(item?);
+    }
+    Ok(all)
 }
 
 /// Looks up the matches of the first left rows, at least one, with few requests. `page` is the number of entries to read of each range.

@@ -31,6 +31,12 @@ impl<'p> Project<'p> {
             let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
             self.waiting = rows.into_iter();
         }
+        if let Some(width) = selected_width(self.exprs)
+            && self.waiting.as_slice().iter().take(BATCH).all(|row| row.len() >= width)
+        {
+            return Ok(Some(self.waiting.by_ref().take(BATCH).map(|row| select(self.exprs, row)).collect()));
+        }
+
         let may_wait = self.exprs.iter().any(|expr| expr.needs_database() || expr.has_effects());
         let answers_rows = self.exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
         let (mut made, room) = (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_room());
@@ -49,13 +55,39 @@ impl<'p> Project<'p> {
             } else if may_wait {
                 made.push(exec.compute_all(self.exprs, &row, outer).await?);
             } else {
-                made.push(
-                    self.exprs.iter().map(|expr| exec.value(expr, &row, outer)).collect::<Result<_>>()?,
-                );
+                let mut values = Row::with_capacity(self.exprs.len());
+                for expr in self.exprs {
+                    values.push(exec.value(expr, &row, outer)?);
+                }
+                made.push(values);
             }
         }
         Ok(Some(made))
     }
+}
+
+/// If the expressions are distinct columns among the first 128, returns the number of columns that a row must have.
+fn selected_width(exprs: &[Expr]) -> Option<usize> {
+    let mut selected = 0_u128;
+    for expr in exprs {
+        let bit = 1_u128.checked_shl(expr.as_column()?.try_into().ok()?)?;
+        if selected & bit != 0 {
+            return None;
+        }
+        selected |= bit;
+    }
+    Some((u128::BITS - selected.leading_zeros()) as usize)
+}
+
+/// Moves distinct columns out of a row.
+fn select(columns: &[Expr], mut row: Row) -> Row {
+    let positions = || columns.iter().filter_map(Expr::as_column);
+    if positions().eq(0..row.len()) {
+        return row;
+    }
+    let mut selected = Row::with_capacity(columns.len());
+    selected.extend(positions().map(|position| std::mem::replace(&mut row[position], Value::Null)));
+    selected
 }
 
 /// The rows of several functions beside each other. A function with fewer rows than the others ends with NULL.

@@ -317,8 +317,8 @@ impl<'p> ScanState<'p> {
                     row_keys.of(key, value).ok().is_none_or(|row| required.contains(&row))
                 });
             }
-            let mut rows: Vec<StoredRow> =
-                rows_of(self.scan, access, entries, self.how, exec).await?.into_iter().flatten().collect();
+            let mut rows = Vec::with_capacity(entries.len());
+            rows.extend(rows_of(self.scan, access, entries, self.how, exec).await?.into_iter().flatten());
             self.remove_returned(access, &mut rows, key_set_max(exec));
             let count = rows.len();
             exec.pause(count).await?;

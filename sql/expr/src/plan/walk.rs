@@ -83,7 +83,7 @@ impl Plan {
     pub fn changes(&self) -> Vec<&Change> {
         match self {
             Self::Change(change) => std::iter::once(&**change).chain(change.source().changes()).collect(),
-            _ => self.parts().1.into_iter().flat_map(|(plan, _)| plan.changes()).collect(),
+            _ => self.inputs().flat_map(Self::changes).collect(),
         }
     }
 
@@ -113,7 +113,7 @@ impl Plan {
 
     /// Whether it has a `FOR UPDATE` outside of its expressions.
     pub fn locks_rows(&self) -> bool {
-        matches!(self, Self::Lock { .. }) || self.parts().1.into_iter().any(|(plan, _)| plan.locks_rows())
+        matches!(self, Self::Lock { .. }) || self.inputs().any(Self::locks_rows)
     }
 
     /// Whether running it has effects, or may return other rows each time.
@@ -230,6 +230,38 @@ impl Plan {
             Self::Limit { count, skip, .. } => count.iter_mut().chain(skip).collect(),
             Self::Lock { recheck, .. } => recheck.iter_mut().flat_map(Recheck::exprs_mut).collect(),
         }
+    }
+
+    /// The plans below it. Unlike [`Self::parts`], it does not allocate.
+    pub fn inputs(&self) -> impl Iterator<Item = &Self> {
+        let mut tables: &[Self] = &[];
+        let inputs = match self {
+            Self::Traverse(traversal) => {
+                tables = &traversal.tables;
+                [Some(&traversal.input), None]
+            }
+            Self::Nothing
+            | Self::System(_)
+            | Self::Sequence(_)
+            | Self::Named { .. }
+            | Self::Change(_)
+            | Self::Values(_)
+            | Self::Scan(_)
+            | Self::Rows { .. } => [None, None],
+            Self::Filter { input, .. }
+            | Self::Project { input, .. }
+            | Self::Window { input, .. }
+            | Self::Sort { input, .. }
+            | Self::Limit { input, .. }
+            | Self::Distinct { input, .. }
+            | Self::Lock { input, .. } => [Some(&**input), None],
+            Self::Aggregate(grouping) | Self::Set { counts: grouping, .. } => [Some(&grouping.input), None],
+            Self::Join(join) => [Some(&join.left), Some(&join.right)],
+            Self::Append { first, second }
+            | Self::With { rows: first, input: second, .. }
+            | Self::Recursive { start: first, step: second, .. } => [Some(&**first), Some(&**second)],
+        };
+        inputs.into_iter().flatten().chain(tables)
     }
 
     /// The plans below it, to be changed, each with how many more rows around it it can refer to.

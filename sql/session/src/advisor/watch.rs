@@ -38,6 +38,8 @@ pub(crate) struct Watch {
     /// Tells the same text in different schemas apart.
     tables: Vec<ObjectId>,
     is_analyzed: bool,
+    /// Some execution may read an automatic index.
+    has_automatic: bool,
     identity: OnceLock<(u64, Label)>,
 }
 
@@ -72,7 +74,12 @@ impl Watch {
         tables.sort_unstable();
         tables.dedup();
         let is_analyzed = !tables.is_empty() && Mode::of(catalog) != Mode::Off;
-        (is_analyzed || has_automatic).then(|| Self { tables, is_analyzed, identity: OnceLock::new() })
+        (is_analyzed || has_automatic).then(|| Self {
+            tables,
+            is_analyzed,
+            has_automatic,
+            identity: OnceLock::new(),
+        })
     }
 
     fn identity(&self, prepared: &Prepared, user: &str) -> &(u64, Label) {
@@ -139,8 +146,13 @@ impl Session {
         execution: Execution<'_>,
         planned: &mut Arc<Planned>,
     ) -> Result<Watched> {
-        let (began, current) = (self.shared.database.now(), planned.clone());
-        let mut read = BTreeMap::new();
+        let began = self.shared.database.now();
+        let is_generic = Arc::ptr_eq(planned, &execution.plans.generic);
+        if is_generic && execution.plans.watch.as_ref().is_some_and(|watch| !watch.has_automatic) {
+            return Ok(Watched { began, indexes: Vec::new() });
+        }
+
+        let (current, mut read) = (planned.clone(), BTreeMap::new());
         current.each_node(&mut |node| {
             each_index(node, &mut |index, is_expected| {
                 if index.is_automatic {
