@@ -12,7 +12,7 @@ use trandb_sql_types::parse::ast::{self, ColumnDef, ColumnValue, QualifiedName, 
 use trandb_sql_types::types::{Modifier, Type};
 
 /// The type behind `serial` and its kin.
-fn serial(ty: &TypeName) -> Option<Type> {
+pub(crate) fn serial(ty: &TypeName) -> Option<Type> {
     match ty.name.name() {
         _ if !ty.modifiers.is_empty() || ty.is_array => None,
         "serial" | "serial4" => Some(Type::Int4),

@@ -261,9 +261,12 @@ impl Session {
         statement: &Statement,
     ) -> Result<Answer> {
         let environment = self.environment(self.catalog(false).await?);
-        let resolve = |ty| Binder::new(&environment, Vec::new()).data_type(ty).map(|(ty, _)| ty);
-        let types = types.iter().map(resolve).collect::<Result<_>>()?;
-        let prepared = self.prepare_statement(Some(statement.clone()), types).await?;
+        let resolve = |ty| Binder::new(&environment, Vec::new()).data_type(ty);
+        let declared = types.iter().map(resolve).collect::<Result<Vec<_>>>()?;
+        let (types, modifiers): (Vec<_>, Vec<_>) = declared.into_iter().unzip();
+        let mut prepared = self.prepare_statement(Some(statement.clone()), types).await?;
+        let domain = |modifier: Modifier| if modifier.domain().is_some() { modifier } else { Modifier::NONE };
+        prepared.domains = modifiers.into_iter().map(domain).collect();
         self.add_statement(name.to_owned(), prepared)?;
         done("PREPARE")
     }
@@ -290,9 +293,10 @@ impl Session {
         let environment = self.environment(self.catalog(false).await?);
         let binder = Binder::new(&environment, Vec::new());
         let mut values = Vec::with_capacity(arguments.len());
-        for (argument, ty) in arguments.iter().zip(&prepared.params) {
+        for (at, (argument, ty)) in arguments.iter().zip(&prepared.params).enumerate() {
+            let domain = prepared.domains.get(at).copied().unwrap_or(Modifier::NONE);
             let expr = binder.expr(argument, &Scope::default())?;
-            let expr = binder.coerce(expr, *ty, Modifier::NONE, CastKind::Assignment)?;
+            let expr = binder.coerce(expr, *ty, domain, CastKind::Assignment)?;
             let context =
                 Context { params: &[], outer: &[], slots: &BTreeMap::new(), environment: &environment };
             values.push(eval(&expr, &[], context)?);

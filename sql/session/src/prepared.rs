@@ -14,7 +14,7 @@ use trandb_sql_planner::bind::Field;
 use trandb_sql_planner::optimize::RuleSet;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{DmlKind, NamedOption, Statement, Transaction};
-use trandb_sql_types::types::Type;
+use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::{DateOrder, OutputStyle};
 
 /// The message of a prepared statement whose columns have changed since it was described.
@@ -39,6 +39,8 @@ pub struct Prepared {
     pub(super) statement: Option<Statement>,
     /// Types of its parameters.
     pub params: Vec<Type>,
+    /// The modifiers of the first parameters, which hold the domains that `PREPARE` has declared.
+    pub(super) domains: Vec<Modifier>,
     /// Its columns; none if it answers no rows.
     pub fields: Option<Vec<Field>>,
     /// The client was told the columns once, and reads all answers by them.
@@ -58,6 +60,7 @@ impl Prepared {
         Self {
             statement,
             params,
+            domains: Vec::new(),
             fields,
             keeps_fields: false,
             is_replanned: AtomicBool::new(false),

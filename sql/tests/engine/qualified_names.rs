@@ -50,6 +50,20 @@ fn qualifiers_must_match_the_table() {
         ("SELECT 'a.shop.public.t'::regclass", "ERROR:  42601\n"),
         ("DROP SCHEMA trandb.other CASCADE", "ERROR:  0A000\n"),
         ("DROP SCHEMA shop.other CASCADE", ""),
+        // PostgreSQL allows no qualifier in these names.
+        ("CREATE SCHEMA trandb.other", "ERROR:  0A000\n"),
+        ("CREATE SCHEMA IF NOT EXISTS \"Shop\".other", "ERROR:  0A000\n"),
+        ("CREATE SCHEMA a.shop.other", "ERROR:  0A000\n"),
+        ("CREATE SCHEMA SHOP.other", ""),
+        ("CREATE SCHEMA IF NOT EXISTS shop.other", ""),
+        ("SELECT 'trandb.other'::regnamespace", "ERROR:  0A000\n"),
+        ("SELECT 'shop.other'::regnamespace", "other\n"),
+        ("CREATE INDEX trandb.public.i ON t (n)", "ERROR:  0A000\n"),
+        ("CREATE INDEX shop.public.i ON t (n)", ""),
+        ("ALTER INDEX i RENAME TO trandb.public.j", "ERROR:  0A000\n"),
+        ("ALTER INDEX i RENAME TO shop.public.j", ""),
+        ("ALTER TABLE t RENAME TO trandb.public.u", "ERROR:  0A000\n"),
+        ("ALTER TABLE t RENAME TO shop.public.u", ""),
     ] {
         assert_eq!(shown(&mut session, statement), answer, "{statement}");
     }

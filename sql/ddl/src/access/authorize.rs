@@ -2,6 +2,7 @@
 //!
 //! A name that does not resolve is left to the statement. `settle.rs` checks afterwards what has really changed.
 
+use crate::column_definition::serial;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Catalog, Object, ObjectId, TEMPORARY};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
@@ -9,13 +10,14 @@ use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Binder;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::parse::ast::{
-    AlterFunction, AlterTable, AlterTableAction, CommentObject, Constraint, ConstraintKind, CreateTable,
-    CreateTableAs, CreateTrigger, Ddl, FunctionOptions, ObjectKind, QualifiedName, Signature,
+    AlterFunction, AlterTable, AlterTableAction, ColumnValue, CommentObject, Constraint, ConstraintKind,
+    CreateTable, CreateTableAs, CreateTrigger, Ddl, FunctionOptions, ObjectKind, QualifiedName, Signature,
 };
 
 /// Returns the authority for the statement's environment.
 pub fn authorize(ddl: &Ddl, environment: &Environment) -> Result<Arc<Authority>> {
     let Environment { authority, catalog, .. } = environment;
+    check_new_name(ddl, catalog)?;
     let check = Check { environment, authority, catalog };
     if !authority.owns_everything(catalog) {
         check.statement(ddl)?;
@@ -31,6 +33,23 @@ pub fn authorize(ddl: &Ddl, environment: &Environment) -> Result<Arc<Authority>>
         _ => None,
     };
     Ok(authority.for_definitions(maintained, catalog))
+}
+
+/// Refuses another database in a new name whose qualifiers the statement does not use.
+fn check_new_name(ddl: &Ddl, catalog: &Catalog) -> Result<()> {
+    let check = |name: &QualifiedName| catalog.object_name(name).map(drop);
+    match ddl {
+        Ddl::CreateSchema { database: Some(database), name, .. } => {
+            catalog.check_database(database, &name.name)
+        }
+        Ddl::CreateIndex(index) => index.name.iter().try_for_each(check),
+        Ddl::Rename { to, .. } => check(to),
+        Ddl::AlterTable(alter) => alter.actions.iter().try_for_each(|action| match action {
+            AlterTableAction::Rename(to) => check(to),
+            _ => Ok(()),
+        }),
+        _ => Ok(()),
+    }
 }
 
 struct Check<'a> {
@@ -186,6 +205,24 @@ impl Check<'_> {
 
     fn create_table(&self, table: &CreateTable) -> Result<()> {
         self.creates(&table.name, table.is_temporary)?;
+        // PostgreSQL adds keys and sequences by further statements, which look the new table up.
+        let looks_up = |name: &QualifiedName| self.find(ObjectKind::Table, name).map(drop);
+        let columns = || table.columns.iter().chain(&table.column_options);
+        for constraint in columns().flat_map(|column| &column.constraints).chain(&table.constraints) {
+            match &constraint.kind {
+                ConstraintKind::Check(_) => {}
+                ConstraintKind::ForeignKey(key) => {
+                    looks_up(&table.name).and_then(|()| looks_up(&key.table))?
+                }
+                _ => looks_up(&table.name)?,
+            }
+        }
+        if columns().any(|column| {
+            serial(&column.ty).is_some() || matches!(column.value, Some(ColumnValue::Identity(_)))
+        }) {
+            looks_up(&table.name)?;
+        }
+
         let mut parents = table.inherits.iter().chain(table.partition_of.iter().map(|(parent, _)| parent));
         parents.try_for_each(|parent| self.owns(ObjectKind::Table, parent))?;
         table.likes.iter().try_for_each(|like| self.has(&like.table, Privileges::SELECT))

@@ -70,7 +70,7 @@ impl Schema<'_> {
         let mut table = (*table).clone();
         let (mut index, names) = self.define_index(&mut table, create)?;
         let name = match &create.name {
-            Some(name) => name.name.clone(),
+            Some(name) => name.name().to_owned(),
             None => {
                 let parts: Vec<&str> =
                     std::iter::once(&*table.name).chain(names.iter().map(String::as_str)).collect();

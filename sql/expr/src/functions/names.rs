@@ -113,7 +113,9 @@ fn look_up(text: &str, ty: Type, environment: Option<&Environment>, authorize: A
             type_number(text, environment, authorize)?.map(i64::from).ok_or_else(|| missing("type"))
         }
         Type::Regnamespace => {
-            catalog.schema(&parse_name(text)?.name).map(i64::from).ok_or_else(|| missing("schema"))
+            let (databases, name) = name_parts(text)?;
+            databases.iter().try_for_each(|database| catalog.check_database(database, &name))?;
+            catalog.schema(&name).map(i64::from).ok_or_else(|| missing("schema"))
         }
         Type::Regrole => super::access::role_id(&parse_name(text)?.name, environment).map(i64::from),
         // By it drivers tell arrays from other types.
@@ -204,7 +206,9 @@ pub fn name_of(number: i64, ty: Type, environment: Option<&Environment>) -> Stri
         Type::Regrole => super::access::role_name(number, environment),
         Type::Regprocedure if number == ARRAY_IN.1 => ARRAY_IN_SIGNATURE.to_owned(),
         Type::Regproc if let Some(routine) = catalog.routine(id) => {
-            name_in(routine.schema, &routine.name, catalog, path)
+            let is_overloaded =
+                catalog.routines(&Name { schema: None, name: routine.name.clone() }, path).len() > 1;
+            name_in(routine.schema, &routine.name, catalog, if is_overloaded { &[] } else { path })
         }
         Type::Regprocedure if let Some(routine) = catalog.routine(id) => {
             let types = routine

@@ -32,6 +32,8 @@ pub enum Ddl {
         options: Vec<SequenceOption>,
     },
     CreateSchema {
+        /// The qualifier of the name, as other dialects allow it.
+        database: Option<String>,
         name: Ident,
         if_not_exists: bool,
         owner: Option<Ident>,
@@ -155,7 +157,7 @@ pub enum Ddl {
         kind: ObjectKind,
         name: QualifiedName,
         if_exists: bool,
-        to: Ident,
+        to: QualifiedName,
     },
     /// `ALTER … OWNER TO` of anything but a table.
     SetOwner {

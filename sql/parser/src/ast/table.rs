@@ -204,7 +204,7 @@ pub enum ReferentialAction {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct CreateIndex {
-    pub name: Option<Ident>,
+    pub name: Option<QualifiedName>,
     pub table: QualifiedName,
     pub is_unique: bool,
     pub if_not_exists: bool,
@@ -300,7 +300,7 @@ pub enum AlterTableAction {
         from: Ident,
         to: Ident,
     },
-    Rename(Ident),
+    Rename(QualifiedName),
     SetOwner(Ident),
     ValidateConstraint(Ident),
     AlterConstraint {

@@ -89,9 +89,12 @@ impl<T> Reader<'_, T> {
 }
 
 impl Reader<'_, Script> {
-    /// Gives the names of `DROP SCHEMA` their databases back, for which the grammar has no place. They are read as those of tables.
+    /// Gives the names of schemas their databases back, for which the grammar has no place. Those of `DROP SCHEMA` are read as tables.
     fn restore_databases(&mut self, statement: &str, start: usize, script: &mut Script) {
         let Some((Statement::Ddl(ddl), _)) = script.statements.first_mut() else { return };
+        if let Ddl::CreateSchema { database, .. } = &mut **ddl {
+            *database = database_of_new_schema(statement);
+        }
         let Ddl::Drop(schemas) = &mut **ddl else { return };
         let Some(keyword) = significant(statement).nth(1).filter(|_| schemas.kind == ObjectKind::Schema)
         else {
@@ -109,6 +112,19 @@ impl Reader<'_, Script> {
             schemas.names.clone_from(&tables.names);
         }
     }
+}
+
+/// Returns the qualifier of the name in `CREATE SCHEMA`.
+fn database_of_new_schema(statement: &str) -> Option<String> {
+    let tokens: Vec<_> = significant(statement).skip_while(|token| !token.is_any(&["schema"])).collect();
+    let name = if tokens.get(2)?.is_any(&["not"]) { 4 } else { 1 };
+    let qualifiers: Vec<String> = tokens
+        .get(name..)?
+        .chunks(2)
+        .take_while(|pair| pair.get(1).is_some_and(|next| next.text == "."))
+        .filter_map(|pair| pair[0].name().or_else(|| pair[0].string()))
+        .collect();
+    (!qualifiers.is_empty()).then(|| qualifiers.join("."))
 }
 
 /// Whether a `DELETE` has no `WHERE`, but a part of a condition. The release took that for an alias, and deleted all rows.

@@ -51,7 +51,7 @@ impl Lowering<'_> {
                 Ddl::SetOwner { kind, name, if_exists, owner: self.role(action.single()?)? }
             }
             _ if is_generic && renames => {
-                Ddl::Rename { kind, name, if_exists, to: self.name(action.single()?)?.last }
+                Ddl::Rename { kind, name, if_exists, to: self.name(action.single()?)? }
             }
             (ObjectKind::PropertyGraph, _) => {
                 Ddl::AlterGraph { name, if_exists, action: self.graph_action(action)? }

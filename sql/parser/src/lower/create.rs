@@ -29,7 +29,7 @@ impl Lowering<'_> {
         for part in node.nodes() {
             match part.kind() {
                 TABLE_RELATION_NAME | IF_NOT_EXISTS | NULLS_DISTINCT => {}
-                INDEX => index.name = Some(self.name(part)?.last),
+                INDEX => index.name = Some(self.name(part)?),
                 USING_METHOD => index.method = Some(self.ident(part.single()?)?),
                 PARTITION_ITEM_LIST => index.keys = self.index_keys(part)?,
                 INDEX_INCLUDE_CLAUSE => {
@@ -152,7 +152,13 @@ impl Lowering<'_> {
         let name = self.ident(target.required(target.nodes().next())?)?;
         let owner = target.nodes().last().filter(|_| target.has(AUTHORIZATION_KW));
         let owner = owner.map(|owner| self.role(owner)).transpose()?;
-        Ok(Ddl::CreateSchema { name, if_not_exists: node.has(IF_NOT_EXISTS), owner, elements })
+        Ok(Ddl::CreateSchema {
+            database: None,
+            name,
+            if_not_exists: node.has(IF_NOT_EXISTS),
+            owner,
+            elements,
+        })
     }
 
     pub(super) fn create_database(&mut self, node: Node<'_>) -> Result<Ddl> {

@@ -10,6 +10,7 @@ use trandb_sql_expr::plan::{Expr, Grouping, Kind, Plan, SortKey, pass_through};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, Distinct, LockingClause, SelectItem, SortBy};
 use trandb_sql_types::types::{Modifier, Type};
+use trandb_sql_types::value::Value;
 
 /// What is selected, and where rows come from, before they are sorted.
 struct Selected {
@@ -18,6 +19,30 @@ struct Selected {
     scope_fields: Vec<Field>,
     outputs: Vec<Expr>,
     fields: Vec<Field>,
+}
+
+/// Blanks the keys from `first` on that repeat an earlier expression with a volatile aggregate or window function, which would otherwise
+/// be computed twice. Returns the position of each, and of the expression whose value it must get.
+fn take_repeated_keys(
+    exprs: &mut [&mut Expr],
+    origins: &[Option<usize>],
+    first: usize,
+) -> Vec<(usize, usize)> {
+    let mut repeated = Vec::new();
+    for key in first..exprs.len() {
+        let expr: &Expr = exprs[key];
+        let combines_rows =
+            || expr.has_aggregate(0) || expr.any(&mut |part| matches!(part.kind, Kind::Window(_)));
+        if expr.is_volatile()
+            && combines_rows()
+            && let Some(source) =
+                origins[key].or_else(|| exprs[..key].iter().position(|other| **other == *expr))
+        {
+            exprs[key].kind = Kind::Const(Value::Null);
+            repeated.push((key, source));
+        }
+    }
+    repeated
 }
 
 impl Binder<'_> {
@@ -80,6 +105,7 @@ impl Binder<'_> {
         let groups = self.group_exprs(select, &selected.outputs, &selected.fields, &names)?;
         let others = keys.iter_mut().map(|key| &mut key.expr).chain(&mut on);
         let mut all: Vec<&mut Expr> = selected.outputs.iter_mut().chain(others).collect();
+        let repeated = take_repeated_keys(&mut all, &origins, selected.fields.len());
         let mut grouped =
             self.group(&mut selected.input, groups, having, &mut all, &origins, &selected.scope_fields)?;
         if self.has_gapfill.get() {
@@ -93,6 +119,10 @@ impl Binder<'_> {
         }
         let mut width = grouped.unwrap_or(selected.scope_fields.len());
         width = super::window_plan::plan_windows(&mut selected.input, &mut all, width)?;
+        for (key, source) in repeated {
+            let value = all[source].clone();
+            *all[key] = value;
+        }
         let (outputs, others) = all.split_at(selected.fields.len());
         let expands_last =
             outputs.iter().any(|expr| has_set(expr)) && !others.iter().any(|expr| has_set(expr));

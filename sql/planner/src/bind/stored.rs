@@ -193,13 +193,16 @@ impl<'s> Stored<'s> {
         })
     }
 
-    /// Returns the definition with the OID of each user-defined function that it calls.
+    /// Returns the definition with the OID of each user-defined function that it calls, or names in a literal.
     pub fn with_function_ids(self, text: &str, environment: &Environment) -> String {
-        if !function_ids::has_qualified_call(text) {
+        if !function_ids::has_qualified_call(text) && !text.contains('\'') {
             return text.to_owned();
         }
         self.rewritten(text, environment, |mention| match &mention.what {
             Mentioned::Function { name, .. } => Some(function_ids::name_with_id(mention.id, name)),
+            Mentioned::FunctionValue { ty, has_id: false } => {
+                Some(function_ids::literal_with_id(mention.id, *ty, text.get(mention.span.range().end..)?))
+            }
             Mentioned::BuiltIn { .. } => mention.name(Reader::Catalog, environment),
             _ => None,
         })

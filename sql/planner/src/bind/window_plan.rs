@@ -64,17 +64,20 @@ pub(super) fn plan_windows(input: &mut Plan, exprs: &mut [&mut Expr], mut width:
         plan = Plan::Window { input: Box::new(plan), calls };
     }
     *input = plan;
+    let mut is_taken = vec![false; calls.len()];
     for expr in exprs.iter_mut() {
         expr.replace(0, &mut |expr, depth| {
             let Kind::Window(call) = &expr.kind else { return None };
-            let number = calls.iter().position(|other| depth == 0 && *other == **call)?;
+            let equal = || (0..calls.len()).filter(|number| depth == 0 && calls[*number] == **call);
+            let number = equal().find(|number| !is_taken[*number]).or_else(|| equal().next())?;
+            is_taken[number] = true;
             Some(Expr::column(places[number], expr.ty, expr.modifier))
         });
     }
     Ok(total)
 }
 
-/// All different calls.
+/// All different calls, and each occurrence of a volatile one.
 fn calls_in(exprs: &mut [&mut Expr]) -> Result<Vec<WindowCall>> {
     let mut calls: Vec<WindowCall> = Vec::new();
     let mut is_nested = false;
@@ -83,7 +86,9 @@ fn calls_in(exprs: &mut [&mut Expr]) -> Result<Vec<WindowCall>> {
             if let Kind::Window(call) = &expr.kind {
                 let is_window = |expr: &Expr| matches!(expr.kind, Kind::Window(_));
                 is_nested |= expr.children().iter().any(|child| child.any(&mut |expr| is_window(expr)));
-                if super::bounds::check_columns(calls.len()).is_ok() && !calls.contains(call) {
+                if super::bounds::check_columns(calls.len()).is_ok()
+                    && (expr.is_volatile() || !calls.contains(call))
+                {
                     calls.push((**call).clone());
                 }
             }

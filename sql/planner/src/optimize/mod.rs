@@ -7,6 +7,7 @@ mod access;
 pub mod advice;
 mod barrier;
 mod estimate;
+mod guards;
 mod join_graph;
 mod partial_keys;
 mod predicate;

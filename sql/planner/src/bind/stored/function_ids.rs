@@ -1,7 +1,7 @@
 //! Calls of user-defined functions by OID.
 //!
 //! A stored definition writes such a call as `pg_function_16390.name(…)`. No schema can have the prefix `pg_`. The name only labels an
-//! output column, so it stays when the function is renamed.
+//! output column, so it stays when the function is renamed. A literal that names a function is stored as `'16390'::regproc`.
 
 use super::mentions::function_name;
 use super::{edited, span_of};
@@ -9,8 +9,12 @@ use trandb_sql_catalog::catalog::{Catalog, ObjectId};
 use trandb_sql_expr::functions::text::quote_name;
 use trandb_sql_types::parse::ast::QualifiedName;
 use trandb_sql_types::parse::token::{Token, significant};
+use trandb_sql_types::types::Type;
 
 const PREFIX: &str = "pg_function_";
+
+/// The start of a cast to `regproc` or `regprocedure`.
+const CAST: &str = "::regproc";
 
 fn parse(qualifier: &str) -> Option<ObjectId> {
     qualifier.strip_prefix(PREFIX)?.parse().ok()
@@ -23,6 +27,11 @@ pub fn id_in(name: &QualifiedName) -> Option<ObjectId> {
 
 pub(super) fn name_with_id(id: ObjectId, name: &str) -> String {
     format!("{PREFIX}{id}.{}", quote_name(name))
+}
+
+/// Returns the replacement for a literal that `rest` follows. It always has a cast, by which [`renumbered`] finds it.
+pub(super) fn literal_with_id(id: ObjectId, ty: Type, rest: &str) -> String {
+    if rest.starts_with(CAST) { format!("'{id}'") } else { format!("'{id}'::{ty}") }
 }
 
 /// Returns the qualifier and the name of each qualified call.
@@ -55,7 +64,12 @@ fn replace(text: &str, name: impl Fn(ObjectId, &str) -> Option<String>) -> Strin
 
 /// Gives the functions of a definition their OIDs in a copy of its database.
 pub fn renumbered(text: &str, new_id: impl Fn(ObjectId) -> Option<ObjectId>) -> String {
-    replace(text, |id, label| Some(name_with_id(new_id(id)?, label)))
+    let literal = |token: Token<'_>| {
+        let id = new_id(token.string()?.parse().ok()?)?;
+        text[token.range().end..].starts_with(CAST).then(|| (span_of(token.range()), format!("'{id}'")))
+    };
+    let text = edited(text, significant(text).filter_map(literal).collect());
+    replace(&text, |id, label| Some(name_with_id(new_id(id)?, label)))
 }
 
 /// Names the functions of a definition by their schemas, so that its calls are resolved again.

@@ -7,9 +7,9 @@ use crate::bind::{Binder, Field};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::extensions::extension_of;
-use trandb_sql_catalog::catalog::{Catalog, Name, ObjectId};
+use trandb_sql_catalog::catalog::{Catalog, Name, ObjectId, Routine};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::names::{name_in, relation_name, type_name};
+use trandb_sql_expr::functions::names::{name_in, name_of, relation_name, type_name};
 use trandb_sql_expr::functions::text::{quote_name, quote_text};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::parse::ast::{self, QualifiedName, Span, TypeName};
@@ -41,7 +41,7 @@ struct Literal {
 /// A place in a text that names an object.
 #[derive(Debug)]
 pub(in crate::bind) struct Mention {
-    span: Span,
+    pub(super) span: Span,
     pub(in crate::bind) id: ObjectId,
     pub(in crate::bind) what: Mentioned,
 }
@@ -54,6 +54,8 @@ pub(in crate::bind) enum Mentioned {
     Type,
     /// A user-defined function, with the name that the text gives it.
     Function { name: String, has_id: bool },
+    /// A `regproc` or `regprocedure` literal of a user-defined function.
+    FunctionValue { ty: Type, has_id: bool },
     /// A built-in function.
     BuiltIn { name: String, is_qualified: bool },
     /// The name of a relation within quotes. Either `::regclass` stands behind it, or a function takes it as that.
@@ -104,6 +106,9 @@ impl Mention {
             Mentioned::Type => declared_type_name(self.id, catalog, path),
             Mentioned::Function { has_id: true, .. } if is_stored => None,
             Mentioned::Function { .. } => function_name(self.id, catalog, path),
+            Mentioned::FunctionValue { ty, .. } => {
+                (!is_stored).then(|| quote_text(&name_of(self.id.into(), *ty, Some(environment))))
+            }
             Mentioned::BuiltIn { name, is_qualified } => {
                 let is_overloaded =
                     || !catalog.routines(&Name { schema: None, name: name.clone() }, path).is_empty();
@@ -291,6 +296,13 @@ impl Binder<'_> {
                 literal
                     .absolute
                     .push(crate::bind::literals::depends_on_session(ty).then(|| to_text(value, ty)));
+                if let (Type::Regproc | Type::Regprocedure, Value::Int(id)) = (ty, value)
+                    && let Some(routine) = self.environment.catalog.routine(*id as ObjectId)
+                    && !Routine::NATIVE_IDS.contains(&routine.id)
+                {
+                    let what = Mentioned::FunctionValue { ty, has_id: text.parse::<ObjectId>().is_ok() };
+                    record.mentions.push(Mention { span: literal.span, id: routine.id, what });
+                }
             }
         });
     }

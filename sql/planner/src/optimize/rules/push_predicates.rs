@@ -3,6 +3,7 @@
 use super::simplify::simplify;
 use crate::optimize::Context;
 use crate::optimize::barrier::{is_filtered_scan, is_leakproof};
+use crate::optimize::guards::take_guarded;
 use crate::optimize::predicate::{
     against_value, comparison, equality, extent, is_pushable, size, strip_casts, try_substitute, uses_only,
 };
@@ -47,8 +48,10 @@ fn push(plan: &mut Plan, mut predicates: Vec<Expr>, environment: &Environment) {
     match plan {
         Plan::Filter { .. } => {
             let Plan::Filter { mut input, condition } = plan.take() else { return };
-            let (mut own, pinned): (Vec<_>, Vec<_>) =
-                condition.conjuncts().into_iter().partition(is_pushable);
+            let mut conjuncts = condition.conjuncts();
+            let guarded = take_guarded(&mut conjuncts, &input);
+            let (mut own, mut pinned): (Vec<_>, Vec<_>) = conjuncts.into_iter().partition(is_pushable);
+            pinned.extend(guarded);
             own.append(&mut predicates);
             push(&mut input, own, environment);
             *plan = input.filter(pinned);

@@ -1,0 +1,25 @@
+-- A new table's keys and sequences need USAGE on its schema, and a foreign key also on that of the other table.
+CREATE ROLE tables_guest;
+CREATE SCHEMA closed;
+CREATE TABLE closed.parent (k int PRIMARY KEY);
+CREATE TABLE parent (k int PRIMARY KEY);
+GRANT CREATE ON SCHEMA closed, public TO tables_guest;
+GRANT REFERENCES ON parent, closed.parent TO tables_guest;
+SET SESSION AUTHORIZATION tables_guest;
+CREATE TABLE closed.plain (k int NOT NULL DEFAULT 1 CHECK (k > 0));
+CREATE TABLE closed.t (k int REFERENCES parent);
+CREATE TABLE closed.t (k int, FOREIGN KEY (k) REFERENCES parent);
+CREATE TABLE closed.t (k int PRIMARY KEY);
+CREATE TABLE closed.t (k int UNIQUE);
+CREATE TABLE closed.t (k serial);
+CREATE TABLE closed.t (k int GENERATED ALWAYS AS IDENTITY);
+CREATE TABLE t (k int REFERENCES closed.parent);
+CREATE TABLE t (k int, FOREIGN KEY (k) REFERENCES closed.parent);
+RESET SESSION AUTHORIZATION;
+GRANT USAGE ON SCHEMA closed TO tables_guest;
+SET SESSION AUTHORIZATION tables_guest;
+CREATE TABLE closed.t (k serial PRIMARY KEY REFERENCES parent, j int REFERENCES closed.t);
+CREATE TABLE t (k int REFERENCES closed.parent);
+RESET SESSION AUTHORIZATION;
+DROP OWNED BY tables_guest;
+DROP ROLE tables_guest;

@@ -1,0 +1,22 @@
+-- A regproc or regprocedure literal of a stored definition refers to its function by identity.
+CREATE FUNCTION f() RETURNS int RETURN 1;
+CREATE VIEW v AS SELECT 'f'::regproc AS a, 'f()'::regprocedure AS b, regproc 'f' AS c, CAST('f()' AS regprocedure) AS d, 'f' AS e;
+CREATE TABLE t (k int, p regproc DEFAULT 'f', q regprocedure DEFAULT 'f()'::regprocedure CHECK (q = 'f()'::regprocedure));
+CREATE FUNCTION body() RETURNS regproc RETURN 'f'::regproc;
+CREATE FUNCTION f(int) RETURNS int RETURN 2;
+SELECT *, body() FROM v;
+ALTER FUNCTION f() RENAME TO g;
+CREATE FUNCTION f() RETURNS int RETURN 3;
+SELECT *, body() FROM v;
+INSERT INTO t (k) VALUES (1) RETURNING *;
+INSERT INTO t (q) VALUES ('f()');
+SELECT pg_get_viewdef('v');
+SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 't'::regclass ORDER BY adnum;
+CREATE SCHEMA elsewhere;
+ALTER FUNCTION g SET SCHEMA elsewhere;
+SELECT *, body() FROM v;
+DROP FUNCTION f();
+DROP FUNCTION elsewhere.g();
+DROP FUNCTION elsewhere.g() CASCADE;
+SELECT * FROM v;
+INSERT INTO t (k) VALUES (2) RETURNING *;
