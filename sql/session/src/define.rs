@@ -17,7 +17,9 @@ use trandb_sql_ddl::{
 };
 use trandb_sql_exec::kv::KvTransaction;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_planner::bind::dependencies::{later_built_in, version_7_function, version_8_function};
+use trandb_sql_planner::bind::dependencies::{
+    later_built_in, version_7_function, version_8_forms, version_8_function,
+};
 use trandb_sql_planner::bind::{derive_dependencies, migrate_dependencies};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{self, CreateTableAs, Ddl, Dml, ObjectKind, Statement};
@@ -218,9 +220,11 @@ impl Session {
         for object in changed.iter().filter_map(|id| catalog.object(*id)) {
             catalog.refuse_temporary_requirements(object, &before.catalog)?;
             if !self.shared.database.has_version_8()
-                && let Some(function) = version_8_function(object, &catalog)
+                && let Some(feature) = version_8_function(object, &catalog).or_else(|| {
+                    self.new_version_8_form(object.id(), &before.catalog, &catalog).map(str::to_owned)
+                })
             {
-                let feature = format!("{function} in a stored definition below cluster version 8");
+                let feature = format!("{feature} in a stored definition below cluster version 8");
                 return Err(SqlError::unsupported(feature));
             }
             if !self.shared.database.has_data_models() {
@@ -232,6 +236,21 @@ impl Session {
             }
         }
         Ok(Attempt { fill, catalog, changed, notices })
+    }
+
+    /// Returns a form of cluster version 8 that a statement adds to an object. Those that release 7e9e899 stored may stay.
+    fn new_version_8_form(
+        &self,
+        id: ObjectId,
+        before: &Arc<Catalog>,
+        after: &Arc<Catalog>,
+    ) -> Option<&'static str> {
+        let forms = |catalog: &Arc<Catalog>| {
+            let Some(object) = catalog.object(id) else { return Vec::new() };
+            let body = catalog.routine(id).map(|routine| crate::routines::quoted_statements(routine));
+            version_8_forms(object, &body.unwrap_or_default(), &self.unrestricted(catalog.clone()))
+        };
+        forms(after).into_iter().find(|form| !forms(before).contains(form)).map(|(_, name)| name)
     }
 
     /// Finds the definitions that a statement on a function could affect. Also returns the catalog on which it runs.

@@ -4,9 +4,10 @@
 //! `scripts.rs`. A `-- differs:` line marks a result that has been corrected since, or a form that is refused.
 
 use crate::harness::{now, run, shared, shown};
+use crate::memory::Memory;
 use std::path::Path;
 use std::sync::Arc;
-use trandb_sql::session::{Answer, Session};
+use trandb_sql::session::{Answer, Session, Shared};
 use trandb_sql::value::Value;
 
 fn check(name: &str) {
@@ -121,5 +122,84 @@ fn a_mistyped_condition_is_a_syntax_error() {
     ] {
         let error = now(session.prepare(text, Vec::new())).err();
         assert_eq!(error.map(|error| error.state().to_owned()).as_deref(), Some("42601"), "{text}");
+    }
+}
+
+#[test]
+fn commands_have_their_old_effects() {
+    let mut session = session_after(&[
+        "PREPARE make AS CREATE TABLE t (a int PRIMARY KEY, b int)",
+        "EXECUTE make",
+        "INSERT INTO t VALUES (1, 1)",
+        "INSERT INTO t VALUES (1, 2) ON CONFLICT ('a') DO UPDATE SET b = 2",
+        "UPDATE t SET public.t.b = b + 1",
+        "COMMENT ON COLLATION t.t_pkey IS 'key'",
+        "ALTER VIEW t RENAME TO u",
+        "CREATE SEQUENCE s",
+        "ALTER SEQUENCE s",
+        "CREATE DATABASE u",
+        "CREATE DATABASE v CHARSET = utf8",
+        "DROP DATABASE u, v",
+        "SET application_name = my-app",
+    ]);
+    for (text, expected) in [
+        ("SELECT * FROM u", "1|3\n"),
+        ("SELECT obj_description(oid, 'pg_constraint') FROM pg_constraint WHERE conname = 't_pkey'", "key\n"),
+        ("SELECT seqcycle FROM pg_sequence", "f\n"),
+        ("SELECT count(*) FROM pg_database WHERE datname IN ('u', 'v')", "0\n"),
+        ("SHOW application_name", "my - app\n"),
+        ("SELECT global.a FROM u GLOBAL JOIN u AS w ON true", "1\n"),
+        ("ALTER SEQUENCE missing", "ERROR:  42P01\n"),
+        ("PREPARE again AS EXECUTE again", "ERROR:  42601\n"),
+    ] {
+        assert_eq!(shown(&mut session, text), expected, "{text}");
+    }
+}
+
+#[test]
+fn definitions_that_release_1595379_cannot_bind_need_version_8() {
+    const REFUSED: &[&str] = &[
+        "CREATE VIEW v1 AS SELECT xmin AS version FROM t",
+        "CREATE VIEW v2 AS SELECT current_time * 2 IS NULL AS x",
+        "CREATE VIEW v3 AS SELECT b 'Name' FROM t",
+        "CREATE VIEW v4 AS SELECT t.a FROM t GLOBAL JOIN t AS u ON true",
+        "CREATE MATERIALIZED VIEW m AS SELECT xmin::text AS version FROM t",
+        "CREATE POLICY p ON t USING (xmin::text <> '0')",
+        "ALTER TABLE t ADD CHECK (substr(b) <> '')",
+        "ALTER TABLE t ADD big bigint DEFAULT lcm(100000, 99999)",
+        "CREATE INDEX ON t ((b ~ 'a' || 'b' AND a > 0 OR substr(b) = ''))",
+        "CREATE INDEX ON t (a) WHERE substr(b) = ''",
+        "CREATE DOMAIN d AS text CHECK (substr(VALUE) <> '')",
+        "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW WHEN (substr(new.b) = '') EXECUTE FUNCTION pass()",
+        "CREATE FUNCTION f1() RETURNS text RETURN (SELECT xmin::text FROM t)",
+        "CREATE FUNCTION f2() RETURNS text LANGUAGE sql AS 'SELECT xmin::text FROM t'",
+        "CREATE FUNCTION f3() RETURNS interval LANGUAGE sql AS $$ SELECT INTERVAL '7' DAYS $$",
+        "CREATE FUNCTION f4(s text) RETURNS text LANGUAGE sql AS 'SELECT substr(s)'",
+        "CREATE FUNCTION f5() RETURNS int LANGUAGE plpgsql AS $$ DECLARE s text; BEGIN RETURN try_cast(s AS int); END $$",
+        "CREATE FUNCTION f6() RETURNS text LANGUAGE plpgsql AS $$ DECLARE s text; BEGIN SELECT s || xmin INTO s FROM t; RETURN s; END $$",
+    ];
+    let session =
+        |memory| Session::new(Arc::new(Shared::new(Arc::new(memory), Arc::default(), 64 << 20)), "trandb", 1);
+    let memory = Memory::default();
+    let mut old = session(memory.at_version_7());
+    for text in [
+        "CREATE TABLE t (a int, b text)",
+        "CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN new; END'",
+        "CREATE FUNCTION own() RETURNS int LANGUAGE plpgsql AS 'DECLARE xmin int := 1; BEGIN RETURN xmin; END'",
+        // These are stored in PostgreSQL's syntax.
+        "CREATE VIEW translated AS SELECT try_cast(b AS int) month, INTERVAL '7' DAYS AS week FROM t",
+        "CREATE FUNCTION returned(s text) RETURNS int RETURN try_cast(s AS int)",
+        "CREATE FUNCTION atomic() RETURNS int BEGIN ATOMIC SELECT 1 month; END",
+    ] {
+        run(&mut old, text).expect(text);
+    }
+    for text in REFUSED {
+        let error = run(&mut old, text).expect_err(text);
+        assert!(error.fields().message.contains("below cluster version 8"), "{text}: {error:?}");
+    }
+
+    let mut new = session(memory);
+    for text in REFUSED {
+        run(&mut new, text).expect(text);
     }
 }

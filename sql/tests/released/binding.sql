@@ -88,8 +88,6 @@ SELECT 1 FROM t, (SELECT 1), (SELECT 2) LIMIT 1;
 SELECT 1 FROM t x JOIN t y ON x.a = y.a, t z JOIN t v ON z.a = v.a LIMIT 1;
 SELECT 1 FROM t x FULL JOIN t y ON x.a < y.a LIMIT 1;
 SELECT (1, 2) = (SELECT (1, 2));
--- differs: this form is not accepted again.
--- trandb: ERROR:  0A000
 SELECT ROW(1, 2) IN (ROW(1, 2)), ROW() = ROW();
 -- differs: the release's result was wrong.
 -- trandb: (1,one,2024-03-01,"{""k"": ""o""}","{1,2}","2024-01-01 00:00:00+00")

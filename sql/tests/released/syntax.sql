@@ -125,8 +125,6 @@ SELECT 'ab'::pg_catalog.char;
 SELECT '{1}'::_integer, '{1}'::_int, '{1}'::_int4, '{1}'::"int4[]";
 SELECT '2024-01-01'::"timestamp with time zone";
 SELECT int '5', text 'a', bool 't';
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 SELECT int[] '{1}';
 SELECT integer('5'), bigint(5), smallint(5);
 SELECT int('5');
@@ -144,8 +142,6 @@ SELECT '10:00:00.123'::time(9), '2024-01-01'::timestamptz(2);
 SELECT '2024-01-01'::timestamp(2) with time zone;
 SELECT 1::numeric(3, +1);
 SELECT '1 day'::interval days;
--- differs: this form is not accepted again.
--- trandb: ERROR:  0A000
 SELECT 'a'::bpchar(3), 'a'::bpchar('3');
 SELECT {d '2024-01-01'}, {t '10:00:00'}, {ts '2024-01-01 10:00:00'};
 SELECT {fn upper('a')}, {FN lower({fn upper(b)})} FROM t ORDER BY a;
@@ -203,8 +199,6 @@ CREATE VIEW typed AS SELECT x FROM generate_series(1, 2) g (x int);
 SELECT * FROM typed;
 SELECT N'abc', n'a ';
 SELECT U&'\0041', E'\x41\101\u0041\q';
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 SELECT 1 AS "";
 SELECT 1 /*+ hint */, /*! 2, */ 3;
 SELECT 1 == 1, 1 != 2;
@@ -318,8 +312,6 @@ SELECT count(*, a) FROM t;
 -- differs: the release ignored a part of the statement, so its result was wrong.
 -- trandb: ERROR:  42601
 SELECT count(a, *) FROM t;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 SELECT count(* ORDER BY a) FROM t;
 SELECT count() OVER () FROM t;
 SELECT row_number(*) OVER () FROM t;
@@ -357,11 +349,9 @@ SELECT lcm(100000, 99999);
 SELECT lcm(100000, 99999) + 1, lcm(-100000, 3 * 33333);
 SELECT lcm(4, 6), gcd(4, 6);
 SELECT gcd(-2147483648, 0);
--- differs: this form is not accepted again.
+-- differs: PostgreSQL's reading binds, and its result type is integer.
 -- trandb: ERROR:  22003
 SELECT lcm(a * 100000, 99999) FROM t ORDER BY 1;
--- differs: this form is not accepted again.
--- trandb: ERROR:  22003
 SELECT gcd(4, 6) * 2000000000;
 SELECT current_time - time '00:00' < interval '25 hours';
 SELECT time '23:59:59.999999' - current_time < interval '25 hours';
@@ -411,8 +401,6 @@ SELECT 1 minus VALUES (2);
 VALUES ROW(1, 2), ROW(3, 4);
 VALUES (1, 2), ROW(3, 4);
 SELECT * FROM (VALUES ROW(1)) x;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42883
 SELECT * FROM (VALUE (1)) x;
 INSERT INTO w (a, b) VALUE (21, 1);
 SELECT a FROM t ORDER BY a FETCH 1 ROW ONLY;
@@ -454,11 +442,7 @@ SELECT count(*) FROM t GROUP BY ();
 SELECT a, count(*) FROM t GROUP BY GROUPING SETS (a, ()) ORDER BY 1;
 SELECT t.a FROM t JOIN u ORDER BY 1 LIMIT 1;
 SELECT t.a FROM t LEFT JOIN u ORDER BY 1 LIMIT 1;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42P01
 SELECT t.a FROM t GLOBAL JOIN u ON t.a = u.a ORDER BY 1;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42P01
 SELECT t.a FROM t GLOBAL LEFT JOIN u ON t.a = u.a ORDER BY 1;
 SELECT a FROM t JOIN u USING (t.a) ORDER BY 1;
 SELECT count(*) FROM t JOIN u JOIN w ON true;
@@ -468,11 +452,7 @@ SELECT x.a FROM t x WITH (NOLOCK, INDEX(i)) JOIN u WITH (NOLOCK) ON u.a = x.a OR
 -- differs: the release ignored a part of the statement, so its result was wrong.
 -- trandb: ERROR:  42601
 SELECT a FROM t WITH (UPDLOCK) ORDER BY 1;
--- differs: this form is not accepted again.
--- trandb: ERROR:  0A000
 SELECT * FROM ONLY generate_series(1, 2);
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 SELECT * FROM ONLY (SELECT 1) x;
 SELECT * FROM t, LATERAL (SELECT t.a) x ORDER BY 1;
 SELECT * FROM upper('a') WITH ORDINALITY;
@@ -514,14 +494,10 @@ INSERT INTO w VALUES ROW(9, 9), ROW(10, 10);
 INSERT INTO LOCAL w VALUES (12, 12);
 INSERT INTO w VALUES (1, 7) ON CONFLICT (a) DO UPDATE SET b = b + 1 RETURNING b;
 INSERT INTO w VALUES (1, 7) ON CONFLICT (a) DO UPDATE SET w.b = excluded.b WHERE b > 0 RETURNING b;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42P10
 INSERT INTO w VALUES (1, 7) ON CONFLICT ('a') DO NOTHING;
 INSERT INTO w VALUES (1, 7) ON CONFLICT ON CONSTRAINT public.w_pkey DO NOTHING;
 UPDATE w SET w.b = 1 WHERE a = 1;
 UPDATE w x SET x.b = 2 WHERE a = 1;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42703
 UPDATE w SET public.w.b = 3 WHERE a = 1;
 UPDATE w SET nowhere.b = 3 WHERE a = 1;
 UPDATE w SET (w.a, w.b) = (1, 4) WHERE a = 1;
@@ -538,8 +514,6 @@ DELETE FROM w WHERE a = 99 LIMIT ALL;
 DELETE FROM ONLY w WHERE a = 99;
 MERGE w USING u ON w.a = u.a WHEN MATCHED THEN UPDATE SET b = c;
 MERGE INTO w USING u ON w.a = u.a WHEN MATCHED THEN UPDATE SET w.b = c WHEN NOT MATCHED THEN INSERT (w.a, w.b) VALUES (u.a, c);
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 MERGE INTO w USING u ON w.a = u.a;
 MERGE INTO w USING u ON w.a = u.a WHEN MATCHED THEN DO NOTHING WHEN MATCHED THEN DELETE;
 MERGE INTO w USING u ON w.a = u.a WHEN NOT MATCHED THEN INSERT VALUES ROW(u.a, c);
@@ -693,17 +667,9 @@ REFRESH MATERIALIZED VIEW CONCURRENTLY m1;
 -- differs: the release's result was wrong.
 -- trandb: ERROR:  42809
 ALTER TABLE m1 ADD COLUMN z int;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42809
 ALTER VIEW c7 RENAME TO r7;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42809
 ALTER SEQUENCE c8 RENAME TO r8;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42809
 ALTER MATERIALIZED VIEW v5 RENAME TO r5;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42809
 ALTER VIEW t OWNER TO trandb;
 CREATE INDEX i1 USING BTREE ON u (a);
 CREATE INDEX i2 ON u (a) USING BTREE;
@@ -767,16 +733,12 @@ DROP SCHEMA trandb.s6;
 ALTER SCHEMA IF EXISTS s8 RENAME TO s9;
 CREATE DATABASE IF NOT EXISTS d1;
 CREATE DATABASE d2 DEFAULT CHARACTER SET utf8 DEFAULT COLLATE utf8_bin;
--- differs: this form is not accepted again.
--- trandb: ERROR:  0A000
 CREATE DATABASE d3 CHARSET = utf8mb4;
 -- differs: the release ignored a part of the statement, so its result was wrong.
 -- trandb: ERROR:  42601
 CREATE DATABASE d4 LOCATION 'x';
 CREATE DATABASE 'd5';
 DROP DATABASE d1 CASCADE;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 DROP DATABASE IF EXISTS d2, d3;
 CREATE TYPE e1 AS ENUM (a, B, "C");
 SELECT 'a'::e1, 'B'::e1, 'C'::e1;
@@ -788,14 +750,10 @@ SELECT 'c'::e2 < 'b', 'z'::nowhere.e2;
 CREATE SEQUENCE q2 RESTART 5;
 CREATE SEQUENCE q3 AS int NO CYCLE NO MINVALUE;
 CREATE SEQUENCE 'q4';
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 ALTER SEQUENCE q3;
 COMMENT IF EXISTS ON TABLE t IS 'x';
 COMMENT ON TABLE t IS "x";
 COMMENT ON TABLE t IS hello;
--- differs: this form is not accepted again.
--- trandb: ERROR:  0A000
 COMMENT ON COLLATION t.t_pkey IS 'x';
 BEGIN ISOLATION LEVEL SNAPSHOT;
 SHOW transaction_isolation;
@@ -836,8 +794,6 @@ SHOW SESSION application_name;
 SHOW GLOBAL application_name;
 SET application_name = a.b;
 SHOW application_name;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 SET application_name = 1 + 1;
 SET application_name = NULL;
 SET application_name = a, b;
@@ -872,11 +828,7 @@ PREPARE 'p2' AS SELECT 1;
 EXECUTE p2 ();
 EXECUTE 'p2';
 DEALLOCATE PREPARE 'p2';
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 PREPARE p3 AS SHOW timezone;
--- differs: this form is not accepted again.
--- trandb: ERROR:  42601
 PREPARE p4 AS CREATE TABLE pp (a int);
 PREPARE p5 AS SELECT substr($1 FROM 2), try_cast($2 AS int), [$3::int];
 EXECUTE p5 ('abc', '5', 1);

@@ -7,9 +7,9 @@ CREATE TABLE required (a int NOT NULL NULL);
 CREATE TABLE last_default (a int DEFAULT 1 DEFAULT 2);
 CREATE TABLE bad (a int) WITH (fillfactor = 5);
 CREATE TABLE good (a int NOT NULL NOT NULL) WITH (fillfactor = 70);
-ALTER VIEW t RENAME TO u;
-ALTER SEQUENCE v RENAME TO u;
-ALTER MATERIALIZED VIEW t RENAME TO u;
+ALTER VIEW t SET SCHEMA public;
+ALTER SEQUENCE v SET SCHEMA public;
+ALTER MATERIALIZED VIEW t SET SCHEMA public;
 ALTER TABLE v RENAME TO w;
 VACUUM missing;
 -- differs: release 7e9e899 accepted this.

@@ -15,7 +15,8 @@ impl Editor<'_> {
                 self.skip(self.len().wrapping_sub(3), "on cluster _");
             }
             "comment" => {
-                self.skip(1, "if exists");
+                let on = self.skip(1, "if exists");
+                self.collation_as_constraint(on + 1);
                 if self.follows(self.len(), "is _") && !self.follows(self.len(), "null") {
                     self.name_to_string(self.len() - 1);
                 }
@@ -37,6 +38,15 @@ impl Editor<'_> {
             "copy" if !self.matches(1, "(") => self.strings_to_names(self.after_name(1)),
             "grant" | "revoke" => self.grantees(),
             _ => {}
+        }
+    }
+
+    /// `COMMENT ON COLLATION t.c` was the comment on a constraint.
+    fn collation_as_constraint(&mut self, keyword: usize) {
+        if self.matches(keyword, "collation _ .") && !self.matches(keyword + 1, "pg_catalog") {
+            let last = self.after_name(keyword + 1) - 1;
+            self.replace(keyword, format!("CONSTRAINT {} ON", self.text(last)));
+            self.remove(last - 1..last + 1);
         }
     }
 
@@ -175,20 +185,13 @@ impl Editor<'_> {
         let kind = 1 + usize::from(self.matches(1, "materialized"));
         let first = kind + if self.matches(kind + 1, "if exists") { 3 } else { 1 };
         self.names(first);
-        if self.matches(kind, "schema") {
-            self.items(first..self.len()).into_iter().for_each(|name| self.unqualify(name.start));
-        }
 
-        let mut last = self.len() - 1;
+        let last = self.len() - 1;
         if last > first
             && self.matches(last, "purge")
             && !self.follows(last, ",|.|concurrently|on|using|by|for")
         {
             self.replace(last, "");
-            last -= 1;
-        }
-        if last > first && self.matches(kind, "database") {
-            self.skip(last, "cascade|restrict");
         }
     }
 
@@ -225,14 +228,16 @@ impl Editor<'_> {
         }
         self.snapshot_isolation();
 
-        // A qualified name as the value was its text.
+        // A qualified name or arithmetic as the value was its text.
         let value = self.after_name(name) + 1;
-        let is_qualified = self.matches(value + 1, ".") && self.after_name(value) == self.len();
+        let is_operand = |at: usize| self.is(at, Kind::Word) || self.is(at, Kind::Number);
         if self.follows(value, "to|=")
-            && is_qualified
-            && (value..self.len()).step_by(2).all(|at| self.is(at, Kind::Word))
+            && value + 1 < self.len()
+            && (value..self.len()).step_by(2).all(is_operand)
+            && (value + 1..self.len()).step_by(2).all(|at| self.matches(at, ".|+|-|*|/|% _"))
         {
-            let text: String = (value..self.len()).map(|at| self.text(at)).collect();
+            let parts: Vec<&str> = (value..self.len()).map(|at| self.text(at)).collect();
+            let text = parts.join(" ").replace(" . ", ".");
             self.remove(value..self.len());
             self.replace(value, format!("'{text}'"));
         }

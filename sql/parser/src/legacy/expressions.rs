@@ -39,6 +39,8 @@ impl Editor<'_> {
             "substr" | "substring" if is_call => self.substring(at),
             "extract" if self.matches(at + 1, "( _ ,") => self.replace(at + 3, "FROM"),
             "count" if self.matches(at + 1, "( all * )") => self.replace(at + 2, ""),
+            // The order cannot change a count.
+            "count" if self.matches(at + 1, "( * order by") => self.remove(at + 3..self.inside(at + 1).end),
             "json" if is_call => self.replace(at, "\"json\""),
             "make_interval" if is_call => self.named_arguments(at + 1),
             "respect" | "ignore" if self.matches(at + 1, "nulls") => self.null_treatment(at),

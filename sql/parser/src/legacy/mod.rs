@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `editor.rs` | the tokens of a statement, their clauses, and their replacements |
 //! | `expressions.rs`, `queries.rs`, `tables.rs`, `commands.rs` | the translations |
+//! | `statements.rs` | statements for which the grammar has no place |
 //! | `reserved.rs` | reserved words as names |
 //! | `conditions.rs` | the grouping of pattern operators in definitions |
 //!
@@ -23,18 +24,19 @@ mod editor;
 mod expressions;
 mod queries;
 mod reserved;
+mod statements;
 mod tables;
 
 pub(crate) use conditions::regrouped;
 
-use crate::ast::{Ddl, ObjectKind, Statement};
+use crate::ast::Statement;
 use crate::cst::Node;
 use crate::error::{ParseError, Result};
 use crate::precedence::Dialect;
 use crate::token::significant;
 use crate::{Script, repair};
 use editor::{Editor, Translation};
-use squawk_parser::SyntaxKind::{COLUMN_DEF_LIST, CUSTOM_OP, INTERVAL_KW};
+use squawk_parser::SyntaxKind::{COLUMN_DEF_LIST, CONFLICT_KW, CUSTOM_OP, INTERVAL_KW};
 use std::ops::Range;
 
 /// The bytes that the search for reserved words may parse again in one text. Beyond them, the syntax error stands.
@@ -54,6 +56,8 @@ struct Reader<'f, T> {
     is_supported: fn(&T) -> bool,
     /// The bytes that may still be parsed again.
     budget: usize,
+    /// Whether a statement has got the release's reading.
+    has_translated: bool,
 }
 
 impl<T> Reader<'_, T> {
@@ -81,50 +85,14 @@ impl<T> Reader<'_, T> {
             (self.lower)(tree.moved(start, shifts).root()).ok()
         };
         let translated = translate(text, self.dialect).and_then(|new| read(&new.text, &new.shifts));
-        match translated.filter(self.is_supported) {
-            Some(value) => Ok(value),
-            None => first.or_else(|error| read(text, &[]).ok_or(error)),
-        }
-    }
-}
-
-impl Reader<'_, Script> {
-    /// Gives the names of schemas their databases back, for which the grammar has no place. Those of `DROP SCHEMA` are read as tables.
-    fn restore_databases(&mut self, statement: &str, start: usize, script: &mut Script) {
-        let Some((Statement::Ddl(ddl), _)) = script.statements.first_mut() else { return };
-        if let Ddl::CreateSchema { database, .. } = &mut **ddl {
-            *database = database_of_new_schema(statement);
-        }
-        let Ddl::Drop(schemas) = &mut **ddl else { return };
-        let Some(keyword) = significant(statement).nth(1).filter(|_| schemas.kind == ObjectKind::Schema)
-        else {
-            return;
+        let value = match (translated.filter(self.is_supported), first) {
+            (Some(value), _) => value,
+            (None, Ok(value)) => return Ok(value),
+            (None, Err(error)) => read(text, &[]).ok_or(error)?,
         };
-
-        let mut text = statement.to_owned();
-        text.replace_range(keyword.range(), "TABLE ");
-        let (first, is_final) = self.as_postgres(&text, start);
-        let read = if is_final { first } else { self.as_release(&text, start, first) };
-        if let Ok(read) = read
-            && let Some(Ddl::Drop(tables)) =
-                read.statements.first().and_then(|(statement, _)| statement.as_ddl())
-        {
-            schemas.names.clone_from(&tables.names);
-        }
+        self.has_translated = true;
+        Ok(value)
     }
-}
-
-/// Returns the qualifier of the name in `CREATE SCHEMA`.
-fn database_of_new_schema(statement: &str) -> Option<String> {
-    let tokens: Vec<_> = significant(statement).skip_while(|token| !token.is_any(&["schema"])).collect();
-    let name = if tokens.get(2)?.is_any(&["not"]) { 4 } else { 1 };
-    let qualifiers: Vec<String> = tokens
-        .get(name..)?
-        .chunks(2)
-        .take_while(|pair| pair.get(1).is_some_and(|next| next.text == "."))
-        .filter_map(|pair| pair[0].name().or_else(|| pair[0].string()))
-        .collect();
-    (!qualifiers.is_empty()).then(|| qualifiers.join("."))
 }
 
 /// Whether a `DELETE` has no `WHERE`, but a part of a condition. The release took that for an alias, and deleted all rows.
@@ -139,7 +107,14 @@ fn is_mistyped_delete(statement: &str) -> bool {
 
 /// Reads one query or expression, whose first `origin` bytes are not the client's.
 pub(crate) fn single<T>(text: &str, origin: usize, dialect: Dialect, lower: Lower<'_, T>) -> Result<T> {
-    let mut reader = Reader { origin, dialect, lower, is_supported: |_| true, budget: REPARSED_BYTES_MAX };
+    let mut reader = Reader {
+        origin,
+        dialect,
+        lower,
+        is_supported: |_| true,
+        budget: REPARSED_BYTES_MAX,
+        has_translated: false,
+    };
     match reader.as_postgres(text, 0) {
         (result, true) => result,
         (first, false) => reader.as_release(text, 0, first),
@@ -152,14 +127,16 @@ pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
         !script.statements.iter().any(|(statement, _)| matches!(statement, Statement::Unsupported(_)))
     };
     let budget = REPARSED_BYTES_MAX.min(REPARSED_BYTES_MIN + 16 * text.len());
-    let mut reader = Reader { origin: 0, dialect: Dialect::Postgres, lower, is_supported, budget };
+    let mut reader =
+        Reader { origin: 0, dialect: Dialect::Postgres, lower, is_supported, budget, has_translated: false };
     let whole = match reader.as_postgres(text, 0) {
         (result, true) => return result,
         (whole, false) => whole,
     };
 
     let ranges = statement_ranges(text);
-    let (mut all, mut has_legacy) = (Script { statements: Vec::new(), long_names: Vec::new() }, false);
+    let (mut all, mut has_legacy) =
+        (Script { statements: Vec::new(), long_names: Vec::new(), has_legacy_syntax: false }, false);
     for range in &ranges {
         let (statement, start) = (&text[range.clone()], range.start);
         let (first, is_final) = match &whole {
@@ -167,7 +144,8 @@ pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
             _ => reader.as_postgres(statement, start),
         };
         let was_refused = first.is_err();
-        let mut script = match if is_final { first } else { reader.as_release(statement, start, first) } {
+        let script = match if is_final { first } else { reader.statement_as_release(statement, start, first) }
+        {
             Ok(script) => script,
             // The first error of the whole text is in a statement that has been accepted.
             Err(_) if has_legacy => {
@@ -178,13 +156,11 @@ pub(crate) fn script(text: &str, lower: Lower<'_, Script>) -> Result<Script> {
             }
             Err(_) => return whole,
         };
-        if was_refused {
-            reader.restore_databases(statement, start, &mut script);
-        }
         has_legacy |= was_refused;
         all.statements.extend(script.statements.into_iter().map(|(statement, _)| (statement, range.clone())));
         all.long_names.extend(script.long_names);
     }
+    all.has_legacy_syntax = reader.has_translated;
     // An unterminated comment is part of no statement.
     let rest = ranges.last().map_or(0, |last| last.end);
     if repair::parse(&text[rest..], 0).is_ok() { Ok(all) } else { whole }
@@ -217,9 +193,13 @@ fn statement_ranges(text: &str) -> Vec<Range<usize>> {
 }
 
 /// Whether a tree may have one of the few forms that parse with another meaning: an interval's unit as an alias, two operators as one that
-/// does not exist, or a stored alias as a column definition list.
+/// does not exist, or a stored alias as a column definition list. The grammar also accepts three forms that PostgreSQL's does not:
+/// `(VALUE (1))`, a string as a conflict target, and `CHARSET` as an option of a database.
 fn may_be_misread(root: Node<'_>, dialect: Dialect) -> bool {
     let (mut keyword, mut value) = (root, root);
+    // The number of opening parentheses since `CONFLICT`, until the first closing one.
+    let mut in_conflict_target = None::<usize>;
+    let is = |token: Node<'_>, word: &str| token.text().eq_ignore_ascii_case(word);
     root.descendants().any(|node| match node.kind() {
         CUSTOM_OP => {
             node.text().split_at_checked(1).is_some_and(|(a, b)| expressions::are_two_operators(a, b))
@@ -227,8 +207,17 @@ fn may_be_misread(root: Node<'_>, dialect: Dialect) -> bool {
         COLUMN_DEF_LIST => dialect == Dialect::Stored,
         _ if node.is_token() => {
             let is_unit = keyword.kind() == INTERVAL_KW && expressions::is_interval_unit(node.text());
+            in_conflict_target = match node.text() {
+                _ if node.kind() == CONFLICT_KW => Some(0),
+                "(" => in_conflict_target.map(|depth| depth + 1),
+                ")" => None,
+                _ => in_conflict_target.filter(|depth| *depth > 0),
+            };
+            let is_lenient = in_conflict_target == Some(1) && node.text().starts_with('\'')
+                || is(node, "(") && is(value, "value") && is(keyword, "(")
+                || is(node, "charset") && is(keyword, "database");
             (keyword, value) = (value, node);
-            is_unit
+            is_unit || is_lenient
         }
         _ => false,
     })

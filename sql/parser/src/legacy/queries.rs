@@ -18,7 +18,10 @@ const LOCKING_HINTS: &str =
 impl Editor<'_> {
     pub(super) fn translate_queries(&mut self) {
         for at in 0..self.len() {
-            if self.is(at, Kind::String) && self.is_string_a_name(at) {
+            if let Some(ty) = self.type_of_array_constant(at) {
+                let ty = self.cut(ty..at);
+                self.replace(at, format!("CAST({} AS {ty})", self.text(at)));
+            } else if self.is(at, Kind::String) && self.is_string_a_name(at) {
                 self.string_to_name(at);
             } else if !self.follows(at, ".") {
                 self.query_part(at);
@@ -27,7 +30,25 @@ impl Editor<'_> {
         if self.matches(0, "delete") && self.follows(self.len(), "limit all") {
             self.remove(self.len() - 2..self.len());
         }
+        if self.matches(0, "merge") && self.find(0..self.len(), "when").is_none() {
+            self.insert_after(self.len() - 1, "WHEN MATCHED THEN DO NOTHING");
+        }
         self.update_from_before_set();
+    }
+
+    /// Returns the first token of the type in `int[] '{1}'`. After a cast, the string is an alias.
+    fn type_of_array_constant(&self, string: usize) -> Option<usize> {
+        if !self.is(string, Kind::String) || !self.follows(string, "_ [ ]") {
+            return None;
+        }
+        let mut first = string - 3;
+        if self.follows(first, "double|character") {
+            first -= 1;
+        }
+        (self.is(first, Kind::Word)
+            && !self.matches(first, "array")
+            && !self.follows(first, ":|.|with|without|time"))
+        .then_some(first)
     }
 
     fn query_part(&mut self, at: usize) {
@@ -42,6 +63,21 @@ impl Editor<'_> {
             ("value", Clause::Other) if self.matches(0, "insert") && self.follows(at, ")") => {
                 self.replace(at, "VALUES");
             }
+            ("value", Clause::Tables)
+                if self.follows(at, "(")
+                    && self.matches(at + 1, "(")
+                    && self.matches(self.after(at + 1), ",|)") =>
+            {
+                self.replace(at, "VALUES");
+            }
+            // Neither a subquery nor a function has children.
+            ("only", Clause::Tables)
+                if self.matches(at + 1, "(") && self.begins_query(at + 1)
+                    || self.is_name(at + 1) && self.matches(self.after_name(at + 1), "(") =>
+            {
+                self.replace(at, "");
+            }
+            ("conflict", _) if self.follows(at, "on") => self.strings_to_names(at + 1),
             ("fetch", clause) if clause != Clause::Other => self.fetch_first(at),
             ("with", Clause::Tables) if self.matches(at + 1, "(") => self.table_hints(at),
             ("global", Clause::Tables | Clause::JoinCondition)

@@ -46,6 +46,9 @@ pub(super) fn parse<'a>(
     {
         masked.mask(words.tokens[at + 1].start..words.tokens[at + 3].range().end, "", " ");
     }
+    for at in (0..words.len()).filter(|&at| words.text(at) == "\"\"" && words.follows(at, "as")) {
+        masked.mask(words.tokens[at].range(), "", "_");
+    }
     if masked.has_masks() {
         failure = match masked.parse() {
             Ok(tree) => return Some(tree),

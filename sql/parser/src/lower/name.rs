@@ -190,6 +190,11 @@ impl Lowering<'_> {
                         .map(|label| self.option_value(label).map_err(|_| unsupported_type(node)))
                         .transpose()?;
                     ty.modifiers = args.map(modifier).collect::<Result<_>>()?;
+                    // A number may be written as a string.
+                    if let Some(number) = ty.label.as_ref().and_then(|label| label.parse().ok()) {
+                        ty.label = None;
+                        ty.modifiers.insert(0, number);
+                    }
                 }
                 LITERAL => ty.modifiers.push(integer(part)?),
                 WITH_TIMEZONE | WITHOUT_TIMEZONE => {}

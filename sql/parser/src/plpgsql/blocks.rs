@@ -31,7 +31,13 @@ impl Parser<'_> {
         let body = Statement { line, kind: StatementKind::Block(self.block(label)?) };
         self.take(";");
         self.expect("")?;
-        Ok(Program { body, variables: self.variables, variable_conflict, prints_strict_params })
+        Ok(Program {
+            body,
+            variables: self.variables,
+            variable_conflict,
+            prints_strict_params,
+            texts: self.texts,
+        })
     }
 
     pub(super) fn label(&mut self) -> Result<Option<String>> {

@@ -52,6 +52,7 @@ pub(super) struct Parser<'a> {
     counted: (usize, usize),
     pub(super) variables: Vec<Variable>,
     pub(super) names: Vec<Name>,
+    pub(super) texts: Vec<String>,
     pub(super) scopes: Vec<Scope>,
     pub(super) depth: usize,
     embedded: usize,
@@ -93,7 +94,19 @@ impl<'a> Parser<'a> {
             }));
         }
         let (tokens, scopes) = (tokenize(text), Vec::new());
-        Self { text, header, tokens, at: 0, counted: (0, 1), variables, names, scopes, depth: 0, embedded: 0 }
+        Self {
+            text,
+            header,
+            tokens,
+            at: 0,
+            counted: (0, 1),
+            variables,
+            names,
+            scopes,
+            depth: 0,
+            embedded: 0,
+            texts: Vec::new(),
+        }
     }
 
     /// A token from the next one on. Beyond the end it is empty.
@@ -257,6 +270,7 @@ impl<'a> Parser<'a> {
         let words: BTreeSet<String> = significant(&text).filter_map(name_of).collect();
         let names = self.names.iter().rev().filter(|known| words.contains(&known.name)).cloned().collect();
         self.embedded += 1;
+        self.texts.push(text.clone());
         Sql { id: self.embedded, text, expr: None, names }
     }
 

@@ -13,6 +13,8 @@ pub struct Program {
     pub variables: Vec<Variable>,
     pub variable_conflict: Option<Conflict>,
     pub prints_strict_params: Option<bool>,
+    /// The text of each embedded statement and expression.
+    pub texts: Vec<String>,
 }
 
 /// How a name is resolved that is both a variable and a column.

@@ -21,7 +21,7 @@ impl Binder<'_> {
         self.or_as_release(|| self.operands(bind)).map(|bound| self.with_row_type(bound))
     }
 
-    fn any_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+    pub(super) fn any_expr(&self, expr: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         use ast::Expr as E;
         let bind = |expr: &ast::Expr| self.expr(expr, scope);
         let bind_all = |exprs: &[ast::Expr]| exprs.iter().map(bind).collect::<Result<Vec<_>>>();

@@ -97,16 +97,16 @@ impl Binder<'_> {
     }
 
     fn joined(&self, item: &JoinTree, place: Place<'_>) -> Result<Query> {
-        let mut all = self.factor(&item.first, place)?;
-        for join in &item.joins {
+        let mut all = self.factor(&self.legacy_table(&item.first, &item.joins), place)?;
+        for (at, join) in item.joins.iter().enumerate() {
+            let table = self.legacy_table(&join.right, &item.joins[at + 1..]);
             let kind = match join.kind {
                 ast::JoinKind::Inner => JoinKind::Inner,
                 ast::JoinKind::Left => JoinKind::Left,
                 ast::JoinKind::Right => JoinKind::Right,
                 ast::JoinKind::Full => JoinKind::Full,
             };
-            let right =
-                place.right_of(&all, is_lateral(&join.right), |place| self.factor(&join.right, place))?;
+            let right = place.right_of(&all, is_lateral(&join.right), |place| self.factor(&table, place))?;
             if right.1 && kind.preserves_right() {
                 let message = "the combining JOIN type must be INNER or LEFT for a LATERAL reference";
                 return Err(SqlError::new(state::INVALID_COLUMN_REFERENCE, message));

@@ -10,7 +10,7 @@ use trandb_sql_expr::eval::{Context, eval};
 use trandb_sql_expr::functions::{CastKind, is_legacy_name};
 use trandb_sql_expr::plan::{Expr, Kind};
 use trandb_sql_types::error::{Result, state};
-use trandb_sql_types::parse::ast::{self, Call, Ident, SelectItem, TypeName};
+use trandb_sql_types::parse::ast::{self, Call, Ident, SelectItem, TableRef, TypeName};
 use trandb_sql_types::types::{Modifier, Type};
 use trandb_sql_types::value::Value;
 
@@ -51,6 +51,13 @@ fn is_computation(operator: &str) -> bool {
     matches!(operator, "||" | "->" | "->>" | "#>" | "#>>" | "|" | "&" | "#" | "<<" | ">>")
 }
 
+fn is_gcd_or_lcm(expr: &ast::Expr) -> bool {
+    match expr {
+        ast::Expr::Paren(inner) => is_gcd_or_lcm(inner),
+        _ => matches!(expr, ast::Expr::Call(call) if matches!(call.name.name(), "gcd" | "lcm")),
+    }
+}
+
 /// Returns the last operand of a chain of operators.
 fn last_operand(expr: &ast::Expr) -> &ast::Expr {
     match expr {
@@ -80,7 +87,7 @@ impl Binder<'_> {
 
         let is_misfit = result.as_ref().is_err_and(|error| {
             error.state() != state::INSUFFICIENT_PRIVILEGE
-                && matches!(error.state().get(..2), Some("22" | "42"))
+                && matches!(error.state().get(..2), Some("0A" | "22" | "42"))
         });
         if is_misfit && self.reading.get() == Reading::PostgresFirst {
             self.params.replace(params);
@@ -89,6 +96,7 @@ impl Binder<'_> {
             let second = bind();
             // A missing privilege is a matter of the user, and not of the reading.
             if !second.as_ref().is_err_and(|error| error.state() != state::INSUFFICIENT_PRIVILEGE) {
+                self.has_legacy_form.set(true);
                 result = second;
             }
         }
@@ -97,7 +105,7 @@ impl Binder<'_> {
     }
 
     /// Notes a form that the release read differently. Returns whether it has its old meaning now.
-    fn reads_as_release(&self) -> bool {
+    pub(super) fn reads_as_release(&self) -> bool {
         if self.reading.get() == Reading::Postgres {
             self.reading.set(Reading::PostgresFirst);
         }
@@ -112,6 +120,12 @@ impl Binder<'_> {
                 if is_computation(operator) && self.reads_as_release() =>
             {
                 self.legacy_operators(left, (operator.as_str(), &**right), scope)
+            }
+            ast::Expr::Binary { operator, left, right, .. }
+                if matches!(operator.as_str(), "+" | "-" | "*")
+                    && (is_gcd_or_lcm(left) || is_gcd_or_lcm(right)) =>
+            {
+                self.any_expr(expr, scope).and_then(|bound| self.widened(bound))
             }
             // The schema of a built-in type had no effect.
             ast::Expr::Cast { operand, ty, is_postfix }
@@ -132,7 +146,10 @@ impl Binder<'_> {
     fn legacy_call(&self, call: &Call, scope: &Scope<'_>) -> Option<Result<Expr>> {
         let as_time = |value| self.coerce(value, Type::Time, Modifier::NONE, CastKind::Explicit);
         Some(match call.name.name() {
-            "gcd" | "lcm" if call.is_plain() => self.widened_call(call, scope),
+            "gcd" | "lcm" if call.is_plain() => self
+                .call(call, scope)
+                .map_err(|error| error.at_offset(super::offset(call.name.span())))
+                .and_then(|bound| self.widened(bound)),
             "current_time" if self.reads_as_release() => self.call(call, scope).and_then(as_time),
             name if LENIENT_FUNCTIONS.contains(&name) && call.is_plain() && self.reads_as_release() => {
                 self.lenient_call(call, scope)
@@ -141,10 +158,8 @@ impl Binder<'_> {
         })
     }
 
-    /// `gcd` and `lcm` of integers returned `bigint`. They still do for constants whose result overflows `integer`.
-    fn widened_call(&self, call: &Call, scope: &Scope<'_>) -> Result<Expr> {
-        let bound =
-            self.call(call, scope).map_err(|error| error.at_offset(super::offset(call.name.span())))?;
+    /// `gcd` and `lcm` of integers returned `bigint`. They still do for constants, if the call or an operation on it overflows `integer`.
+    fn widened(&self, bound: Expr) -> Result<Expr> {
         let Kind::Call { function, args } = &bound.kind else { return Ok(bound) };
         let is_constant =
             || bound.is_immutable() && !bound.any(&mut |part| matches!(part.kind, Kind::Column { .. }));
@@ -158,6 +173,7 @@ impl Binder<'_> {
         if bound.ty != Type::Int4 || !is_constant() || !overflows() {
             return Ok(bound);
         }
+        self.has_legacy_form.set(true);
         let args = args.iter().map(|arg| self.implicit(arg.clone(), Type::Int8)).collect::<Result<_>>()?;
         self.call_bound(function.name, args)
     }
@@ -254,6 +270,22 @@ impl Binder<'_> {
             all.to_mut()[at] = SelectItem::Expr { expr, alias };
         }
         all
+    }
+
+    /// In `t GLOBAL JOIN u`, the word had no effect. PostgreSQL reads an alias. `joins` are those that follow the table.
+    pub(super) fn legacy_table<'t>(&self, table: &'t TableRef, joins: &[ast::Join]) -> Cow<'t, TableRef> {
+        match table {
+            TableRef::Table { name, alias: Some(alias), only, sample: None }
+                if alias.name.name == "global"
+                    && !alias.name.is_quoted
+                    && alias.columns.is_empty()
+                    && !joins.is_empty()
+                    && self.reads_as_release() =>
+            {
+                Cow::Owned(TableRef::Table { name: name.clone(), alias: None, only: *only, sample: None })
+            }
+            _ => Cow::Borrowed(table),
+        }
     }
 
     /// Whether the types in a function's alias, as in `unnest(a) u (x int)`, have no effect.

@@ -121,6 +121,9 @@ pub struct Binder<'a> {
     /// The text is a stored definition, whose types must resolve under any search path.
     is_stored: Cell<bool>,
     reading: Cell<legacy::Reading>,
+    /// The text has got a meaning of release 7e9e899.
+    has_legacy_form: Cell<bool>,
+    reads_xmin: Cell<bool>,
     /// The statement calls a function of gap filling.
     has_gapfill: Cell<bool>,
     /// It reads only the stored rows of continuous aggregates, as a refresh does.
@@ -165,6 +168,8 @@ impl<'a> Binder<'a> {
             security: privileges::Security::default(),
             is_stored: Cell::new(false),
             reading: Cell::default(),
+            has_legacy_form: Cell::new(false),
+            reads_xmin: Cell::new(false),
             has_gapfill: Cell::new(false),
             is_materialized_only: false,
             body: routines::Body::default(),

@@ -17,7 +17,7 @@ fn column_place(table: &Table, Ident { name, span, .. }: &Ident) -> Result<usize
     })
 }
 
-/// Resolves a column with subscripts and fields. Unlike PostgreSQL, it accepts `table.column` too.
+/// Resolves a column with subscripts and fields. Unlike PostgreSQL, it accepts `table.column` and `schema.table.column` too.
 pub(super) fn assigned_place<'a>(
     table: &Table,
     name: &Ident,
@@ -25,6 +25,9 @@ pub(super) fn assigned_place<'a>(
 ) -> Result<(usize, &'a [Accessor])> {
     match (column_place(table, name), path) {
         (Err(error), [Accessor::Field(column)]) => Ok((column_place(table, column).or(Err(error))?, &[])),
+        (Err(error), [.., Accessor::Field(owner), Accessor::Field(column)]) if owner.name == table.name => {
+            Ok((column_place(table, column).or(Err(error))?, &[]))
+        }
         (place, _) => Ok((place?, path)),
     }
 }

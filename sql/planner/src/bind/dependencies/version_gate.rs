@@ -4,11 +4,12 @@ use super::map_definitions;
 use crate::bind::{Binder, Stored, of_row};
 use regex::Regex;
 use std::sync::LazyLock;
-use trandb_sql_catalog::catalog::{Catalog, Object, Table};
+use trandb_sql_catalog::catalog::{Catalog, Dependent, Object, Routine, Table};
+use trandb_sql_catalog::row_version::XMIN;
 use trandb_sql_expr::functions::{Environment, is_legacy_name, is_version_7_name, rows_named};
 use trandb_sql_expr::plan::{Kind, Plan};
-use trandb_sql_types::parse::stored_query;
-use trandb_sql_types::parse::token::{Token, tokens};
+use trandb_sql_types::parse::token::{Token, significant, tokens};
+use trandb_sql_types::parse::{script, stored_query};
 use trandb_sql_types::value::{Value, to_text};
 
 /// The clauses and aggregates of version 6, as the printer writes them: keywords in upper case, and names in lower case.
@@ -49,6 +50,65 @@ pub fn version_8_function(object: &Object, catalog: &Catalog) -> Option<String> 
         matches!(name, "pg_blocking_pids" | "pg_isolation_test_session_is_blocked")
             || name.starts_with("pg_") && name.contains("advisory") && name.ends_with("_shared")
     })
+}
+
+/// Returns the definitions that use `xmin` or a form of release 7e9e899, each with the name of that. Release 1595379 has neither.
+/// `quoted_body` has the statements of a function whose names are resolved at each call.
+pub fn version_8_forms(
+    object: &Object,
+    quoted_body: &[String],
+    environment: &Environment,
+) -> Vec<(Dependent, &'static str)> {
+    const LEGACY: &str = "the SQL of another dialect";
+    let has_legacy_syntax = |text: &str| script(text, &|_| true).is_ok_and(|script| script.has_legacy_syntax);
+    let mut found = Vec::new();
+    map_definitions(object, &environment.catalog, |dependent, text, kind| {
+        let binder = kind.read(text, false, environment).ok();
+        if binder.as_ref().is_some_and(|binder| binder.reads_xmin.get()) {
+            found.push((dependent, XMIN));
+        }
+        // An expression is no statement, and a statement is no expression.
+        if binder.is_some_and(|binder| binder.has_legacy_form.get())
+            || has_legacy_syntax(text)
+            || !matches!(kind, Stored::Query) && has_legacy_syntax(&format!("SELECT WHERE {text}"))
+        {
+            found.push((dependent, LEGACY));
+        }
+        None
+    });
+
+    if let Object::Function(routine) = object
+        && !quoted_body.is_empty()
+    {
+        let binds_as_release = |text: &str| {
+            Stored::Body(routine)
+                .read(text, true, environment)
+                .is_ok_and(|binder| binder.has_legacy_form.get())
+        };
+        if quoted_body.iter().any(|text| has_legacy_syntax(text) || binds_as_release(text)) {
+            found.push((Dependent::Query, LEGACY));
+        }
+        if names_system_xmin(routine, &environment.catalog) {
+            found.push((Dependent::Query, XMIN));
+        }
+    }
+    found
+}
+
+/// Whether a quoted body has the name `xmin`, and no variable, alias, parameter or user's column can be meant.
+fn names_system_xmin(routine: &Routine, catalog: &Catalog) -> bool {
+    let words: Vec<Token<'_>> = significant(&routine.body).collect();
+    let is_xmin = |word: &Token<'_>| word.name().as_deref() == Some(XMIN);
+    let declares = |pair: &[Token<'_>]| {
+        is_xmin(&pair[1]) && matches!(&*pair[0].text.to_ascii_lowercase(), ";" | "as" | "declare" | "for")
+    };
+    let is_used = |text: &str| significant(text).any(|word| is_xmin(&word));
+    let has_column = |object: &Object| match object {
+        Object::View(view) => is_used(&view.query),
+        Object::Function(other) => other.all_parameters().iter().any(|parameter| parameter.name == XMIN),
+        _ => object.type_members().iter().any(|member| member.1 == XMIN),
+    };
+    words.iter().any(is_xmin) && !words.windows(2).any(declares) && !catalog.objects().any(has_column)
 }
 
 fn called_built_in(object: &Object, catalog: &Catalog, is_later: fn(&str) -> bool) -> Option<String> {

@@ -106,7 +106,7 @@ impl Binder<'_> {
     /// A comparison.
     pub fn compare(&self, op: Comparison, left: Expr, right: Expr) -> Result<Expr> {
         if let (Some(left), Some(right)) = (constructor_fields(&left), constructor_fields(&right)) {
-            if left.is_empty() {
+            if left.is_empty() && !self.reads_as_release() {
                 return Err(SqlError::new(
                     state::FEATURE_NOT_SUPPORTED,
                     "cannot compare rows of zero length",
