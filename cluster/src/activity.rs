@@ -49,11 +49,15 @@ pub struct Activity {
     state_changed: i64,
     query: Option<String>,
     locks: Vec<(LockTarget, bool)>,
-    /// The timestamp and the node of each of its open transactions. Since cluster version 8, like the next field.
+    /// The timestamp and the node of each of its open transactions. Since cluster version 8, like the following fields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     transactions: Vec<(u64, u64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     blockers: Vec<(u64, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unlocked_tables: Vec<(u32, u8)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unchanged_rows: Vec<u32>,
 }
 
 impl Activity {
@@ -70,6 +74,8 @@ impl Activity {
     pub fn downgrade(&mut self) {
         self.transactions.clear();
         self.blockers.clear();
+        self.unlocked_tables.clear();
+        self.unchanged_rows.clear();
     }
 }
 

@@ -79,3 +79,28 @@ fn a_cursor_skips_rows_that_its_transaction_has_changed_since() {
         assert_eq!(ask(&mut a, "FETCH ALL c; ROLLBACK"), "11 40", "{level}");
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn a_cursor_follows_a_moved_row_or_fails() {
+    let (_cluster, mut a, mut b) = start();
+    let declare = "BEGIN; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id FOR UPDATE";
+    let update = |id: u32| {
+        format!("BEGIN ISOLATION LEVEL REPEATABLE READ; UPDATE t SET id = -id WHERE id = {id}; COMMIT")
+    };
+    run(&mut a, declare);
+    run(&mut b, &update(1));
+    assert_eq!(ask(&mut a, "FETCH ALL c; COMMIT"), "-1 2 3");
+
+    // The session's second forwarding record replaces its first. PostgreSQL follows both rows.
+    run(&mut a, declare);
+    run(&mut b, &update(2));
+    run(&mut b, &update(3));
+    assert_eq!(ask(&mut a, "FETCH ALL c"), "40001");
+    run(&mut a, "ROLLBACK");
+
+    // An older record does not make a deleted row look moved.
+    run(&mut a, declare);
+    run(&mut b, "DELETE FROM t WHERE id = -2");
+    assert_eq!(ask(&mut a, "FETCH ALL c; COMMIT"), "-3 -1");
+}

@@ -298,6 +298,12 @@ fn who_listens_hears_what_is_committed_on_any_node() {
     assert_eq!(heard(&mut there, 2), ["once", "by a function"]);
     there.batch_execute("NOTIFY news, 'own'").expect("is told");
     assert_eq!(heard(&mut there, 1), ["own"]);
+    there.batch_execute("BEGIN").expect("receives nothing meanwhile");
+    here.batch_execute("NOTIFY news, 'queued'").expect("is told");
+    let usage = there.query_one("SELECT pg_notification_queue_usage()", &[]).expect("is reported");
+    assert!(usage.get::<_, f64>(0) > 0.0);
+    there.batch_execute("COMMIT").expect("ends");
+    assert_eq!(heard(&mut there, 1), ["queued"]);
     there.batch_execute("UNLISTEN *").expect("listens no more");
     here.batch_execute("NOTIFY news, 'too late'").expect("nobody hears it");
     let mut news = there.notifications();

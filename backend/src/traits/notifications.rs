@@ -19,6 +19,11 @@ pub trait Notifications {
     /// Announces a cancel request, from a client that does not sign in, on all nodes.
     fn relay_cancel(&self, request: Announcement, context: RequestContext) -> BoxFuture<'static, ()>;
 
+    /// The fraction of this node's queue that a subscriber has yet to receive. Zero for a backend without a queue.
+    fn announcement_queue_usage(&self) -> f64 {
+        0.0
+    }
+
     /// Subscribes to announcements.
     fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>>;
 }

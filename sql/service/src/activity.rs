@@ -3,13 +3,16 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trandb_backend as message;
-use trandb_sql::store::{Activity, Signal, TransactionList};
+use trandb_sql::store::{Activity, Signal};
 
 pub(crate) fn to_message(activity: &Activity) -> message::Activity {
-    // The encoder asks twice whether this list is empty, and the session changes it meanwhile.
-    let transactions = TransactionList::default();
-    transactions.entries().clone_from(&activity.transactions.entries());
-    transcode(&Activity { transactions, ..activity.clone() })
+    // The encoder asks twice whether these lists are empty, and the session changes them meanwhile.
+    transcode(&Activity {
+        transactions: activity.transactions.detached(),
+        unlocked_tables: activity.unlocked_tables.detached(),
+        unchanged_rows: activity.unchanged_rows.detached(),
+        ..activity.clone()
+    })
 }
 
 pub(crate) fn from_message(activity: &message::Activity) -> Activity {

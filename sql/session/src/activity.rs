@@ -28,6 +28,8 @@ impl Session {
             started: now,
             locks: self.locks.list.clone(),
             transactions: self.locks.transactions.clone(),
+            unlocked_tables: self.locks.unlocked_tables.clone(),
+            unchanged_rows: self.locks.unchanged_rows.clone(),
             ..Activity::default()
         };
         self.update_activity(&mut activity, None);

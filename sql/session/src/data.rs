@@ -82,6 +82,7 @@ impl Session {
                 if may_wait && let Some(table) = paused(&planned, &catalog, environment.statement_time) {
                     return self.run_after_pause(table, prepared, statement, params, receiver).await;
                 }
+                self.note_unlocked_tables(&planned, &catalog);
                 let execution =
                     super::advisor::Execution { prepared, plans: &plans, params, environment: &environment };
                 let watched = match plans.watch {
@@ -122,7 +123,10 @@ impl Session {
             Statement::Copy(copy) if may_wait && let Some(table) = paused_copy(&copy.kind, &environment) => {
                 self.run_after_pause(table, prepared, statement, params, receiver).await
             }
-            Statement::Copy(copy) => Box::pin(self.copy(copy, &environment, receiver)).await,
+            Statement::Copy(copy) => {
+                self.note_copied_tables(prepared, statement, &catalog);
+                Box::pin(self.copy(copy, &environment, receiver)).await
+            }
             Statement::Maintain { analyzes, tables, columns, .. } => {
                 tables
                     .iter()

@@ -22,6 +22,7 @@ mod cursors;
 mod data;
 mod databases;
 mod define;
+mod earlier_users;
 mod ending;
 mod execute;
 mod explain;

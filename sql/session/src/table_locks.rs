@@ -32,11 +32,13 @@ enum Wait {
 struct Needed<'a> {
     catalog: &'a Catalog,
     modes: BTreeMap<ObjectId, LockMode>,
+    /// The uses of tables that need no lock yet.
+    unlocked: Vec<(ObjectId, LockMode)>,
 }
 
 impl<'a> Needed<'a> {
     fn new(catalog: &'a Catalog) -> Self {
-        Self { catalog, modes: BTreeMap::new() }
+        Self { catalog, modes: BTreeMap::new(), unlocked: Vec::new() }
     }
 
     fn add(&mut self, table: ObjectId, mode: LockMode) {
@@ -48,6 +50,8 @@ impl<'a> Needed<'a> {
             .is_some_and(|lockers| mode > LockMode::AccessShare || *lockers == Lockers::All)
         {
             self.modes.entry(table).and_modify(|known| *known = mode.max(*known)).or_insert(mode);
+        } else {
+            self.unlocked.push((table, mode));
         }
     }
 
@@ -265,6 +269,9 @@ impl Session {
         }
 
         let _waiting = self.locks.list.add(LockTarget::table(table, mode), false);
+        if is_explicit && excluded_by(mode).is_some() {
+            Box::pin(self.wait_for_earlier_users(table, wait == Wait::No)).await?;
+        }
         match self.lock_table_keys(table, mode, wait, is_in_companion).await {
             // A standby has no locks, and so none to wait for.
             Err(error)
@@ -328,12 +335,45 @@ impl Session {
         !needed.modes.is_empty()
     }
 
-    fn locks_of(
+    /// Lists the tables that a statement uses without a lock. The only statement of a transaction is simply ordered before a `LOCK TABLE`.
+    pub(super) fn note_unlocked_tables(&mut self, planned: &Planned, catalog: &Catalog) {
+        if self.outlasts_statement() {
+            let mut needed = Needed::new(catalog);
+            needed.planned(planned);
+            self.note_unlocked(needed);
+        }
+    }
+
+    /// The same for `COPY`, which reports its own errors.
+    pub(super) fn note_copied_tables(
+        &mut self,
+        prepared: &Prepared,
+        copy: &Statement,
+        catalog: &Arc<Catalog>,
+    ) {
+        if self.outlasts_statement()
+            && let Ok(needed) = self.locks_of(prepared, copy, catalog)
+        {
+            self.note_unlocked(needed);
+        }
+    }
+
+    fn outlasts_statement(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| !open.store.is_single_statement() && open.begin.at.is_none())
+    }
+
+    fn note_unlocked(&mut self, needed: Needed<'_>) {
+        for (table, mode) in needed.unlocked {
+            self.transaction().store.locks.note_unlocked_table(table, mode);
+        }
+    }
+
+    fn locks_of<'a>(
         &self,
         prepared: &Prepared,
         statement: &Statement,
-        catalog: &Arc<Catalog>,
-    ) -> Result<BTreeMap<ObjectId, LockMode>> {
+        catalog: &'a Arc<Catalog>,
+    ) -> Result<Needed<'a>> {
         let mut needed = Needed::new(catalog);
         if let Some((names, mode)) = named_tables(statement) {
             let environment = self.environment(catalog.clone());
@@ -351,7 +391,7 @@ impl Session {
             let is_new = self.open.as_ref().is_some_and(|open| open.has_new_catalog);
             needed.planned(&self.planned(prepared, catalog, is_new)?.generic);
         }
-        Ok(needed.modes)
+        Ok(needed)
     }
 
     /// Locks the tables of a statement, before it takes its snapshot. Returns the catalog, which may have changed during a wait.
@@ -363,7 +403,7 @@ impl Session {
     ) -> Result<Arc<Catalog>> {
         self.open.as_mut().ok_or_else(without_transaction)?.store.locks.keep_alive().await;
         loop {
-            let needed = self.locks_of(prepared, statement, &catalog)?;
+            let needed = self.locks_of(prepared, statement, &catalog)?.modes;
             if needed.is_empty() {
                 return Ok(catalog);
             }

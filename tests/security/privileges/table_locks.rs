@@ -31,14 +31,14 @@ fn table_locks_exclude_statements_on_other_nodes() {
     let (count, insert) = ("SELECT count(*) FROM t", "INSERT INTO t VALUES (1)");
     run(&mut holder, "CREATE TABLE t (n int)");
 
-    // A write from before the table's first lock commits after the holder.
+    // The table's first lock waits for an earlier write.
     run(&mut other, &format!("BEGIN; {insert}"));
-    run(&mut holder, "BEGIN; LOCK t IN EXCLUSIVE MODE");
     std::thread::scope(|scope| {
-        scope.spawn(|| run(&mut other, "COMMIT"));
-        wait_for_locks(&mut holder, "RowExclusiveLock|f\nExclusiveLock|t");
-        expect(&mut holder, &[(count, "0"), ("COMMIT", "")]);
+        scope.spawn(|| run(&mut holder, "BEGIN; LOCK t IN EXCLUSIVE MODE"));
+        wait_for_locks(&mut other, "ExclusiveLock|f");
+        run(&mut other, "COMMIT");
     });
+    expect(&mut holder, &[(count, "1"), ("COMMIT", "")]);
 
     // The snapshot is taken after the wait.
     run(&mut other, &format!("BEGIN; {insert}"));

@@ -1,6 +1,6 @@
 //! Messages to the clients of all nodes.
 
-use crate::database::Database;
+use crate::database::{ANNOUNCEMENTS_MAX, Database};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use tokio::sync::broadcast;
@@ -27,6 +27,10 @@ impl Notifications for Database {
     fn relay_cancel(&self, request: Announcement, context: RequestContext) -> BoxFuture<'static, ()> {
         let database = self.clone();
         Box::pin(async move { Database::announce(&database, &[request], &context).await })
+    }
+
+    fn announcement_queue_usage(&self) -> f64 {
+        self.context.announcements.len() as f64 / ANNOUNCEMENTS_MAX as f64
     }
 
     fn announcements(&self) -> Option<broadcast::Receiver<Arc<Announcement>>> {

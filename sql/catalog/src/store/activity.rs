@@ -48,27 +48,62 @@ pub struct Activity {
     /// Its advisory and table locks, and the row lock that it waits for.
     pub locks: LockList,
     /// Its open transactions in the key-value database.
-    #[serde(skip_serializing_if = "TransactionList::is_empty")]
+    #[serde(skip_serializing_if = "SharedList::is_empty")]
     pub transactions: TransactionList,
     /// The transactions that it waits for. Its node adds them when it reports the session.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub blockers: Vec<TransactionId>,
+    /// The tables that its transaction has used without a lock, each with the [`LockMode`] of that use.
+    #[serde(skip_serializing_if = "SharedList::is_empty")]
+    pub unlocked_tables: SharedList<(u32, u8)>,
+    /// Checksums of some rows that its transaction has locked and not changed.
+    #[serde(skip_serializing_if = "SharedList::is_empty")]
+    pub unchanged_rows: SharedList<u32>,
 }
 
 /// The timestamp and the node at which a key-value transaction began.
 pub type TransactionId = (u64, u64);
 
-/// The open transactions of a session: that of its statements, and those that only hold locks. All clones show the current state.
-#[derive(Debug, Default, Clone, Serialize, Deserialize)]
-pub struct TransactionList(Arc<Mutex<Vec<TransactionId>>>);
+/// The open transactions of a session: that of its statements, and those that only hold locks.
+pub type TransactionList = SharedList<TransactionId>;
 
-impl TransactionList {
-    pub fn entries(&self) -> MutexGuard<'_, Vec<TransactionId>> {
+/// A list that a session changes and its node reports. All clones show the current state.
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
+pub struct SharedList<T>(Arc<Mutex<Vec<T>>>);
+
+impl<T: Clone + PartialEq> SharedList<T> {
+    pub fn entries(&self) -> MutexGuard<'_, Vec<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A copy that later changes do not affect.
+    pub fn detached(&self) -> Self {
+        Self(Arc::new(Mutex::new(self.entries().clone())))
+    }
+
+    /// Lists an entry until the result is dropped.
+    pub fn insert(&self, entry: T) -> Listed<T> {
+        self.entries().push(entry.clone());
+        Listed { list: self.clone(), entry }
     }
 
     fn is_empty(&self) -> bool {
         self.entries().is_empty()
+    }
+}
+
+/// An entry of a [`SharedList`], which is removed when this is dropped.
+pub struct Listed<T: Clone + PartialEq> {
+    list: SharedList<T>,
+    entry: T,
+}
+
+impl<T: Clone + PartialEq> Drop for Listed<T> {
+    fn drop(&mut self) {
+        let mut entries = self.list.entries();
+        if let Some(at) = entries.iter().rposition(|entry| *entry == self.entry) {
+            entries.swap_remove(at);
+        }
     }
 }
 
@@ -121,35 +156,28 @@ impl LockTarget {
     }
 }
 
-/// The locks of a session, each with whether it is granted. All clones show the current state.
-#[derive(Debug, Default, Clone, Serialize, Deserialize)]
-pub struct LockList(Arc<Mutex<Vec<(LockTarget, bool)>>>);
+/// The locks of a session, each with whether it is granted.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LockList(SharedList<(LockTarget, bool)>);
+
+impl Default for LockList {
+    fn default() -> Self {
+        Self(SharedList(Arc::default()))
+    }
+}
 
 impl LockList {
     pub fn entries(&self) -> MutexGuard<'_, Vec<(LockTarget, bool)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.entries()
     }
 
     pub fn add(&self, target: LockTarget, is_granted: bool) -> ListedLock {
-        self.entries().push((target.clone(), is_granted));
-        ListedLock { list: self.clone(), entry: (target, is_granted) }
+        self.0.insert((target, is_granted))
     }
 }
 
-/// An entry of a [`LockList`], which is removed when this is dropped.
-pub struct ListedLock {
-    list: LockList,
-    entry: (LockTarget, bool),
-}
-
-impl Drop for ListedLock {
-    fn drop(&mut self) {
-        let mut entries = self.list.entries();
-        if let Some(at) = entries.iter().rposition(|entry| *entry == self.entry) {
-            entries.swap_remove(at);
-        }
-    }
-}
+/// An entry of a [`LockList`].
+pub type ListedLock = Listed<(LockTarget, bool)>;
 
 /// What one session can do to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,8 @@ mod notification;
 mod snapshot;
 
 pub use activity::{
-    Activity, ListedLock, LockList, LockTarget, SessionState, Signal, TransactionId, TransactionList,
+    Activity, Listed, ListedLock, LockList, LockTarget, SessionState, SharedList, Signal, TransactionId,
+    TransactionList,
 };
 pub use automatic::{AutomaticWrites, TransactionSize};
 pub use lease::{Lease, Renew};

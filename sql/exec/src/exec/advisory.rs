@@ -47,6 +47,9 @@ impl Exec<'_> {
                 self.locks.release_all().await;
                 true
             }
+            LockFunction::NotificationQueueUsage => {
+                return Ok(Value::Float(self.database.notification_queue_usage()));
+            }
             LockFunction::BlockingPids | LockFunction::IsBlocked => {
                 let pids = blocking_pids(numbers[0] as i32, &*self.database).await?;
                 let pids: Vec<Value> = pids.into_iter().map(|pid| Value::Int(pid.into())).collect();

@@ -97,8 +97,9 @@ pub struct Exec<'a> {
     pub memory_max: usize,
     /// Changes whose foreign keys are checked at the end of the statement. None: the statement has not begun to change rows.
     pub written: Option<Written>,
-    /// It fetches from a cursor, and does not lock the rows that its transaction has changed since the cursor found them.
-    skips_own_changes: bool,
+    /// If it fetches from a cursor: the forwarding records as of when that found its rows. It skips the rows that its transaction has
+    /// changed since.
+    cursor_records: Option<Arc<dml::Slots>>,
     memory: usize,
     /// Rows since others last had their turn.
     worked: usize,
@@ -169,7 +170,7 @@ impl<'a> Exec<'a> {
             is_cancelled,
             memory_max,
             written: None,
-            skips_own_changes: false,
+            cursor_records: None,
             memory: 0,
             worked: 0,
             turn: Allowance::of(TURN),

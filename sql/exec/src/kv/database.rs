@@ -143,6 +143,10 @@ pub trait ClusterSessions: Send + Sync {
     fn peer_workloads(&self) -> BoxFuture<'_, Vec<Option<Bytes>>> {
         Box::pin(std::future::ready(Vec::new()))
     }
+    /// The fraction of this node's notification queue that a listener has yet to receive.
+    fn notification_queue_usage(&self) -> f64 {
+        0.0
+    }
     /// Delivers notifications to the sessions of all reachable nodes.
     fn notify(&self, _notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
         Box::pin(std::future::ready(Err(SqlError::unsupported("NOTIFY"))))

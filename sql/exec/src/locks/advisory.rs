@@ -18,7 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use trandb_sql_catalog::store::{
-    AdvisoryMode, Begin, CATALOG, ListedLock, Lock, LockList, LockMode, LockTarget, TransactionList,
+    AdvisoryMode, Begin, CATALOG, ListedLock, Lock, LockList, LockMode, LockTarget, SharedList,
+    TransactionList,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 
@@ -157,6 +158,8 @@ pub struct Locks {
     has_changed: Arc<AtomicBool>,
     pub list: LockList,
     pub transactions: TransactionList,
+    pub unlocked_tables: SharedList<(u32, u8)>,
+    pub unchanged_rows: SharedList<u32>,
 }
 
 fn lost() -> SqlError {

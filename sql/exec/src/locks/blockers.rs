@@ -1,17 +1,22 @@
-//! `pg_blocking_pids`. Each session reports its transactions, and those that it waits for.
+//! Who waits for whom. Each session reports its transactions, those that it waits for, and what it uses without a lock.
 
+use super::transaction::row_checksum;
 use crate::kv::Database;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::privileges::key_value::needs_upgrade;
-use trandb_sql_catalog::store::{Activity, AdvisoryMode};
+use trandb_sql_catalog::store::{Activity, AdvisoryMode, LockTarget};
 use trandb_sql_types::error::Result;
+use trandb_sql_types::parse::ast::LockMode as TableMode;
 
 /// The process IDs of the sessions that keep a session from acquiring a lock, in ascending order.
 pub(crate) async fn blocking_pids(pid: i32, database: &dyn Database) -> Result<BTreeSet<i32>> {
     if !database.has_version_8() {
         return Err(needs_upgrade("pg_blocking_pids"));
     }
-    if database.session(pid, None).await?.is_none_or(|session| session.blockers.is_empty()) {
+    let is_waiting = |session: Activity| {
+        !session.blockers.is_empty() || session.locks.entries().iter().any(|(_, is_granted)| !is_granted)
+    };
+    if !database.session(pid, None).await?.is_some_and(is_waiting) {
         return Ok(BTreeSet::new());
     }
 
@@ -19,8 +24,68 @@ pub(crate) async fn blocking_pids(pid: i32, database: &dyn Database) -> Result<B
     let Some(waiter) = sessions.iter().find(|session| session.pid == pid) else { return Ok(BTreeSet::new()) };
     Ok(match awaited_advisory_lock(waiter) {
         Some((numbers, mode)) => advisory_blockers(waiter, &numbers, mode, &sessions),
-        None => direct_blockers(waiter, &sessions).map(|session| session.pid).collect(),
+        None => direct_blockers(waiter, &sessions)
+            .chain(unlocked_blockers(waiter, &sessions))
+            .map(|session| session.pid)
+            .collect(),
     })
+}
+
+/// Whether a transaction has locked a row against changes, and is known not to have changed it.
+pub(crate) async fn is_only_locked(keyspace: &str, key: &[u8], database: &dyn Database) -> bool {
+    let row = row_checksum(keyspace, key);
+    database.sessions().await.iter().any(|session| session.unchanged_rows.entries().contains(&row))
+}
+
+/// The transactions that have used a table without a lock, in a way that conflicts with a waiting `LOCK TABLE`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum EarlierUsers {
+    Ended,
+    Running,
+    /// One of them waits for the session in turn.
+    Deadlocked,
+}
+
+/// The state of those for the table lock that a session lists as awaited.
+pub fn earlier_users(pid: i32, sessions: &[Activity]) -> EarlierUsers {
+    let waiter = sessions.iter().filter(|session| session.pid == pid);
+    let mut pending: Vec<&Activity> = waiter.flat_map(|waiter| unlocked_blockers(waiter, sessions)).collect();
+    if pending.is_empty() {
+        return EarlierUsers::Ended;
+    }
+
+    let mut seen = BTreeSet::new();
+    while let Some(next) = pending.pop() {
+        if next.pid == pid {
+            return EarlierUsers::Deadlocked;
+        }
+        if seen.insert(next.pid) {
+            pending.extend(direct_blockers(next, sessions));
+            // Of several such waiters in a cycle, only the one with the highest process ID finds it.
+            if next.pid < pid {
+                pending.extend(unlocked_blockers(next, sessions));
+            }
+        }
+    }
+    EarlierUsers::Running
+}
+
+fn unlocked_blockers<'a>(waiter: &Activity, sessions: &'a [Activity]) -> Vec<&'a Activity> {
+    /// Each mode, and the weakest use that it conflicts with.
+    const CONFLICTS: [(TableMode, TableMode); 4] = [
+        (TableMode::Share, TableMode::RowExclusive),
+        (TableMode::ShareRowExclusive, TableMode::RowExclusive),
+        (TableMode::Exclusive, TableMode::RowShare),
+        (TableMode::AccessExclusive, TableMode::AccessShare),
+    ];
+    let locks = waiter.locks.entries().clone();
+    let conflicts = |&(table, used): &(u32, u8)| {
+        CONFLICTS.iter().any(|&(mode, weakest)| {
+            used >= weakest as u8 && locks.contains(&(LockTarget::table(table, mode), false))
+        })
+    };
+    let others = sessions.iter().filter(|other| other.pid != waiter.pid);
+    others.filter(|other| other.unlocked_tables.entries().iter().any(conflicts)).collect()
 }
 
 fn direct_blockers<'a>(waiter: &'a Activity, sessions: &'a [Activity]) -> impl Iterator<Item = &'a Activity> {

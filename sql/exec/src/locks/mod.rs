@@ -9,6 +9,7 @@ mod transaction;
 pub(crate) use advisory::Level;
 pub use advisory::Locks;
 pub(crate) use advisory_keys::{Numbers, Scope};
-pub(crate) use blockers::blocking_pids;
+pub use blockers::{EarlierUsers, earlier_users};
+pub(crate) use blockers::{blocking_pids, is_only_locked};
 pub use tables::{excluded_by, table_keys};
 pub use transaction::TransactionLocks;

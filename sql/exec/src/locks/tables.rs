@@ -2,10 +2,11 @@
 //!
 //! Statements do not lock a table until somebody wants to exclude them. The first `LOCK TABLE` in such a mode records that in the catalog
 //! ([`Lockers`]), and waits until no transaction can commit by an older catalog. From then on statements lock the table before they take
-//! their snapshot, and a transaction that has written it without a lock takes one when it commits.
+//! their snapshot, and a transaction that has written it without a lock takes one when it commits. Until then, transactions only list
+//! the tables that they use in their session's activity, and `LOCK TABLE` polls these lists before it takes its keys.
 //!
-//! **Caveats:** two `SHARE` locks conflict, because keys have no pair of modes that conflict only with each other. The first `LOCK TABLE`
-//! does not wait for transactions that have used the table before; their commit waits for it.
+//! **Caveats:** two `SHARE` locks conflict, because keys have no pair of modes that conflict only with each other. `LOCK TABLE` misses
+//! the lists of an unreachable node, and all lists below cluster version 8; the commit of such a writer waits for it instead.
 
 use bytes::Bytes;
 use trandb_sql_catalog::catalog::{Lockers, ObjectId};

@@ -5,9 +5,21 @@ use super::{Locks, Numbers, table_keys};
 use crate::kv::KvTransaction;
 use std::collections::BTreeMap;
 use trandb_sql_catalog::catalog::ObjectId;
-use trandb_sql_catalog::store::{AdvisoryMode, Amendment, ListedLock, LockTarget};
+use trandb_sql_catalog::row_version::checksum;
+use trandb_sql_catalog::store::{AdvisoryMode, Amendment, Listed, ListedLock, LockTarget};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode as TableMode;
+
+/// How many unchanged rows a transaction lists. `ON CONFLICT DO NOTHING` waits for the others as if they were changed.
+const UNCHANGED_ROWS_MAX: usize = 256;
+
+/// How a row is listed. A collision only lets `ON CONFLICT DO NOTHING` precede a change instead of waiting for it.
+pub(super) fn row_checksum(keyspace: &str, key: &[u8]) -> u32 {
+    checksum(&[keyspace.as_bytes(), key])
+}
+
+/// An entry of one of the session's lists, with the number of savepoints when it was made.
+type Noted<T> = (usize, Listed<T>);
 
 struct Held {
     /// The number of savepoints when it was taken. None if the companion holds it.
@@ -19,6 +31,8 @@ pub struct TransactionLocks {
     /// Its acquisitions among the session's advisory locks, each with the number of savepoints at that time.
     advisory: BTreeMap<(Numbers, AdvisoryMode), usize>,
     tables: BTreeMap<(ObjectId, TableMode), Held>,
+    unlocked_tables: BTreeMap<(ObjectId, TableMode), Noted<(u32, u8)>>,
+    unchanged_rows: BTreeMap<u32, Noted<u32>>,
     /// A second transaction, which holds the table locks of one that is read-only, or must take its snapshot after it has waited.
     pub companion: Option<Box<dyn KvTransaction>>,
     savepoints: usize,
@@ -30,6 +44,8 @@ impl TransactionLocks {
         Self {
             advisory: BTreeMap::new(),
             tables: BTreeMap::new(),
+            unlocked_tables: BTreeMap::new(),
+            unchanged_rows: BTreeMap::new(),
             companion: None,
             savepoints: 0,
             session: session.clone(),
@@ -53,6 +69,29 @@ impl TransactionLocks {
         let _listed = self.session.list.add(LockTarget::table(table, mode), true);
         self.tables
             .insert((table, mode), Held { depth: (!is_in_companion).then_some(self.savepoints), _listed });
+    }
+
+    /// Lists the use of a table that needs no lock yet, so that a later `LOCK TABLE` waits for this transaction.
+    pub fn note_unlocked_table(&mut self, table: ObjectId, mode: TableMode) {
+        let (depth, list) = (self.savepoints, &self.session.unlocked_tables);
+        self.unlocked_tables
+            .entry((table, mode))
+            .or_insert_with(|| (depth, list.insert((table, mode as u8))));
+    }
+
+    /// Lists a row that it has locked against changes, and has not changed itself.
+    pub(crate) fn note_unchanged_row(&mut self, keyspace: &str, key: &[u8]) {
+        if self.unchanged_rows.len() < UNCHANGED_ROWS_MAX {
+            let (row, depth, list) =
+                (row_checksum(keyspace, key), self.savepoints, &self.session.unchanged_rows);
+            self.unchanged_rows.entry(row).or_insert_with(|| (depth, list.insert(row)));
+        }
+    }
+
+    pub fn note_write(&mut self, keyspace: &str, key: &[u8]) {
+        if !self.unchanged_rows.is_empty() {
+            self.unchanged_rows.remove(&row_checksum(keyspace, key));
+        }
     }
 
     fn of_table(&self, table: ObjectId) -> impl Iterator<Item = (&(ObjectId, TableMode), &Held)> {
@@ -80,10 +119,14 @@ impl TransactionLocks {
                 self.savepoints = count;
                 self.advisory.values_mut().for_each(|depth| *depth = count.min(*depth));
                 self.tables.values_mut().for_each(|held| held.depth = held.depth.min(Some(count)));
+                self.unlocked_tables.values_mut().for_each(|(depth, _)| *depth = count.min(*depth));
+                self.unchanged_rows.values_mut().for_each(|(depth, _)| *depth = count.min(*depth));
             }
             Amendment::RollBack => {
                 self.release_advisory(self.savepoints).await;
                 self.tables.retain(|_, held| held.depth < Some(self.savepoints));
+                self.unlocked_tables.retain(|_, (depth, _)| *depth < self.savepoints);
+                self.unchanged_rows.retain(|_, (depth, _)| *depth < self.savepoints);
             }
             _ => {}
         }

@@ -1,10 +1,10 @@
-//! The functions of advisory locks, and those that report lock waits.
+//! The functions of advisory locks, and those that report on other sessions.
 
 use super::LockWait;
 use trandb_sql_catalog::store::AdvisoryMode;
 use trandb_sql_types::types::Type;
 
-/// An operation on an advisory lock, or a question about lock waits.
+/// An operation on an advisory lock, or a question about other sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockFunction {
     /// Acquires it for the session.
@@ -19,6 +19,8 @@ pub enum LockFunction {
     BlockingPids,
     /// `pg_isolation_test_session_is_blocked`: whether one of some sessions blocks a session.
     IsBlocked,
+    /// `pg_notification_queue_usage`
+    NotificationQueueUsage,
 }
 
 impl LockFunction {
@@ -38,6 +40,7 @@ impl LockFunction {
             "pg_advisory_unlock_all" if is_plain => Self::GiveAllBack,
             "pg_blocking_pids" if is_plain => Self::BlockingPids,
             "pg_isolation_test_session_is_blocked" if is_plain => Self::IsBlocked,
+            "pg_notification_queue_usage" if is_plain => Self::NotificationQueueUsage,
             _ => return None,
         })
     }
@@ -61,7 +64,10 @@ impl LockFunction {
             (Self::GiveAllBack, 0) => (Vec::new(), result),
             (Self::BlockingPids, 1) => (vec![Type::Int4], pids),
             (Self::IsBlocked, 2) => (vec![Type::Int4, pids], result),
-            (Self::GiveAllBack | Self::BlockingPids | Self::IsBlocked, _) => return None,
+            (Self::NotificationQueueUsage, 0) => (Vec::new(), Type::Float8),
+            (Self::GiveAllBack | Self::BlockingPids | Self::IsBlocked | Self::NotificationQueueUsage, _) => {
+                return None;
+            }
             (_, 1) => (vec![Type::Int8], result),
             (_, 2) => (vec![Type::Int4; 2], result),
             _ => return None,

@@ -358,6 +358,10 @@ impl ClusterSessions for Source {
         Box::pin(self.list_workloads())
     }
 
+    fn notification_queue_usage(&self) -> f64 {
+        self.backend.announcement_queue_usage()
+    }
+
     fn notify(&self, notifications: Vec<Notification>) -> BoxFuture<'static, Result<()>> {
         let announcement = |Notification { database, channel, payload, connection }| wire::Announcement {
             database,

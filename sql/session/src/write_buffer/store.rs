@@ -207,6 +207,7 @@ impl KvTransaction for WriteBuffer {
             if !self.written.contains(keyspace) {
                 self.written.insert(keyspace.clone());
             }
+            self.locks.note_write(keyspace, &key);
             let known = (keyspace.clone(), key.clone());
             let place = self.places.get(&known).copied();
             self.views.note_write(keyspace, &key, place.map(|place| &self.waiting[place].0.value));

@@ -3,6 +3,7 @@
 use super::recheck::{concurrent_update, is_updated};
 use super::references::columns;
 use crate::exec::{Exec, find_unique, rows_with, table_access};
+use crate::locks::is_only_locked;
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_sql_catalog::catalog::{Index, Table};
@@ -38,13 +39,27 @@ pub(super) async fn lock(
 /// # Errors
 /// `40001` if all statements of the transaction share one snapshot, and that does not show the row.
 async fn await_row(table: &Table, key: Bytes, exec: &mut Exec<'_>) -> Result<Option<StoredRow>> {
-    let Some(value) = exec.lock(&table.rows.keyspace, &key, Lock::Absent).await? else { return Ok(None) };
+    let found = match exec.try_lock(&table.rows.keyspace, &key, Lock::Absent, LockWait::Fail).await? {
+        Some(found) => found,
+        None => Box::pin(await_locked_row(table, &key, exec)).await?,
+    };
+    let Some(value) = found else { return Ok(None) };
     if exec.store.has_single_snapshot()
         && exec.store.get(&table.rows.keyspace, key.clone(), Reading::Checked).await?.as_ref() != Some(&value)
     {
         return Err(concurrent_update());
     }
     read_row(table, key, value).map(Some)
+}
+
+/// The value of a key that another transaction has locked. Waits for that one, unless it has only locked the row.
+async fn await_locked_row(table: &Table, key: &Bytes, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
+    let (keyspace, database) = (&table.rows.keyspace, exec.database.clone());
+    let value = exec.store.get(keyspace, key.clone(), Reading::Current).await?;
+    if value.is_some() && is_only_locked(keyspace, key, &*database).await {
+        return Ok(value);
+    }
+    exec.lock(keyspace, key, Lock::Absent).await
 }
 
 /// [`super::TableAccess::find_conflict`] among the rows that have index entries.

@@ -1,10 +1,13 @@
 //! The operator of `FOR UPDATE` and `FOR SHARE`.
 
 use super::member::{Layout, locate};
+use super::movement::{Slots, read_slots};
 use super::recheck::{is_absent, is_touched, lock_newest, recheck, replace_seen};
+use super::write::own_version;
 use crate::exec::{Exec, Operator, Outer};
 use bytes::Bytes;
-use trandb_sql_catalog::store::{LockMode, Range, Reading, is_temporary};
+use std::collections::BTreeSet;
+use trandb_sql_catalog::store::{FORWARDING, LockMode, Range, Reading, is_temporary};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::{LockWait, LockedTable, Recheck};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -48,11 +51,18 @@ impl Locking<'_> {
             }
 
             let layout = Layout::new(root, *target, table);
-            if exec.skips_own_changes && Box::pin(has_own_change(&layout, &key, part, exec)).await? {
+            if exec.cursor_records.is_some() && Box::pin(has_own_change(&layout, &key, part, exec)).await? {
                 return Ok(false);
             }
             let locked = lock_newest(&layout, &[(&key, &*part)], (*mode, *wait), exec).await?;
-            let is_changed = match locked.map(|mut rows| rows.pop().flatten()) {
+            let locked = locked.map(|mut rows| rows.pop().flatten());
+            if let Some(Some(newest)) = &locked
+                && *mode != LockMode::KeyShare
+                && newest.version.xmin() != own_version(exec).xmin()
+            {
+                exec.store.0.transaction_locks().note_unchanged_row(&layout.table.rows.keyspace, &newest.key);
+            }
+            let is_changed = match locked {
                 None if *wait == LockWait::Skip => return Ok(false),
                 None => {
                     let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
@@ -75,6 +85,30 @@ impl Locking<'_> {
         }
         Ok(versions.is_empty() || recheck(self.recheck, row, &versions, outer, exec).await?)
     }
+}
+
+/// The forwarding records of the tables in which a cursor has found these rows, at the snapshot that shows them.
+pub(crate) async fn forwarding_records(
+    tables: &[LockedTable],
+    rows: &[Row],
+    exec: &mut Exec<'_>,
+) -> Result<Slots> {
+    let (mut ids, mut slots) = (BTreeSet::new(), Slots::new());
+    if exec.store.has_single_snapshot() {
+        return Ok(slots);
+    }
+    for LockedTable { table: root, target, place, .. } in tables {
+        for row in rows {
+            let part = &row[*place..*place + target.width(root)];
+            if !is_absent(part) {
+                ids.insert(locate(root, *target, part, &exec.environment.catalog)?.0.id);
+            }
+        }
+    }
+    for id in ids {
+        slots.extend(read_slots(format!("{FORWARDING}{id}/"), Reading::Snapshot, exec).await?);
+    }
+    Ok(slots)
 }
 
 /// Whether this transaction has updated or deleted a row of the target since it was seen.

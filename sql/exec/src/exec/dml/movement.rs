@@ -10,6 +10,8 @@
 //! | are unchanged since the snapshot | was deleted |
 //! | have any other new record | may have moved: `40001`, as PostgreSQL reports for a row that has left its partition |
 //!
+//! For a cursor, the snapshot is the one at which it found its rows.
+//!
 //! **Caveat:** below cluster version 8 there is only a flag for each partition and hypertable that a row has ever left.
 
 use super::member::Layout;
@@ -19,6 +21,7 @@ use crate::exec::{BATCH, Exec, table_access};
 use crate::kv::repeat_if_unknown;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use trandb_sql_catalog::catalog::{TEMPORARY, Table};
 use trandb_sql_catalog::row_version::{RowVersion, checksum};
 use trandb_sql_catalog::store::{CATALOG, FORWARDING, Lock, LockMode, Range, Reading};
@@ -34,6 +37,9 @@ const SESSION_SLOTS: i32 = 4093;
 
 /// The size of a row's identity and the checksum of its old key.
 const ORIGIN_BYTES: usize = 8;
+
+/// Forwarding records by their keys.
+pub(crate) type Slots = BTreeMap<Bytes, Bytes>;
 
 /// A row's key and version, as a statement has seen them.
 type Sought<'a> = (&'a Bytes, RowVersion);
@@ -177,27 +183,29 @@ impl Record {
 async fn records_for(table: &Table, key: &[u8], exec: &mut Exec<'_>) -> Result<Vec<Record>> {
     let (mut records, slot) = (session_records(table, exec).await?, record_key(table, key));
     if let Some(bytes) = exec.store.get(&CATALOG.into(), slot.clone(), Reading::Current).await? {
-        let at_snapshot = exec.store.get(&CATALOG.into(), slot, Reading::Snapshot).await?;
+        let at_snapshot = match exec.cursor_records.clone() {
+            Some(records) => records.get(&slot).cloned(),
+            None => exec.store.get(&CATALOG.into(), slot, Reading::Snapshot).await?,
+        };
         records.push(Record::new(bytes, at_snapshot.as_ref(), exec));
     }
     Ok(records)
 }
 
 async fn session_records(table: &Table, exec: &mut Exec<'_>) -> Result<Vec<Record>> {
-    let current = read_session_slots(table, Reading::Current, exec).await?;
+    let current = read_slots(session_prefix(table), Reading::Current, exec).await?;
     if current.is_empty() {
         return Ok(Vec::new());
     }
-    let at_snapshot = read_session_slots(table, Reading::Snapshot, exec).await?;
+    let at_snapshot = match exec.cursor_records.clone() {
+        Some(records) => records,
+        None => Arc::new(read_slots(session_prefix(table), Reading::Snapshot, exec).await?),
+    };
     Ok(current.into_iter().map(|(slot, bytes)| Record::new(bytes, at_snapshot.get(&slot), exec)).collect())
 }
 
-async fn read_session_slots(
-    table: &Table,
-    how: Reading,
-    exec: &mut Exec<'_>,
-) -> Result<BTreeMap<Bytes, Bytes>> {
-    let prefix = Bytes::from(session_prefix(table));
+pub(super) async fn read_slots(prefix: String, how: Reading, exec: &mut Exec<'_>) -> Result<Slots> {
+    let prefix = Bytes::from(prefix);
     let (end, mut next, mut slots) = (after(&prefix), Some(prefix), BTreeMap::new());
     while let Some(start) = next {
         let range = Range { keyspace: CATALOG.into(), start, end: end.clone(), limit: BATCH, how };
@@ -216,7 +224,6 @@ async fn forwarded(
     exec: &mut Exec<'_>,
 ) -> Result<Option<(Bytes, bool)>> {
     let mut records = records_for(table, key, exec).await?;
-    // An older record matters only to a cursor, which has found its row before this snapshot.
     let is_new = records.iter().any(|record| record.is_new);
     records.retain(|record| record.is_new == is_new);
     match records.iter().find_map(|record| record.new_key(identity, key)) {

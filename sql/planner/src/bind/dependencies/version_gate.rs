@@ -47,8 +47,10 @@ pub fn version_7_function(object: &Object, catalog: &Catalog) -> Option<String> 
 /// The same for cluster version 8.
 pub fn version_8_function(object: &Object, catalog: &Catalog) -> Option<String> {
     called_built_in(object, catalog, |name| {
-        matches!(name, "pg_blocking_pids" | "pg_isolation_test_session_is_blocked")
-            || name.starts_with("pg_") && name.contains("advisory") && name.ends_with("_shared")
+        matches!(
+            name,
+            "pg_blocking_pids" | "pg_isolation_test_session_is_blocked" | "pg_notification_queue_usage"
+        ) || name.starts_with("pg_") && name.contains("advisory") && name.ends_with("_shared")
     })
 }
 
