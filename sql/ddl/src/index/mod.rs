@@ -134,6 +134,7 @@ impl Schema<'_> {
         let mut method = options::method_of(create)?;
         let mut classes = Vec::with_capacity(create.keys.len());
         for (key, part) in create.keys.iter().zip(table.parts(index)) {
+            key.operator_class.as_ref().map(|class| self.catalog.object_name(class)).transpose()?;
             classes.push(options::class_of(
                 method,
                 key.operator_class.as_ref().map(|class| class.name()),
@@ -166,7 +167,7 @@ impl Schema<'_> {
     fn key_column<'e>(&self, table: &mut Table, key: &'e Expr) -> Result<(&'e str, u32)> {
         match key.without_parens() {
             Expr::Collate { operand, collation } => {
-                check_collation(collation)?;
+                self.catalog.object_name(collation).and_then(|_| check_collation(collation))?;
                 self.key_column(table, operand)
             }
             key if let Some(name) = key.as_name() => Ok((name, column_number(table, name)?)),

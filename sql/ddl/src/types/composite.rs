@@ -102,7 +102,9 @@ impl Schema<'_> {
         ty: &TypeName,
         collation: Option<&QualifiedName>,
     ) -> Result<TypeReference> {
-        collation.map(check_collation).transpose()?;
+        collation
+            .map(|name| self.catalog.object_name(name).and_then(|_| check_collation(name)))
+            .transpose()?;
         match self.data_type(ty)? {
             (ty, _) if ty.is_pseudo() => Err(SqlError::new(
                 state::INVALID_TABLE_DEFINITION,

@@ -47,7 +47,11 @@ impl Schema<'_> {
                 format!("\"{ty}\" is not a valid base type for a domain"),
             ));
         }
-        create.collation.as_ref().map(check_collation).transpose()?;
+        create
+            .collation
+            .as_ref()
+            .map(|name| self.catalog.object_name(name).and_then(|_| check_collation(name)))
+            .transpose()?;
 
         let base = TypeReference::new((ty, modifier));
         let default = match &create.default {

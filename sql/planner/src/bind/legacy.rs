@@ -130,6 +130,7 @@ impl Binder<'_> {
             // The schema of a built-in type had no effect.
             ast::Expr::Cast { operand, ty, is_postfix }
                 if ty.name.qualifier().is_some()
+                    && self.check_database(&ty.name).is_ok()
                     && self.reads_as_release()
                     && self.data_type(ty).is_err() =>
             {
