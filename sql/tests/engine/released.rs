@@ -172,6 +172,7 @@ fn definitions_that_release_1595379_cannot_bind_need_version_8() {
         "CREATE DOMAIN d AS text CHECK (substr(VALUE) <> '')",
         "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW WHEN (substr(new.b) = '') EXECUTE FUNCTION pass()",
         "CREATE FUNCTION f1() RETURNS text RETURN (SELECT xmin::text FROM t)",
+        "CREATE FUNCTION atomic() RETURNS int BEGIN ATOMIC SELECT 1 month; END",
         "CREATE FUNCTION f2() RETURNS text LANGUAGE sql AS 'SELECT xmin::text FROM t'",
         "CREATE FUNCTION f3() RETURNS interval LANGUAGE sql AS $$ SELECT INTERVAL '7' DAYS $$",
         "CREATE FUNCTION f4(s text) RETURNS text LANGUAGE sql AS 'SELECT substr(s)'",
@@ -189,7 +190,6 @@ fn definitions_that_release_1595379_cannot_bind_need_version_8() {
         // These are stored in PostgreSQL's syntax.
         "CREATE VIEW translated AS SELECT try_cast(b AS int) month, INTERVAL '7' DAYS AS week FROM t",
         "CREATE FUNCTION returned(s text) RETURNS int RETURN try_cast(s AS int)",
-        "CREATE FUNCTION atomic() RETURNS int BEGIN ATOMIC SELECT 1 month; END",
     ] {
         run(&mut old, text).expect(text);
     }

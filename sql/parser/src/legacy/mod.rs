@@ -36,7 +36,7 @@ use crate::precedence::Dialect;
 use crate::token::significant;
 use crate::{Script, repair};
 use editor::{Editor, Translation};
-use squawk_parser::SyntaxKind::{COLUMN_DEF_LIST, CONFLICT_KW, CUSTOM_OP, INTERVAL_KW};
+use squawk_parser::SyntaxKind::{CALL_EXPR, COLUMN_DEF_LIST, CONFLICT_ON_INDEX, CUSTOM_OP, INTERVAL_KW};
 use std::ops::Range;
 
 /// The bytes that the search for reserved words may parse again in one text. Beyond them, the syntax error stands.
@@ -197,27 +197,21 @@ fn statement_ranges(text: &str) -> Vec<Range<usize>> {
 /// `(VALUE (1))`, a string as a conflict target, and `CHARSET` as an option of a database.
 fn may_be_misread(root: Node<'_>, dialect: Dialect) -> bool {
     let (mut keyword, mut value) = (root, root);
-    // The number of opening parentheses since `CONFLICT`, until the first closing one.
-    let mut in_conflict_target = None::<usize>;
     let is = |token: Node<'_>, word: &str| token.text().eq_ignore_ascii_case(word);
     root.descendants().any(|node| match node.kind() {
         CUSTOM_OP => {
             node.text().split_at_checked(1).is_some_and(|(a, b)| expressions::are_two_operators(a, b))
         }
+        CALL_EXPR => node.tokens().next().is_some_and(|name| is(name, "value")),
+        CONFLICT_ON_INDEX => {
+            node.nodes().take(1).flat_map(Node::nodes).any(|key| key.text().starts_with('\''))
+        }
         COLUMN_DEF_LIST => dialect == Dialect::Stored,
         _ if node.is_token() => {
             let is_unit = keyword.kind() == INTERVAL_KW && expressions::is_interval_unit(node.text());
-            in_conflict_target = match node.text() {
-                _ if node.kind() == CONFLICT_KW => Some(0),
-                "(" => in_conflict_target.map(|depth| depth + 1),
-                ")" => None,
-                _ => in_conflict_target.filter(|depth| *depth > 0),
-            };
-            let is_lenient = in_conflict_target == Some(1) && node.text().starts_with('\'')
-                || is(node, "(") && is(value, "value") && is(keyword, "(")
-                || is(node, "charset") && is(keyword, "database");
+            let is_charset = is(node, "charset") && is(keyword, "database");
             (keyword, value) = (value, node);
-            is_unit || is_lenient
+            is_unit || is_charset
         }
         _ => false,
     })
