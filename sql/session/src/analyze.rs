@@ -30,6 +30,13 @@ impl Session {
             }
         }
         let tables = self.analyzable(tables.into_iter().cloned().collect(), environment);
+        // An older snapshot may not show the changes that were counted.
+        if let Some(open) = self.open.as_mut().filter(|open| open.begin.isolation == Isolation::ReadCommitted)
+        {
+            for table in &tables {
+                self.shared.of_node.modified_rows.note_analyzed(table.id, &mut open.modified_rows);
+            }
+        }
         self.analyze_tables(tables, environment).await
     }
 

@@ -9,16 +9,20 @@ const INTERVAL_MICROS: u64 = 60_000_000;
 
 /// The counts of an open transaction. They are published by its commit, because `ANALYZE` cannot see the rows earlier.
 #[derive(Debug, Default)]
-pub(super) struct UncommittedRows(Vec<(ObjectId, u64)>);
+pub(super) struct UncommittedRows {
+    changed: Vec<(ObjectId, u64)>,
+    /// The committed changes that its `ANALYZE` has covered.
+    analyzed: BTreeMap<ObjectId, u64>,
+}
 
 impl UncommittedRows {
     pub(super) fn add(&mut self, table: &Table, rows: u64) {
         if rows == 0 || table.schema == TEMPORARY {
             return;
         }
-        match self.0.iter_mut().rfind(|(id, _)| *id == table.id) {
+        match self.changed.iter_mut().rfind(|(id, _)| *id == table.id) {
             Some((_, count)) => *count += rows,
-            None => self.0.push((table.id, rows)),
+            None => self.changed.push((table.id, rows)),
         }
     }
 }
@@ -39,7 +43,17 @@ impl ModifiedRows {
     }
 
     pub(super) fn publish(&self, committed: UncommittedRows) {
-        committed.0.into_iter().for_each(|(table, rows)| self.add(table, rows));
+        for (table, rows) in committed.analyzed {
+            if let Some(count) = self.counts().get_mut(&table) {
+                count.rows = count.rows.saturating_sub(rows);
+            }
+        }
+        committed.changed.into_iter().for_each(|(table, rows)| self.add(table, rows));
+    }
+
+    /// Notes that a transaction analyzes a table. Once it commits, the changes so far need no automatic `ANALYZE`.
+    pub(super) fn note_analyzed(&self, table: ObjectId, transaction: &mut UncommittedRows) {
+        transaction.analyzed.extend(self.counts().get(&table).map(|count| (table, count.rows)));
     }
 
     pub(super) fn add(&self, table: ObjectId, rows: u64) {
