@@ -301,3 +301,16 @@ fn a_single_insert_waits_for_a_locked_key() {
         assert_eq!(ask_waiting(&cluster, &mut b, &insert, || run(&mut a, end)), expected);
     }
 }
+
+#[test]
+#[ignore = "ci"]
+fn do_nothing_commits_after_waiting_for_a_delete_at_every_level() {
+    let (_cluster, mut a, mut b) = start();
+    for level in ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
+        run(&mut a, "BEGIN; DELETE FROM t WHERE id = 1");
+        let insert = format!(
+            "BEGIN ISOLATION LEVEL {level}; INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING RETURNING id; COMMIT"
+        );
+        assert_eq!(ask_blocked(&mut b, &insert, &mut a, "COMMIT"), ["1", ""], "{level}");
+    }
+}

@@ -5,13 +5,18 @@ use super::references::columns;
 use crate::exec::{Exec, find_unique, rows_with, table_access};
 use crate::locks::is_only_locked;
 use bytes::Bytes;
+use std::slice::from_ref;
 use std::sync::Arc;
+use std::time::Duration;
 use trandb_sql_catalog::catalog::{Index, Table};
 use trandb_sql_catalog::store::{Lock, LockMode, Reading};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, is_alone, read_row};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Value, equal};
+
+/// How long `ON CONFLICT DO NOTHING` waits for a row before it asks all nodes whether that is only locked.
+const BRIEF_WAIT: Duration = Duration::from_millis(50);
 
 /// Locks a row and returns it as it is then. None if it is no longer at its key.
 ///
@@ -39,8 +44,10 @@ pub(super) async fn lock(
 /// # Errors
 /// `40001` if all statements of the transaction share one snapshot, and that does not show the row.
 async fn await_row(table: &Table, key: Bytes, exec: &mut Exec<'_>) -> Result<Option<StoredRow>> {
-    let found = match exec.try_lock(&table.rows.keyspace, &key, Lock::Absent, LockWait::Fail).await? {
-        Some(found) => found,
+    exec.check()?;
+    let locked = exec.store.try_lock(&table.rows.keyspace, from_ref(&key), Lock::Absent, BRIEF_WAIT).await?;
+    let found = match locked {
+        Some(mut values) => values.pop().flatten(),
         None => Box::pin(await_locked_row(table, &key, exec)).await?,
     };
     let Some(value) = found else { return Ok(None) };
@@ -55,9 +62,11 @@ async fn await_row(table: &Table, key: Bytes, exec: &mut Exec<'_>) -> Result<Opt
 /// The value of a key that another transaction has locked. Waits for that one, unless it has only locked the row.
 async fn await_locked_row(table: &Table, key: &Bytes, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
     let (keyspace, database) = (&table.rows.keyspace, exec.database.clone());
-    let value = exec.store.get(keyspace, key.clone(), Reading::Current).await?;
-    if value.is_some() && is_only_locked(keyspace, key, &*database).await {
-        return Ok(value);
+    // A row that is being changed must not be read: above `READ COMMITTED`, the commit would fail for that.
+    if is_only_locked(keyspace, key, &*database).await
+        && let Some(value) = exec.store.get(keyspace, key.clone(), Reading::Current).await?
+    {
+        return Ok(Some(value));
     }
     exec.lock(keyspace, key, Lock::Absent).await
 }
