@@ -1,0 +1,95 @@
+//! A standby: copies a snapshot of its primary, and then applies the primary's changes in commit order.
+//!
+//! Each page of changes is applied in one local transaction, which also reads and advances the standby's position. So readers always see a
+//! prefix of the primary's commit order, and a page is never applied twice, whichever node runs the job.
+
+mod copy;
+mod follow;
+mod promote;
+
+use super::primary::{self, at_primary};
+use super::run::Run;
+use super::transaction::{Transaction, put};
+use crate::database::{STANDBY_POSITION, StandbyPosition};
+use std::time::Duration;
+use trandb_client::Client;
+use trandb_cluster::feed::FeedPosition;
+use trandb_cluster::jobs::{Following, JobState, Primary, standby_keyspace};
+use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
+use trandb_cluster::txn::TxnWrite;
+use trandb_cluster::{ClusterId, Error, NodeId, wire};
+
+/// How long the primary may take to answer before it counts as unreachable, at the start and at a promotion.
+const REACH_MAX: Duration = Duration::from_secs(3);
+
+/// The pause after a failure.
+const RETRY: Duration = Duration::from_millis(250);
+
+fn unexpected() -> Error {
+    Error::internal("unexpected response from the primary")
+}
+
+/// Runs until the standby is promoted. After the initial copy no failure ends it, because the cluster would become writable.
+pub(super) async fn replicate(run: &Run, primary: &Primary) -> Result<String, Error> {
+    let cluster = run.database.cluster_id().unwrap_or_default();
+    let client = primary::client(run, primary)?;
+    let standby = Standby { run, client, cluster, keyspace: standby_keyspace(cluster) };
+    if !run.job()?.is_published {
+        Box::pin(standby.copy()).await?;
+    }
+
+    let mut states = run.context.system.subscribe();
+    let promoting = async {
+        let job = run.attempt.job;
+        drop(
+            states
+                .wait_for(|state| state.jobs.jobs.get(&job).is_none_or(|job| job.state != JobState::Running))
+                .await,
+        );
+    };
+    tokio::select! {
+        biased;
+        () = promoting => {}
+        () = Box::pin(standby.follow()) => {}
+    }
+    Box::pin(standby.promote()).await
+}
+
+struct Standby<'a> {
+    run: &'a Run,
+    client: Client,
+    cluster: ClusterId,
+    /// The hidden keyspace with the position.
+    keyspace: String,
+}
+
+impl Standby<'_> {
+    async fn ask(
+        &self,
+        request: ReplicationRequest,
+        node: Option<NodeId>,
+    ) -> Result<ReplicationResponse, Error> {
+        self.client.replicate(request, node).await.map_err(at_primary)
+    }
+
+    async fn reach(&self) -> Result<(), Error> {
+        self.client.with_timeout(REACH_MAX).ping().await.map_err(at_primary)
+    }
+
+    fn following(&self) -> Result<Following, Error> {
+        self.run.job()?.following.ok_or_else(|| Error::condition_failed("the job has ended"))
+    }
+
+    async fn position(&self, transaction: &Transaction) -> Result<StandbyPosition, Error> {
+        let stored = transaction.get(&self.keyspace, STANDBY_POSITION).await?;
+        wire::decode(&stored.ok_or_else(|| Error::internal("the standby has no position"))?)
+    }
+
+    fn put_position(&self, position: StandbyPosition) -> TxnWrite {
+        put(&self.keyspace, STANDBY_POSITION.into(), Some(wire::encode(&position).into()), None)
+    }
+}
+
+fn changes(following: &Following, from: FeedPosition) -> ReplicationRequest {
+    ReplicationRequest::Changes { primary: following.primary, from, journal_next: following.journal_next }
+}
