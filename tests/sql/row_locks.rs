@@ -306,10 +306,11 @@ fn a_single_insert_waits_for_a_locked_key() {
 #[ignore = "ci"]
 fn do_nothing_commits_after_waiting_for_a_delete_at_every_level() {
     let (_cluster, mut a, mut b) = start();
+    run(&mut a, "CREATE TABLE u (id int PRIMARY KEY); INSERT INTO u VALUES (1)");
     for level in ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
-        run(&mut a, "BEGIN; DELETE FROM t WHERE id = 1");
+        run(&mut a, "BEGIN; DELETE FROM u WHERE id = 1");
         let insert = format!(
-            "BEGIN ISOLATION LEVEL {level}; INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING RETURNING id; COMMIT"
+            "BEGIN ISOLATION LEVEL {level}; INSERT INTO u VALUES (1) ON CONFLICT DO NOTHING RETURNING id; COMMIT"
         );
         assert_eq!(ask_blocked(&mut b, &insert, &mut a, "COMMIT"), ["1", ""], "{level}");
     }
