@@ -7,16 +7,69 @@ use crate::routing::Target;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::Instant;
-use trandb_cluster::extension::Extension;
+use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::jobs::{JobRequest, JobResponse};
 use trandb_cluster::layout::{FollowerRead, LayoutReport, LayoutRequest};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::wire::{self, Response, Versioned};
-use trandb_cluster::{Error, NodeId};
+use trandb_cluster::{Error, ErrorCode, NodeId};
+
+/// The size of a response that arrives in parts. A larger one is `too_large`.
+const RESPONSE_BYTES_MAX: u64 = 256 << 20;
+
+/// How often such a response is started if its node fails or discards it.
+const STARTS_MAX: usize = 3;
 
 impl Client {
     /// Returns the encoded response. The request goes to `node` if that is healthy.
     pub(crate) async fn extension(&self, extension: Extension, node: Option<NodeId>) -> Result<Bytes, Error> {
+        let in_parts = extension.in_parts();
+        match (self.one_frame(extension, node).await, in_parts) {
+            (Err(refusal), Some(request)) if refusal.code == ErrorCode::TooLarge => {
+                Box::pin(self.in_parts(request, node, refusal)).await
+            }
+            (response, _) => response,
+        }
+    }
+
+    /// Repeats a request whose response exceeds a frame. A node of an earlier release cannot decode that, so its `refusal` stands.
+    async fn in_parts(
+        &self,
+        request: PartRequest,
+        node: Option<NodeId>,
+        refusal: Error,
+    ) -> Result<Bytes, Error> {
+        for _ in 0..STARTS_MAX {
+            let first: Part = match self.one_frame(Extension::Part(request.clone()), node).await {
+                Err(error) if error.code == ErrorCode::Invalid => return Err(refusal),
+                first => wire::decode(&first?)?,
+            };
+            if first.total > RESPONSE_BYTES_MAX {
+                return Err(refusal);
+            }
+            match self.with_later_parts(first).await {
+                Err(error) if error.code == ErrorCode::NotFound => {}
+                response => return response,
+            }
+        }
+        Err(Error::unavailable("a large response was interrupted"))
+    }
+
+    async fn with_later_parts(&self, first: Part) -> Result<Bytes, Error> {
+        let mut response = Vec::with_capacity(first.total as usize);
+        response.extend_from_slice(&first.bytes);
+        while (response.len() as u64) < first.total {
+            let next = Extension::Part(PartRequest::Next(first.id, response.len() as u64));
+            let part: Part = wire::decode(&self.one_frame(next, Some(first.node)).await?)?;
+            if part.bytes.is_empty() {
+                return Err(Error::internal("the node sent an empty part of a response"));
+            }
+            response.extend_from_slice(&part.bytes);
+        }
+        Ok(response.into())
+    }
+
+    async fn one_frame(&self, extension: Extension, node: Option<NodeId>) -> Result<Bytes, Error> {
         let (request, target) =
             (Body::Extension(Box::new(extension)), node.map_or(Target::Any, Target::Node));
         let deadline = Instant::now() + self.timeout;

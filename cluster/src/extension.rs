@@ -3,9 +3,11 @@
 //! The response is a [`Response::Value`](crate::wire::Response::Value) that holds the encoded result. Earlier releases answer `invalid`.
 
 use crate::feed::WatchRequest;
+use crate::ids::NodeId;
 use crate::jobs::JobRequest;
 use crate::layout::{FollowerRead, LayoutRequest};
 use crate::replication::ReplicationRequest;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// A request. Each can be repeated safely.
@@ -21,6 +23,46 @@ pub enum Extension {
     Layout(LayoutRequest),
     /// See [`FollowerRead`].
     Read(FollowerRead),
+    /// Returns a [`Part`]. A client sends this after a response was refused as `too_large`.
+    Part(PartRequest),
+}
+
+/// A request for a part of a response that exceeds a frame.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PartRequest {
+    /// Executes a feed's request, and keeps the response.
+    Watch(WatchRequest),
+    /// The same for a request about jobs.
+    Job(JobRequest),
+    /// The same for a standby's request.
+    Replication(ReplicationRequest),
+    /// Continues the response with this ID at this offset. The error is `not_found` if the node no longer has it.
+    Next(u64, u64),
+}
+
+/// A part of an encoded response.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// The node that keeps the response.
+    pub node: NodeId,
+    /// The response's ID there.
+    pub id: u64,
+    /// The size of the whole response.
+    pub total: u64,
+    /// The bytes of this part.
+    pub bytes: Bytes,
+}
+
+impl Extension {
+    /// The request for the first part of the response. None if the response always fits a frame.
+    pub fn in_parts(&self) -> Option<PartRequest> {
+        match self {
+            Self::Watch(request) => Some(PartRequest::Watch(request.clone())),
+            Self::Job(request) => Some(PartRequest::Job(request.clone())),
+            Self::Replication(request) => Some(PartRequest::Replication(request.clone())),
+            Self::Layout(_) | Self::Read(_) | Self::Part(_) => None,
+        }
+    }
 }
 
 /// The frame that carries an [`Extension`].
@@ -49,3 +91,5 @@ pub const SESSION_STATE: &str = "trandb.session_state";
 
 /// Another: `idle`, `open` or `failed`.
 pub const TRANSACTION_STATUS: &str = "trandb.transaction_status";
+
+crate::messages!(Part);

@@ -7,6 +7,7 @@ mod fatal;
 mod feeds;
 mod granted;
 mod headroom;
+mod large_responses;
 pub(crate) mod limits;
 mod load;
 mod memory;
@@ -29,6 +30,7 @@ pub use fatal::Fatal;
 pub(crate) use feeds::{Feeds, SortedWindow};
 pub(crate) use granted::Granted;
 pub(crate) use headroom::Headroom;
+pub(crate) use large_responses::LargeResponses;
 pub(crate) use load::{Load, tell_loads};
 pub(crate) use memory::{Memory, Rejection, watch_memory};
 pub(crate) use meters::{Held, Meters, Whose};
@@ -140,6 +142,8 @@ pub(crate) struct NodeContext {
     pub transactions: Transactions,
     /// The memory and caches of change feeds.
     pub(crate) feeds: Feeds,
+    /// Responses that clients are fetching in parts.
+    pub(crate) large_responses: LargeResponses,
     /// The network without TLS, for a standby's connections to its primary.
     pub(crate) net: Arc<dyn Net>,
     /// Passwords that are being checked.

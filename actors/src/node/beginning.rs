@@ -139,6 +139,7 @@ impl Beginning {
             transactions: Transactions::default(),
             sign_ins,
             feeds: Default::default(),
+            large_responses: Default::default(),
             observed: ArcSwap::default(),
             net: self.net,
             meters: Meters::default(),

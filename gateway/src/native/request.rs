@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use trandb_backend::{Backend, LARGE_BYTES, rules};
 use trandb_cluster::access::{AccessRequest, Credentials};
-use trandb_cluster::extension::{Extension, ExtensionFrame, SqlFrame};
+use trandb_cluster::extension::{Extension, ExtensionFrame, PartRequest, SqlFrame};
 use trandb_cluster::invitations::InvitationRequest;
 use trandb_cluster::keyspace::KeyspaceRequest;
 use trandb_cluster::txn::TxnRequest;
@@ -84,11 +84,11 @@ impl Call {
             Self::Topology => Kind::Topology,
             Self::Cluster | Self::Upgrade(_) => Kind::Cluster,
             Self::Extension(extension) => match **extension {
-                Extension::Watch(_) => Kind::Watch,
-                Extension::Job(_) => Kind::Job,
+                Extension::Watch(_) | Extension::Part(PartRequest::Watch(_)) => Kind::Watch,
+                Extension::Job(_) | Extension::Part(PartRequest::Job(_)) => Kind::Job,
                 Extension::Layout(_) => Kind::Cluster,
                 Extension::Read(_) => Kind::Get,
-                Extension::Replication(_) => Kind::Replication,
+                Extension::Replication(_) | Extension::Part(_) => Kind::Replication,
             },
             Self::Verify => Kind::Verify,
             Self::Checkpoint => Kind::Checkpoint,

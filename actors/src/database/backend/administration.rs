@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use trandb_backend::{Administration, RequestContext};
 use trandb_cluster::access::Need;
-use trandb_cluster::extension::Extension;
+use trandb_cluster::extension::{Extension, Part, PartRequest};
 use trandb_cluster::invitations::{InvitationRequest, InvitationResponse};
 use trandb_cluster::keyspace::{KeyspaceRequest, KeyspaceResponse};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
@@ -118,10 +118,33 @@ impl Administration for Database {
                     encode(&Box::pin(database.layout_allowed(request, &context)).await?)
                 }
                 Extension::Read(read) => encode(&Box::pin(database.follower_read(read, &context)).await?),
+                Extension::Part(request) => encode(&Box::pin(database.part(request, context)).await?),
                 Extension::Replication(request) => {
                     encode(&Box::pin(database.replication_allowed(request, &context)).await?)
                 }
             }))
         })
+    }
+}
+
+impl Database {
+    /// The rights are those of the request that produced the response, and only its user gets the later parts.
+    async fn part(&self, request: PartRequest, context: RequestContext) -> Result<Part, Error> {
+        let (responses, user) = (&self.context.large_responses, context.user.map(|signed| signed.user));
+        let part = |id, offset: u64| {
+            let (bytes, total) = responses.part(id, user, usize::try_from(offset).unwrap_or(usize::MAX))?;
+            Ok(Part { node: self.node(), id, total: total as u64, bytes })
+        };
+        let request = match request {
+            PartRequest::Next(id, offset) => return part(id, offset),
+            PartRequest::Watch(request) => Extension::Watch(request),
+            PartRequest::Job(request) => Extension::Job(request),
+            PartRequest::Replication(request) => Extension::Replication(request),
+        };
+
+        let response = Administration::extension(self, request, context).await?;
+        let id = self.context.random.next_u64();
+        responses.keep(id, user, response)?;
+        part(id, 0)
     }
 }
