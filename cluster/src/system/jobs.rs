@@ -128,7 +128,7 @@ impl SystemState {
             }
             JobStep::Stage(keyspaces) => {
                 for new in keyspaces {
-                    self.create_keyspace(epoch, new)?;
+                    self.adopt_keyspace(epoch, new)?;
                 }
             }
             JobStep::Publish(publication) => self.publish(epoch, attempt.job, *publication)?,
@@ -217,8 +217,8 @@ impl SystemState {
         new: NewKeyspace,
     ) -> Result<(), Refusal> {
         match old {
-            None => self.create_keyspace(epoch, new).map(drop),
-            Some(old) if old == new.name => self.alter_keyspace(epoch, &old, new.settings).map(drop),
+            None => self.adopt_keyspace(epoch, new).map(drop),
+            Some(old) if old == new.name => self.adopt_settings(epoch, &old, new.settings).map(drop),
             Some(old) => {
                 self.remove_keyspace(epoch, &new.name);
                 self.rename_keyspace(epoch, &old, &new.name);

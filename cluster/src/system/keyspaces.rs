@@ -21,6 +21,18 @@ use crate::version::ClusterVersion;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
+/// Keyspaces by which copies may exceed the limit: the source may be at it, and the target has a few of its own.
+const COPY_ALLOWANCE: usize = 16;
+
+/// The source of a keyspace's definition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// A client. The definition must suit this cluster.
+    Request,
+    /// A backup or a primary. Its cluster has validated it, and it may contain derived bounds and that cluster's node groups.
+    Copy,
+}
+
 impl SystemState {
     /// Which partition holds a key.
     pub fn partition_map(&self) -> PartitionMap {
@@ -72,15 +84,41 @@ impl SystemState {
             return Err("the cluster is not bootstrapped yet".to_owned());
         }
         check_name(&new.name)?;
-        self.create_keyspace(epoch, new)
+        self.add_keyspace(epoch, new, Origin::Request)
     }
 
-    /// The same with any name, also a hidden one.
-    pub(super) fn create_keyspace(&mut self, epoch: Epoch, new: NewKeyspace) -> Result<KeyspaceId, Refusal> {
+    /// Creates a keyspace that another cluster has accepted, under any name. While a node group has no member, any node holds its prefixes.
+    pub(super) fn adopt_keyspace(&mut self, epoch: Epoch, new: NewKeyspace) -> Result<KeyspaceId, Refusal> {
+        self.add_keyspace(epoch, new, self.copy_origin())
+    }
+
+    /// Applies settings that another cluster has accepted.
+    pub(super) fn adopt_settings(
+        &mut self,
+        epoch: Epoch,
+        name: &str,
+        settings: KeyspaceSettings,
+    ) -> Result<KeyspaceId, Refusal> {
+        self.set_settings(epoch, name, settings, self.copy_origin())
+    }
+
+    /// Replicas of earlier releases validate copies like requests, and all replicas must agree.
+    fn copy_origin(&self) -> Origin {
+        if self.version() >= ClusterVersion::V8 { Origin::Copy } else { Origin::Request }
+    }
+
+    fn add_keyspace(
+        &mut self,
+        epoch: Epoch,
+        new: NewKeyspace,
+        origin: Origin,
+    ) -> Result<KeyspaceId, Refusal> {
         let NewKeyspace { name, placement, keys, compression, bounds, settings } = new;
         settings.check()?;
         if let Some(&id) = self.keyspaces.get(&name) {
-            let has_first_bounds = id.placement().is_ordered() && !self.layout.resized.contains(&id);
+            let has_first_bounds = origin == Origin::Request
+                && id.placement().is_ordered()
+                && !self.layout.resized.contains(&id);
             let is_same = (id.placement(), id.keys(), id.compression()) == (placement, keys, compression)
                 && self.settings_of(id) == settings
                 && (!has_first_bounds || self.bounds_of(id) == all_bounds(&bounds, &settings));
@@ -91,7 +129,13 @@ impl SystemState {
             };
         }
         let retained = self.jobs.journal.retained().count();
-        if self.keyspaces.len() + self.dropped_keyspaces.len() >= KEYSPACES_MAX + retained {
+        let is_full = match origin {
+            Origin::Request => {
+                self.keyspaces.len() + self.dropped_keyspaces.len() >= KEYSPACES_MAX + retained
+            }
+            Origin::Copy => self.keyspaces.len() >= KEYSPACES_MAX + COPY_ALLOWANCE,
+        };
+        if is_full {
             return Err(format!("the cluster has {KEYSPACES_MAX} keyspaces, which is the limit"));
         }
         let number = self.last_keyspace.max(KeyspaceId::DEFAULT.number()) + 1;
@@ -99,8 +143,14 @@ impl SystemState {
             return Err(format!("the cluster has created {NUMBER_MAX} keyspaces, which is the limit"));
         }
         let id = KeyspaceId::new(number, placement, keys).with_compression(compression);
-        self.check_directory(id, &settings)?;
-        let territories = self.own_territories(id, &bounds, &settings)?;
+        let territories = match origin {
+            Origin::Request => {
+                self.check_directory(id, &settings)?;
+                check_bounds(id, &bounds)?;
+                self.own_territories(id, &bounds, &settings)
+            }
+            Origin::Copy => self.copied_territories(id, &bounds, &settings),
+        };
         let limit = if self.version() >= ClusterVersion::V5 { PARTITIONS_MAX } else { OLD_PARTITIONS_MAX };
         if self.partitions.len() + territories.len() > limit as usize {
             return Err(format!(
@@ -132,17 +182,33 @@ impl SystemState {
         Ok(id)
     }
 
+    /// The partitions of a copy. This cluster may have more shared partitions than the source, so near the limit a copy starts with fewer.
+    fn copied_territories(
+        &self,
+        id: KeyspaceId,
+        bounds: &[Bytes],
+        settings: &KeyspaceSettings,
+    ) -> Vec<Territory> {
+        let mut territories = self.own_territories(id, bounds, settings);
+        let total = self.partitions.len() + territories.len();
+        if id.placement().is_ordered() {
+            if total > PARTITIONS_MAX as usize {
+                territories = self.own_territories(id, &[], settings);
+            }
+        } else if total > PARTITIONS_MAX as usize / 2 && !territories.is_empty() {
+            territories = vec![Territory { keyspace: Some(id), ..Territory::default() }];
+        }
+        territories
+    }
+
     /// What partitions of its own a new keyspace needs, if any.
     fn own_territories(
         &self,
         id: KeyspaceId,
         bounds: &[Bytes],
         settings: &KeyspaceSettings,
-    ) -> Result<Vec<Territory>, Refusal> {
+    ) -> Vec<Territory> {
         if !id.placement().is_ordered() {
-            if !bounds.is_empty() {
-                return Err("bounds require range or directory placement".to_owned());
-            }
             // As many as there are for all others, each like one of these.
             let shared = self
                 .active_partitions()
@@ -151,18 +217,10 @@ impl SystemState {
             let own = |start: Token| Territory { keyspace: Some(id), start, ..Territory::default() };
             let starts = shared.map(|info| info.territory.start);
             let wants_own = settings.want_own_partitions();
-            return Ok(if wants_own { starts.map(own).collect() } else { Vec::new() });
-        }
-        if !bounds.is_sorted_by(|one, next| one < next) {
-            return Err("the bounds are not in order".to_owned());
-        }
-        for bound in bounds {
-            id.keys().check(bound).map_err(|error| format!("invalid bound: {}", error.message))?;
+            return if wants_own { starts.map(own).collect() } else { Vec::new() };
         }
         let firsts = std::iter::once(Bytes::new()).chain(all_bounds(bounds, settings));
-        Ok(firsts
-            .map(|first_key| Territory { keyspace: Some(id), first_key, ..Territory::default() })
-            .collect())
+        firsts.map(|first_key| Territory { keyspace: Some(id), first_key, ..Territory::default() }).collect()
     }
 
     /// The highest number that a partition ever had.
@@ -255,16 +313,26 @@ impl SystemState {
         name: &str,
         settings: KeyspaceSettings,
     ) -> Result<KeyspaceId, Refusal> {
+        self.set_settings(epoch, name, settings, Origin::Request)
+    }
+
+    fn set_settings(
+        &mut self,
+        epoch: Epoch,
+        name: &str,
+        settings: KeyspaceSettings,
+        origin: Origin,
+    ) -> Result<KeyspaceId, Refusal> {
         let &id = self.keyspaces.get(name).ok_or_else(|| format!("there is no keyspace called {name}"))?;
         settings.check()?;
         let has_own = self.partitions.values().any(|info| info.territory.keyspace == Some(id));
-        if settings.want_own_partitions() && !has_own {
+        if origin == Origin::Request && settings.want_own_partitions() && !has_own {
             return Err(format!(
                 "{name} shares its partitions with other keyspaces, so it cannot have its own replication factor or history retention"
             ));
         }
         let old = self.settings_of(id);
-        if old != settings {
+        if origin == Origin::Request && old != settings {
             self.check_directory(id, &settings)?;
             if !old.directory.keys().eq(settings.directory.keys()) {
                 return Err(format!("the prefixes of {name} cannot be changed, only their groups of nodes"));
@@ -310,6 +378,18 @@ impl SystemState {
             self.epoch = epoch;
         }
     }
+}
+
+fn check_bounds(id: KeyspaceId, bounds: &[Bytes]) -> Result<(), Refusal> {
+    if !id.placement().is_ordered() && !bounds.is_empty() {
+        return Err("bounds require range or directory placement".to_owned());
+    }
+    if !bounds.is_sorted_by(|one, next| one < next) {
+        return Err("the bounds are not in order".to_owned());
+    }
+    let check =
+        |bound: &Bytes| id.keys().check(bound).map_err(|error| format!("invalid bound: {}", error.message));
+    bounds.iter().try_for_each(check)
 }
 
 /// SQL gives every table and index a new name, and its catalog knows when they existed.
