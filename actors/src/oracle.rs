@@ -5,18 +5,23 @@
 
 use crate::context::{NodeContext, propose};
 use crate::mailboxes::{GrantCall, GrantSink, LocalOracle, OracleMessage};
+use futures_util::future::join_all;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::oracle::{GRANT_MAX, Grant};
-use trandb_cluster::system::{SystemApplied, SystemCommand};
+use trandb_cluster::system::SystemApplied;
+use trandb_cluster::timeline::TAGGED_GRANT_MAX;
 use trandb_cluster::{Error, NodeId, PartitionId, Timestamp};
 use trandb_runtime::fault::{pace, reach};
 
 /// Requests that may wait at once; beyond it `overloaded`.
 const WAITING_MAX: usize = 65_536;
+
+/// Concurrent calls to the system leader, which suffice for about 200 full batches of writes.
+const CALLS_MAX: usize = 64;
 
 /// How long the system leader is given to answer.
 const REMOTE_DEADLINE: Duration = Duration::from_millis(500);
@@ -45,8 +50,8 @@ pub(crate) struct OracleState {
     context: Arc<NodeContext>,
     me: ActorRef<OracleMessage>,
     waiting: VecDeque<Waiter>,
-    /// Waiters whose timestamps the system leader was asked for.
-    asked: Vec<Waiter>,
+    /// Waiters whose timestamps the system leader was asked for, by call.
+    asked: Vec<Vec<Waiter>>,
     /// When the reservation that is under way was proposed.
     reserving: Option<Instant>,
     /// The uptime at which this node last checked whether its leadership needs confirming.
@@ -109,7 +114,7 @@ impl Actor for OracleActor {
                 }
             }
             OracleMessage::Local(LocalOracle::Want { count, sink }) => oracle.want(count, sink),
-            OracleMessage::Local(LocalOracle::Answered(count, answer)) => oracle.answered(count, answer),
+            OracleMessage::Local(LocalOracle::Answered(answers)) => oracle.answered(answers),
             OracleMessage::Local(LocalOracle::Reserved(result)) => {
                 let took = oracle.reserving.take().map_or(Duration::ZERO, |since| since.elapsed());
                 reach("reserved");
@@ -181,9 +186,9 @@ impl OracleState {
         }
         self.reserving = Some(Instant::now());
         reach("reserving");
-        let (context, me) = (self.context.clone(), self.me.clone());
+        let (context, me, command) = (self.context.clone(), self.me.clone(), self.context.reservation(until));
         tokio::spawn(async move {
-            let result = match propose(&context, SystemCommand::ReserveTimestamps { until }).await {
+            let result = match propose(&context, command).await {
                 Ok(SystemApplied::Reserved { from, until }) => Ok((from, until)),
                 Ok(other) => Err(format!("unexpected result of a timestamp reservation: {other:?}")),
                 Err(why) => Err(why),
@@ -201,42 +206,49 @@ impl OracleState {
             self.retry_later();
             return;
         };
-        // As many as may be asked for at once; the rest goes with the next question.
-        let mut room = GRANT_MAX;
-        while let Some(waiter) = self.waiting.front()
-            && (waiter.count <= room || self.asked.is_empty())
-        {
-            room = room.saturating_sub(waiter.count);
-            self.asked.extend(self.waiting.pop_front());
+
+        // The timestamps of one call must fit one band of a tag. Waiters beyond the last call go with the next round.
+        while self.asked.len() < CALLS_MAX && !self.waiting.is_empty() {
+            let (mut call, mut room) = (Vec::new(), TAGGED_GRANT_MAX);
+            while let Some(waiter) = self.waiting.pop_front_if(|next| next.count <= room || call.is_empty()) {
+                room = room.saturating_sub(waiter.count);
+                call.push(waiter);
+            }
+            self.asked.push(call);
         }
-        let count = self.asked.iter().map(|waiter| waiter.count).sum();
+        let counts: Vec<u64> =
+            self.asked.iter().map(|call| call.iter().map(|waiter| waiter.count).sum()).collect();
         let (hub, me) = (self.context.hub.clone(), self.me.clone());
         tokio::spawn(async move {
-            let answer = ask(&hub, leader, count).await;
-            let _ = me.cast(OracleMessage::Local(LocalOracle::Answered(count, answer)));
+            let calls: Vec<_> = counts.into_iter().map(|count| ask(&hub, leader, count)).collect();
+            let answers = join_all(calls).await;
+            let _ = me.cast(OracleMessage::Local(LocalOracle::Answered(answers)));
         });
     }
 
-    fn answered(&mut self, count: u64, answer: Result<Timestamp, String>) {
-        let asked = std::mem::take(&mut self.asked);
-        match answer {
-            Ok(first) => {
-                let mut next = first;
-                for waiter in asked {
-                    (waiter.sink)(Ok(next));
-                    next = next.plus(waiter.count);
+    fn answered(&mut self, answers: Vec<Result<Timestamp, String>>) {
+        let mut failed = Vec::new();
+        for (call, answer) in std::mem::take(&mut self.asked).into_iter().zip(answers) {
+            match answer {
+                Ok(mut next) => {
+                    for waiter in call {
+                        (waiter.sink)(Ok(next));
+                        next = next.plus(waiter.count);
+                    }
                 }
-                debug_assert_eq!(next, first.plus(count));
-                self.work();
-            }
-            Err(error) => {
-                tracing::debug!(error, "the system group's leader issued no timestamps");
-                for waiter in asked.into_iter().rev() {
-                    self.waiting.push_front(waiter);
+                Err(error) => {
+                    tracing::debug!(error, "the system group's leader issued no timestamps");
+                    failed.extend(call);
                 }
-                self.retry_later();
             }
         }
+        if failed.is_empty() {
+            return self.work();
+        }
+        for waiter in failed.into_iter().rev() {
+            self.waiting.push_front(waiter);
+        }
+        self.retry_later();
     }
 
     /// Refuses who has waited too long and tries again soon for the others.

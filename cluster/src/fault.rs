@@ -130,6 +130,8 @@ pub enum Planted {
     AutomaticIndexRegresses,
     /// Deadlock detection does not know which transactions belong to the same SQL session.
     ProbesIgnoreSiblings,
+    /// Cursors and the positions of backups and standbys are accepted from any timeline.
+    TimelinesIgnored,
 }
 
 /// All of them, by name.
@@ -193,6 +195,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("jobs-run-unclaimed", Planted::JobsRunUnclaimed),
     ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
     ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
+    ("timelines-ignored", Planted::TimelinesIgnored),
 ];
 
 #[cfg(debug_assertions)]

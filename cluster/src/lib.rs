@@ -61,6 +61,7 @@ pub mod span;
 pub mod stored;
 pub mod system;
 pub mod table;
+pub mod timeline;
 pub mod times;
 pub mod timestamp;
 pub mod txn;

@@ -19,10 +19,13 @@
 //! whose coordinators are dead. After the idea of TSO in Percolator ("Large-scale Incremental Processing Using Distributed
 //! Transactions and Notifications", 2010, section 2.1).
 //!
+//! From cluster version 8 on, a leader's first reservation starts a [timeline](crate::timeline), and its timestamps have that timeline's tag.
+//!
 //! **Caveat:** a majority of clocks that is far in the future drags timestamps there. After the clocks are corrected, history and
 //! TTLs last up to a third longer, for four times as long as the clocks were ahead.
 
 use crate::fault::{Planted, is_planted};
+use crate::timeline::{Tag, Timeline};
 use crate::timestamp::Timestamp;
 
 /// Timestamps that one grant may be asked for: far above any batch of requests, far below a window.
@@ -78,7 +81,7 @@ pub struct Oracle {
 struct Window {
     /// Nothing below this is issued any more.
     next: Timestamp,
-    /// Nothing from here on may be issued; not below `next`.
+    /// Nothing from here on may be issued.
     end: Timestamp,
     /// Whether it is worth extending ahead of need: something was issued since the last extension, or there
     /// was none yet. An idle cluster writes nothing.
@@ -89,6 +92,8 @@ struct Window {
     counted_ms: u64,
     /// How far timestamps have come at their own pace, in quarters of a millisecond.
     quarters: u64,
+    /// None until a timeline is entered.
+    tag: Option<Tag>,
 }
 
 impl Window {
@@ -96,13 +101,15 @@ impl Window {
     fn first(&mut self, time: Time) -> Timestamp {
         let passed = time.uptime_ms.saturating_sub(self.counted_ms);
         self.counted_ms += passed;
-        self.quarters = self.quarters.saturating_add(3 * passed).max(4 * self.next.millis());
+        // A burst of tagged timestamps fills several milliseconds. If each one added to the pace, they would drift ahead of the clock.
+        let reached_ms = if self.tag.is_some() { time.clock_ms } else { self.next.millis() };
+        self.quarters = self.quarters.saturating_add(3 * passed).max(4 * reached_ms);
         self.next.max(Timestamp::from_millis(time.clock_ms.max(self.quarters / 4)))
     }
 
     /// Continues at the end of a window that another leader may have used, once the rest of that window has passed.
     fn skip_to(&mut self, end: Timestamp, time: Time, unknown_length_ms: u64) {
-        let length_ms = match end.0 - Timestamp::from_millis(end.millis()).0 {
+        let length_ms = match end.counter() {
             // Earlier releases do not record it.
             0 => unknown_length_ms,
             recorded => recorded.min(WINDOW_MS_MAX + 1),
@@ -131,9 +138,26 @@ impl Oracle {
             opens_ms: 0,
             counted_ms: 0,
             quarters: 0,
+            tag: None,
         };
         window.skip_to(window_end, time, self.window_ms_min);
         self.window = Some(window);
+    }
+
+    /// The start of a new timeline, and the end of its first window. None while this node cannot issue timestamps.
+    pub fn next_timeline(&mut self, time: Time) -> Option<(Timestamp, Timestamp)> {
+        let window_ms = self.window_ms();
+        let window = self.window.as_mut().filter(|window| window.opens_ms <= time.uptime_ms)?;
+        let start = Timestamp::from_millis(window.first(time).millis() + 1);
+        Some((start, window_from(start, window_ms)))
+    }
+
+    /// All further timestamps belong to this timeline.
+    pub fn enter(&mut self, timeline: &Timeline) {
+        if let Some(window) = &mut self.window {
+            window.next = window.next.max(timeline.start);
+            window.tag = Some(timeline.tag);
+        }
     }
 
     /// Records how long a reservation took. Two slow ones in a row lengthen the window; a single stall does not.
@@ -164,6 +188,7 @@ impl Oracle {
         }
 
         let first = window.first(time);
+        let first = window.tag.map_or(first, |tag| tag.align(first, count.max(1)));
         let after = first.plus(count.max(1));
         if after <= window.end {
             window.next = after;

@@ -4,6 +4,7 @@ use crate::feed::FeedPosition;
 use crate::history::{HistoryPage, KeyVersion, ScanPosition};
 use crate::ids::{ClusterId, NodeId, PartitionId};
 use crate::metadata::{Metadata, MetadataChange};
+use crate::timeline::Origin;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,9 @@ pub struct Baseline {
     pub cluster: ClusterId,
     /// The snapshot's timestamp.
     pub at: Timestamp,
+    /// Its origin, from cluster version 8 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
     /// Keyspaces and users at that time.
     pub metadata: Metadata,
     /// The number of the first journal entry that `metadata` does not include.
@@ -44,6 +48,9 @@ pub enum ReplicationRequest {
         primary: ClusterId,
         /// The position in its commit order.
         from: FeedPosition,
+        /// The origin of that position. If it is set, the response must be [`ReplicationResponse::Verified`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        origin: Option<Origin>,
         /// The position in its journal.
         journal_next: u64,
     },
@@ -64,6 +71,9 @@ pub enum ReplicationResponse {
         versions: Vec<KeyVersion>,
         /// Where the next page starts.
         position: FeedPosition,
+        /// The origin of that position, from cluster version 8 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        origin: Option<Origin>,
         /// A timestamp after all commits that were acknowledged before the request.
         now: Timestamp,
         /// The node that answered. It may have sorted the next pages already.
@@ -73,4 +83,6 @@ pub enum ReplicationResponse {
     Metadata(Box<MetadataChange>),
     /// To [`ReplicationRequest::Hold`].
     Done,
+    /// The response of a primary that has checked the request's origin. Earlier releases ignore the origin.
+    Verified(Box<Self>),
 }

@@ -29,6 +29,11 @@ impl Timestamp {
         self.0 >> COUNTER_BITS
     }
 
+    /// The count within its millisecond.
+    pub const fn counter(self) -> u64 {
+        self.0 & ((1 << COUNTER_BITS) - 1)
+    }
+
     /// The timestamp `n` after this one.
     ///
     /// # Panics

@@ -11,6 +11,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use trandb_cluster::Timestamp;
 use trandb_cluster::oracle::{Grant, Oracle, Time};
+use trandb_cluster::system::{SystemCommand, SystemState};
+use trandb_cluster::timeline::{NewTimeline, TimelineId};
+use trandb_cluster::version::ClusterVersion;
 use trandb_runtime::fault::{Planted, is_planted};
 
 /// How far ahead timestamps are reserved at the least. A new leader waits for the rest of the window, so it is below the default lease.
@@ -54,6 +57,11 @@ impl Timestamps {
     }
 }
 
+/// Whether the leader of this term must start a timeline before it issues a timestamp.
+fn lacks_timeline(state: &SystemState, term: u64) -> bool {
+    state.version() >= ClusterVersion::V8 && state.timelines.of_term(term).is_none()
+}
+
 impl NodeContext {
     /// Issues `count` timestamps in a row, if this node may. `asked_at` is the uptime at which a waiting request arrived.
     pub(crate) fn issue(&self, count: u64, asked_at: Option<Duration>) -> Grant {
@@ -75,10 +83,19 @@ impl NodeContext {
             return Grant::Wait;
         };
 
+        let state = self.system();
         if issuing.leading.replace(term) != Some(term) {
             let reused = if is_planted(Planted::ReuseWindow) { REUSED_MS } else { 0 };
-            issuing.core.lead(self.system().timestamp_window.minus_millis(reused), time);
+            issuing.core.lead(state.timestamp_window.minus_millis(reused), time);
         }
+        if lacks_timeline(&state, term) {
+            let next = issuing.core.next_timeline(time);
+            return next.map_or(Grant::Wait, |(_, until)| Grant::Reserve { until });
+        }
+        if let Some(timeline) = state.timelines.of_term(term) {
+            issuing.core.enter(timeline);
+        }
+
         let grant = issuing.core.grant(time, count);
         if let Grant::Ready { .. } = grant
             && let Some(until) = issuing.core.wants_more(time)
@@ -95,6 +112,21 @@ impl NodeContext {
             Grant::Ready { first } => Some(first),
             Grant::Reserve { .. } | Grant::Wait | Grant::NotLeader => None,
         }
+    }
+
+    /// The command that reserves timestamps, and starts a timeline if this leader lacks one.
+    pub(crate) fn reservation(&self, until: Timestamp) -> SystemCommand {
+        let mut issuing = self.timestamps.lock();
+        let state = self.system();
+        if let Some(term) = issuing.leading.filter(|&term| lacks_timeline(&state, term))
+            && let Some(time) = self.oracle_time(&mut issuing, self.now())
+            && let Some((start, until)) = issuing.core.next_timeline(time)
+        {
+            let previous = state.timelines.newest().map(|newest| newest.id);
+            let timeline = NewTimeline { previous, id: TimelineId(self.random.next_u64()), term, start };
+            return SystemCommand::StartTimeline { timeline, until };
+        }
+        SystemCommand::ReserveTimestamps { until }
     }
 
     /// The system group has reserved more timestamps, `took` after the proposal.

@@ -121,6 +121,7 @@ impl Database {
         Ok(Baseline {
             cluster: state.cluster_id.unwrap_or_default(),
             at,
+            origin: state.current_origin(),
             metadata,
             journal_next,
             partitions: partitions_since(&state, journal_next)?,

@@ -31,6 +31,7 @@ mod scram;
 mod sessions;
 mod system_change;
 mod table_feed;
+mod timelines;
 mod txn;
 mod upgrade;
 mod verify;

@@ -11,6 +11,7 @@ use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::history::HistoryScan;
 use trandb_cluster::jobs::{HOLD_MS_DEFAULT, JobCommand, standby_keyspace};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
+use trandb_cluster::timeline::Origin;
 use trandb_cluster::{ClusterId, Error, Timestamp, wire};
 
 /// How long a request waits for a change. An idle standby advances at this interval.
@@ -24,6 +25,9 @@ pub(crate) const STANDBY_POSITION: &[u8] = b"position";
 pub(crate) struct StandbyPosition {
     /// It has the primary's transactions up to this timestamp.
     pub(crate) applied: Timestamp,
+    /// The origin of that timestamp, if the primary has timelines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) origin: Option<Origin>,
     /// It applies no more.
     pub(crate) is_promoted: bool,
 }
@@ -81,8 +85,14 @@ impl Database {
             ReplicationRequest::Changes { primary, .. } if Some(primary) != self.cluster_id() => Err(
                 Error::invalid(format!("the address belongs to another cluster than the primary {primary}")),
             ),
-            ReplicationRequest::Changes { from, journal_next, .. } => {
-                self.next_changes(from, journal_next, context).await
+            ReplicationRequest::Changes { from, origin, journal_next, .. } => {
+                self.check_standby_position(from.at, origin, context).await?;
+                let response = self.next_changes(from, journal_next, context).await?;
+                Ok(if origin.is_some() {
+                    ReplicationResponse::Verified(Box::new(response))
+                } else {
+                    response
+                })
             }
             ReplicationRequest::Hold(standby, from) => {
                 let name = hold_name(standby);
@@ -122,7 +132,14 @@ impl Database {
             // A keyspace that was purged during the read would be missing from it.
             partitions_since(&*self.current_state(context).await?, journal_next)?;
             if !versions.is_empty() || entry.is_some() || Instant::now() >= until {
-                return Ok(ReplicationResponse::Changes { versions, position, now, node: self.node() });
+                let origin = state.timelines.origin(position.at);
+                return Ok(ReplicationResponse::Changes {
+                    versions,
+                    position,
+                    origin,
+                    now,
+                    node: self.node(),
+                });
             }
             from = position;
             tokio::time::sleep(POLL).await;

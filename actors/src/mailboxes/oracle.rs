@@ -31,8 +31,8 @@ pub(crate) enum LocalOracle {
         /// Who.
         sink: GrantSink,
     },
-    /// The system leader has answered, or could not be reached.
-    Answered(u64, Result<Timestamp, String>),
+    /// The system leader has answered, or could not be reached: one result for each call.
+    Answered(Vec<Result<Timestamp, String>>),
     /// A window was reserved, or was not.
     Reserved(Result<(Timestamp, Timestamp), String>),
     /// Try again for those who wait.

@@ -37,6 +37,15 @@ impl SystemState {
                 self.place(epoch, planned, replicas).map(|()| SystemApplied::Placed)
             }
             SystemCommand::ReserveTimestamps { until } => Ok(self.reserve_timestamps(until)),
+            SystemCommand::StartTimeline { timeline, until } => {
+                self.start_timeline(epoch, timeline);
+                Ok(self.reserve_timestamps(until))
+            }
+            SystemCommand::SetTimelineSide(side) => {
+                self.timelines.set_side(side);
+                self.epoch = epoch;
+                Ok(SystemApplied::LayoutChanged(epoch))
+            }
             SystemCommand::Admit { instance, addresses, shown, now_ms } => {
                 self.admit(epoch, instance, addresses, &shown, now_ms).map(SystemApplied::Joined)
             }
@@ -308,6 +317,7 @@ impl SystemState {
             }
         }
         self.cluster_id = Some(cluster_id);
+        self.timelines.clear();
         self.epoch = epoch;
         Ok(cluster_id)
     }

@@ -7,6 +7,7 @@ mod jobs;
 mod journal;
 mod keyspaces;
 mod layout;
+mod timelines;
 
 pub use crate::keyspace::DEFAULT_KEYSPACE;
 pub use admission::{Admission, Guest, Invitation, Shown, TokenDigest};
@@ -18,6 +19,7 @@ use crate::jobs::{JobCommand, Jobs};
 use crate::keyspace::{KeyspaceSettings, NewKeyspace};
 use crate::layout::{Layout, LayoutCommand};
 use crate::partition_map::Territory;
+use crate::timeline::{NewTimeline, Side, Timelines};
 use crate::timestamp::Timestamp;
 use crate::version::ClusterVersion;
 use serde::{Deserialize, Serialize};
@@ -124,6 +126,9 @@ pub struct SystemState {
     /// Splits, merges, zones, drains and settings, from cluster version 5 on.
     #[serde(default, skip_serializing_if = "Layout::is_empty")]
     pub layout: Layout,
+    /// From cluster version 8 on.
+    #[serde(default, skip_serializing_if = "Timelines::is_empty")]
+    pub timelines: Timelines,
 }
 
 impl SystemState {
@@ -259,6 +264,15 @@ pub enum SystemCommand {
     Job(JobCommand),
     /// The layout changes. Needs cluster version 5.
     Layout(LayoutCommand),
+    /// Starts a timeline, and reserves timestamps like [`Self::ReserveTimestamps`]. Needs cluster version 8.
+    StartTimeline {
+        /// The timeline.
+        timeline: NewTimeline,
+        /// The end of its first window.
+        until: Timestamp,
+    },
+    /// The oracle starts a timeline with a tag of this side, unless it has one. Needs cluster version 8.
+    SetTimelineSide(Side),
 }
 
 impl SystemCommand {
@@ -311,6 +325,6 @@ pub enum SystemApplied {
     Finalized(Epoch),
     /// The job command was applied at this log index.
     JobChanged(u64),
-    /// The layout command is in effect from this map on.
+    /// The layout command, or the side of the timelines, is in effect from this map on.
     LayoutChanged(Epoch),
 }

@@ -42,9 +42,16 @@ impl Standby<'_> {
             stream::iter(baseline.partitions.clone()).map(|id| self.copy_partition(&loader, id, baseline.at));
         copies.buffer_unordered(PARTITIONS_AT_ONCE).try_collect::<()>().await?;
         // This fails if the hold was lost meanwhile, in which case a dropped keyspace may be missing from the copy.
-        persist(|_| Box::pin(self.ask(changes(&following, FeedPosition::after(baseline.at)), None))).await?;
+        persist(|_| {
+            Box::pin(self.ask(changes(&following, FeedPosition::after(baseline.at), baseline.origin), None))
+        })
+        .await?;
 
-        let position = wire::encode(&StandbyPosition { applied: baseline.at, is_promoted: false });
+        let position = wire::encode(&StandbyPosition {
+            applied: baseline.at,
+            origin: baseline.origin,
+            is_promoted: false,
+        });
         let key = EncodedKey::from_parts(POSITION_SOURCE, STANDBY_POSITION);
         loader
             .write(

@@ -56,21 +56,25 @@ impl Standby<'_> {
             return Err(Error::condition_failed("the standby is promoted"));
         }
 
-        let (mut from, mut changes_schema) = (FeedPosition::after(start.applied), false);
+        let (mut from, mut origin, mut changes_schema) =
+            (FeedPosition::after(start.applied), start.origin, false);
         loop {
-            let (versions, now) =
-                match self.ask(changes(&following, from.clone()), *node).await.map_err(explained)? {
-                    ReplicationResponse::Changes { versions, position, now, node: answered } => {
-                        (from, *node) = (position, Some(answered));
-                        (versions, now)
-                    }
-                    ReplicationResponse::Metadata(change) => {
-                        let state = self.run.step(JobStep::Replay(following.journal_next, change)).await?;
-                        self.run.database.until_heard(state.epoch, &request()).await;
-                        return Ok((start.applied, None));
-                    }
-                    _ => return Err(unexpected()),
-                };
+            let (versions, now) = match self
+                .ask(changes(&following, from.clone(), origin), *node)
+                .await
+                .map_err(explained)?
+            {
+                ReplicationResponse::Changes { versions, position, origin: next, now, node: answered } => {
+                    (from, origin, *node) = (position, next, Some(answered));
+                    (versions, now)
+                }
+                ReplicationResponse::Metadata(change) => {
+                    let state = self.run.step(JobStep::Replay(following.journal_next, change)).await?;
+                    self.run.database.until_heard(state.epoch, &request()).await;
+                    return Ok((start.applied, None));
+                }
+                _ => return Err(unexpected()),
+            };
 
             let mut writes = writes_of(versions, &following, self.run.now().await?);
             let is_schema = |write: &TxnWrite| {
@@ -87,7 +91,7 @@ impl Standby<'_> {
                 continue;
             }
 
-            writes.push(self.put_position(StandbyPosition { applied: from.at, is_promoted: false }));
+            writes.push(self.put_position(StandbyPosition { applied: from.at, origin, is_promoted: false }));
             transaction.write(writes).await?;
             return self.commit(transaction, changes_schema).await.map(|()| (from.at, Some(now)));
         }

@@ -8,7 +8,7 @@ mod follow;
 mod promote;
 
 use super::primary::{self, at_primary};
-use super::run::Run;
+use super::run::{Run, request};
 use super::transaction::{Transaction, put};
 use crate::database::{STANDBY_POSITION, StandbyPosition};
 use std::time::Duration;
@@ -16,6 +16,7 @@ use trandb_client::Client;
 use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::jobs::{Following, JobState, Primary, standby_keyspace};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
+use trandb_cluster::timeline::{Foreign, Origin};
 use trandb_cluster::txn::TxnWrite;
 use trandb_cluster::{ClusterId, Error, NodeId, wire};
 
@@ -66,10 +67,22 @@ struct Standby<'a> {
 impl Standby<'_> {
     async fn ask(
         &self,
-        request: ReplicationRequest,
+        asked: ReplicationRequest,
         node: Option<NodeId>,
     ) -> Result<ReplicationResponse, Error> {
-        self.client.replicate(request, node).await.map_err(at_primary)
+        let has_origin = matches!(asked, ReplicationRequest::Changes { origin: Some(_), .. });
+        let response = match self.client.replicate(asked, node).await.map_err(at_primary)? {
+            ReplicationResponse::Verified(response) => *response,
+            // The primary was rolled back to a release without timelines.
+            _ if has_origin => {
+                return Err(Error::conflict(format!("the standby's position {}", Foreign::OtherHistory)));
+            }
+            response => response,
+        };
+        if let ReplicationResponse::Changes { now, .. } = response {
+            self.run.database.avoid_tags_of(now, &request()).await?;
+        }
+        Ok(response)
     }
 
     async fn reach(&self) -> Result<(), Error> {
@@ -90,6 +103,11 @@ impl Standby<'_> {
     }
 }
 
-fn changes(following: &Following, from: FeedPosition) -> ReplicationRequest {
-    ReplicationRequest::Changes { primary: following.primary, from, journal_next: following.journal_next }
+fn changes(following: &Following, from: FeedPosition, origin: Option<Origin>) -> ReplicationRequest {
+    ReplicationRequest::Changes {
+        primary: following.primary,
+        from,
+        origin,
+        journal_next: following.journal_next,
+    }
 }

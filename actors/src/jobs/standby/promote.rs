@@ -63,8 +63,8 @@ impl Standby<'_> {
     /// Marks the position as final, which makes the transactions of earlier attempts fail.
     async fn fence(&self) -> Result<Timestamp, Error> {
         let transaction = Transaction::begin(&self.run.database).await?;
-        let applied = self.position(&transaction).await?.applied;
-        transaction.write(vec![self.put_position(StandbyPosition { applied, is_promoted: true })]).await?;
-        transaction.commit().await.map(|()| applied)
+        let position = self.position(&transaction).await?;
+        transaction.write(vec![self.put_position(StandbyPosition { is_promoted: true, ..position })]).await?;
+        transaction.commit().await.map(|()| position.applied)
     }
 }

@@ -1,0 +1,54 @@
+//! Checks positions against this cluster's [timelines](trandb_cluster::timeline).
+
+use super::{Database, RequestContext};
+use std::sync::Arc;
+use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
+use trandb_cluster::timeline::Origin;
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, Timestamp};
+
+impl Database {
+    /// A state that has the timeline of a past timestamp. The local one usually does.
+    async fn state_beyond(&self, at: Timestamp, context: &RequestContext) -> Result<Arc<SystemState>, Error> {
+        let state = self.context.system();
+        if at < state.timestamp_window { Ok(state) } else { self.current_state(context).await }
+    }
+
+    /// Checks a feed's cursor, which must be below a timestamp that the caller has obtained.
+    ///
+    /// # Errors
+    /// `invalid` if this history did not produce it.
+    pub(super) async fn check_cursor(&self, at: Timestamp, context: &RequestContext) -> Result<(), Error> {
+        let checked = self.state_beyond(at, context).await?.timelines.check_cursor(at);
+        checked.map_err(|foreign| Error::invalid(format!("the cursor {at} {foreign}: read the data again")))
+    }
+
+    /// Checks the position of a standby of this cluster.
+    ///
+    /// # Errors
+    /// `conflict` if this history did not produce it, as for a position whose history has expired.
+    pub(super) async fn check_standby_position(
+        &self,
+        at: Timestamp,
+        origin: Option<Origin>,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        // A cluster that has just been started from a copy ends the copy's last timeline when it issues a timestamp.
+        self.timestamp(context).await?;
+        let checked = self.current_state(context).await?.timelines.check(at, origin);
+        checked.map_err(|foreign| Error::conflict(format!("the standby's position {foreign}")))
+    }
+
+    /// Makes sure that this cluster's tags differ from those of its primary, which issued `now`. It then refuses the primary's cursors.
+    pub(crate) async fn avoid_tags_of(&self, now: Timestamp, context: &RequestContext) -> Result<(), Error> {
+        let state = self.context.system();
+        let side = state.timelines.side_apart_from(now).filter(|_| state.version() >= ClusterVersion::V8);
+        let Some(side) = side else { return Ok(()) };
+        if let SystemApplied::LayoutChanged(epoch) =
+            self.change(SystemCommand::SetTimelineSide(side), context).await?
+        {
+            self.until(context, |state| state.epoch >= epoch).await;
+        }
+        Ok(())
+    }
+}
