@@ -18,6 +18,7 @@ mod harness;
 mod histories;
 mod kv;
 mod power_cuts;
+mod recovery;
 mod security;
 mod single_node;
 mod sql;

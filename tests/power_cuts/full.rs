@@ -34,21 +34,26 @@ impl Mount {
         mount
     }
 
-    fn resize(&self, mib: usize) {
+    pub(crate) fn resize(&self, mib: usize) {
         self.run("mount", &["-o", &format!("remount,size={mib}m")]);
     }
 
     /// Leaves so much room and no more.
-    fn leave(&self, kib: u64) {
+    pub(crate) fn leave(&self, kib: u64) {
         let is = rustix::fs::statvfs(&self.0).expect("is mounted");
         let used = (is.f_blocks - is.f_bfree) * is.f_frsize / 1024;
         self.run("mount", &["-o", &format!("remount,size={}k", used + kib)]);
     }
 
     /// Takes all free space. Unlike [`Self::leave`], this works while a node writes.
-    fn fill(&self) {
+    pub(crate) fn fill(&self) {
         let mut filler = std::fs::File::create(self.0.join("filler")).expect("is ours");
         std::io::copy(&mut std::io::repeat(0), &mut filler).expect_err("the disk fills up");
+    }
+
+    /// Undoes [`Self::fill`].
+    pub(crate) fn unfill(&self) {
+        std::fs::remove_file(self.0.join("filler")).expect("is ours");
     }
 
     pub(crate) fn run(&self, program: &str, arguments: &[&str]) {

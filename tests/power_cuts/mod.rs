@@ -41,3 +41,5 @@ mod recorder;
 mod reserve;
 mod settings;
 mod trace_file;
+
+pub(crate) use full::Mount;
