@@ -30,6 +30,7 @@ impl Session {
         let receiver = receiver.map(|receiver| receiver as &mut dyn Receiver);
         Box::pin(async move {
             self.follow_zone();
+            self.follow_recovery();
             let Some(statement) = &prepared.statement else { return Ok(Answer::Empty) };
             // These apply to the rest of the client's message.
             if !is_alone

@@ -198,6 +198,7 @@ impl Session {
     pub fn new(shared: Arc<Shared>, user: &str, connection: i32) -> Self {
         let mut settings = Settings::new(user);
         settings.set_superuser(shared.database.authority().is_superuser());
+        settings.set_in_recovery(shared.database.is_in_recovery());
         Self {
             shared,
             user: user.to_owned(),
@@ -301,7 +302,13 @@ impl Session {
 
     /// Whether settings have changed that clients are told of, since the last time.
     pub fn takes_new_settings(&mut self) -> bool {
+        self.follow_recovery();
         std::mem::take(&mut self.has_new_settings)
+    }
+
+    /// Updates the settings that show whether the cluster is read-only.
+    fn follow_recovery(&mut self) {
+        self.has_new_settings |= self.settings.set_in_recovery(self.shared.database.is_in_recovery());
     }
 
     /// Gives a setting its value, as a client may when it connects.

@@ -71,8 +71,8 @@ impl Session {
             return Err(SqlError::unsupported("SHOW ALL")
                 .hint("SELECT name, setting FROM pg_settings shows all settings."));
         }
-        let Some(value) = self.modes().setting(&name.to_lowercase()).or_else(|| self.settings.get(name))
-        else {
+        let modes = self.modes().shown(self.settings.known().is_in_recovery);
+        let Some(value) = modes.setting(&name.to_lowercase()).or_else(|| self.settings.get(name)) else {
             let message = format!("unrecognized configuration parameter \"{name}\"");
             return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
         };

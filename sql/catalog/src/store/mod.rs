@@ -187,6 +187,11 @@ pub struct Begin {
 }
 
 impl Begin {
+    /// The modes as settings show them: in recovery every transaction is read-only.
+    pub fn shown(self, is_in_recovery: bool) -> Self {
+        Self { read_only: self.read_only || is_in_recovery, ..self }
+    }
+
     /// The value of a setting that shows a transaction's mode. None for other settings.
     pub fn setting(self, name: &str) -> Option<&'static str> {
         match name {

@@ -192,7 +192,9 @@ impl Exec<'_> {
             let id = Value::Int(self.given().last_sequence(catalog)?.into());
             return Box::pin(self.sequence(SequenceFunction::Current, &[id])).await;
         }
-        if function != SequenceFunction::Current && self.environment.modes.read_only {
+        if function != SequenceFunction::Current
+            && (self.environment.modes.read_only || self.environment.is_in_recovery())
+        {
             let message = "cannot change a sequence in a read-only transaction";
             return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
         }

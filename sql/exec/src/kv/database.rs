@@ -47,6 +47,10 @@ pub trait Transactions: Send + Sync {
     fn is_distributed(&self) -> bool {
         false
     }
+    /// Whether the whole cluster is read-only: a standby, a primary during a switchover, or the target of a restore.
+    fn is_in_recovery(&self) -> bool {
+        false
+    }
     /// Whether [`Self::ingest`] can be used.
     fn can_ingest(&self) -> bool {
         false

@@ -189,10 +189,15 @@ impl Environment {
         }
     }
 
+    /// Whether the cluster was read-only when the statement began.
+    pub fn is_in_recovery(&self) -> bool {
+        self.settings.get("in_hot_standby").is_some_and(|value| value == "on")
+    }
+
     /// Returns a setting, including changes by this statement.
     pub fn setting(&self, name: &str) -> Option<String> {
         let name = name.to_lowercase();
-        if let Some(mode) = self.modes.setting(&name) {
+        if let Some(mode) = self.modes.shown(self.is_in_recovery()).setting(&name) {
             return Some(mode.to_owned());
         }
         let pending_settings = self.pending_settings.lock().unwrap_or_else(PoisonError::into_inner);

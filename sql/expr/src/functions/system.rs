@@ -184,7 +184,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     // A session sees only its own temporary objects.
     f("pg_is_other_temp_schema", &[Oid], Bool, |_, _| Ok(Value::Bool(false))),
     f("pg_backend_pid", &[], Int4, |_, environment| Ok(Value::Int(environment.connection.into()))),
-    f("pg_is_in_recovery", &[], Bool, |_, _| Ok(Value::Bool(false))),
+    f("pg_is_in_recovery", &[], Bool, |_, environment| Ok(Value::Bool(environment.is_in_recovery()))),
     f("pg_postmaster_start_time", &[], Type::Timestamptz, |_, environment| {
         Ok(Value::Timestamp(environment.now))
     }),

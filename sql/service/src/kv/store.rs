@@ -226,6 +226,10 @@ impl Transactions for Source {
         self.backend.needs_catalog_leases()
     }
 
+    fn is_in_recovery(&self) -> bool {
+        self.backend.rules_for(None).0.check_writable().is_err()
+    }
+
     fn can_ingest(&self) -> bool {
         self.backend.cluster_version() >= ClusterVersion::V3
     }

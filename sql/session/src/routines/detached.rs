@@ -28,6 +28,7 @@ pub(crate) fn detached_session(environment: &Environment) -> Box<dyn DetachedSes
     };
     let shared = Shared::new(Arc::new(database), Arc::default(), BYTES_MAX);
     let mut session = Session::new(Arc::new(shared), &environment.user, environment.connection);
+    session.settings.set_in_recovery(environment.is_in_recovery());
     for (name, value) in environment.settings.iter() {
         if session.settings.get(name) != Some(value) {
             // A read-only setting keeps its default.

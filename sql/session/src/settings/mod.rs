@@ -18,6 +18,9 @@ use trandb_sql_types::value::text_search::configuration_oid;
 use trandb_sql_types::value::zone::Zone;
 use trandb_sql_types::value::{DateOrder, Interval, OutputStyle, Value, from_text, to_text};
 
+/// The settings that are on while the cluster is read-only.
+const RECOVERY: [&str; 2] = ["in_hot_standby", "transaction_read_only"];
+
 /// The module tells more.
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -39,6 +42,8 @@ pub struct Known {
     pub isolation: Isolation,
     /// Whether these write nothing.
     pub is_read_only: bool,
+    /// `in_hot_standby`.
+    pub is_in_recovery: bool,
     /// Statements that take longer end.
     pub statement_timeout: Option<Duration>,
     /// Open transactions whose client does nothing for longer end.
@@ -111,6 +116,7 @@ impl Known {
                 "read uncommitted" => Isolation::ReadUncommitted,
                 _ => Isolation::ReadCommitted,
             },
+            is_in_recovery: text("in_hot_standby") == "on",
             is_read_only: text("default_transaction_read_only") == "on",
             statement_timeout: time("statement_timeout").filter(|limit| !limit.is_zero()),
             idle_timeout: time("idle_in_transaction_session_timeout").filter(|limit| !limit.is_zero()),
@@ -184,10 +190,22 @@ impl Settings {
         differs
     }
 
+    /// Sets `in_hot_standby`, and `transaction_read_only` as `pg_settings` shows it. Returns whether that changed them.
+    pub(super) fn set_in_recovery(&mut self, is_in_recovery: bool) -> bool {
+        let differs = self.known.is_in_recovery != is_in_recovery;
+        if differs {
+            let value = if is_in_recovery { "on" } else { "off" };
+            self.change(|all| all.extend(RECOVERY.map(|name| (name.to_owned(), value.to_owned()))));
+        }
+        differs
+    }
+
     /// Whether the client has changed a setting since startup.
     pub(super) fn differ_from_defaults(&self) -> bool {
         let differs = |(name, value): (&String, &String)| {
-            name != "is_superuser" && self.defaults.get(name).map_or("", String::as_str) != value
+            name != "is_superuser"
+                && !RECOVERY.contains(&name.as_str())
+                && self.defaults.get(name).map_or("", String::as_str) != value
         };
         !Arc::ptr_eq(&self.all, &self.defaults) && self.all.iter().any(differs)
     }
