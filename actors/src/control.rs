@@ -2,7 +2,7 @@
 
 use crate::context::{Fatal, NodeContext, propose_here};
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
-use crate::replica::{hand_over, reconfigure};
+use crate::replica::{deliver, hand_over, reconfigure};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,6 +79,10 @@ async fn serve(context: &Arc<NodeContext>, call: ControlCall) -> Result<ControlA
         }
         ControlCall::SplitPoint(group, by_load) => {
             split_point(context, group, by_load).map(ControlAnswer::SplitPoint)
+        }
+        ControlCall::SystemRaft(from, message) => {
+            deliver(&Arc::downgrade(context), PartitionId::SYSTEM, from, &message);
+            Ok(ControlAnswer::Done)
         }
         ControlCall::Leave => {
             context.give_up(Fatal::decommissioned(context.node));

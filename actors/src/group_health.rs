@@ -59,7 +59,11 @@ impl<'a> GroupHealth<'a> {
         &self,
         state: &SystemState,
     ) -> BTreeMap<(NodeId, &'static str), Vec<PartitionId>> {
-        let planned = state.partitions.iter().map(|(&id, info)| (id, info.replicas.as_slice()));
+        let planned = state
+            .partitions
+            .iter()
+            .filter(|(id, _)| !state.is_of_dropped_keyspace(**id))
+            .map(|(&id, info)| (id, info.replicas.as_slice()));
         let mut missing: BTreeMap<_, Vec<PartitionId>> = BTreeMap::new();
         for (id, planned) in std::iter::once((PartitionId::SYSTEM, &[][..])).chain(planned) {
             let voters = self.routes.voters(id).unwrap_or_default();

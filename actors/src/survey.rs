@@ -53,7 +53,7 @@ impl<'a> Survey<'a> {
 
     /// Whether the size of every active partition is known. It is not for a moment after a change of leader.
     pub(crate) fn knows_sizes(&self) -> bool {
-        self.state.active_partitions().all(|(id, _)| self.load(id).is_some())
+        self.state.live_partitions().all(|(id, _)| self.load(id).is_some())
     }
 
     pub(crate) fn status(&self, node: NodeId) -> Status {
@@ -104,7 +104,9 @@ impl<'a> Survey<'a> {
             .context
             .with_group(PartitionId::SYSTEM, |group| group.is_settling() || group.voters().contains(&node));
         let is_free = |&id: &PartitionId| {
-            self.has_majority(id) && !self.planned(id).contains(&node) && !self.members(id).contains(&node)
+            (self.has_majority(id) || self.state.is_of_dropped_keyspace(id))
+                && !self.planned(id).contains(&node)
+                && !self.members(id).contains(&node)
         };
         votes == Some(false) && self.state.partitions.keys().all(is_free)
     }
@@ -263,7 +265,7 @@ impl<'a> Survey<'a> {
     pub(crate) fn check_departure(&self, node: NodeId, departure: Option<Departure>) -> Result<(), Error> {
         self.check_member(node)?;
         let Some(departure) = departure else { return Ok(()) };
-        let mut held = self.state.active_partitions().filter(|(_, info)| info.replicas.contains(&node));
+        let mut held = self.state.live_partitions().filter(|(_, info)| info.replicas.contains(&node));
         held.try_for_each(|(id, _)| self.check_majority(id))?;
         self.state
             .check_departure(node, departure, |other| self.status(other) == Status::Up)

@@ -49,7 +49,10 @@ pub fn check(
         let is_member = if members.is_empty() { replicas.contains(&node) } else { members.contains(&node) };
         is_member && !leader.is_some_and(|leader| leader.has_majority)
     };
-    let partitions = state.partitions.iter().filter(|(id, info)| needs_it(**id, &info.replicas));
+    let partitions = state
+        .partitions
+        .iter()
+        .filter(|(id, info)| !state.is_of_dropped_keyspace(**id) && needs_it(**id, &info.replicas));
     let needing: Vec<PartitionId> = partitions.map(|(&id, _)| id).collect();
     if needing.is_empty() {
         return Ok(());

@@ -228,6 +228,12 @@ impl NodeContext {
         self.memory.limit.is_some() && self.can_evict() && !self.memory.is_stalled.load(Ordering::Relaxed)
     }
 
+    /// The memory that must be freed for puts to be accepted again. Zero unless they are rejected and eviction cannot help.
+    pub(crate) fn missing_memory_bytes(&self) -> u64 {
+        let is_exhausted = (self.memory.is_full() || self.memory.is_short()) && !self.is_freeing_memory();
+        self.memory.limit.filter(|_| is_exhausted).map_or(0, |limit| limit / 8)
+    }
+
     /// The history that a partition keeps next, after `before_ms` a second ago. While it takes space that is short, the oldest history goes first.
     pub(crate) fn history_ms_after(&self, partition: PartitionId, before_ms: u64) -> u64 {
         // The history that a keyspace has asked for is never shortened.

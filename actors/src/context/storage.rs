@@ -4,7 +4,7 @@
 //! |---|---|
 //! | unflushed versions take over an eighth of `memory.limit`, eviction is behind, or a partition has too many runs | leaders pace their batches |
 //! | puts since the last measurement take an eighth of the space above the reserve | further puts wait for the next measurement |
-//! | the disk has less than 1.5 times its reserve left | history is shortened |
+//! | the disk has less than 1.5 times its reserve left | history is shortened; after a minute, a hold that causes the shortage ends |
 //! | the disk has only its reserve left | the node transfers leadership, or rejects puts; deletes, drops and compaction use the reserve |
 
 use super::{NodeContext, ReplicaState};
@@ -38,6 +38,8 @@ pub(crate) struct StorageLoad {
     /// Of all partitions.
     unflushed_bytes: AtomicU64,
     free_bytes: AtomicU64,
+    /// See [`Self::missing_bytes`].
+    missing_bytes: AtomicU64,
     /// Bytes that may be put until the next measurement.
     allowance: AtomicI64,
     /// Requests an early measurement.
@@ -72,6 +74,7 @@ impl StorageLoad {
             is_volatile,
             unflushed_bytes,
             free_bytes: AtomicU64::new(u64::MAX),
+            missing_bytes: AtomicU64::new(0),
             allowance: AtomicI64::new(i64::MAX),
             exhausted: Notify::new(),
             is_short,
@@ -96,6 +99,11 @@ impl StorageLoad {
     /// The free space in the data directory.
     pub(crate) fn free_bytes(&self) -> u64 {
         self.free_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The space that must be freed to end a shortage, with a margin. Zero without a shortage.
+    pub(crate) fn missing_bytes(&self) -> u64 {
+        self.missing_bytes.load(Ordering::Relaxed)
     }
 
     /// Whether only the reserve is left on the disk.
@@ -125,6 +133,8 @@ impl StorageLoad {
     fn measure(&self, free: u64, reserve: u64) {
         let (is_short, is_full) = (free < reserve + reserve / 2, free < reserve);
         self.free_bytes.store(free, Ordering::Relaxed);
+        let missing = if is_short { (reserve + reserve / 2 - free).max(reserve / 4) } else { 0 };
+        self.missing_bytes.store(missing, Ordering::Relaxed);
         if self.is_full.swap(is_full, Ordering::Relaxed) != is_full {
             self.fullness.send_replace(is_full);
         }

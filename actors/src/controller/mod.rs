@@ -40,6 +40,9 @@ const CALM: Duration = Duration::from_millis(1500);
 /// Concurrent membership changes in a small cluster; a larger one has one per node. Each may stream a whole replica.
 const RECONFIGURE_MAX: usize = 4;
 
+/// Dropped keyspaces that are emptied after one look. The end of a hold can release thousands.
+const EMPTIED_MAX: usize = 64;
+
 /// Above so many requests per second in the cluster, leaders are balanced by load instead of by number.
 const BUSY_RATE: u64 = 2000;
 
@@ -228,18 +231,21 @@ impl Controller {
         });
     }
 
-    /// Empties the first dropped keyspace that no history hold needs.
+    /// Empties the first dropped keyspaces that no history hold needs.
     fn empty(&mut self, state: &SystemState) {
         let retained: BTreeSet<_> = state.jobs.journal.retained().collect();
-        let Some(&keyspace) = state.dropped_keyspaces.difference(&retained).next() else { return };
-        if std::mem::replace(&mut self.emptying, true) {
+        let keyspaces: Vec<_> =
+            state.dropped_keyspaces.difference(&retained).take(EMPTIED_MAX).copied().collect();
+        if keyspaces.is_empty() || std::mem::replace(&mut self.emptying, true) {
             return;
         }
         let (database, me) = (Database::new(self.context.clone()), self.me.clone());
         tokio::spawn(async move {
-            match database.empty_keyspace(keyspace).await {
-                Ok(()) => tracing::info!(%keyspace, "dropped keyspace fully deleted"),
-                Err(error) => tracing::debug!(%keyspace, %error, "a dropped keyspace is not empty yet"),
+            for keyspace in keyspaces {
+                match database.empty_keyspace(keyspace).await {
+                    Ok(()) => tracing::info!(%keyspace, "dropped keyspace fully deleted"),
+                    Err(error) => tracing::debug!(%keyspace, %error, "a dropped keyspace is not empty yet"),
+                }
             }
             let _ = me.cast(ControllerMessage::Emptied);
         });
@@ -297,7 +303,7 @@ impl Controller {
         }
         let routes = self.context.routes.borrow().clone();
         let mut leaders = BTreeMap::new();
-        for (id, _) in state.active_partitions() {
+        for (id, _) in state.live_partitions() {
             // While a group has no leader, or is being changed, nobody is moved.
             let Some(leader) = routes.leader(id) else { return };
             leaders.insert(id, leader);
@@ -308,7 +314,7 @@ impl Controller {
             replicas.iter().copied().filter(|node| voters.contains(node)).collect()
         };
         let mut replicas: BTreeMap<_, _> =
-            state.active_partitions().map(|(id, info)| (id, voting(id, &info.replicas))).collect();
+            state.live_partitions().map(|(id, info)| (id, voting(id, &info.replicas))).collect();
         // The system group costs its leader, this node, as much as another group, and stays.
         leaders.insert(PartitionId::SYSTEM, self.context.node);
         replicas.insert(PartitionId::SYSTEM, vec![self.context.node]);
@@ -317,7 +323,7 @@ impl Controller {
             |node: &NodeId| !routes.is_catching_up(*node) && !state.layout.leaving.contains_key(node);
         let up = self.up_since.keys().copied().filter(is_fit).collect();
         let rates: BTreeMap<_, _> =
-            state.active_partitions().map(|(id, _)| (id, survey.observed.rate(id).0)).collect();
+            state.live_partitions().map(|(id, _)| (id, survey.observed.rate(id).0)).collect();
         let transfers = match rates.values().sum::<u64>() > BUSY_RATE {
             true => relieve_busiest(&leaders, &replicas, &up, &rates).into_iter().collect(),
             false => rebalance_leaders(&leaders, &replicas, &up),

@@ -47,7 +47,8 @@ impl Database {
     ) -> Result<HistoryPage, Error> {
         match self.stored_history(partition, scan, context).await {
             Err(error) if is_moved(&error) => self.reroute_history(partition, scan, context).await,
-            page => page.and_then(|mut page| page.decompress().map(|()| page)),
+            Err(error) => Err(self.unless_dropped_is_lost(partition, error)),
+            Ok(mut page) => page.decompress().map(|()| page),
         }
     }
 
@@ -76,6 +77,7 @@ impl Database {
         let start = start.unwrap_or(ScanPosition::at(first));
         self.history_page(partition, &HistoryScan { start, end, since, upto, bytes_max: PAGE_BYTES }, context)
             .await
+            .map_err(|error| self.unless_live_is_lost(partition, error))
     }
 
     /// Waits until a partition has applied the writes of all commits so far to a keyspace.

@@ -51,6 +51,7 @@ fn all_views(state: &SystemState) -> Vec<JobView> {
         },
         is_published: false,
     });
+    let holds = holds.chain(state.jobs.lost_holds.iter().map(|(name, lost)| lost.view(name)));
     let mut views: Vec<JobView> =
         state.jobs.jobs.iter().map(|(&id, job)| job.view(id)).chain(holds).collect();
     views.sort_by_key(|view| view.id);

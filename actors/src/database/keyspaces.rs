@@ -1,5 +1,6 @@
 //! Keyspaces, as operators ask for them.
 
+use super::holds::lost_for;
 use super::{Database, RequestContext};
 use futures_util::future::try_join_all;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use trandb_cluster::reshape::{is_moved, moved};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
 use trandb_cluster::version::ClusterVersion;
-use trandb_cluster::{Epoch, Error, KeyspaceId, NodeId, PartitionId};
+use trandb_cluster::{Epoch, Error, KeyspaceId, PartitionId};
 use trandb_runtime::fault::{Planted, is_planted};
 
 /// Rest after each step of a removal, in which other requests have the partitions for themselves.
@@ -170,9 +171,9 @@ impl Database {
         let step = Arc::new(TxnStep::DropKeys { keyspace: id, at_once, keeps_history });
         let steps = self.partitions_of(id).into_iter().map(|partition| {
             let own = system.partitions.get(&partition).filter(|info| info.territory.keyspace.is_some());
-            let step = &step;
+            let (step, system) = (&step, &*system);
             async move {
-                if own.is_some_and(|info| self.is_lost(partition, &info.replicas)) {
+                if own.is_some() && lost_for(&self.context, system, partition).is_some() {
                     return Ok(false);
                 }
                 if keeps_history {
@@ -195,14 +196,6 @@ impl Database {
             }
         });
         Ok(try_join_all(steps).await?.contains(&true))
-    }
-
-    /// Whether no majority of a partition's voters is reachable. `replicas` stands in for the voters if no leader has reported them.
-    fn is_lost(&self, partition: PartitionId, replicas: &[NodeId]) -> bool {
-        let routes = self.routes.borrow().clone();
-        let voters = routes.leads.get(&partition).map(|lead| &lead.voters[..]);
-        let voters = voters.filter(|voters| !voters.is_empty()).unwrap_or(replicas);
-        voters.iter().filter(|&&node| self.context.is_node_up(node)).count() <= voters.len() / 2
     }
 
     /// Removes all keys of a dropped keyspace, a few at a time, and then the last that was known of it.

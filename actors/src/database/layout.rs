@@ -107,7 +107,7 @@ impl Database {
         loop {
             let survey = Survey::now(&self.context);
             if Instant::now() >= until
-                || survey.state.active_partitions().all(|(id, _)| survey.has_majority(id))
+                || survey.state.live_partitions().all(|(id, _)| survey.has_majority(id))
             {
                 return survey;
             }

@@ -4,6 +4,7 @@ use super::{Database, RequestContext};
 use crate::context::{NodeContext, propose};
 use crate::group_health::GroupHealth;
 use crate::mailboxes::{ControlAnswer, ControlCall, ControlMessage};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use trandb_cluster::removal::{Group, check};
@@ -34,7 +35,7 @@ impl Database {
 }
 
 /// As [`Database::remove_node`], on the system group's leader.
-pub(crate) async fn remove(context: &NodeContext, node: NodeId, within: Duration) -> Result<(), Error> {
+pub(crate) async fn remove(context: &Arc<NodeContext>, node: NodeId, within: Duration) -> Result<(), Error> {
     if context.leader(PartitionId::SYSTEM) != Some(context.node) || context.is_cut_off(PartitionId::SYSTEM) {
         return Err(Error::unavailable(format!("{} does not lead the system group", context.node)));
     }
@@ -48,7 +49,11 @@ pub(crate) async fn remove(context: &NodeContext, node: NodeId, within: Duration
         check(&context.system(), node, leaders.is_up(node), group)
     };
     checked?;
-    match tokio::time::timeout(within, propose(context, SystemCommand::Remove { node })).await {
+
+    let (database, request) =
+        (Database::new(context.clone()), RequestContext::until(Instant::now() + within));
+    Box::pin(database.abandon_dropped_on(node, &request)).await?;
+    match tokio::time::timeout_at(request.deadline, propose(context, SystemCommand::Remove { node })).await {
         Ok(Ok(SystemApplied::Removed)) => {
             tracing::info!(%node, "a member was removed");
             Ok(())

@@ -33,6 +33,7 @@ impl Database {
         if tokio::time::timeout_at(wait_until, led).await != Ok(true) {
             return Err(Error::unavailable("the system group has no leader"));
         }
+        self.pace_journal(&command, context).await;
         let command = match command.needs_timestamp() && self.context.cluster_version() >= ClusterVersion::V4
         {
             true => SystemCommand::Stamped(self.timestamp(context).await?, Box::new(command)),

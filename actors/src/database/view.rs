@@ -83,7 +83,7 @@ impl Database {
             (PartitionId::SYSTEM, voters, None)
         });
         let data =
-            state.active_partitions().map(|(id, info)| (id, info.replicas.clone(), Some(&info.territory)));
+            state.live_partitions().map(|(id, info)| (id, info.replicas.clone(), Some(&info.territory)));
         let partitions = system
             .into_iter()
             .chain(data)
@@ -139,7 +139,7 @@ impl Database {
         if leaders.routes.table.partitions().len() == 0 {
             reasons.push("the partition map is not loaded yet".to_owned());
         }
-        let partitions = state.active_partitions().map(|(id, _)| (id, leaders.of(id)));
+        let partitions = state.live_partitions().map(|(id, _)| (id, leaders.of(id)));
         let (partitions, lacking) = PartitionsHealth::assess(leaders.of(PartitionId::SYSTEM), partitions);
         reasons.extend(lacking);
         let is_behind = self.context.check_caught_up().err().map(|why| why.message);

@@ -4,6 +4,7 @@
 //! leader also claims the jobs of nodes that are down, and lets history holds expire.
 
 mod backup;
+mod holds;
 mod loader;
 mod maintenance;
 mod primary;
@@ -18,6 +19,7 @@ mod transaction;
 use crate::context::NodeContext;
 use crate::database::{Database, RequestContext};
 use futures_util::future::BoxFuture;
+use holds::{Ending, HoldWatch};
 use metrics::gauge;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use run::Run;
@@ -26,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use trandb_cluster::jobs::{Attempt, JobCommand, JobSpec, JobState, Jobs};
+use trandb_cluster::jobs::{Attempt, JobSpec, JobState, Jobs};
 use trandb_cluster::{Error, PartitionId, Timestamp};
 
 /// The interval of housekeeping.
@@ -71,6 +73,7 @@ pub(crate) struct Runner {
     running: BTreeMap<u64, (u32, Task)>,
     /// Since when the node of each job has been down.
     orphaned: BTreeMap<u64, Instant>,
+    holds: HoldWatch,
     housekeeping: Option<Task>,
     _watcher: Task,
 }
@@ -101,6 +104,7 @@ impl Actor for JobsActor {
             context,
             running: BTreeMap::new(),
             orphaned: BTreeMap::new(),
+            holds: HoldWatch::default(),
             housekeeping: None,
             _watcher: watcher,
         })
@@ -163,23 +167,12 @@ impl Runner {
 
         let now = Timestamp::from_millis(context.turn_now(PartitionId::SYSTEM).clock_ms);
         export_metrics(jobs, now);
-        let lacks_room =
-            context.storage.is_short() || context.memory.is_full() && !context.is_freeing_memory();
-        let command = match () {
-            () if lacks_room && !jobs.holds.is_empty() => {
-                tracing::warn!(
-                    "history holds are released, because this node is short of disk space or memory"
-                );
-                Some(JobCommand::Release(None))
-            }
-            () if leads && jobs.holds.values().any(|hold| hold.expires <= now) => Some(JobCommand::Tick),
-            () => None,
-        };
-        if (command.is_some() || jobs.standby().is_some())
+        let endings = self.holds.tick(context, now);
+        if (!endings.is_empty() || jobs.standby().is_some())
             && self.housekeeping.as_ref().is_none_or(|task| task.0.is_finished())
         {
             self.housekeeping =
-                Some(Task::spawn(housekeeping(Database::for_jobs(context.clone()), command, now)));
+                Some(Task::spawn(housekeeping(Database::for_jobs(context.clone()), endings, now)));
         }
     }
 }
@@ -220,12 +213,12 @@ fn export_metrics(jobs: &Jobs, now: Timestamp) {
 }
 
 /// The part of a tick that waits for other nodes. The next tick repeats what fails.
-async fn housekeeping(database: Database, command: Option<JobCommand>, now: Timestamp) {
+async fn housekeeping(database: Database, endings: Vec<Ending>, now: Timestamp) {
     let context = RequestContext::until(Instant::now() + 2 * TICK);
-    if let Some(command) = command
-        && let Err(error) = database.change_jobs(command, &context).await
-    {
-        tracing::debug!(%error, "history holds were not released");
+    for ending in endings {
+        if let Err(error) = database.end_hold(ending, &context).await {
+            tracing::debug!(%error, "a history hold was not released");
+        }
     }
     if let Ok(Some(position)) = database.standby_position(&context).await {
         gauge!("trandb_standby_lag_seconds").set(age_seconds(position.applied, now));

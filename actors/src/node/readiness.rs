@@ -93,6 +93,7 @@ impl Placement {
         here.retain(|id, planned| {
             planned.contains(&me) || state.partitions.get(id).is_some_and(|info| info.replicas.contains(&me))
         });
+        here.retain(|id, _| !state.is_of_dropped_keyspace(*id));
         Self { epoch: state.epoch, members, here }
     }
 

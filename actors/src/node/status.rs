@@ -73,9 +73,10 @@ impl Probed for NodeStatus {
             let Some(context) = self.phase().context.upgrade() else { return Ok(()) };
             context.check_caught_up().map_err(|why| why.message)?;
 
+            let state = context.system();
             let groups: Vec<_> = [PartitionId::SYSTEM]
                 .into_iter()
-                .chain(context.system().partitions.keys().copied())
+                .chain(state.partitions.keys().copied().filter(|id| !state.is_of_dropped_keyspace(*id)))
                 .collect();
             let checks = futures_util::stream::iter(groups).map(|id| dependent(context.clone(), id));
             let checked: Vec<_> = checks.buffered(CHECKS_MAX).collect().await;

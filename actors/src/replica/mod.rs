@@ -150,7 +150,7 @@ impl Actor for ReplicasActor {
 }
 
 /// Hands a message of another node's replica to the one here.
-fn deliver(context: &Weak<NodeContext>, group: PartitionId, from: NodeId, message: &Bytes) {
+pub(crate) fn deliver(context: &Weak<NodeContext>, group: PartitionId, from: NodeId, message: &Bytes) {
     let Some(context) = context.upgrade() else { return };
     let Ok(message) = decode_sharing::<GroupMessage>(message) else {
         tracing::debug!(partition = %group, peer = %from, "cannot decode a replica's message (different versions?)");

@@ -5,20 +5,27 @@
 use super::system::SystemMachine;
 use crate::alarm_clock::AlarmClock;
 use crate::context::NodeContext;
-use crate::mailboxes::{Lead, LocalOracle, OracleMessage, Proposer, RouterMessage, SystemMessage};
+use crate::mailboxes::{
+    ControlCall, ControlMessage, Lead, LocalOracle, OracleMessage, Proposer, RouterMessage, SystemMessage,
+};
 use crate::partition::begin_group;
 use bytes::Bytes;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use trandb_cluster::raft::{Group, LogId, MembershipAt, Output, SnapshotOffer};
+use trandb_cluster::raft::{Group, GroupMessage, LogId, MembershipAt, Output, SnapshotOffer};
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{NodeId, PartitionId, wire};
 use trandb_runtime::fault::pace;
+use trandb_runtime::peer::POST_BYTES_MAX;
 use trandb_runtime::raft::Journal;
 
 /// How long the next leader may take.
 const HAND_OVER_MAX: Duration = Duration::from_millis(800);
+
+/// How long a large message may take.
+const LARGE_MAX: Duration = Duration::from_secs(10);
 
 /// How often the group is looked at when nothing happens.
 const TICK: Duration = Duration::from_secs(1);
@@ -192,7 +199,7 @@ impl System {
             });
         }
         for (to, message) in output.messages {
-            self.context.post(to, PartitionId::SYSTEM, &message);
+            self.send(to, &message);
         }
         if !output.committed.is_empty() {
             let results = self.machine.apply(output.committed)?;
@@ -214,6 +221,22 @@ impl System {
             self.restore(&offer);
         }
         Ok(())
+    }
+
+    /// Sends a message to another replica. A snapshot with a long journal or many keyspaces does not fit in a posted frame.
+    fn send(&self, to: NodeId, message: &GroupMessage) {
+        let weight = message.weight();
+        if weight <= POST_BYTES_MAX || self.context.cluster_version() < ClusterVersion::V8 {
+            return self.context.post(to, PartitionId::SYSTEM, message);
+        }
+
+        let context = self.context.clone();
+        let call = ControlCall::SystemRaft(context.node, wire::encode(message).into());
+        tokio::spawn(async move {
+            let make = |reply| ControlMessage::Control(call, reply);
+            // Raft repeats a lost message, and the peer's budget bounds the calls in flight.
+            let _ = context.hub.call(to, "control", LARGE_MAX, weight, make).await;
+        });
     }
 
     /// Has the group offer the state as it is now to replicas that are far behind.

@@ -3,9 +3,12 @@
 //! A node *claims* a job, which starts a new attempt. Commands of earlier attempts are refused from then on.
 //! A *history hold* keeps versions, dropped keyspaces and the metadata journal for a backup or a standby. Every hold expires.
 
+mod holds;
 mod request;
 mod spec;
 
+pub use holds::{HoldExpiry, LossReason, LostHold, Shortage};
+pub(crate) use holds::{is_job_hold, is_standby_hold};
 pub use request::{BackupView, JobRequest, JobResponse, JobView};
 pub use spec::{
     Destination, HOLD_MS_DEFAULT, JobSpec, Primary, Recurrence, RestorePoint, RestoreScope, S3Credentials,
@@ -126,6 +129,9 @@ pub struct Jobs {
     pub jobs: BTreeMap<u64, Job>,
     /// By the destination, job or standby that needs them.
     pub holds: BTreeMap<String, Hold>,
+    /// The holds that ended early, by the same names. Recorded from cluster version 8 on.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub lost_holds: BTreeMap<String, LostHold>,
     /// The changes of keyspaces and users that the holds need.
     pub journal: Journal,
     /// The end of the newest backup in each recently used destination.
@@ -217,8 +223,10 @@ pub enum JobCommand {
     },
     /// Releases the hold with this name, or all holds.
     Release(Option<String>),
-    /// Only releases the holds that have expired, as every command does.
+    /// Changes nothing. Before cluster version 8 it releases the holds that have expired, as every command then does.
     Tick,
+    /// Ends the hold with this name and records it as lost, unless it has changed. Needs cluster version 8.
+    EndHold(String, Hold, LossReason),
 }
 
 /// One attempt of one job.

@@ -127,6 +127,16 @@ pub fn reclaimable_at(runs: &[RunInfo], floor: Timestamp) -> Option<Timestamp> {
     prefixes_with_garbage(runs.iter()).map(|count| runs[count - 1].until).find(|until| *until > floor)
 }
 
+/// The space in the warm tier that the garbage rule frees once the GC floor has reached `floor`.
+pub fn reclaimable_bytes(runs: &[RunInfo], floor: Timestamp) -> u64 {
+    let settled = runs.iter().take_while(|run| run.until <= floor);
+    let Some(count) = prefixes_with_garbage(settled).last() else { return 0 };
+    let bytes: u64 = runs[..count].iter().map(|run| run.summary.bytes).sum();
+    let warm: u64 =
+        runs[..count].iter().filter(|run| run.tier == Tier::Warm).map(|run| run.stored_bytes).sum();
+    (warm as f64 * (1.0 - runs[count - 1].live_bytes as f64 / bytes as f64)) as u64
+}
+
 /// How far compaction is behind in a partition with so many runs, from 0 to 1.
 pub fn compaction_debt(runs: usize) -> f64 {
     let (first, last) = DEBT_RUNS;
@@ -179,6 +189,8 @@ mod tests {
         let plan = |floor| Policy { floor: Timestamp(floor), ..POLICY }.plan(&runs).map(|plan| plan.inputs);
         assert_eq!([plan(29), plan(30), plan(40)], [None, Some(0..3), Some(0..4)]);
         assert_eq!(reclaimable_at(&runs.map(|run| run.info), Timestamp(5)), Some(Timestamp(30)));
+        let freed = |floor| reclaimable_bytes(&runs.map(|run| run.info), Timestamp(floor));
+        assert!(freed(29) == 0 && freed(30).abs_diff(MIB + MIB / 4) <= 1);
         assert_eq!(Policy { floor: Timestamp(40), room_bytes: MIB - 1, ..POLICY }.plan(&runs), None);
     }
 

@@ -21,7 +21,7 @@ mod read;
 
 pub use block::{Block, BlockBuilder, Entry};
 pub use builder::{RunBuilder, RunSummary};
-pub use compaction::{Candidate, Compaction, Policy, compaction_debt, reclaimable_at};
+pub use compaction::{Candidate, Compaction, Policy, compaction_debt, reclaimable_at, reclaimable_bytes};
 pub use merge::{Merge, MergeFilter, Verdict};
 pub use read::{RunPage, RunScan, get, scan};
 

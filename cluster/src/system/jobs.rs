@@ -32,9 +32,16 @@ impl SystemState {
             JobCommand::Hold { name, from, lasts_ms } => self.set_hold(epoch.0, name, from, lasts_ms),
             JobCommand::Release(name) => {
                 self.jobs.holds.retain(|held, _| name.as_ref().is_some_and(|name| name != held));
+                self.jobs.lost_holds.retain(|lost, _| name.as_ref() != Some(lost));
                 Ok(())
             }
             JobCommand::Tick => Ok(()),
+            JobCommand::EndHold(name, hold, reason) => {
+                if self.jobs.holds.get(&name) == Some(&hold) {
+                    self.lose_hold(name, reason);
+                }
+                Ok(())
+            }
         };
         self.truncate_journal();
         if self.jobs.read_only_reason() != was_read_only {
@@ -228,10 +235,7 @@ impl SystemState {
     }
 
     fn cancel(&mut self, epoch: Epoch, id: u64) -> Result<(), Refusal> {
-        if let Some(name) =
-            self.jobs.holds.iter().find(|(_, hold)| hold.id == id).map(|(name, _)| name.clone())
-        {
-            self.jobs.holds.remove(&name);
+        if self.cancel_hold(id) {
             return Ok(());
         }
         if self.jobs.jobs.get(&id).is_some_and(|job| job.state == JobState::Canceled) {

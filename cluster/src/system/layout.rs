@@ -8,6 +8,7 @@ use crate::limits::PARTITIONS_MAX;
 use crate::reshape::ANCHOR_MS;
 use crate::span::{Span, Territory};
 use crate::timestamp::Timestamp;
+use crate::version::ClusterVersion;
 
 /// Splits and merges at a time. One node copies the data of all of them.
 const RESHAPES_MAX: usize = 4;
@@ -110,6 +111,8 @@ impl SystemState {
             .filter(|id| departure_of(id).is_none() && is_usable(*id))
             .collect();
         let mut seats = self.seats();
+        // A hold ends if its dropped keyspaces cannot stay.
+        seats.retain(|seat| self.version() < ClusterVersion::V8 || !self.is_of_dropped_keyspace(seat.id));
         seats.sort_by_key(|seat| !self.layout.is_active(seat.id));
 
         for seat in seats {

@@ -131,6 +131,12 @@ pub const METRICS: &[Metric] = &[
         "Age of the oldest history that a backup or standby holds; 0 without a hold.",
     ),
     row(
+        "trandb_history_holds_lost",
+        Gauge,
+        &["reason"],
+        "History holds that ended before their backup or standby used them, and were not replaced since.",
+    ),
+    row(
         "trandb_standby_lag_seconds",
         Gauge,
         &[],
