@@ -2,23 +2,21 @@
 
 use super::access::Asked;
 use super::{Database, RequestContext};
-use crate::mailboxes::{ControlCall, ControlMessage};
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt};
 use std::sync::Arc;
-use std::time::Duration;
 use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION, FIRST_SQL_JOB_ID};
 use trandb_cluster::access::{Need, is_sql_keyspace};
 use trandb_cluster::jobs::{
     BackupView, Destination, JobCommand, JobRequest, JobResponse, JobSpec, JobState, JobView, Progress,
-    RestorePoint, RestoreScope,
+    RestoreScope,
 };
 use trandb_cluster::keyspace::{DEFAULT_KEYSPACE, SQL_CATALOG, check_name, is_hidden};
 use trandb_cluster::limits::HISTORY_MS_MAX;
 use trandb_cluster::system::SystemState;
 use trandb_cluster::wire::ScanRequest;
 use trandb_cluster::{Error, Timestamp};
-use trandb_runtime::backup::{Repository, normalize_url};
+use trandb_runtime::backup::{StoreClient, normalize_url};
 use trandb_runtime::calendar::{format_time, next_run};
 
 /// Backups that a listing shows.
@@ -29,9 +27,6 @@ const DESTINATIONS_MAX: usize = 8;
 
 /// The encoded size of a job's parameters, which every node keeps in memory.
 const SPEC_BYTES_MAX: usize = 64 << 10;
-
-/// How long a node may take to look for a probe.
-const PROBE_MAX: Duration = Duration::from_secs(5);
 
 fn view_by_token(state: &SystemState, token: u128) -> Option<JobView> {
     state.jobs.jobs.iter().find(|(_, job)| job.token == token).map(|(&id, job)| job.view(id))
@@ -134,7 +129,7 @@ impl Database {
     }
 
     async fn list_backups(&self, destination: &Destination) -> Result<JobResponse, Error> {
-        let repository = Repository::open(destination, false, &self.context.random).await?;
+        let repository = StoreClient::for_request(&self.context.random).open(destination, false).await?;
         let (oldest, latest) = repository.existing_numbers().await?.into_inner();
         let first = oldest.max(latest.saturating_sub(LISTED_MAX - 1));
         let views = repository.manifests(first..=latest).map_ok(|manifest| BackupView {
@@ -177,7 +172,6 @@ impl Database {
         }
 
         let writes = spec.writes_backups();
-        let needs_markers = !matches!(spec, JobSpec::Restore(_, RestorePoint::Backup(_), _));
         for destination in spec.destinations_mut() {
             *destination = normalized(destination)?;
             if writes
@@ -189,41 +183,14 @@ impl Database {
                     "this cluster encrypts its data: use --key-file, or --plaintext for a backup without encryption",
                 ));
             }
-            let repository = Repository::open(destination, writes, &self.context.random).await?;
-            if writes {
-                repository.numbers().await?;
-                self.check_shared(&repository).await?;
-            } else if needs_markers {
-                repository.existing_numbers().await?;
-            }
         }
-        Ok(())
-    }
-
-    /// Any node may run the job, so a directory must be the same one on all of them.
-    async fn check_shared(&self, repository: &Repository) -> Result<(), Error> {
-        if !repository.is_directory() {
-            return Ok(());
-        }
-        let (probe, state) = (repository.create_probe().await?, self.context.system());
-        let others = state.members().map(|(node, _)| node).filter(|&node| node != self.node());
-        let looks = others.filter(|&node| self.context.is_node_up(node)).map(|node| {
-            let call = ControlCall::FindProbe(repository.url().to_owned(), probe.clone());
-            async move {
-                let make = |reply| ControlMessage::Control(call, reply);
-                matches!(self.context.hub.call(node, "control", PROBE_MAX, 256, make).await, Ok(Err(_)))
-                    .then_some(node)
-            }
-        });
-        let blind = join_all(looks).await.into_iter().flatten().next();
-        repository.delete_probe(&probe).await?;
-        blind.map_or(Ok(()), |node| {
-            Err(Error::invalid(format!(
-                "{} is not the same directory on {} and {node}: mount it on every node, or use S3",
-                repository.url(),
-                self.node()
-            )))
-        })
+        let spec = &*spec;
+        let checks: Vec<_> = spec
+            .destinations()
+            .iter()
+            .map(|destination| self.validate_destination(destination, spec))
+            .collect();
+        try_join_all(checks).await.map(drop)
     }
 
     async fn check_restore_target(

@@ -10,6 +10,7 @@ mod audit;
 mod backend;
 mod checkpoint;
 pub(crate) mod coordinators;
+mod destinations;
 mod expiry;
 mod feed;
 mod follower_reads;

@@ -3,6 +3,7 @@
 //! Every node has one [`JobsActor`]. It runs the jobs that the system group assigns to its node, each on a task. The one on the system
 //! leader also claims the jobs of nodes that are down, and lets history holds expire.
 
+mod ages;
 mod backup;
 mod holds;
 mod loader;
@@ -18,6 +19,7 @@ mod transaction;
 
 use crate::context::NodeContext;
 use crate::database::{Database, RequestContext};
+use ages::BackupAges;
 use futures_util::future::BoxFuture;
 use holds::{Ending, HoldWatch};
 use metrics::gauge;
@@ -75,6 +77,7 @@ pub(crate) struct Runner {
     orphaned: BTreeMap<u64, Instant>,
     holds: HoldWatch,
     housekeeping: Option<Task>,
+    ages: BackupAges,
     _watcher: Task,
 }
 
@@ -106,6 +109,7 @@ impl Actor for JobsActor {
             orphaned: BTreeMap::new(),
             holds: HoldWatch::default(),
             housekeeping: None,
+            ages: BackupAges::default(),
             _watcher: watcher,
         })
     }
@@ -167,6 +171,7 @@ impl Runner {
 
         let now = Timestamp::from_millis(context.turn_now(PartitionId::SYSTEM).clock_ms);
         export_metrics(jobs, now);
+        self.ages.export(jobs, now);
         let endings = self.holds.tick(context, now);
         if (!endings.is_empty() || jobs.standby().is_some())
             && self.housekeeping.as_ref().is_none_or(|task| task.0.is_finished())
@@ -201,10 +206,6 @@ fn export_metrics(jobs: &Jobs, now: Timestamp) {
     for state in JobState::ALL {
         gauge!("trandb_jobs", "state" => state.name())
             .set(jobs.jobs.values().filter(|job| job.state == state).count() as f64);
-    }
-    for (destination, upto) in &jobs.last_backups {
-        gauge!("trandb_backup_age_seconds", "destination" => destination.clone())
-            .set(age_seconds(*upto, now));
     }
     gauge!("trandb_history_hold_age_seconds").set(jobs.oldest_hold().map_or(0.0, |at| age_seconds(at, now)));
     if jobs.standby().is_none() {

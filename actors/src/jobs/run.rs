@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use trandb_cluster::jobs::{Attempt, Destination, JOB_HOLD_MS, Job, JobCommand, JobStep, Progress, job_hold};
 use trandb_cluster::system::SystemState;
 use trandb_cluster::{Error, ErrorCode, Timestamp};
-use trandb_runtime::backup::Repository;
+use trandb_runtime::backup::{Repository, StoreClient};
 
 /// How long one request to the cluster may take.
 const REQUEST_MAX: Duration = Duration::from_secs(10);
@@ -21,10 +21,10 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
 /// Between two progress reports.
-const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Characters of a message, which every node keeps in memory.
-const MESSAGE_CHARS_MAX: usize = 4096;
+pub(super) const MESSAGE_CHARS_MAX: usize = 4096;
 
 /// The context of one request of a job.
 pub(super) fn request() -> RequestContext {
@@ -59,12 +59,34 @@ pub(super) struct Run {
     pub(super) context: Arc<NodeContext>,
     pub(super) database: Database,
     pub(super) attempt: Attempt,
+    pub(super) store: StoreClient,
+    hold: String,
     progress: Mutex<Progress>,
+    /// A problem that does not stop the work. It is shown after the progress message.
+    warning: Mutex<Option<String>>,
 }
 
 impl Run {
     pub(super) fn new(context: Arc<NodeContext>, attempt: Attempt) -> Self {
-        Self { database: Database::for_jobs(context.clone()), context, attempt, progress: Mutex::default() }
+        Self {
+            database: Database::for_jobs(context.clone()),
+            store: StoreClient::for_job(&context.random),
+            context,
+            attempt,
+            hold: job_hold(attempt.job),
+            progress: Mutex::default(),
+            warning: Mutex::default(),
+        }
+    }
+
+    /// A concurrent part of this attempt, with its own hold, connections and progress. The caller reports that progress.
+    pub(super) fn part(&self, hold: String) -> Self {
+        Self { hold, ..Self::new(self.context.clone(), self.attempt) }
+    }
+
+    /// The name of the hold that keeps the snapshot while it is read.
+    pub(super) fn hold(&self) -> String {
+        self.hold.clone()
     }
 
     /// Claims the job, runs its work, and stores the result.
@@ -95,7 +117,7 @@ impl Run {
         let (mut reported, mut at) = (self.job().map(|job| job.progress).unwrap_or_default(), Instant::now());
         loop {
             sleep(REPORT_INTERVAL).await;
-            let progress = self.progress().clone();
+            let progress = self.status();
             let renews = at.elapsed() > Duration::from_millis(JOB_HOLD_MS / 4)
                 && self.context.system().jobs.holds.contains_key(&job_hold(self.attempt.job));
             if progress != reported || renews {
@@ -130,12 +152,52 @@ impl Run {
         persist(|context| Box::pin(async move { self.database.timestamp(&context).await })).await
     }
 
-    pub(super) async fn open(
-        &self,
-        destination: &Destination,
-        may_create: bool,
-    ) -> Result<Repository, Error> {
-        Repository::open(destination, may_create, &self.context.random).await
+    /// The end of the newest backup to a destination, if it was taken since the job was submitted.
+    pub(super) fn last_backup(&self, destination: &Destination) -> Option<Timestamp> {
+        let created = self.job().ok()?.created;
+        self.context.system().jobs.last_backups.get(&destination.url).copied().filter(|last| *last > created)
+    }
+
+    /// Only the submission creates a directory: if it is missing later, its file system is probably not mounted.
+    pub(super) async fn open(&self, destination: &Destination, writes: bool) -> Result<Repository, Error> {
+        *self.warning() = None;
+        let repository = self.store.open(destination, false).await?;
+        if writes && repository.is_directory() {
+            self.check_mounted(destination, &repository).await?;
+        }
+        Ok(repository)
+    }
+
+    /// Checks that this node's directory is the shared one. Another node that has lost it does not stop the backups.
+    async fn check_mounted(&self, destination: &Destination, repository: &Repository) -> Result<(), Error> {
+        let sharing = self.database.sharing(repository).await?;
+        let unshared = sharing.blind.map(|node| self.database.not_shared(repository, node));
+        match unshared {
+            Some(error) if !sharing.is_confirmed => return Err(error),
+            Some(error) => *self.warning() = Some(error.message),
+            None => {}
+        }
+
+        if !sharing.is_confirmed && self.last_backup(destination).is_some() && repository.is_blank().await? {
+            return Err(Error::invalid(format!(
+                "{} no longer has this schedule's backups: mount it, or start again with `trandb backup create --full`",
+                destination.url
+            )));
+        }
+        Ok(())
+    }
+
+    fn warning(&self) -> MutexGuard<'_, Option<String>> {
+        self.warning.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The progress, with the problems that the work is waiting for or has passed over.
+    pub(super) fn status(&self) -> Progress {
+        let progress = self.progress().clone();
+        let failure = self.store.failure().map(|failure| format!("retrying: {failure}"));
+        let message = Some(progress.message).filter(|message| !message.is_empty());
+        let parts: Vec<String> = [message, failure, self.warning().clone()].into_iter().flatten().collect();
+        Progress { done: progress.done, total: progress.total, message: bounded(&parts.join("; ")) }
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {

@@ -4,11 +4,12 @@ use super::SystemState;
 use super::apply::Refusal;
 use crate::ids::{Epoch, NodeId};
 use crate::jobs::{
-    Attempt, JOB_HOLD_MS, Job, JobCommand, JobSpec, JobState, JobStep, Progress, Publication, job_hold,
-    staged_prefix,
+    Attempt, Destination, JOB_HOLD_MS, Job, JobCommand, JobSpec, JobState, JobStep, Progress, Publication,
+    job_hold, staged_prefix,
 };
 use crate::keyspace::{NewKeyspace, is_hidden};
 use crate::metadata::MetadataChange;
+use crate::version::ClusterVersion;
 
 /// Jobs that run at once. At the limit a new one is refused.
 const ACTIVE_MAX: usize = 32;
@@ -57,6 +58,7 @@ impl SystemState {
         if matches!(&spec, JobSpec::Schedule(schedule) if schedule.replaces_others) {
             let others = self.jobs.active().filter(|(_, job)| matches!(job.spec, JobSpec::Schedule(_)));
             for id in others.map(|(id, _)| id).collect::<Vec<_>>() {
+                self.forget_scheduled_backups(id, spec.destinations());
                 self.end_job(epoch, id, JobState::Canceled, format!("replaced by job {}", epoch.0));
             }
         }
@@ -246,6 +248,7 @@ impl SystemState {
             (true, JobSpec::Standby(_)) => Err("a standby ends with `trandb standby promote`".to_owned()),
             (true, _) => Err("the restored data is already being published".to_owned()),
             (false, _) => {
+                self.forget_scheduled_backups(id, &[]);
                 self.end_job(epoch, id, JobState::Canceled, String::new());
                 Ok(())
             }
@@ -262,6 +265,16 @@ impl SystemState {
         Ok(())
     }
 
+    /// No more backups are expected in the destinations of a canceled schedule, so their age must not raise an alert.
+    fn forget_scheduled_backups(&mut self, id: u64, continued: &[Destination]) {
+        if self.version() >= ClusterVersion::V8
+            && let Some(JobSpec::Schedule(schedule)) = self.jobs.jobs.get(&id).map(|job| &job.spec)
+        {
+            let has = |destinations: &[Destination], url: &str| destinations.iter().any(|it| it.url == url);
+            self.jobs.last_backups.retain(|url, _| !has(&schedule.destinations, url) || has(continued, url));
+        }
+    }
+
     fn end_job(&mut self, epoch: Epoch, id: u64, state: JobState, message: String) {
         let Ok(job) = self.active_job(id) else { return };
         (job.state, job.progress.message, job.following) = (state, message, None);
@@ -273,6 +286,11 @@ impl SystemState {
             name.starts_with(&staged_prefix(id)) || was_standby && is_hidden(name)
         });
         self.jobs.holds.remove(&job_hold(id));
+        if self.version() >= ClusterVersion::V8 {
+            // The holds of a schedule's destinations.
+            let prefix = format!("{} ", job_hold(id));
+            self.jobs.holds.retain(|name, _| !name.starts_with(&prefix));
+        }
         let finished =
             || self.jobs.jobs.iter().filter(|(other, job)| **other != id && !job.state.is_active());
         if let Some((&oldest, _)) = finished().next().filter(|_| finished().count() >= REMEMBERED_MAX) {

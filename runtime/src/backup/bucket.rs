@@ -1,18 +1,15 @@
 //! Buckets of Amazon S3, Google Cloud Storage and Azure Blob Storage.
-//!
-//! Without static credentials the library asks a metadata service, so that needs `credentials=instance`.
 
+use super::credentials::{self, Environment, checked_endpoint};
+use super::proxy::ProxySettings;
 use super::transport::Transport;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
-use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
 use std::sync::Arc;
 use trandb_cluster::jobs::S3Credentials;
-
-/// Repetitions of a failed request.
-const RETRIES_MAX: usize = 6;
 
 #[derive(Clone, Copy, Default)]
 enum Cloud {
@@ -86,56 +83,58 @@ impl<'a> Bucket<'a> {
     }
 
     pub(super) fn open(&self, given: Option<&S3Credentials>) -> Result<Arc<dyn ObjectStore>, String> {
+        let environment = &Environment::of_this_process();
         let store: Result<Box<dyn ObjectStore>, _> = match self.cloud {
-            Cloud::Amazon => self.amazon(given)?.build().map(|store| Box::new(store) as _),
+            Cloud::Amazon => self.amazon(environment, given)?.build().map(|store| Box::new(store) as _),
             _ if given.is_some() => return Err("--s3-credentials-file applies only to s3://".to_owned()),
-            Cloud::Google => self.google()?.build().map(|store| Box::new(store) as _),
-            Cloud::Azure => self.azure()?.build().map(|store| Box::new(store) as _),
+            Cloud::Google => self.google(environment)?.build().map(|store| Box::new(store) as _),
+            Cloud::Azure => self.azure(environment)?.build().map(|store| Box::new(store) as _),
         };
         let prefix = object_store::path::Path::parse(self.prefix).map_err(|error| error.to_string())?;
         Ok(Arc::new(PrefixStore::new(store.map_err(|error| error.to_string())?, prefix)))
     }
 
-    fn amazon(&self, given: Option<&S3Credentials>) -> Result<AmazonS3Builder, String> {
+    fn amazon(
+        &self,
+        environment: &Environment,
+        given: Option<&S3Credentials>,
+    ) -> Result<AmazonS3Builder, String> {
         let mut builder = AmazonS3Builder::new().with_bucket_name(self.name);
-        if let Some(region) = self.region.map(str::to_owned).or_else(|| variable("AWS_REGION")) {
+        if let Some(region) = self.region.map(str::to_owned).or_else(|| environment.get("AWS_REGION")) {
             builder = builder.with_region(region);
         }
-        if let Some(endpoint) = self.endpoint.map(str::to_owned).or_else(|| variable("AWS_ENDPOINT_URL")) {
+        if let Some(endpoint) =
+            self.endpoint.map(str::to_owned).or_else(|| environment.get("AWS_ENDPOINT_URL"))
+        {
             builder = builder.with_endpoint(checked_endpoint(endpoint)?);
         }
-        for (key, value) in s3_credentials(self, given)? {
+        for (key, value) in credentials::amazon(environment, self.uses_instance_credentials, given)? {
             builder = builder.with_config(key, value);
         }
-        Ok(builder.with_http_connector(Transport::new()).with_retry(retry()))
+        Ok(builder.with_http_connector(transport(environment)).with_retry(no_retries()))
     }
 
-    fn google(&self) -> Result<GoogleCloudStorageBuilder, String> {
+    fn google(&self, environment: &Environment) -> Result<GoogleCloudStorageBuilder, String> {
         let mut builder = GoogleCloudStorageBuilder::new().with_bucket_name(self.name);
-        if !self.uses_instance_credentials {
-            builder = builder.with_service_account_path(credential("GOOGLE_SERVICE_ACCOUNT")?);
+        if let Some(endpoint) = environment.endpoint(&["GOOGLE_BASE_URL"])? {
+            builder = builder.with_config(GoogleConfigKey::BaseUrl, endpoint);
         }
-        Ok(builder.with_http_connector(Transport::new()).with_retry(retry()))
+        for (key, value) in credentials::google(environment, self.uses_instance_credentials)? {
+            builder = builder.with_config(key, value);
+        }
+        Ok(builder.with_http_connector(transport(environment)).with_retry(no_retries()))
     }
 
-    fn azure(&self) -> Result<MicrosoftAzureBuilder, String> {
-        use AzureConfigKey as Key;
-        let mut settings = match self.uses_instance_credentials {
-            true => vec![
-                (Key::ClientId, self.client_id.map(str::to_owned).or_else(|| variable("AZURE_CLIENT_ID"))),
-                (Key::AuthorityId, variable("AZURE_TENANT_ID")),
-                (Key::FederatedTokenFile, variable("AZURE_FEDERATED_TOKEN_FILE")),
-            ],
-            false => vec![(Key::AccessKey, Some(credential("AZURE_STORAGE_ACCOUNT_KEY")?))],
-        };
-        settings.push((Key::Endpoint, variable("AZURE_STORAGE_ENDPOINT").map(checked_endpoint).transpose()?));
-
+    fn azure(&self, environment: &Environment) -> Result<MicrosoftAzureBuilder, String> {
         let mut builder =
             MicrosoftAzureBuilder::new().with_account(self.account).with_container_name(self.name);
-        for (key, value) in settings.into_iter().filter_map(|(key, value)| Some((key, value?))) {
+        if let Some(endpoint) = environment.endpoint(&["AZURE_STORAGE_ENDPOINT"])? {
+            builder = builder.with_endpoint(endpoint);
+        }
+        for (key, value) in credentials::azure(environment, self.uses_instance_credentials, self.client_id)? {
             builder = builder.with_config(key, value);
         }
-        Ok(builder.with_http_connector(Transport::new()).with_retry(retry()))
+        Ok(builder.with_http_connector(transport(environment)).with_retry(no_retries()))
     }
 }
 
@@ -143,60 +142,11 @@ fn is_plain(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
 }
 
-fn retry() -> RetryConfig {
-    RetryConfig { max_retries: RETRIES_MAX, ..RetryConfig::default() }
+fn transport(environment: &Environment) -> Transport {
+    Transport::new(ProxySettings::new(environment))
 }
 
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
-}
-
-fn credential(name: &str) -> Result<String, String> {
-    variable(name).ok_or_else(|| {
-        format!("no credentials: set {name} on the nodes, or add credentials=instance to the URL")
-    })
-}
-
-fn checked_endpoint(endpoint: String) -> Result<String, String> {
-    let uri = endpoint.parse::<http::Uri>().ok().filter(|uri| uri.host().is_some());
-    match uri.is_some_and(|uri| matches!(uri.scheme_str(), Some("http" | "https"))) {
-        true => Ok(endpoint),
-        false => Err(format!("the endpoint {endpoint:?} is not an http:// or https:// URL")),
-    }
-}
-
-fn s3_credentials(
-    url: &Bucket<'_>,
-    given: Option<&S3Credentials>,
-) -> Result<Vec<(AmazonS3ConfigKey, String)>, String> {
-    use AmazonS3ConfigKey as Key;
-    let settings = match given {
-        Some(_) if url.uses_instance_credentials => {
-            return Err("credentials=instance cannot be combined with a credentials file".to_owned());
-        }
-        Some(S3Credentials { key_id, secret, session_token }) => vec![
-            (Key::AccessKeyId, Some(key_id.0.clone())),
-            (Key::SecretAccessKey, Some(secret.0.clone())),
-            (Key::Token, session_token.as_ref().map(|token| token.0.clone())),
-        ],
-        None if url.uses_instance_credentials => vec![
-            (Key::WebIdentityTokenFile, variable("AWS_WEB_IDENTITY_TOKEN_FILE")),
-            (Key::RoleArn, variable("AWS_ROLE_ARN")),
-        ],
-        None if variable("AWS_ACCESS_KEY_ID").is_none() => {
-            return Err("no S3 credentials: use --s3-credentials-file, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY \
-                        on the nodes, or add credentials=instance to the URL"
-                .to_owned());
-        }
-        None => vec![
-            (Key::AccessKeyId, variable("AWS_ACCESS_KEY_ID")),
-            (Key::SecretAccessKey, variable("AWS_SECRET_ACCESS_KEY")),
-            (Key::Token, variable("AWS_SESSION_TOKEN")),
-        ],
-    };
-    let settings: Vec<_> = settings.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
-    match settings.iter().all(|(_, value)| value.bytes().all(|byte| byte.is_ascii_graphic())) {
-        true => Ok(settings),
-        false => Err("the S3 credentials contain spaces or characters that are not ASCII".to_owned()),
-    }
+/// The module `retries` repeats whole operations instead.
+fn no_retries() -> RetryConfig {
+    RetryConfig { max_retries: 0, ..RetryConfig::default() }
 }

@@ -122,7 +122,13 @@ pub const METRICS: &[Metric] = &[
         "trandb_backup_age_seconds",
         Gauge,
         &["destination"],
-        "Age of the newest complete backup in each destination.",
+        "Age of the newest complete backup in each destination, or of its schedule if there is none.",
+    ),
+    row(
+        "trandb_backup_never_succeeded",
+        Gauge,
+        &["destination"],
+        "1 while the destination has a schedule, and no backup since that was created.",
     ),
     row(
         "trandb_history_hold_age_seconds",

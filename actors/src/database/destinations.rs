@@ -1,0 +1,96 @@
+//! Checks backup destinations, at the submission of a job and before each backup.
+
+use super::Database;
+use crate::mailboxes::{ControlCall, ControlMessage};
+use futures_util::future::join_all;
+use std::time::Duration;
+use trandb_cluster::jobs::{Destination, JobSpec, RestorePoint};
+use trandb_cluster::{Error, NodeId};
+use trandb_runtime::backup::{Repository, StoreClient};
+
+/// How long a node may take to look for a probe.
+const PROBE_MAX: Duration = Duration::from_secs(5);
+
+/// Which other nodes see this node's directory. Those that do not answer are left out.
+#[derive(Default)]
+pub(crate) struct Sharing {
+    /// At least one does.
+    pub(crate) is_confirmed: bool,
+    /// One that does not.
+    pub(crate) blind: Option<NodeId>,
+}
+
+impl Database {
+    /// Refuses a job that cannot succeed. If the store says that it is temporarily unavailable, the job is accepted and waits for it.
+    pub(super) async fn validate_destination(
+        &self,
+        destination: &Destination,
+        spec: &JobSpec,
+    ) -> Result<(), Error> {
+        let client = StoreClient::for_request(&self.context.random);
+        let repository = client.open(destination, spec.writes_backups()).await?;
+        match self.check_destination(&repository, spec).await {
+            Err(_) if client.is_busy() => Ok(()),
+            checked => checked,
+        }
+    }
+
+    async fn check_destination(&self, repository: &Repository, spec: &JobSpec) -> Result<(), Error> {
+        if !spec.writes_backups() {
+            if !matches!(spec, JobSpec::Restore(_, RestorePoint::Backup(_), _)) {
+                repository.existing_numbers().await?;
+            }
+            return Ok(());
+        }
+
+        if let Some(numbers) = repository.numbers().await?
+            && let Ok(newest) = repository.manifest(*numbers.end()).await
+            && Some(newest.cluster) != self.cluster_id()
+        {
+            return Err(Error::invalid(format!(
+                "{} has the backups of another cluster, {}: use a new destination",
+                repository.url(),
+                newest.cluster
+            )));
+        }
+        if let JobSpec::Schedule(schedule) = spec {
+            repository.check_writable(schedule.keep_ms.is_some()).await?;
+        }
+        match self.sharing(repository).await?.blind {
+            Some(node) => Err(self.not_shared(repository, node)),
+            None => Ok(()),
+        }
+    }
+
+    /// Any node may run a job, so a directory must be the same one on all of them.
+    pub(crate) async fn sharing(&self, repository: &Repository) -> Result<Sharing, Error> {
+        if !repository.is_directory() {
+            return Ok(Sharing::default());
+        }
+        let (probe, state) = (repository.create_probe().await?, self.context.system());
+        let others = state.members().map(|(node, _)| node).filter(|&node| node != self.node());
+        let looks = others.filter(|&node| self.context.is_node_up(node)).map(|node| {
+            let call = ControlCall::FindProbe(repository.url().to_owned(), probe.clone());
+            async move {
+                let make = |reply| ControlMessage::Control(call, reply);
+                let answer = self.context.hub.call(node, "control", PROBE_MAX, 256, make).await;
+                answer.ok().map(|found| (node, found.is_ok()))
+            }
+        });
+        let answers: Vec<(NodeId, bool)> = join_all(looks).await.into_iter().flatten().collect();
+        repository.delete_probe(&probe).await?;
+        Ok(Sharing {
+            is_confirmed: answers.iter().any(|(_, is_found)| *is_found),
+            blind: answers.iter().find(|(_, is_found)| !is_found).map(|(node, _)| *node),
+        })
+    }
+
+    /// The error for a directory that another node does not see.
+    pub(crate) fn not_shared(&self, repository: &Repository, node: NodeId) -> Error {
+        Error::invalid(format!(
+            "{} is not the same directory on {} and {node}: mount it on every node, or use S3",
+            repository.url(),
+            self.node()
+        ))
+    }
+}

@@ -1,0 +1,119 @@
+//! Opens one destination for a job or a request, with retries and with the connections of earlier backups.
+
+use super::Repository;
+use super::retries::{Mount, Retries, Retrying};
+use crate::random::Random;
+use futures_util::future::BoxFuture;
+use object_store::path::Path;
+use object_store::{ObjectStore, PutMode, PutPayload};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use trandb_cluster::Error;
+use trandb_cluster::jobs::Destination;
+
+/// How long a job repeats an operation before it fails.
+const JOB_PATIENCE: Duration = Duration::from_secs(15 * 60);
+
+/// The same while a client waits for the answer.
+const REQUEST_PATIENCE: Duration = Duration::from_secs(3);
+
+/// The client of one destination.
+pub struct StoreClient {
+    retries: Arc<Retries>,
+    random: Random,
+    /// The bucket that was opened last, with its connections and cached tokens.
+    bucket: Mutex<Option<(Destination, Arc<dyn ObjectStore>)>>,
+}
+
+impl StoreClient {
+    /// A client that outlasts an outage of a quarter of an hour.
+    pub fn for_job(random: &Random) -> Self {
+        Self::new(JOB_PATIENCE, random)
+    }
+
+    /// A client that fails within seconds.
+    pub fn for_request(random: &Random) -> Self {
+        Self::new(REQUEST_PATIENCE, random)
+    }
+
+    fn new(patience: Duration, random: &Random) -> Self {
+        let retries = Arc::new(Retries::new(patience, random.clone()));
+        Self { retries, random: random.clone(), bucket: Mutex::default() }
+    }
+
+    fn bucket(&self) -> MutexGuard<'_, Option<(Destination, Arc<dyn ObjectStore>)>> {
+        self.bucket.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Opens a destination whose URL is normalized. A missing directory is created if `may_create`.
+    ///
+    /// # Errors
+    /// As [`Repository::open`].
+    pub async fn open(&self, destination: &Destination, may_create: bool) -> Result<Repository, Error> {
+        let mut repository = Repository::open(destination, may_create, &self.random).await?;
+        let (inner, mount) = if repository.is_directory() {
+            let missing = || Error::invalid(format!("{}: there is no such directory", destination.url));
+            let mount = Mount::of(destination.url.clone().into()).await.ok_or_else(missing)?;
+            (repository.store.clone(), Some(mount))
+        } else {
+            (self.reuse(destination, repository.store.clone()), None)
+        };
+        repository.store = Arc::new(Retrying { inner, retries: self.retries.clone(), mount });
+        Ok(repository)
+    }
+
+    fn reuse(&self, destination: &Destination, opened: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
+        let mut bucket = self.bucket();
+        bucket.take_if(|(kept, _)| *kept != *destination);
+        bucket.get_or_insert_with(|| (destination.clone(), opened)).1.clone()
+    }
+
+    /// Forgets connections, credentials and failures, so that the next backup starts afresh.
+    pub fn reset(&self) {
+        *self.bucket() = None;
+        self.retries.outage().is_exhausted = false;
+    }
+
+    /// The last error, while an operation is being repeated.
+    pub fn failure(&self) -> Option<String> {
+        let outage = self.retries.outage();
+        outage.last.as_ref().filter(|_| outage.waiting > 0).map(|last| last.message.clone())
+    }
+
+    /// Whether the last operation was given up while the server said that it is temporarily unavailable.
+    pub fn is_busy(&self) -> bool {
+        let outage = self.retries.outage();
+        outage.is_exhausted && outage.last.as_ref().is_some_and(|last| last.is_busy)
+    }
+}
+
+impl Repository {
+    /// Checks that files can be created in the way that manifests are, and deleted if `must_delete`.
+    ///
+    /// # Errors
+    /// They cannot.
+    pub fn check_writable(&self, must_delete: bool) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let (name, mode) = ("probe-writable", PutMode::Create.into());
+            match self.store.put_opts(&Path::from(name), PutPayload::from_static(b"1"), mode).await {
+                Ok(_) | Err(object_store::Error::AlreadyExists { .. }) => {}
+                Err(error) => return Err(self.file_error(name, format!("cannot be written: {error}"))),
+            }
+            self.delete_probe(name).await.or_else(|error| if must_delete { Err(error) } else { Ok(()) })
+        })
+    }
+
+    /// Whether nothing that a backup writes is in the destination, as in a mount point without its file system.
+    ///
+    /// # Errors
+    /// It cannot be listed.
+    pub fn is_blank(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(async move {
+            let listed = self.store.list_with_delimiter(None).await;
+            let listed = listed.map_err(|error| self.file_error("", format!("cannot be listed: {error}")))?;
+            let names = listed.objects.into_iter().map(|file| file.location).chain(listed.common_prefixes);
+            let names: Vec<String> = names.map(String::from).collect();
+            Ok(!names.iter().any(|name| ["oldest", "latest", "manifests", "data"].contains(&name.as_str())))
+        })
+    }
+}
