@@ -137,6 +137,9 @@ pub(super) async fn wait(
                 drop(meter);
                 return print_result(&job, format);
             }
+            _ if job.is_stopped() => {
+                return Err(Failure::new(FAILED, format!("the {} has {}", job.kind, job.progress.message)));
+            }
             _ if job.progress.total != total => {
                 total = job.progress.total;
                 meter = Meter::new(Some(total).filter(|total| *total > 0));

@@ -39,6 +39,7 @@ mod setting;
 mod soak;
 mod sql;
 mod standby;
+mod standby_change;
 mod takeover;
 mod txn;
 mod upgrade;

@@ -1,15 +1,13 @@
-//! `standby start|status|promote`. All three are sent to the standby.
+//! The `standby` commands. All are sent to the standby.
 
-use super::access::read_secret;
 use super::args::{Global, addresses};
 use super::confirm::Confirm;
-use super::destination::absolute;
 use super::failure::{Failure, USAGE};
 use super::job::{self, Detach};
 use super::output;
+use super::standby_change::{Connection, Resync, Update};
 use serde_json::json;
-use std::path::PathBuf;
-use trandb_client::{Client, Credentials, Hidden};
+use trandb_client::Client;
 use trandb_cluster::jobs::{JobRequest, JobResponse, JobSpec, Primary};
 use trandb_runtime::calendar::format_time;
 
@@ -19,6 +17,10 @@ pub(crate) enum Command {
     Start(Start),
     /// Show the primary, the time up to which its transactions are applied, and the lag.
     Status,
+    /// Change the primary's addresses or the credentials, after checking that they reach the same primary.
+    Update(Update),
+    /// Copy the primary again. The old copy stays readable until the new one is complete. With PRIMARY, that may be another cluster.
+    Resync(Resync),
     /// Apply the last changes if the primary is reachable, and make this cluster writable.
     Promote {
         #[command(flatten)]
@@ -32,35 +34,18 @@ pub(crate) struct Start {
     /// Comma-separated native addresses of the primary's nodes.
     #[arg(value_name = "PRIMARY", value_parser = addresses)]
     primary: String,
-    /// Directory on every standby node with the primary's ca.pem and a client certificate.
-    #[arg(long, value_name = "DIR")]
-    primary_tls_dir: Option<PathBuf>,
-    /// Connect to the primary without TLS.
-    #[arg(long)]
-    plaintext: bool,
-    /// An administrator of the primary.
-    #[arg(long, value_name = "NAME", requires = "primary_password_file")]
-    primary_user: Option<String>,
-    /// File containing that user's password.
-    #[arg(long, value_name = "FILE", requires = "primary_user")]
-    primary_password_file: Option<PathBuf>,
-    /// File containing an administrator's token, instead of a user.
-    #[arg(long, value_name = "FILE", conflicts_with = "primary_user")]
-    primary_token_file: Option<PathBuf>,
+    #[command(flatten)]
+    connection: Connection,
     #[command(flatten)]
     detach: Detach,
 }
 
 impl Start {
     fn primary(&self) -> Result<Primary, Failure> {
-        let secret =
-            |file: &Option<PathBuf>| file.as_deref().map(|path| read_secret(path).map(Hidden)).transpose();
-        let password = self.primary_user.clone().zip(secret(&self.primary_password_file)?);
-        let credentials = password.map(|(user, password)| Credentials::Password { user, password });
         Ok(Primary {
             addresses: self.primary.clone(),
-            tls_dir: self.primary_tls_dir.as_deref().map(absolute).transpose()?,
-            credentials: credentials.or(secret(&self.primary_token_file)?.map(Credentials::Token)),
+            tls_dir: self.connection.tls_dir()?,
+            credentials: self.connection.credentials()?,
         })
     }
 }
@@ -76,6 +61,8 @@ pub(crate) async fn run(command: Command, global: &Global, client: &Client) -> R
                 .submit((JobSpec::Standby(start.primary()?), false), |job| job.is_published, global, client)
                 .await
         }
+        Command::Update(update) => update.run(global, client).await,
+        Command::Resync(resync) => resync.run(global, client).await,
         Command::Status => status(global, client).await,
         Command::Promote { confirm } => {
             confirm.ask("Promote this standby? Stop all writes to the primary first.")?;
@@ -91,10 +78,15 @@ async fn status(global: &Global, client: &Client) -> Result<(), Failure> {
     let JobResponse::Standby { job, applied, now } = client.job(JobRequest::Standby).await? else {
         return Err(job::unexpected());
     };
+    let state = match job.is_published {
+        _ if job.is_stopped() => "stopped",
+        true => job.state.name(),
+        false => "copying",
+    };
     let fields = vec![
         json!(job.id),
         json!(job.target),
-        json!(if job.is_published { job.state.name() } else { "copying" }),
+        json!(state),
         json!(applied.map(format_time)),
         json!(applied.map(|applied| applied.to_string())),
         json!(applied.map(|applied| now.millis().saturating_sub(applied.millis()))),

@@ -26,6 +26,8 @@ pub enum MetadataChange {
     Access(u64, AccessCommand),
     /// A restore added these users.
     MergeAccess(Access),
+    /// A standby replaced all users with these. Needs cluster version 8.
+    SetAccess(Access),
 }
 
 impl Metadata {
@@ -39,6 +41,7 @@ impl Metadata {
             MetadataChange::Keyspace(id, None) => _ = self.keyspaces.remove(id),
             MetadataChange::Access(index, command) => self.access.apply(*index, command.clone())?,
             MetadataChange::MergeAccess(access) => self.access.merge(access),
+            MetadataChange::SetAccess(access) => self.access = access.clone(),
         }
         Ok(())
     }

@@ -41,6 +41,9 @@ pub enum ReplicationRequest {
         at: Timestamp,
         /// None for the first page.
         start: Option<ScanPosition>,
+        /// The number of the standby's cluster version. Standbys of release 1595379 send none.
+        #[serde(default)]
+        version: u32,
     },
     /// Returns the next changes of data, or the next change of keyspaces or users.
     Changes {
@@ -53,6 +56,9 @@ pub enum ReplicationRequest {
         origin: Option<Origin>,
         /// The position in its journal.
         journal_next: u64,
+        /// As for [`Self::Copy`].
+        #[serde(default)]
+        version: u32,
     },
     /// Moves a standby's hold to this timestamp and journal entry, or releases it.
     Hold(ClusterId, Option<(Timestamp, u64)>),

@@ -412,7 +412,10 @@ impl Database {
                 let (token, now_ms) = (Token::random(&self.context.random), self.context.clock.now_ms());
                 let ends_ms = (lasts_ms > 0).then(|| now_ms.saturating_add(lasts_ms));
                 let command = AccessCommand::MakeToken { user, digest: token.digest(), ends_ms, now_ms };
-                let id = self.change_access(command, context).await?;
+                let index = self.change_access(command, context).await?;
+                let (state, digest) = (self.context.system(), token.digest());
+                let created = state.access.tokens.range(index..).find(|(_, known)| known.digest == digest);
+                let id = created.map_or(index, |(id, _)| *id);
                 return Ok(AccessResponse::Token { id, token: Hidden(token.expose().to_owned()) });
             }
         };

@@ -71,6 +71,10 @@ impl Database {
             JobRequest::Status(token) => return self.job_status(*token, context).await,
             JobRequest::Submit { spec, .. } => (format!("{} {:.256}", spec.kind(), spec.target()), true),
             JobRequest::Cancel(id) => (format!("cancel {id}"), true),
+            JobRequest::ChangeStandby(change) => {
+                let action = if change.is_resync { "resync" } else { "update" };
+                (format!("{action} standby {:.256}", change.addresses.as_deref().unwrap_or_default()), true)
+            }
             JobRequest::Promote => ("promote".to_owned(), true),
             JobRequest::List | JobRequest::Backups(_) | JobRequest::Standby => ("list".to_owned(), false),
         };
@@ -114,6 +118,7 @@ impl Database {
                 Ok(JobResponse::Jobs(all_views(&state)))
             }
             JobRequest::Backups(destination) => self.list_backups(&normalized(&destination)?).await,
+            JobRequest::ChangeStandby(change) => Box::pin(self.change_standby(&change, context)).await,
             JobRequest::Standby => {
                 let state = self.context.system();
                 let (id, job) = state.jobs.standby().ok_or_else(not_a_standby)?;

@@ -31,6 +31,8 @@ mod reroute;
 mod scan;
 mod scram;
 mod sessions;
+mod standby_change;
+mod standby_version;
 mod system_change;
 mod table_feed;
 mod timelines;

@@ -1,4 +1,4 @@
-//! The primary's side of a standby, and the position that a standby stores. `jobs/standby.rs` has the other side.
+//! The primary's side of a standby, and the position that a standby stores. `jobs/standby/` has the other side.
 
 use super::access::Asked;
 use super::feed::POLL;
@@ -21,7 +21,7 @@ const WAIT: Duration = Duration::from_millis(250);
 pub(crate) const STANDBY_POSITION: &[u8] = b"position";
 
 /// A standby writes this in each transaction that applies changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StandbyPosition {
     /// It has the primary's transactions up to this timestamp.
     pub(crate) applied: Timestamp,
@@ -44,7 +44,7 @@ impl Database {
         &self,
         context: &RequestContext,
     ) -> Result<Option<StandbyPosition>, Error> {
-        let keyspace = standby_keyspace(self.cluster_id().unwrap_or_default());
+        let keyspace = standby_keyspace(self.context.system().standby_id());
         let stored = self.value_at((&keyspace, STANDBY_POSITION), None, context).await?;
         stored.map(|stored| wire::decode(&stored.value)).transpose()
     }
@@ -78,16 +78,18 @@ impl Database {
             ReplicationRequest::Copy { at, .. } if at > self.timestamp(context).await? => {
                 Err(Error::invalid(format!("{at} is in the future")))
             }
-            ReplicationRequest::Copy { partition, at, start } => self
-                .partition_page(partition, start, (None, at), context)
-                .await
-                .map(ReplicationResponse::Copy),
+            ReplicationRequest::Copy { partition, at, start, version } => {
+                let page = self.partition_page(partition, start, (None, at), context).await?;
+                Box::pin(self.check_copy_version((&page.versions, at), version, context)).await?;
+                Ok(ReplicationResponse::Copy(page))
+            }
             ReplicationRequest::Changes { primary, .. } if Some(primary) != self.cluster_id() => Err(
                 Error::invalid(format!("the address belongs to another cluster than the primary {primary}")),
             ),
-            ReplicationRequest::Changes { from, origin, journal_next, .. } => {
+            ReplicationRequest::Changes { from, origin, journal_next, version, .. } => {
                 self.check_standby_position(from.at, origin, context).await?;
-                let response = self.next_changes(from, journal_next, context).await?;
+                let mut response = self.next_changes(from, journal_next, context).await?;
+                Box::pin(self.limit_to_version(&mut response, version, context)).await?;
                 Ok(if origin.is_some() {
                     ReplicationResponse::Verified(Box::new(response))
                 } else {

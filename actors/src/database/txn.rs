@@ -22,6 +22,9 @@ use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
 use trandb_runtime::fault::{Planted, is_planted};
 use trandb_runtime::rpc::RpcError;
 
+/// The least idle timeout of a job's transaction. A standby waits for its primary inside one.
+const JOB_IDLE_MS_MIN: u64 = 120_000;
+
 impl Database {
     /// Does what is asked of transactions.
     ///
@@ -75,6 +78,7 @@ impl Database {
                 count_run("transaction", *run);
                 let most = self.context.config.txn.idle_timeout_ms;
                 let idle = match u64::from(*idle_timeout_ms) {
+                    0 if self.is_job => most.max(JOB_IDLE_MS_MIN),
                     0 => most,
                     asked => asked.min(most),
                 };

@@ -8,7 +8,6 @@ mod backup;
 mod holds;
 mod loader;
 mod maintenance;
-mod primary;
 mod restore;
 mod restore_database;
 mod run;
@@ -208,6 +207,8 @@ fn export_metrics(jobs: &Jobs, now: Timestamp) {
             .set(jobs.jobs.values().filter(|job| job.state == state).count() as f64);
     }
     gauge!("trandb_history_hold_age_seconds").set(jobs.oldest_hold().map_or(0.0, |at| age_seconds(at, now)));
+    let is_stopped = jobs.standby().is_some_and(|(_, job)| job.is_stopped());
+    gauge!("trandb_standby_stopped").set(f64::from(u8::from(is_stopped)));
     if jobs.standby().is_none() {
         gauge!("trandb_standby_lag_seconds").set(0.0);
     }

@@ -15,6 +15,7 @@ mod change;
 mod login;
 mod merge;
 mod meter;
+mod mirror;
 mod request;
 mod rules;
 
@@ -224,7 +225,7 @@ pub struct Access {
     pub users: BTreeMap<String, User>,
     /// Those beside [`READY`], by name.
     pub roles: BTreeMap<String, Vec<Grant>>,
-    /// By number, which is the index of the log entry that made it.
+    /// By ID: the index of the log entry that created it, or the next number that no token had.
     pub tokens: BTreeMap<u64, UserToken>,
     /// The highest number that a user ever had.
     pub last_user: UserId,

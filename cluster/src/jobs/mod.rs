@@ -6,6 +6,7 @@
 mod holds;
 mod request;
 mod spec;
+mod standby;
 
 pub use holds::{HoldExpiry, LossReason, LostHold, Shortage};
 pub(crate) use holds::{is_job_hold, is_standby_hold};
@@ -14,6 +15,7 @@ pub use spec::{
     Destination, HOLD_MS_DEFAULT, JobSpec, Primary, Recurrence, RestorePoint, RestoreScope, S3Credentials,
     Schedule,
 };
+pub use standby::{STOPPED, StandbyChange, StandbyState, replicated_name};
 
 use crate::access::Access;
 use crate::ids::{ClusterId, KeyspaceId, NodeId};
@@ -106,6 +108,9 @@ pub struct Job {
     pub is_published: bool,
     /// Set for a standby when it is published.
     pub following: Option<Following>,
+    /// Empty unless it is a standby at cluster version 8.
+    #[serde(default, skip_serializing_if = "StandbyState::is_empty")]
+    pub standby: StandbyState,
 }
 
 /// A history hold.
@@ -179,7 +184,7 @@ impl Job {
             node: Some(self.node),
             created: self.created,
             progress: self.progress.clone(),
-            is_published: self.is_published,
+            is_published: self.is_published && self.standby.resync.is_none(),
         }
     }
 }
@@ -194,9 +199,11 @@ pub fn staged_prefix(job: u64) -> String {
     format!("_staged.{job}.")
 }
 
-/// The hidden keyspace in which a standby stores its position.
+pub(crate) const STANDBY_PREFIX: &str = "_standby.";
+
+/// The hidden keyspace in which a standby stores its position. See [`SystemState::standby_id`](crate::system::SystemState::standby_id).
 pub fn standby_keyspace(standby: ClusterId) -> String {
-    format!("_standby.{standby}")
+    format!("{STANDBY_PREFIX}{standby}")
 }
 
 /// An entry of the system group's log. Each has the same effect if it is repeated. New kinds are added at the end.
@@ -227,6 +234,8 @@ pub enum JobCommand {
     Tick,
     /// Ends the hold with this name and records it as lost, unless it has changed. Needs cluster version 8.
     EndHold(String, Hold, LossReason),
+    /// Restarts the standby with these parameters. With a token and a cluster, it copies that cluster again. Needs cluster version 8.
+    ChangeStandby(Box<Primary>, Option<(u128, ClusterId)>),
 }
 
 /// One attempt of one job.
@@ -253,6 +262,10 @@ pub enum JobStep {
     BackedUp(String, Timestamp),
     /// Ends the job with a result or an error.
     Finish(Result<String, String>),
+    /// A standby mirrors these users, which its primary has before the journal entry with this number. Needs cluster version 8.
+    AdoptAccess(u64, Box<Access>),
+    /// A standby discards an incomplete copy, and starts a new attempt. Needs cluster version 8.
+    Restart,
 }
 
 /// See [`JobStep::Publish`].

@@ -1,6 +1,6 @@
 //! The requests of administrators about jobs and backups.
 
-use super::{Destination, JobSpec, JobState, Progress};
+use super::{Destination, JobSpec, JobState, Progress, StandbyChange};
 use crate::ids::NodeId;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,8 @@ pub enum JobRequest {
     Standby,
     /// Starts the promotion of this standby, and returns its job.
     Promote,
+    /// Changes how this standby reaches its primary, or copies the primary again. Returns its job.
+    ChangeStandby(Box<StandbyChange>),
 }
 
 /// The response to a [`JobRequest`].

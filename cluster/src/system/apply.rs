@@ -93,13 +93,14 @@ impl SystemState {
         applied.unwrap_or_else(SystemApplied::Refused)
     }
 
-    /// `index` becomes the ID of a new token.
-    pub(super) fn change_access(
-        &mut self,
-        epoch: Epoch,
-        index: u64,
-        command: AccessCommand,
-    ) -> Result<(), Refusal> {
+    /// `index` becomes the ID of a new token. From cluster version 8 on, an ID that is in use is skipped.
+    fn change_access(&mut self, epoch: Epoch, index: u64, command: AccessCommand) -> Result<(), Refusal> {
+        let index = match command {
+            AccessCommand::MakeToken { .. } if self.version() >= ClusterVersion::V8 => {
+                self.access.free_token_id(index)
+            }
+            _ => index,
+        };
         self.access.apply(index, command.clone())?;
         self.record(MetadataChange::Access(index, command));
         self.epoch = epoch;

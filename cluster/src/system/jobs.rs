@@ -5,7 +5,7 @@ use super::apply::Refusal;
 use crate::ids::{Epoch, NodeId};
 use crate::jobs::{
     Attempt, Destination, JOB_HOLD_MS, Job, JobCommand, JobSpec, JobState, JobStep, Progress, Publication,
-    job_hold, staged_prefix,
+    StandbyState, job_hold, replicated_name, staged_prefix,
 };
 use crate::keyspace::{NewKeyspace, is_hidden};
 use crate::metadata::MetadataChange;
@@ -37,6 +37,7 @@ impl SystemState {
                 Ok(())
             }
             JobCommand::Tick => Ok(()),
+            JobCommand::ChangeStandby(primary, resync) => self.change_standby(epoch, *primary, resync),
             JobCommand::EndHold(name, hold, reason) => {
                 if self.jobs.holds.get(&name) == Some(&hold) {
                     self.lose_hold(name, reason);
@@ -92,12 +93,13 @@ impl SystemState {
             progress: Progress::default(),
             is_published: false,
             following: None,
+            standby: StandbyState::default(),
         };
         self.jobs.jobs.insert(epoch.0, job);
         Ok(())
     }
 
-    fn active_job(&mut self, id: u64) -> Result<&mut Job, Refusal> {
+    pub(super) fn active_job(&mut self, id: u64) -> Result<&mut Job, Refusal> {
         let job = self.jobs.jobs.get_mut(&id).ok_or_else(|| format!("there is no job {id}"))?;
         match job.state.is_active() {
             true => Ok(job),
@@ -149,6 +151,8 @@ impl SystemState {
                 last.retain(|_, upto| Some(*upto) != oldest);
                 self.jobs.holds.remove(&job_hold(attempt.job));
             }
+            JobStep::AdoptAccess(number, access) => self.adopt_access(epoch, attempt.job, number, *access)?,
+            JobStep::Restart => self.restart_standby(epoch, attempt.job)?,
             JobStep::Finish(Ok(result)) => self.end_job(epoch, attempt.job, JobState::Succeeded, result),
             JobStep::Finish(Err(error)) => self.end_job(epoch, attempt.job, JobState::Failed, error),
         }
@@ -160,6 +164,9 @@ impl SystemState {
         let is_staged = |(staged, _): &(String, String)| self.keyspaces.contains_key(staged);
         if self.jobs.jobs.get(&id).is_some_and(|job| job.is_published) && !names.iter().any(is_staged) {
             return Ok(());
+        }
+        if self.jobs.jobs.get(&id).is_some_and(|job| job.state == JobState::Promoting) {
+            return Err("the standby is being promoted".to_owned());
         }
         if !names.iter().all(is_staged) {
             return Err("a staged keyspace is missing".to_owned());
@@ -174,9 +181,22 @@ impl SystemState {
             self.remove_keyspace(epoch, name);
             self.rename_keyspace(epoch, staged, name);
         }
-        if let Some(access) = access {
-            self.access.merge(&access);
-            self.record(MetadataChange::MergeAccess(access));
+        let has_version_8 = self.version() >= ClusterVersion::V8;
+        match access {
+            Some(access) if has_version_8 && following.is_some() => {
+                self.publish_standby(
+                    epoch,
+                    id,
+                    names.iter().map(|(_, name)| name.as_str()).collect(),
+                    access,
+                )?;
+            }
+            Some(access) => {
+                let access = if has_version_8 { access.without_tokens_of(&self.access) } else { access };
+                self.access.merge(&access);
+                self.record(MetadataChange::MergeAccess(access));
+            }
+            None => {}
         }
         self.epoch = epoch;
         let job = self.active_job(id)?;
@@ -202,16 +222,15 @@ impl SystemState {
             MetadataChange::Keyspace(source, None) => {
                 following.keyspaces.remove(&source).and_then(|name| self.remove_keyspace(epoch, &name));
             }
-            MetadataChange::Keyspace(source, Some(new)) => {
+            MetadataChange::Keyspace(source, Some(mut new)) => {
+                if self.version() >= ClusterVersion::V8 {
+                    new.name = replicated_name(source, &new.name);
+                }
                 let old = following.keyspaces.insert(source, new.name.clone());
                 self.replay_keyspace(epoch, old, new)?;
             }
-            // A standby has users of its own, so a command may be refused here, such as dropping a role that one of them has.
-            MetadataChange::Access(index, command) => _ = self.change_access(epoch, index, command),
-            MetadataChange::MergeAccess(access) => {
-                self.access.merge(&access);
-                self.record(MetadataChange::MergeAccess(access));
-                self.epoch = epoch;
+            MetadataChange::Access(..) | MetadataChange::MergeAccess(_) | MetadataChange::SetAccess(_) => {
+                self.replay_access(epoch, id, change)?;
             }
         }
         following.journal_next += 1;
@@ -278,6 +297,7 @@ impl SystemState {
     fn end_job(&mut self, epoch: Epoch, id: u64, state: JobState, message: String) {
         let Ok(job) = self.active_job(id) else { return };
         (job.state, job.progress.message, job.following) = (state, message, None);
+        job.standby = StandbyState::default();
         job.spec.erase_secrets();
         let was_standby = matches!(job.spec, JobSpec::Standby(_));
 
@@ -298,7 +318,7 @@ impl SystemState {
         }
     }
 
-    fn drop_matching(&mut self, epoch: Epoch, is_dropped: impl Fn(&str) -> bool) {
+    pub(super) fn drop_matching(&mut self, epoch: Epoch, is_dropped: impl Fn(&str) -> bool) {
         let names: Vec<String> = self.keyspaces.keys().filter(|name| is_dropped(name)).cloned().collect();
         for name in names {
             self.remove_keyspace(epoch, &name);

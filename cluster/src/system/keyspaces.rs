@@ -21,8 +21,8 @@ use crate::version::ClusterVersion;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
-/// Keyspaces by which copies may exceed the limit: the source may be at it, and the target has a few of its own.
-const COPY_ALLOWANCE: usize = 16;
+/// Keyspaces by which copies may exceed the limit: the source may be at it, and a standby keeps its old copy during a resync.
+const COPY_ALLOWANCE: usize = KEYSPACES_MAX + 16;
 
 /// The source of a keyspace's definition.
 #[derive(Clone, Copy, PartialEq, Eq)]

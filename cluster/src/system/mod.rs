@@ -7,6 +7,7 @@ mod jobs;
 mod journal;
 mod keyspaces;
 mod layout;
+mod standby;
 mod timelines;
 
 pub use crate::keyspace::DEFAULT_KEYSPACE;

@@ -148,6 +148,7 @@ pub const METRICS: &[Metric] = &[
         &[],
         "How far this standby is behind its primary; 0 if it is not a standby.",
     ),
+    row("trandb_standby_stopped", Gauge, &[], "1 if this standby cannot advance without an operator."),
     // Clients.
     row("trandb_requests_total", Counter, &["kind", "outcome"], "Requests completed, by kind and outcome."),
     row("trandb_request_seconds", SECONDS, &["kind"], "Request latency, from arrival to response."),

@@ -13,6 +13,10 @@ impl Resources for Database {
 
     /// Needs no right: it only reads the configuration.
     fn transaction_bounds(&self) -> Bounds {
+        if self.is_job {
+            // A standby applies transactions that were within the limits of its primary.
+            return Bounds { ops: usize::MAX / 4, bytes: usize::MAX / 4 };
+        }
         let config = &self.context.config.txn;
         Bounds { ops: config.ops_max as usize, bytes: config.bytes_max as usize }
     }

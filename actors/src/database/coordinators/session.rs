@@ -54,7 +54,9 @@ pub(crate) async fn begin(
     request: &RequestContext,
 ) -> Result<(TxnId, Timestamp), Error> {
     let context = &database.context;
-    context.transactions.reserve(context.config.txn.open_max as usize)?;
+    // A job has one transaction at a time, which clients must not crowd out.
+    let open_max = if database.is_job { usize::MAX } else { context.config.txn.open_max as usize };
+    context.transactions.reserve(open_max)?;
     let begun = start(context, database, isolation, read_only, at, idle_timeout, request).await;
     match begun {
         Ok((txn, read_at, handle)) => {

@@ -1,6 +1,8 @@
 //! Applies the primary's changes in commit order.
 
-use super::{RETRY, Standby, changes, unexpected};
+use super::catalog_version::{CATALOG_OFFSET, parse, shift};
+use super::stop::stop_message;
+use super::{RETRY, Standby, unexpected};
 use crate::database::StandbyPosition;
 use crate::jobs::run::request;
 use crate::jobs::transaction::{Transaction, put};
@@ -12,36 +14,108 @@ use trandb_cluster::feed::FeedPosition;
 use trandb_cluster::history::KeyVersion;
 use trandb_cluster::jobs::{Following, JobStep};
 use trandb_cluster::keyspace::SQL_CATALOG;
+use trandb_cluster::metadata::MetadataChange;
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::txn::TxnWrite;
-use trandb_cluster::{Error, ErrorCode, NodeId, Timestamp};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{ClusterId, Error, ErrorCode, NodeId, Timestamp};
 
 /// The interval at which the hold on the primary is moved.
 const HOLD_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The same after a change of keyspaces or users, of which the primary retains only a limited number.
+const JOURNAL_HOLD_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval at which a stopped standby tries again, in case the cause was removed at the primary.
+const STOPPED_RETRY: Duration = Duration::from_secs(1);
+
+/// The interval at which a standby without its primary's users asks for them.
+const ADOPT_INTERVAL: Duration = Duration::from_secs(5);
+
 impl Standby<'_> {
     /// Applies changes for as long as it is polled.
     pub(super) async fn follow(&self) {
-        let (mut node, mut held) = (None, Instant::now());
+        if self.run.job().is_ok_and(|job| job.standby.resync.is_some()) {
+            self.resync().await;
+        }
+
+        let (mut node, mut held, mut adopt_at) =
+            (None, (Instant::now(), self.journal_next()), Instant::now());
+        let mut was_stopped = false;
         loop {
             match self.advance(&mut node).await {
-                Ok((applied, _)) if held.elapsed() >= HOLD_INTERVAL => {
-                    held = Instant::now();
-                    let journal_next = self.following().map_or(0, |following| following.journal_next);
-                    // A failure leaves the hold at its older position.
-                    let _ = self
-                        .ask(ReplicationRequest::Hold(self.cluster, Some((applied, journal_next))), None)
-                        .await;
+                Ok((applied, _)) => {
+                    self.run.phase("following the primary", 0);
+                    was_stopped = false;
+                    self.move_hold(applied, &mut held).await;
+                    if self.lacks_primary_access() && Instant::now() >= adopt_at {
+                        adopt_at = Instant::now() + ADOPT_INTERVAL;
+                        if let Err(error) = Box::pin(self.adopt_access()).await {
+                            tracing::warn!(%error, "the standby could not compare its users with the primary's");
+                        }
+                    }
                 }
-                Ok(_) => self.run.phase("following the primary", 0),
                 Err(error) => {
                     tracing::debug!(%error, "the standby did not advance");
-                    self.run.phase(&format!("not advancing: {}", error.message), 0);
-                    node = None;
-                    sleep(RETRY).await;
+                    let stop = stop_message(&error);
+                    if let Some(reason) = stop.as_ref().filter(|_| !was_stopped) {
+                        tracing::warn!(reason, "the standby has stopped");
+                    }
+                    (node, was_stopped) = (None, stop.is_some());
+                    self.run.phase(&stop.unwrap_or_else(|| format!("not advancing: {}", error.message)), 0);
+                    sleep(if was_stopped { STOPPED_RETRY } else { RETRY }).await;
                 }
             }
         }
+    }
+
+    fn journal_next(&self) -> u64 {
+        self.following().map_or(0, |following| following.journal_next)
+    }
+
+    /// Moves the hold if it is due. `held` is the time and the journal entry of the last move.
+    async fn move_hold(&self, applied: Timestamp, held: &mut (Instant, u64)) {
+        if held.0.elapsed() < JOURNAL_HOLD_INTERVAL {
+            return;
+        }
+        let journal_next = self.journal_next();
+        if journal_next != held.1 || held.0.elapsed() >= HOLD_INTERVAL {
+            *held = (Instant::now(), journal_next);
+            // A failure leaves the hold at its older position.
+            let _ =
+                self.ask(ReplicationRequest::Hold(self.cluster, Some((applied, journal_next))), None).await;
+        }
+    }
+
+    /// Whether the standby began below cluster version 8 or in a switchover, and has yet to mirror its primary's users.
+    fn lacks_primary_access(&self) -> bool {
+        let state = self.run.context.system();
+        state.version() >= ClusterVersion::V8
+            && state.jobs.standby().is_some_and(|(_, job)| job.standby.primary_access.is_none())
+    }
+
+    /// Only a baseline has all users. It is taken under another ID, because it would move this standby's hold.
+    async fn adopt_access(&self) -> Result<(), Error> {
+        let other = ClusterId(!self.cluster.0);
+        let begun = self.ask(ReplicationRequest::Begin(other), None).await;
+        self.ask(ReplicationRequest::Hold(other, None), None).await?;
+        let ReplicationResponse::Baseline(baseline) = begun? else { return Err(unexpected()) };
+        let step = JobStep::AdoptAccess(baseline.journal_next, Box::new(baseline.metadata.access));
+        self.run.step(step).await.map(drop)
+    }
+
+    async fn replay(&self, number: u64, change: Box<MetadataChange>) -> Result<(), Error> {
+        let state =
+            self.run.step(JobStep::Replay(number, change)).await.map_err(|error| match error.code {
+                ErrorCode::ConditionFailed if self.version() < ClusterVersion::V8 => Error::invalid(format!(
+                    "{}; the standby continues after `trandb cluster upgrade finalize`",
+                    error.message
+                )),
+                ErrorCode::ConditionFailed => Error::invalid(error.message),
+                _ => error,
+            })?;
+        self.run.database.until_heard(state.epoch, &request()).await;
+        Ok(())
     }
 
     /// Applies the next whole transactions, or the next change of keyspaces or users. Returns the new position, and the primary's time if
@@ -50,6 +124,11 @@ impl Standby<'_> {
         &self,
         node: &mut Option<NodeId>,
     ) -> Result<(Timestamp, Option<Timestamp>), Error> {
+        if self.run.context.system().is_recovered_standby() {
+            return Err(Error::invalid(
+                "the standby was recovered from a minority, so it may lack parts of the transactions that it has applied",
+            ));
+        }
         let (following, mut transaction) = (self.following()?, Transaction::begin(&self.run.database).await?);
         let start = self.position(&transaction).await?;
         if start.is_promoted {
@@ -60,27 +139,28 @@ impl Standby<'_> {
             (FeedPosition::after(start.applied), start.origin, false);
         loop {
             let (versions, now) = match self
-                .ask(changes(&following, from.clone(), origin), *node)
-                .await
-                .map_err(explained)?
+                .ask(self.changes(&following, from.clone(), origin), *node)
+                .await?
             {
                 ReplicationResponse::Changes { versions, position, origin: next, now, node: answered } => {
                     (from, origin, *node) = (position, next, Some(answered));
                     (versions, now)
                 }
                 ReplicationResponse::Metadata(change) => {
-                    let state = self.run.step(JobStep::Replay(following.journal_next, change)).await?;
-                    self.run.database.until_heard(state.epoch, &request()).await;
+                    self.replay(following.journal_next, change).await?;
                     return Ok((start.applied, None));
                 }
                 _ => return Err(unexpected()),
             };
 
             let mut writes = writes_of(versions, &following, self.run.now().await?);
-            let is_schema = |write: &TxnWrite| {
-                write.key.key == CATALOG_VERSION && write.key.keyspace.as_deref() == Some(SQL_CATALOG)
-            };
-            changes_schema |= writes.iter().any(is_schema);
+            if writes.iter().any(is_catalog_version) {
+                let offset = parse(transaction.get(&self.keyspace, CATALOG_OFFSET).await?.as_ref())?;
+                for write in writes.iter_mut().filter(|write| is_catalog_version(write)) {
+                    shift(&mut write.value, offset)?;
+                }
+                changes_schema = true;
+            }
             if is_planted(Planted::StandbySplitsTransactions) {
                 transaction.write(writes.drain(..writes.len() / 2).collect()).await?;
                 transaction.commit().await?;
@@ -118,11 +198,6 @@ fn writes_of(versions: Vec<KeyVersion>, following: &Following, now: Timestamp) -
     versions.into_iter().filter_map(write).collect()
 }
 
-fn explained(error: Error) -> Error {
-    match error.code {
-        ErrorCode::Conflict => {
-            Error::invalid(format!("{}; this standby can only be promoted or replaced", error.message))
-        }
-        _ => error,
-    }
+fn is_catalog_version(write: &TxnWrite) -> bool {
+    write.key.key == CATALOG_VERSION && write.key.keyspace.as_deref() == Some(SQL_CATALOG)
 }

@@ -3,13 +3,15 @@
 //! Each page of changes is applied in one local transaction, which also reads and advances the standby's position. So readers always see a
 //! prefix of the primary's commit order, and a page is never applied twice, whichever node runs the job.
 
+mod catalog_version;
 mod copy;
 mod follow;
 mod promote;
+mod stop;
 
-use super::primary::{self, at_primary};
 use super::run::{Run, request};
 use super::transaction::{Transaction, put};
+use crate::context::at_primary;
 use crate::database::{STANDBY_POSITION, StandbyPosition};
 use std::time::Duration;
 use trandb_client::Client;
@@ -18,6 +20,7 @@ use trandb_cluster::jobs::{Following, JobState, Primary, standby_keyspace};
 use trandb_cluster::replication::{ReplicationRequest, ReplicationResponse};
 use trandb_cluster::timeline::{Foreign, Origin};
 use trandb_cluster::txn::TxnWrite;
+use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, Error, NodeId, wire};
 
 /// How long the primary may take to answer before it counts as unreachable, at the start and at a promotion.
@@ -32,8 +35,8 @@ fn unexpected() -> Error {
 
 /// Runs until the standby is promoted. After the initial copy no failure ends it, because the cluster would become writable.
 pub(super) async fn replicate(run: &Run, primary: &Primary) -> Result<String, Error> {
-    let cluster = run.database.cluster_id().unwrap_or_default();
-    let client = primary::client(run, primary)?;
+    let cluster = run.context.system().standby_id();
+    let client = run.context.primary_client(primary)?;
     let standby = Standby { run, client, cluster, keyspace: standby_keyspace(cluster) };
     if !run.job()?.is_published {
         Box::pin(standby.copy()).await?;
@@ -59,6 +62,7 @@ pub(super) async fn replicate(run: &Run, primary: &Primary) -> Result<String, Er
 struct Standby<'a> {
     run: &'a Run,
     client: Client,
+    /// The ID by which the primary knows this standby. A recovery from a minority does not change it.
     cluster: ClusterId,
     /// The hidden keyspace with the position.
     keyspace: String,
@@ -89,25 +93,31 @@ impl Standby<'_> {
         self.client.with_timeout(REACH_MAX).ping().await.map_err(at_primary)
     }
 
+    fn version(&self) -> ClusterVersion {
+        self.run.context.cluster_version()
+    }
+
+    fn changes(
+        &self,
+        following: &Following,
+        from: FeedPosition,
+        origin: Option<Origin>,
+    ) -> ReplicationRequest {
+        let Following { primary, journal_next, .. } = *following;
+        ReplicationRequest::Changes { primary, from, origin, journal_next, version: self.version().number() }
+    }
+
     fn following(&self) -> Result<Following, Error> {
         self.run.job()?.following.ok_or_else(|| Error::condition_failed("the job has ended"))
     }
 
+    /// The position is zero if a recovery from a minority has lost its partition.
     async fn position(&self, transaction: &Transaction) -> Result<StandbyPosition, Error> {
         let stored = transaction.get(&self.keyspace, STANDBY_POSITION).await?;
-        wire::decode(&stored.ok_or_else(|| Error::internal("the standby has no position"))?)
+        stored.map_or(Ok(StandbyPosition::default()), |stored| wire::decode(&stored))
     }
 
     fn put_position(&self, position: StandbyPosition) -> TxnWrite {
         put(&self.keyspace, STANDBY_POSITION.into(), Some(wire::encode(&position).into()), None)
-    }
-}
-
-fn changes(following: &Following, from: FeedPosition, origin: Option<Origin>) -> ReplicationRequest {
-    ReplicationRequest::Changes {
-        primary: following.primary,
-        from,
-        origin,
-        journal_next: following.journal_next,
     }
 }

@@ -2,7 +2,9 @@
 
 mod version_gate;
 
-pub use version_gate::{later_built_in, version_7_function, version_8_forms, version_8_function};
+pub use version_gate::{
+    later_built_in, names_function_by_id, version_7_function, version_8_forms, version_8_function,
+};
 
 use super::stored::Stored;
 use std::borrow::Cow;

@@ -56,6 +56,10 @@ impl CatalogSnapshot for Snapshot {
         self.0.has_database(name)
     }
 
+    fn version_8_feature(&self, keys: &[Bytes]) -> Option<String> {
+        self.0.version_8_feature(keys)
+    }
+
     fn has_table(&self, table: (Option<&str>, &str)) -> bool {
         self.table(table).is_ok()
     }

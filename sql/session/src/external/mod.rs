@@ -3,6 +3,7 @@
 mod access_copy;
 mod database_copy;
 mod table_rows;
+mod version_gate;
 
 pub use database_copy::DatabaseCopy;
 pub use table_rows::TableRows;

@@ -1,6 +1,7 @@
 //! Finds the stored text that a node of an earlier cluster version could not bind. `catalog/version_gate.rs` checks the rest of a record.
 
 use super::map_definitions;
+use crate::bind::stored::function_ids;
 use crate::bind::{Binder, Stored, of_row};
 use regex::Regex;
 use std::sync::LazyLock;
@@ -52,6 +53,16 @@ pub fn version_8_function(object: &Object, catalog: &Catalog) -> Option<String> 
             "pg_blocking_pids" | "pg_isolation_test_session_is_blocked" | "pg_notification_queue_usage"
         ) || name.starts_with("pg_") && name.contains("advisory") && name.ends_with("_shared")
     })
+}
+
+/// Whether one of its stored definitions names a function by OID, as those of cluster version 8 do.
+pub fn names_function_by_id(object: &Object, catalog: &Catalog) -> bool {
+    let mut found = false;
+    map_definitions(object, catalog, |_, text, _| {
+        found |= function_ids::may_have_id(text);
+        None
+    });
+    found
 }
 
 /// Returns the definitions that use `xmin` or a form of release 7e9e899, each with the name of that. Release 1595379 has neither.

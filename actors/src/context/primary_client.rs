@@ -1,6 +1,6 @@
 //! A standby's connection to its primary, through the client library.
 
-use super::run::Run;
+use super::NodeContext;
 use futures_util::future::BoxFuture;
 use std::io;
 use std::path::Path;
@@ -37,22 +37,27 @@ impl Dialer for NodeDialer {
     }
 }
 
-/// A client that connects when it is used.
-pub(super) fn client(run: &Run, primary: &Primary) -> Result<Client, Error> {
-    let builder = Client::builder()
-        .name("trandb standby")
-        .timeout(TIMEOUT)
-        .seed(run.context.random.next_u64())
-        .dialer(NodeDialer { net: run.context.net.clone(), tls_dir: primary.tls_dir.clone() });
-    let builder = match &primary.credentials {
-        Some(Credentials::Password { user, password }) => builder.user(user, &password.0),
-        Some(Credentials::Token(token)) => builder.token(&token.0),
-        None => builder,
-    };
-    builder.build(primary.addresses.as_str())
+impl NodeContext {
+    /// A client that connects when it is used.
+    pub(crate) fn primary_client(&self, primary: &Primary) -> Result<Client, Error> {
+        let builder = Client::builder()
+            .name("trandb standby")
+            .timeout(TIMEOUT)
+            .seed(self.random.next_u64())
+            .dialer(NodeDialer { net: self.net.clone(), tls_dir: primary.tls_dir.clone() });
+        let builder = match &primary.credentials {
+            Some(Credentials::Password { user, password }) => builder.user(user, &password.0),
+            Some(Credentials::Token(token)) => builder.token(&token.0),
+            None => builder,
+        };
+        builder.build(primary.addresses.as_str())
+    }
 }
 
+/// The start of the message of an error that comes from the primary.
+pub(crate) const FROM_PRIMARY: &str = "the primary: ";
+
 /// Says that an error comes from the primary.
-pub(super) fn at_primary(error: Error) -> Error {
-    Error { message: format!("the primary: {}", error.message), ..error }
+pub(crate) fn at_primary(error: Error) -> Error {
+    Error { message: format!("{FROM_PRIMARY}{}", error.message), ..error }
 }

@@ -1,0 +1,122 @@
+//! Withholds from a standby what its cluster version cannot hold, so that it waits for its own upgrade instead of misreading data.
+//!
+//! Version 7 reads the rows of version 8. It cannot hold login restrictions, nor some stored SQL definitions.
+
+use super::{Database, RequestContext};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use trandb_backend::CATALOG_OBJECTS;
+use trandb_cluster::access::{Access, AccessCommand};
+use trandb_cluster::feed::FeedPosition;
+use trandb_cluster::history::KeyVersion;
+use trandb_cluster::keyspace::SQL_CATALOG;
+use trandb_cluster::metadata::MetadataChange;
+use trandb_cluster::replication::ReplicationResponse;
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{Error, Timestamp};
+
+const LOGIN: &str = "a login restriction";
+
+fn needs_version_8(feature: &str) -> Error {
+    Error::invalid(format!(
+        "{feature} needs cluster version 8, so the standby waits: upgrade it, and run `trandb cluster upgrade finalize` there"
+    ))
+}
+
+fn check_logins(access: &Access) -> Result<(), Error> {
+    match access.users.values().all(|user| user.login.is_unrestricted()) {
+        true => Ok(()),
+        false => Err(needs_version_8(LOGIN)),
+    }
+}
+
+fn limit_change(change: &mut MetadataChange) -> Result<(), Error> {
+    match change {
+        MetadataChange::Access(_, command) => match command {
+            AccessCommand::SetLogin { login, .. } if login.is_unrestricted() => {
+                // The standby has no restriction to lift, and cannot decode this command.
+                *command = AccessCommand::ChangeAcls(Vec::new());
+                Ok(())
+            }
+            AccessCommand::SetLogin { .. } => Err(needs_version_8(LOGIN)),
+            _ => Ok(()),
+        },
+        MetadataChange::MergeAccess(access) => check_logins(access),
+        MetadataChange::SetAccess(_) => Err(needs_version_8("a replacement of all users")),
+        MetadataChange::Keyspace(..) => Ok(()),
+    }
+}
+
+impl Database {
+    fn is_ahead_of(&self, standby_version: u32) -> bool {
+        self.context.cluster_version() >= ClusterVersion::V8 && standby_version < ClusterVersion::V8.number()
+    }
+
+    /// Ends a page of changes before the first transaction that the standby cannot hold. Fails if nothing is left.
+    pub(super) async fn limit_to_version(
+        &self,
+        response: &mut ReplicationResponse,
+        standby_version: u32,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        if !self.is_ahead_of(standby_version) {
+            return Ok(());
+        }
+        match response {
+            ReplicationResponse::Metadata(change) => limit_change(change),
+            ReplicationResponse::Changes { versions, position, origin, .. } => {
+                let Some((at, refusal)) = self.first_of_version_8(versions, None, context).await? else {
+                    return Ok(());
+                };
+                versions.retain(|version| version.timestamp < at);
+                let last = versions.last().ok_or(refusal)?.timestamp;
+                (*position, *origin) =
+                    (FeedPosition::after(last), self.context.system().timelines.origin(last));
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that the standby can hold the users, and a page of the snapshot at `at`.
+    pub(super) async fn check_copy_version(
+        &self,
+        (versions, at): (&[KeyVersion], Timestamp),
+        standby_version: u32,
+        context: &RequestContext,
+    ) -> Result<(), Error> {
+        if !self.is_ahead_of(standby_version) {
+            return Ok(());
+        }
+        check_logins(&self.context.system().access)?;
+        self.first_of_version_8(versions, Some(at), context)
+            .await?
+            .map_or(Ok(()), |(_, refusal)| Err(refusal))
+    }
+
+    /// Finds the first commit with a definition of version 8. Each is read in the catalog of its commit, or of a `snapshot`.
+    async fn first_of_version_8(
+        &self,
+        versions: &[KeyVersion],
+        snapshot: Option<Timestamp>,
+        context: &RequestContext,
+    ) -> Result<Option<(Timestamp, Error)>, Error> {
+        let Ok(catalog) = self.keyspace(Some(SQL_CATALOG)) else { return Ok(None) };
+        let mut records: BTreeMap<Timestamp, Vec<Bytes>> = BTreeMap::new();
+        for version in
+            versions.iter().filter(|version| version.key.keyspace() == catalog && version.value.is_some())
+        {
+            let key = version.key.user_key();
+            if key.starts_with(CATALOG_OBJECTS) {
+                records.entry(snapshot.unwrap_or(version.timestamp)).or_default().push(key);
+            }
+        }
+
+        for (at, keys) in records {
+            if let Some(feature) = self.catalog_at(at, context).await?.version_8_feature(&keys) {
+                return Ok(Some((at, needs_version_8(&format!("{feature} in a stored SQL definition")))));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,34 @@
+//! Finds the stored definitions that a standby of an earlier cluster version could not bind.
+
+use super::CatalogSnapshot;
+use crate::routines::quoted_statements;
+use bytes::Bytes;
+use std::sync::Arc;
+use trandb_sql_catalog::catalog::Object;
+use trandb_sql_exec::kv::catalog::key_of;
+use trandb_sql_expr::functions::Environment;
+use trandb_sql_planner::bind::dependencies::{names_function_by_id, version_8_forms, version_8_function};
+
+impl CatalogSnapshot {
+    /// A feature that needs cluster version 8, among the object records with these keys.
+    pub fn version_8_feature(&self, keys: &[Bytes]) -> Option<String> {
+        let mut databases = self.0.databases().into_iter().map(|(_, name)| Some(name)).chain([None]);
+        databases.find_map(|name| {
+            let environment =
+                Environment { catalog: Arc::new(self.0.of_database(name)), ..Environment::of_times((0, 0)) };
+            let mut objects =
+                environment.catalog.objects().filter(|object| keys.contains(&key_of(object.id())));
+            objects.find_map(|object| feature_of(object, &environment))
+        })
+    }
+}
+
+fn feature_of(object: &Object, environment: &Environment) -> Option<String> {
+    let catalog = &environment.catalog;
+    if names_function_by_id(object, catalog) {
+        return Some("a call of a user-defined function".to_owned());
+    }
+    let body = catalog.routine(object.id()).map(|routine| quoted_statements(routine)).unwrap_or_default();
+    version_8_function(object, catalog)
+        .or_else(|| version_8_forms(object, &body, environment).first().map(|(_, name)| (*name).to_owned()))
+}
