@@ -5,7 +5,7 @@ use super::options::{DiskWork, StorageSource};
 use crate::context::ExpectedSystem;
 use crate::partition::{FOUNDING, checkpoint_index, listed_runs};
 use crate::replica::{expected_system, system_checkpoint_index};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -17,13 +17,11 @@ use trandb_runtime::cipher::Cipher;
 use trandb_runtime::config::Config;
 use trandb_runtime::datadir::{self, DataDir, DataDirError, Identity};
 use trandb_runtime::disk::{Disk, RealDisk, SimDisk};
-use trandb_runtime::engine::{
-    self, EncryptedEngine, Engine, EngineError, MemoryEngine, RunStorage, Tables, Told, Worker,
-};
+use trandb_runtime::engine::{self, EncryptedEngine, Engine, EngineError, MemoryEngine, Told, Worker};
 use trandb_runtime::migration::{Migration, MigrationError};
 use trandb_runtime::raft::decode_command;
 use trandb_runtime::random::Random;
-use trandb_runtime::runs::{RunStore, RunStoreOptions, Threads};
+use trandb_runtime::runs::{ColdTier, ColdTierError, RunStore, RunStoreOptions, Threads};
 use trandb_runtime::wal::{
     Durable, RecoveredGroup, Wal, WalError, WalOptions, WalReader, Writer, WriterOptions,
 };
@@ -41,7 +39,7 @@ struct Media {
     disk: Arc<dyn Disk>,
     wal: PathBuf,
     engine: Arc<dyn Engine>,
-    cold: Option<Arc<dyn RunStorage>>,
+    cold: Option<ColdTier>,
     cipher: Option<Arc<Cipher>>,
     work: DiskWork,
 }
@@ -97,7 +95,7 @@ impl Storage {
                     Some(cipher) => Arc::new(EncryptedEngine::new(engine, cipher.clone())),
                     None => engine,
                 };
-                let cold = cold_tier(config, directory.identity(), &*engine)?;
+                let cold = cold_tier(config, &directory, &*engine, random)?;
                 (
                     Keeper::Directory(directory),
                     Media { disk: Arc::new(RealDisk), wal, engine, cold, cipher, work: DiskWork::Threads },
@@ -262,32 +260,30 @@ impl Storage {
     }
 }
 
-/// The cold tier, if one is configured. Each data directory has its own subdirectory there.
+/// The cold tier, if one is configured.
 fn cold_tier(
     config: &Config,
-    identity: &Identity,
+    directory: &DataDir,
     engine: &dyn Engine,
-) -> Result<Option<Arc<dyn RunStorage>>, StartError> {
-    let has_cold_runs = listed_runs(engine).is_ok_and(|runs| runs.iter().any(|run| run.tier == Tier::Cold));
-    let refused = |why: String| Err(StartError::ColdTier(why));
-    if config.storage.cold_dir.as_os_str().is_empty() {
-        return if has_cold_runs {
-            refused("is not set, but this node has data in the cold tier".into())
-        } else {
-            Ok(None)
+    random: &Random,
+) -> Result<Option<ColdTier>, StartError> {
+    let listed: Option<BTreeSet<u64>> = listed_runs(engine)
+        .ok()
+        .map(|runs| runs.iter().filter(|run| run.tier == Tier::Cold).map(|run| run.id).collect());
+    let cold_dir = &config.storage.cold_dir;
+    if cold_dir.as_os_str().is_empty() {
+        return match listed.is_some_and(|listed| !listed.is_empty()) {
+            true => Err(StartError::ColdTier("is not set, but this node has data in the cold tier".into())),
+            false => Ok(None),
         };
     }
-    let dir = config.storage.cold_dir.join(identity.instance.to_string());
-    if has_cold_runs && !dir.exists() {
-        return refused(format!(
-            "lacks {}, which holds this node's cold tier: mount or restore it; if it is lost, create it and start with --repair",
-            dir.display()
-        ));
-    }
-    let tables = Tables::new(dir.clone());
-    match tables.create_dir() {
-        Ok(()) => Ok(Some(Arc::new(tables))),
-        Err(error) => refused(format!("is unusable: cannot create {}: {error}", dir.display())),
+
+    let damaged =
+        |error: ColdTierError| StartError::Checkpoint(io::Error::new(io::ErrorKind::InvalidData, error));
+    match ColdTier::open(directory.path(), cold_dir, directory.identity().instance, listed, random.clone()) {
+        Ok(tier) => Ok(Some(tier)),
+        Err(error) if error.is_damage() => Err(damaged(error)),
+        Err(error) => Err(StartError::ColdTier(error.to_string())),
     }
 }
 

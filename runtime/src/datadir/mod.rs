@@ -4,6 +4,7 @@
 //! LOCK        held by the process that uses the directory; holds its number, for people
 //! VERSION     the format of all that lies here; written last, so it says that the rest is complete
 //! IDENTITY    who the node is: replaced whole, never changed in place
+//! COLD_TIER   its subdirectory of `storage.cold_dir`, if there is one ([`crate::runs::ColdTier`])
 //! wal/        the log
 //! engine…     the checkpoints, as `CHECKPOINTS` beside them says ([`crate::engine`])
 //! damaged-N/  log and checkpoints that were put aside to be rebuilt from other nodes
@@ -24,7 +25,7 @@ use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::{ClusterId, InstanceId};
@@ -172,6 +173,11 @@ impl DataDir {
 pub fn is_read_only(path: &Path) -> bool {
     let tried = File::options().write(true).create(true).truncate(false).open(path.join(LOCK));
     tried.is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem)
+}
+
+/// The inode of the lock file, which differs in a copy of the data directory at `path`.
+pub(crate) fn lock_inode(path: &Path) -> io::Result<u64> {
+    Ok(fs::metadata(path.join(LOCK))?.ino())
 }
 
 /// Makes what belongs into a new directory, the version last.

@@ -47,7 +47,7 @@ impl Tables {
         Self { dir, cache: Arc::new(cache), descriptors: Arc::new(descriptors), opened: AtomicU64::new(0) }
     }
 
-    fn path(&self, id: u64) -> PathBuf {
+    pub(crate) fn path(&self, id: u64) -> PathBuf {
         self.dir.join(format!("{id:08}.{EXTENSION}"))
     }
 

@@ -7,11 +7,13 @@
 //! All calls that read or write block. Callers run them on [`RunStore::readers`] or [`RunStore::background`].
 
 mod codec;
+mod cold;
 mod file;
 mod output;
 #[cfg(test)]
 mod tests;
 
+pub use cold::{ColdTier, ColdTierError};
 pub use file::StoredRun;
 pub use output::{RunCopy, RunOutput};
 
@@ -47,7 +49,7 @@ pub struct RunStoreOptions {
     /// The storage engine's.
     pub warm: Arc<dyn RunStorage>,
     /// The cold tier, if there is one.
-    pub cold: Option<Arc<dyn RunStorage>>,
+    pub cold: Option<ColdTier>,
     /// Encrypts blocks.
     pub cipher: Option<Arc<Cipher>>,
     /// The size of the cache of decoded blocks.
@@ -63,7 +65,7 @@ pub struct RunStore {
     /// For merges, snapshots and deletions.
     pub background: Pool,
     warm: Arc<dyn RunStorage>,
-    cold: Option<Arc<dyn RunStorage>>,
+    cold: Option<ColdTier>,
     cipher: Option<Arc<Cipher>>,
     cache: Arc<BlockCache>,
     next_id: AtomicU64,
@@ -88,6 +90,7 @@ impl RunStore {
         let store =
             Self { readers, background, warm, cold, cipher, cache, next_id, garbage: Garbage::default() };
         let last = store.list()?.into_iter().map(|(_, id)| id).max();
+        let last = last.max(store.cold.as_ref().map(ColdTier::last_id));
         store.next_id.store(last.unwrap_or(0) + 1, Ordering::Relaxed);
         Ok(store)
     }
@@ -121,7 +124,7 @@ impl RunStore {
     fn storage(&self, tier: Tier) -> Result<&dyn RunStorage, EngineError> {
         match (tier, &self.cold) {
             (Tier::Warm, _) => Ok(&*self.warm),
-            (Tier::Cold, Some(cold)) => Ok(&**cold),
+            (Tier::Cold, Some(cold)) => Ok(cold),
             (Tier::Cold, None) => Err(EngineError::Failed {
                 what: "data is in the cold tier, but storage.cold_dir is not set".into(),
             }),
@@ -150,19 +153,20 @@ impl RunStore {
         Lifetime::temporary(tier, self.next_id.fetch_add(1, Ordering::Relaxed), self.garbage.clone())
     }
 
-    /// Whether any run waits for [`Self::delete_garbage`].
+    /// Whether [`Self::delete_garbage`] has work to do.
     pub fn has_garbage(&self) -> bool {
         !self.garbage.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+            || self.cold.as_ref().is_some_and(ColdTier::is_fork_due)
     }
 
-    /// Deletes the temporary runs that nobody reads any more.
+    /// Deletes the temporary runs that nobody reads any more, and keeps the claim on the cold tier current.
     ///
     /// # Errors
     /// When one cannot be deleted. The next call tries again.
     pub fn delete_garbage(&self) -> Result<(), EngineError> {
         let garbage = || self.garbage.lock().unwrap_or_else(PoisonError::into_inner);
         let runs = std::mem::take(&mut *garbage());
-        let mut result = Ok(());
+        let mut result = self.cold.as_ref().map_or(Ok(()), ColdTier::maintain);
         for (tier, id) in runs {
             if let Err(error) = self.storage(tier).and_then(|storage| storage.delete(id)) {
                 garbage().push((tier, id));

@@ -1,11 +1,13 @@
 //! Runs on each engine and tier, plain and encrypted.
 
 use super::*;
+use crate::datadir::{DataDir, raise_format};
 use crate::engine::{Engine, FjallEngine, FjallOptions, MemoryEngine, SledEngine, SledOptions, Tables};
 use crate::random::Random;
 use std::path::Path;
 use trandb_cluster::run::{self, Access, Entry};
-use trandb_cluster::{EncodedKey, KeyspaceId, Timestamp};
+use trandb_cluster::version::ClusterVersion;
+use trandb_cluster::{EncodedKey, InstanceId, KeyspaceId, Timestamp};
 
 const KEYS: u32 = 3000;
 
@@ -19,7 +21,11 @@ fn value(number: u32) -> Vec<u8> {
 }
 
 fn store_on(warm: Arc<dyn RunStorage>, cold: Option<&Path>, is_encrypted: bool) -> Arc<RunStore> {
-    let cold = cold.map(|dir| Arc::new(Tables::new(dir.into())) as Arc<dyn RunStorage>);
+    let cold = cold.map(|dir| {
+        let data = DataDir::open(&dir.join("data"), || 1).unwrap();
+        raise_format(data.path(), ClusterVersion::V8).unwrap();
+        ColdTier::open(data.path(), dir, InstanceId(1), None, Random::seeded(1)).unwrap()
+    });
     let cipher = is_encrypted.then(|| Arc::new(Cipher::temporary(&Random::seeded(1))));
     Arc::new(
         RunStore::open(RunStoreOptions {
