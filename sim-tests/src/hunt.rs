@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use trandb_runtime::fault::{PLANTED, Planted};
 
 /// The scenario that looks for a fault, where storms hardly ever come upon it.
-const SCENARIOS: [(Planted, &str); 30] = [
+const SCENARIOS: [(Planted, &str); 31] = [
     (Planted::VoteAfterRestart, "followers_restart_in_lease"),
     (Planted::ForgetInFlight, "followers_crash"),
     (Planted::LeaseWhenGivenAway, "leadership_transfer"),
@@ -28,6 +28,7 @@ const SCENARIOS: [(Planted, &str); 30] = [
     (Planted::FixedTimeouts, "slow_links"),
     (Planted::FeedIgnoresIntents, "standby"),
     (Planted::StandbySplitsTransactions, "standby"),
+    (Planted::TimelinesIgnored, "rollback"),
     (Planted::ReshapeSkipsTail, "reshapes"),
     (Planted::FenceIgnoresIntents, "reshapes"),
     (Planted::RetiredServesReads, "reshapes"),

@@ -174,6 +174,7 @@ fn named_scenarios_hold() {
         "broken_link",
         "slow_links",
         "standby",
+        "rollback",
         "elastic",
         "scale",
     ] {
@@ -201,6 +202,7 @@ fn named_scenarios_find_their_bugs() {
         "fixed-timeouts",
         "feed-ignores-intents",
         "standby-splits-transactions",
+        "timelines-ignored",
         "reshape-skips-tail",
         "follower-skips-read-index",
     ] {

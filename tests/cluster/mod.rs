@@ -16,5 +16,6 @@ mod repair;
 mod snapshot_resume;
 mod standby;
 mod storage;
+mod timelines;
 mod traces;
 mod uninvited_nodes;

@@ -23,7 +23,8 @@ mod overlapping_address_changes;
 mod panic_during_startup;
 mod panic_with_entries_in_flight;
 mod partition;
-pub mod scale;
+pub mod rollback;
+mod scale;
 mod slow_links;
 mod standby;
 mod storm;
@@ -83,6 +84,7 @@ pub const SCENARIOS: &[Scenario] = &[
     broken_link::SCENARIO,
     slow_links::SCENARIO,
     standby::SCENARIO,
+    rollback::SCENARIO,
     elastic::SCENARIO,
     elastic::CALM,
     scale::SCENARIO,
