@@ -4,9 +4,11 @@ mod buckets;
 mod damage;
 mod data_models;
 mod definitions;
+mod holds;
 mod jobs;
 mod moments;
 mod scopes;
+mod small_nodes;
 
 use crate::harness::{Cluster, trandb};
 use serde_json::Value;

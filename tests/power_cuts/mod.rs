@@ -32,6 +32,7 @@
 mod broken;
 mod cuts;
 mod full;
+mod held_history;
 mod inside;
 mod judge;
 mod load;

@@ -1,6 +1,7 @@
 //! What every actor of a node may use. Nothing in here is global: several nodes live in one process in the
 //! simulation.
 
+mod bulk_reads;
 mod checkpointed;
 mod cluster_clock;
 mod fatal;
@@ -26,6 +27,7 @@ mod timestamps;
 mod transactions;
 mod version;
 
+pub(crate) use bulk_reads::BulkReads;
 pub(crate) use checkpointed::Checkpointed;
 pub(crate) use cluster_clock::{ClusterClock, watch_clocks};
 pub use fatal::Fatal;
@@ -113,6 +115,8 @@ pub(crate) struct NodeContext {
     pub(crate) replica_health: ReplicaHealth,
     /// Downtimes and request rates, for the placement of replicas.
     pub(crate) observed: ArcSwap<Observed>,
+    /// Paces the snapshots that jobs read.
+    pub(crate) bulk_reads: BulkReads,
     /// Random numbers.
     pub random: Random,
     /// The storage engine, on its own thread.

@@ -8,6 +8,9 @@ use trandb_cluster::{NodeId, PartitionId};
 /// The time constant of a partition's average request rate.
 const SMOOTHING: Duration = Duration::from_secs(5);
 
+/// Requests between two readings that show that clients are active, and for how long they then count as active.
+const SERVING: (u64, Duration) = (10, Duration::from_secs(2));
+
 #[derive(Debug, Clone, Copy)]
 struct Rate {
     first_seen: Instant,
@@ -21,6 +24,7 @@ struct Rate {
 pub(crate) struct Observed {
     down_since: BTreeMap<NodeId, Instant>,
     rates: BTreeMap<PartitionId, Rate>,
+    served_at: Option<Instant>,
 }
 
 impl Observed {
@@ -30,7 +34,7 @@ impl Observed {
         down: impl Iterator<Item = NodeId>,
         counters: impl Iterator<Item = (PartitionId, Option<(NodeId, u64)>)>,
     ) -> Self {
-        let now = Instant::now();
+        let (now, mut requests) = (Instant::now(), 0);
         let rate = |(id, reading): (PartitionId, Option<(NodeId, u64)>)| {
             let known = self.rates.get(&id).copied();
             let Some((leader, count)) = reading else { return Some((id, known?)) };
@@ -38,16 +42,24 @@ impl Observed {
             let mut rate = known.unwrap_or(Rate { first_seen: now, last, per_second: 0.0 });
             let (then, previous_leader, previous) = std::mem::replace(&mut rate.last, last);
             if previous_leader == leader {
+                requests += count.saturating_sub(previous);
                 let kept = (-(now - then).div_duration_f64(SMOOTHING)).exp();
                 rate.per_second =
                     rate.per_second * kept + count.saturating_sub(previous) as f64 / SMOOTHING.as_secs_f64();
             }
             Some((id, rate))
         };
+        let rates = counters.filter_map(rate).collect();
         Self {
             down_since: down.map(|node| (node, self.down_since.get(&node).copied().unwrap_or(now))).collect(),
-            rates: counters.filter_map(rate).collect(),
+            rates,
+            served_at: if requests >= SERVING.0 { Some(now) } else { self.served_at },
         }
+    }
+
+    /// Whether the cluster has served clients within the last seconds.
+    pub(crate) fn is_serving(&self) -> bool {
+        self.served_at.is_some_and(|at| at.elapsed() < SERVING.1)
     }
 
     /// Zero for a node that is up.

@@ -15,6 +15,9 @@ use trandb_cluster::{EncodedKey, Error, KeyspaceId, PartitionId, Timestamp};
 /// The size of a page of one partition.
 pub(super) const PAGE_BYTES: u32 = 512 << 10;
 
+/// The same for a snapshot while clients are active. Their requests wait while a page is processed.
+const SHORT_PAGE_BYTES: u32 = 256 << 10;
+
 /// The error for a read below the start of the journal. A read below the GC floor has the same code.
 pub(crate) fn history_is_gone() -> Error {
     Error::conflict("the history of keyspaces and users is no longer retained")
@@ -75,9 +78,17 @@ impl Database {
     ) -> Result<HistoryPage, Error> {
         let (first, end) = HistoryScan::all_keys();
         let start = start.unwrap_or(ScanPosition::at(first));
-        self.history_page(partition, &HistoryScan { start, end, since, upto, bytes_max: PAGE_BYTES }, context)
-            .await
-            .map_err(|error| self.unless_live_is_lost(partition, error))
+        let is_serving = since.is_none() && self.context.observed.load().is_serving();
+        let bytes_max = if is_serving { SHORT_PAGE_BYTES } else { PAGE_BYTES };
+        let began = tokio::time::Instant::now();
+        let page =
+            self.history_page(partition, &HistoryScan { start, end, since, upto, bytes_max }, context).await;
+
+        // An increment is not delayed, because it has to keep up with the writes.
+        if is_serving {
+            self.context.yield_to_clients(began).await;
+        }
+        page.map_err(|error| self.unless_live_is_lost(partition, error))
     }
 
     /// Waits until a partition has applied the writes of all commits so far to a keyspace.

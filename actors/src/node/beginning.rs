@@ -141,6 +141,7 @@ impl Beginning {
             feeds: Default::default(),
             large_responses: Default::default(),
             observed: ArcSwap::default(),
+            bulk_reads: Default::default(),
             net: self.net,
             meters: Meters::default(),
             issuer,

@@ -19,6 +19,9 @@ const HOT_HISTORY_MS: u64 = 1_000;
 /// It stays for an open transaction up to this age, unless memory is short.
 const HOT_SNAPSHOT_MS_MAX: u64 = 15_000;
 
+/// The lists of recent versions for feeds and standbys cannot be evicted, so they get one part in so many of the memory limit.
+const RECENT_SHARE: u64 = 16;
+
 /// Loads of one key each that a reader thread takes together. Waking a thread costs more than a cached read.
 const LOADS_PER_JOB: usize = 8;
 
@@ -60,7 +63,10 @@ impl Partition {
         for job in small.chunks(LOADS_PER_JOB).chain(large.chunks(1)).map(<[_]>::to_vec) {
             let (runs, turns, seat) = (runs.clone(), self.context.turns.clone(), self.seat.clone());
             let (id, node) = (self.id, self.context.node);
-            self.context.runs.readers.submit(move || {
+            // No client waits for the snapshot of a backup or a copy.
+            let is_bulk = matches!(&*job[0].1, Load::History { scan, .. } if scan.since.is_none());
+            let pool = if is_bulk { &self.context.runs.background } else { &self.context.runs.readers };
+            pool.submit(move || {
                 let results: Vec<_> = job.iter().map(|(number, load)| (*number, load.read(&runs))).collect();
                 for (number, result) in results {
                     let result = result.map_err(|error| {
@@ -96,9 +102,13 @@ impl Partition {
             snapshot.map_or(recent, |at| at.min(recent))
         };
         let pinned = self.pinned_keyspaces();
+        let partitions = self.context.local.load().len().max(1) as u64;
+        let recent_bytes =
+            self.context.memory.limit().map_or(u64::MAX, |limit| limit / RECENT_SHARE / partitions);
         self.state(|state| {
             state.set_memory_floor(floor);
             state.set_pinned(pinned);
+            state.limit_recent_history(recent_bytes);
         });
 
         let reads = self.replica.load().now().reads;

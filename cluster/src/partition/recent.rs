@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 /// The size of the list. Older versions are read from the keys and runs.
 const BYTES_MAX: usize = if cfg!(test) { 1 << 10 } else { 4 << 20 };
 
+/// Its size on a node with little memory or many partitions.
+const BYTES_MIN: usize = 64 << 10;
+
 /// Seconds without a read after which the list is discarded.
 const IDLE_SECONDS_MAX: u32 = 5;
 
@@ -22,13 +25,14 @@ pub(super) struct Recent {
     /// By commit timestamp.
     versions: BTreeMap<Timestamp, Vec<KeyVersion>>,
     bytes: usize,
+    bytes_max: usize,
     idle_seconds: u32,
 }
 
 impl Recent {
     /// An empty list, for a partition that has no version newer than `floor`.
     pub(super) fn new(floor: Timestamp) -> Self {
-        Self { floor, versions: BTreeMap::new(), bytes: 0, idle_seconds: 0 }
+        Self { floor, versions: BTreeMap::new(), bytes: 0, bytes_max: BYTES_MAX, idle_seconds: 0 }
     }
 
     pub(super) fn add(&mut self, key: &EncodedKey, version: &Version) {
@@ -40,7 +44,16 @@ impl Recent {
             KeyVersion { key: key.clone(), timestamp, value: version.value.clone(), expires: version.ends };
         self.bytes += version.weight();
         self.versions.entry(timestamp).or_insert_with(|| Vec::with_capacity(1)).push(version);
-        while self.bytes > BYTES_MAX
+        self.trim();
+    }
+
+    pub(super) fn limit(&mut self, bytes: u64) {
+        self.bytes_max = BYTES_MAX.min(usize::try_from(bytes).unwrap_or(usize::MAX).max(BYTES_MIN));
+        self.trim();
+    }
+
+    fn trim(&mut self) {
+        while self.bytes > self.bytes_max
             && let Some((oldest, versions)) = self.versions.pop_first()
         {
             self.bytes -= versions.iter().map(KeyVersion::weight).sum::<usize>();

@@ -13,6 +13,9 @@ use crate::mvcc::VersionView;
 /// Keys in memory that one page looks at: about half a millisecond.
 const KEYS_MAX: usize = if cfg!(test) { 5 } else { 8192 };
 
+/// The same for a snapshot, whose pages follow each other for a long time.
+const SNAPSHOT_KEYS_MAX: usize = if cfg!(test) { 5 } else { 2048 };
+
 impl PartitionState {
     /// Returns a page that still has to pass [`Self::finish_history`], or as an error the load that produces it.
     ///
@@ -48,9 +51,9 @@ impl PartitionState {
             false => scan.upto,
         };
 
-        let mut bytes = 0;
+        let (mut bytes, keys_max) = (0, if scan.since.is_some() { KEYS_MAX } else { SNAPSHOT_KEYS_MAX });
         for (nth, chain) in self.keys.range(&scan.start.key..&scan.end).enumerate() {
-            if nth == KEYS_MAX || bytes > scan.bytes_max as usize {
+            if nth == keys_max || bytes > scan.bytes_max as usize {
                 page.next = Some(ScanPosition::at(chain.to_key()));
                 break;
             }
@@ -86,6 +89,13 @@ impl PartitionState {
     /// Whether a keyspace's versions are gone. Those of a keyspace that is only closed can still be read as history.
     pub fn has_purged(&self, keyspace: KeyspaceId) -> bool {
         self.purged.all.contains(&keyspace)
+    }
+
+    /// Bounds the size of the list of recent versions.
+    pub fn limit_recent_history(&mut self, bytes: u64) {
+        if let Some(recent) = &mut self.recent {
+            recent.limit(bytes);
+        }
     }
 
     /// Called once a second: discards the list of recent versions if it is not being read.

@@ -108,7 +108,7 @@ impl Standby<'_> {
         self.run.phase("copying the primary", baseline.bytes);
         let copies = stream::iter(baseline.partitions.clone())
             .map(|id| self.copy_partition(&loader, id, &baseline, shifted.as_ref()));
-        copies.buffer_unordered(PARTITIONS_AT_ONCE).try_collect::<()>().await?;
+        copies.buffer_unordered(self.run.context.streams(PARTITIONS_AT_ONCE)).try_collect::<()>().await?;
         // This fails if the hold was lost meanwhile, in which case a dropped keyspace may be missing from the copy.
         let changes = self.changes(&following, FeedPosition::after(baseline.at), baseline.origin);
         persist(|_| Box::pin(self.ask(changes.clone(), None))).await?;
