@@ -9,6 +9,36 @@ tests:
       - { eval_time: 6m, alertname: TranDBNotReady }
       - { eval_time: 10m, alertname: TranDBNotReady, exp_alerts: [{ exp_labels: { instance: a } }] }
 
+  - name: a schedule alerts until its first backup or its cancellation
+    interval: 1m
+    input_series:
+      - { series: 'trandb_backup_never_succeeded{destination="failing"}', values: 1x70 0x20 }
+      - { series: 'trandb_backup_never_succeeded{destination="working"}', values: 1x20 0x70 }
+      - { series: 'trandb_backup_never_succeeded{destination="canceled"}', values: 1x50 stale }
+    alert_rule_test:
+      - { eval_time: 55m, alertname: TranDBBackupNeverSucceeded }
+      - { eval_time: 65m, alertname: TranDBBackupNeverSucceeded, exp_alerts: [{ exp_labels: { destination: failing } }] }
+      - { eval_time: 75m, alertname: TranDBBackupNeverSucceeded }
+
+  - name: a released hold alerts until it is replaced, and an expired one does not
+    interval: 1m
+    input_series:
+      - { series: 'trandb_history_holds_lost{reason="disk"}', values: 0 0 1x5 0x5 }
+      - { series: 'trandb_history_holds_lost{reason="expired"}', values: 1x13 }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: TranDBHistoryHoldReleased }
+      - { eval_time: 2m, alertname: TranDBHistoryHoldReleased, exp_alerts: [{ exp_labels: { reason: disk } }] }
+      - { eval_time: 10m, alertname: TranDBHistoryHoldReleased }
+
+  - name: a stopped standby alerts until it follows again
+    interval: 1m
+    input_series:
+      - { series: 'trandb_standby_stopped{instance="a"}', values: 0 0 1x5 0x5 }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: TranDBStandbyStopped }
+      - { eval_time: 4m, alertname: TranDBStandbyStopped, exp_alerts: [{ exp_labels: { instance: a } }] }
+      - { eval_time: 10m, alertname: TranDBStandbyStopped }
+
   - name: only a disk that is filling has a forecast
     interval: 1m
     input_series:

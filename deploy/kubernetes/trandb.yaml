@@ -262,6 +262,31 @@ spec:
         resources:
           requests: {storage: 20Gi}
 ---
+# Source: trandb/templates/rollback-guard.yaml
+# Refuses the first hook of a rollback that would decommission only some of the nodes that it removes.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: trandb.trandb.rollback
+  labels:
+    app.kubernetes.io/name: trandb
+    app.kubernetes.io/instance: "trandb"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: "trandb"
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE, UPDATE]
+        resources: [configmaps]
+        resourceNames: [trandb-rollback]
+  validations:
+    - expression: int(object.data.replicas) >= 3
+      message: TranDB nodes must be decommissioned first. Use `helm upgrade --set replicas=N`, or see docs/deployment.md.
+---
 # Source: trandb/templates/scale-down-guard.yaml
 # Replicas may drop only in an update that also changes the annotation trandb/decommissioned to "OLD to NEW [remark]".
 apiVersion: admissionregistration.k8s.io/v1
@@ -299,6 +324,18 @@ spec:
         variables.note.matches('^[0-9]+ to ' + string(variables.after) + '( |$)') &&
         int(variables.note.split(' ')[0]) >= variables.before
       message: TranDB nodes must be decommissioned first. Use `helm upgrade --set replicas=N`, or see docs/deployment.md.
+---
+# Source: trandb/templates/rollback-guard.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: trandb.trandb.rollback
+  labels:
+    app.kubernetes.io/name: trandb
+    app.kubernetes.io/instance: "trandb"
+spec:
+  policyName: trandb.trandb.rollback
+  validationActions: [Deny]
 ---
 # Source: trandb/templates/scale-down-guard.yaml
 apiVersion: admissionregistration.k8s.io/v1

@@ -60,6 +60,7 @@ backup:
   keySecret: ""
   plaintext: false
   # A Secret with environment variables for the nodes, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  # Its entries are also files in /etc/trandb/backup-credentials, which GOOGLE_APPLICATION_CREDENTIALS can name.
   credentialsSecret: ""
   # A ReadWriteMany claim to mount at /backups.
   existingClaim: ""

@@ -113,6 +113,17 @@ class Chart(unittest.TestCase):
         self.assertLessEqual({"--replace", "0 3 * * *", "s3://bucket/db?region=r", "/backups/db"}, set(arguments))
         self.assertNotIn("--plaintext", arguments)
 
+    def test_backup_credentials_are_variables_and_files(self) -> None:
+        pod = nodes(EVERYTHING)["template"]["spec"]
+        volumes = {it["name"]: it for it in pod["volumes"]}
+        mounts = {it["mountPath"]: volumes.get(it["name"]) for it in pod["containers"][0]["volumeMounts"]}
+        self.assertEqual(pod["containers"][0]["envFrom"], [{"secretRef": {"name": "cloud"}}])
+        self.assertIn("'sources': [{'secret': {'name': 'cloud'}}]", str(mounts["/etc/trandb/backup-credentials"]))
+
+    def test_the_rollback_guard_knows_the_size(self) -> None:
+        policy = render("replicas=7")["ValidatingAdmissionPolicy/db-trandb.shop.rollback"]["spec"]
+        self.assertEqual(policy["validations"][0]["expression"], "int(object.data.replicas) >= 7")
+
 
 class Currency(unittest.TestCase):
     def test_the_node_knows_every_setting(self) -> None:

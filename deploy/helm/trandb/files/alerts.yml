@@ -15,6 +15,10 @@ groups:
       - { alert: TranDBLinkRelayed, expr: trandb_peer_relayed == 1, for: 5m }
       - { alert: TranDBClockOffset, expr: abs(trandb_clock_offset_seconds) > 0.5, for: 5m }
       - { alert: TranDBBackupOld, expr: trandb_backup_age_seconds > 26 * 3600 }
+      - { alert: TranDBBackupNeverSucceeded, expr: trandb_backup_never_succeeded == 1, for: 1h }
+      # A hold also expires after a one-off backup. If a schedule or a standby lets one expire, its own alert fires.
+      - { alert: TranDBHistoryHoldReleased, expr: 'trandb_history_holds_lost{reason!="expired"} > 0' }
+      - { alert: TranDBStandbyStopped, expr: trandb_standby_stopped == 1, for: 1m }
       - { alert: TranDBStandbyBehind, expr: trandb_standby_lag_seconds > 60, for: 5m }
       - { alert: TranDBCertificateExpiring, expr: trandb_certificate_expiry_timestamp_seconds - time() < 14 * 86400 }
 

@@ -100,6 +100,9 @@ spec:
             - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/trandb/config, readOnly: true}
             - {name: secrets, mountPath: /etc/trandb/secrets, readOnly: true}
+            {{- if .Values.backup.credentialsSecret }}
+            - {name: backup-credentials, mountPath: /etc/trandb/backup-credentials, readOnly: true}
+            {{- end }}
             {{- if .Values.backup.existingClaim }}
             - {name: backups, mountPath: /backups}
             {{- end }}
@@ -127,6 +130,13 @@ spec:
                   name: {{ . }}
                   items: [{key: key, path: backup-key}]
               {{- end }}
+        {{- with .Values.backup.credentialsSecret }}
+        - name: backup-credentials
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: {{ . }}}
+        {{- end }}
         {{- with .Values.backup.existingClaim }}
         - name: backups
           persistentVolumeClaim: {claimName: {{ . }}}

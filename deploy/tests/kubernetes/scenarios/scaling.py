@@ -49,6 +49,13 @@ def scale_guard(release: Release) -> None:
     release.manual.run("Scale", 1)
     _check_size(release, 3)
 
+    # The second revision decommissions pods 3 and 4. Once there are more, a rollback to it must not touch these two either.
+    release.kubelet.held.add("trandb-5")
+    release.upgrade("--set=replicas=6", "--wait=hookOnly")
+    wait_for("four nodes", lambda: len(release.ready()) == 4)
+    refused(GUARD, run, "helm", "rollback", "trandb", "2")
+    assert "decommission" not in run("kubectl", "get", "jobs") and len(release.ready()) == 4
+
     # The annotation of the last scale-down does not permit another.
     run("kubectl", "scale", "statefulset/trandb", "--replicas=4")
     refused(GUARD, run, "kubectl", "patch", "statefulset/trandb", "-p", '{"spec": {"replicas": 3}}')

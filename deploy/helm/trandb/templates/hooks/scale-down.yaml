@@ -6,6 +6,19 @@
   {{- $host := include "trandb.nodeHost" (list $ .) }}
   {{- $steps = append $steps (list (printf "node-%d" .) "cluster" "decommission" $host "--yes" "--if-member") }}
 {{- end -}}
+# A rollback runs the hooks that were rendered for the size at that time. The guard refuses this object if the release has
+# grown beyond that size, which ends the rollback before any node is decommissioned.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "trandb.metadata" (list . "-rollback") | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-rollback
+    helm.sh/hook-weight: "-10"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+data:
+  replicas: {{ include "trandb.currentReplicas" . | quote }}
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
