@@ -79,7 +79,7 @@ fn backups_work_on_an_s3_server() {
     refused(&target, &format!("backup list {url} --s3-credentials-file {}", credentials("wrong")), "403");
 }
 
-/// Starts a proxy that drops the bearer token, which the server would reject. Nodes send one request per connection.
+/// Starts a proxy that drops the bearer token, which the server would reject. It allows one request per connection.
 fn without_token(endpoint: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let (own, target) = (listener.local_addr().expect("is bound"), endpoint.replace("http://", ""));

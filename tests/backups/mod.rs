@@ -1,12 +1,16 @@
 //! Backups and restores, through the command line.
 
 mod buckets;
+mod credentials;
 mod damage;
 mod data_models;
 mod definitions;
 mod holds;
 mod jobs;
+mod mock_store;
 mod moments;
+mod outages;
+mod schedules;
 mod scopes;
 mod small_nodes;
 

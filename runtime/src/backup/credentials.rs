@@ -200,3 +200,20 @@ pub(super) fn azure(
         Err(missing("AZURE_STORAGE_ACCOUNT_KEY, AZURE_STORAGE_SAS_TOKEN or AZURE_CLIENT_SECRET"))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The address of this service is fixed, so no request is sent.
+    #[test]
+    fn an_ecs_task_role_is_selected_only_on_request() {
+        let environment = |path: &str| {
+            Environment([("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI".to_owned(), path.to_owned())].into())
+        };
+        let expected = vec![(Amazon::ContainerCredentialsRelativeUri, "/v2/role".to_owned())];
+        assert_eq!(amazon(&environment("/v2/role"), true, None), Ok(expected));
+        assert!(amazon(&environment("/v2/role"), false, None).is_err());
+        assert!(amazon(&environment(".example/role"), true, None).is_err());
+    }
+}

@@ -83,3 +83,29 @@ fn covers(entry: &str, host: &str, port: u16) -> bool {
     };
     length.parse::<u32>().is_ok_and(|length| equal_bits >= length.min(bits))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exceptions_cover_domains_networks_and_ports() {
+        for (entry, host, expected) in [
+            ("*", "a.example", true),
+            ("", "a.example", false),
+            ("example", "a.example", true),
+            (".a.example", "a.example", true),
+            ("ample", "a.example", false),
+            ("a.example:443", "a.example", true),
+            ("a.example:80", "a.example", false),
+            ("10.0.0.0/8", "10.1.2.3", true),
+            ("10.0.0.0/16", "10.1.2.3", false),
+            ("2.3", "10.1.2.3", false),
+            ("10.1.2.3", "10.1.2.3", true),
+            ("::1", "[::1]", true),
+            ("fd00::/8", "[fd12::1]", true),
+        ] {
+            assert_eq!(covers(entry, host, 443), expected, "{entry} {host}");
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! A schedule's destinations are independent, and a schedule that does not work is refused or visible.
+
+use super::mock_store::{Fault, MockStore};
+use super::outages::{node_with_s3_keys, wait_message};
+use super::{KEY, cli, file, listed, refused, single_node};
+use crate::harness::{Cluster, eventually};
+use std::path::Path;
+
+fn manifests(directory: &Path) -> usize {
+    std::fs::read_dir(directory.join("manifests")).map_or(0, Iterator::count)
+}
+
+#[track_caller]
+fn wait_manifests(count: impl Fn() -> usize, more: usize) {
+    let expected = count() + more;
+    eventually("more backups", || if count() >= expected { Ok(()) } else { Err(count()) });
+}
+
+/// Waits until the metric of the only destination is accepted.
+#[track_caller]
+fn wait_metric(cluster: &Cluster, name: &str, accepts: impl Fn(Option<f64>) -> bool) {
+    eventually(name, || {
+        let value = cluster.nodes[0].samples(name).into_iter().next().map(|(_, value)| value);
+        if accepts(value) { Ok(()) } else { Err(format!("{value:?}")) }
+    });
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_silent_destination_does_not_delay_another_one() {
+    let (store, cluster, folder) =
+        (MockStore::start(), node_with_s3_keys(), tempfile::tempdir().expect("a folder"));
+    store.fail(|request| request.target.contains("/data/").then_some(Fault::Silence));
+    cli(&cluster, "put k v");
+    let local = folder.path().display();
+    let id = cli(&cluster, &format!("backup schedule {} {local} --continuous=1s --detach", store.url()));
+    wait_manifests(|| manifests(folder.path()), 3);
+    let hold = format!("job {} destination 1", id.trim());
+    assert!(listed(&cluster, "job list").iter().any(|job| job["target"] == *hold));
+
+    store.heal();
+    wait_message(&cluster, "schedule", &format!("{}: incremental backup", store.url()));
+    cli(&cluster, &format!("backup verify {}", store.url()));
+}
+
+#[test]
+#[ignore = "ci"]
+fn pruning_does_not_delay_backups() {
+    let (store, cluster) = (MockStore::start(), node_with_s3_keys());
+    store.fail(|request| {
+        let deletes_backup =
+            request.method == "POST" && !String::from_utf8_lossy(&request.body).contains("probe");
+        deletes_backup.then_some(Fault::Respond(500, ""))
+    });
+    cli(&cluster, &format!("backup schedule {} --continuous=1s --full-every 1s --keep 1s", store.url()));
+    wait_message(&cluster, "schedule", "retrying");
+    wait_manifests(|| store.state().objects.keys().filter(|key| key.contains("manifests/")).count(), 4);
+}
+
+#[test]
+#[ignore = "ci"]
+fn a_schedule_that_cannot_succeed_is_refused() {
+    let (first, second, folder) = (single_node(), single_node(), tempfile::tempdir().expect("a folder"));
+    let (backups, key) =
+        (folder.path().join("backups").display().to_string(), file(folder.path(), "key", KEY));
+    let other_key = file(folder.path(), "other", &KEY.replace('0', "1"));
+    cli(&first, &format!("backup create {backups} --key-file {key}"));
+
+    refused(
+        &second,
+        &format!("backup schedule {backups} --continuous --key-file {key}"),
+        "use a new destination",
+    );
+    refused(&first, &format!("backup schedule {backups} --continuous --key-file {other_key}"), "key");
+    refused(&first, &format!("backup schedule {key}/below --continuous"), "Not a directory");
+}
+
+#[test]
+#[ignore = "ci"]
+fn the_age_counts_from_the_creation_of_a_schedule_until_it_is_canceled() {
+    let (store, mut cluster) = (MockStore::start(), node_with_s3_keys());
+    store.fail(|request| {
+        (request.method == "PUT" && !request.target.contains("probe")).then_some(Fault::Respond(403, ""))
+    });
+    let id = cli(&cluster, &format!("backup schedule {} --continuous=1s --detach", store.url()));
+    wait_metric(&cluster, "trandb_backup_age_seconds", |age| age > Some(1.0));
+
+    cluster.nodes[0].kill9();
+    cluster.nodes[0].restart();
+    cluster.nodes[0].wait_ready();
+    wait_metric(&cluster, "trandb_backup_never_succeeded", |value| value == Some(1.0));
+    wait_metric(&cluster, "trandb_backup_age_seconds", |age| age > Some(1.0));
+    store.heal();
+    wait_metric(&cluster, "trandb_backup_never_succeeded", |value| value == Some(0.0));
+
+    cli(&cluster, &format!("job cancel {id}"));
+    wait_metric(&cluster, "trandb_backup_age_seconds", |age| age.is_none());
+}
+
+#[test]
+#[ignore = "ci"]
+fn an_unmounted_directory_is_neither_created_nor_filled() {
+    let (cluster, folder) = (single_node(), tempfile::tempdir().expect("a folder"));
+    let (mount, volume) = (folder.path().join("mount"), folder.path().join("volume"));
+    cli(&cluster, &format!("backup schedule {} --continuous=1s", mount.display()));
+    wait_manifests(|| manifests(&mount), 2);
+
+    std::fs::rename(&mount, &volume).expect("is moved");
+    wait_message(&cluster, "schedule", "no such directory");
+    assert!(!mount.exists());
+    std::fs::create_dir(&mount).expect("is created");
+    wait_message(&cluster, "schedule", "no longer has this schedule's backups");
+    assert_eq!(manifests(&mount), 0);
+
+    eventually("the directory to return", || std::fs::rename(&volume, &mount));
+    wait_manifests(|| manifests(&mount), 1);
+}
