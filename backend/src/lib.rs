@@ -16,7 +16,7 @@ pub use catalog_lease::{CATALOG_LEASE_MS, CatalogLease};
 pub use probed::Probed;
 pub use request::{LARGE_BYTES, RequestContext};
 pub use sql_catalog::{
-    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, TableRows,
+    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
 };
 pub use sql_service::{FIRST_SQL_JOB_ID, SqlJobs, SqlService};
 pub use startup::Startup;

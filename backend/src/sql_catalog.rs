@@ -62,15 +62,30 @@ pub trait CatalogSnapshot: Any + Send + Sync {
 }
 
 /// Decodes the stored rows of a table.
-pub trait TableRows: Send + Sync {
+pub trait TableRows: Any + Send + Sync {
     /// The keyspace of its rows.
     fn keyspace(&self) -> &str;
 
-    /// The primary key as a JSON object.
-    fn key_json(&self, key: &[u8]) -> Result<Bytes, Error>;
+    /// Whether a stored key alone gives the values of the primary key.
+    fn has_exact_keys(&self) -> bool;
+
+    /// The primary key as a JSON object. It needs the row unless the stored keys are exact.
+    fn key_json(&self, key: &Bytes, row: Option<Bytes>) -> Result<Bytes, Error>;
 
     /// The row as a JSON object.
     fn row_json(&self, key: Bytes, value: Bytes) -> Result<Bytes, Error>;
+
+    /// The changes since an earlier definition with the same keyspace, if a reader of the rows can notice any.
+    fn changes_since(&self, earlier: &dyn TableRows) -> Result<Option<SchemaChange>, Error>;
+}
+
+/// A change of a table's columns, or of their types.
+#[derive(Debug)]
+pub struct SchemaChange {
+    /// The schema event, as a JSON object.
+    pub json: String,
+    /// Describes the first change that alters existing rows, if one does.
+    pub alteration: Option<String>,
 }
 
 /// The catalog entries of a copied database.

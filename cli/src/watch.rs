@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::time::Duration;
 use trandb_client::{Client, Timestamp, WatchEvent};
 use trandb_runtime::calendar::parse_time;
-use trandb_runtime::feed_json::{change_json, cursor_members};
+use trandb_runtime::feed_json::{change_json, transaction_members};
 
 /// The least timeout of one page. That of a long backlog can take several seconds.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -27,6 +27,9 @@ pub(crate) struct Args {
     /// The table's database; defaults to the built-in one.
     #[arg(long, value_name = "NAME", requires = "table")]
     database: Option<String>,
+    /// Print the table's schema changes; without this, one that alters existing rows ends the feed.
+    #[arg(long, requires = "table")]
+    schema_events: bool,
     /// Start after this cursor, version or RFC 3339 time; defaults to now.
     #[arg(long, value_name = "CURSOR", value_parser = parse_time)]
     from: Option<Timestamp>,
@@ -43,6 +46,9 @@ pub(crate) async fn run(args: Args, global: &Global, client: &Client) -> Result<
     let feed = match &args.table {
         Some(_) if global.keyspace.is_some() => {
             return Err(Failure::new(USAGE, "--table and --keyspace cannot be combined"));
+        }
+        Some(table) if args.schema_events => {
+            client.watch_table(args.database.as_deref(), table).with_schema_events()
         }
         Some(table) => client.watch_table(args.database.as_deref(), table),
         None => client.watch(args.prefix.clone()),
@@ -80,13 +86,16 @@ fn rows() -> Rows {
 fn print(event: &WatchEvent, is_table: bool, format: Format, out: &mut dyn Write) -> io::Result<()> {
     if format == Format::Json {
         let changes: Vec<String> = event.changes.iter().map(|change| change_json(change, is_table)).collect();
-        return writeln!(out, r#"{{{},"changes":[{}]}}"#, cursor_members(event.cursor), changes.join(","));
+        let members = transaction_members(event.cursor, event.schema.as_deref());
+        return writeln!(out, "{{{members}{}]}}", changes.join(","));
     }
     let mut rows = rows();
-    for change in &event.changes {
+    let schema = event.schema.iter().map(|schema| ("schema", Value::Null, json!(schema)));
+    let changes = event.changes.iter().map(|change| {
         let op = if change.value.is_some() { "put" } else { "delete" };
-        let (key, value) =
-            (output::bytes(&change.key), change.value.as_deref().map_or(Value::Null, output::bytes));
+        (op, output::bytes(&change.key), change.value.as_deref().map_or(Value::Null, output::bytes))
+    });
+    for (op, key, value) in schema.chain(changes) {
         if format == Format::Csv {
             rows.push(vec![output::version(event.cursor), json!(op), key, value]);
         } else {

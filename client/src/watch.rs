@@ -19,6 +19,14 @@ pub struct WatchEvent {
     pub cursor: Timestamp,
     /// All writes of one transaction to the watched data, in key order. Empty for a progress mark.
     pub changes: Vec<FeedChange>,
+    /// The transaction's change of the table's columns as a JSON object; see [`Watch::with_schema_events`]. `changes` may then be empty.
+    pub schema: Option<String>,
+}
+
+impl WatchEvent {
+    fn at(cursor: Timestamp) -> Self {
+        Self { cursor, changes: Vec::new(), schema: None }
+    }
 }
 
 /// A change feed; see [`Client::watch`]. It fetches a page only when its events are needed.
@@ -60,7 +68,7 @@ impl Client {
 impl Watch {
     fn new(client: &Client, watched: Watched) -> Self {
         let wait_ms = (client.timeout.as_millis() / 4).min(PROGRESS_MS) as u32;
-        let request = WatchRequest { watched, from: None, wait_ms };
+        let request = WatchRequest { watched, from: None, wait_ms, schema_events: false };
         Self { client: client.clone(), request, node: None, ready: VecDeque::new(), incomplete: None }
     }
 
@@ -71,32 +79,47 @@ impl Watch {
         Self { request, ready: VecDeque::new(), incomplete: None, ..self }
     }
 
+    /// Reports the schema changes of a table in [`WatchEvent::schema`]. Without this, one that alters existing rows ends the feed.
+    #[must_use]
+    pub fn with_schema_events(mut self) -> Self {
+        self.request.schema_events = true;
+        self
+    }
+
     /// The next transaction, or a progress mark after a second without one. After an error or a cancellation it can be called again, and
     /// continues without a gap.
     ///
     /// # Errors
-    /// `invalid` for a cursor that has expired, `not_found` if the keyspace or table was dropped, `denied`, and those of [`Client::get`].
+    /// `invalid` for a cursor that has expired, `not_found` if the keyspace or table was dropped or its rows were altered by a schema change,
+    /// `denied`, and those of [`Client::get`].
     pub async fn next(&mut self) -> Result<WatchEvent, Error> {
         loop {
             if let Some(event) = self.ready.pop_front() {
                 return Ok(event);
             }
             let page = self.client.extension(Extension::Watch(self.request.clone()), self.node).await?;
-            self.add(wire::decode(&page)?);
+            let page: WatchPage = wire::decode(&page)?;
+            if self.request.schema_events && !page.schema_events {
+                return Err(Error::invalid(format!("{} has no schema events: upgrade it", page.node)));
+            }
+            self.add(page);
         }
     }
 
-    fn add(&mut self, WatchPage { changes, position, node }: WatchPage) {
+    fn add(&mut self, WatchPage { changes, position, node, schema, .. }: WatchPage) {
+        if let Some(schema) = schema {
+            self.incomplete =
+                Some(WatchEvent { schema: Some(schema.json), ..WatchEvent::at(schema.version) });
+        }
         for change in changes {
             self.ready.extend(self.incomplete.take_if(|event| event.cursor != change.version));
-            let event =
-                self.incomplete.get_or_insert(WatchEvent { cursor: change.version, changes: Vec::new() });
+            let event = self.incomplete.get_or_insert(WatchEvent::at(change.version));
             event.changes.push(change);
         }
         if position.key.is_none() {
             self.ready.extend(self.incomplete.take());
             if self.ready.is_empty() {
-                self.ready.push_back(WatchEvent { cursor: position.at, changes: Vec::new() });
+                self.ready.push_back(WatchEvent::at(position.at));
             }
         }
         (self.request.from, self.node) = (Some(position), Some(node));

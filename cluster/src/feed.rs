@@ -14,6 +14,9 @@ use std::collections::BTreeMap;
 /// The message of the error with which a stopping node ends its feeds.
 pub const NODE_IS_STOPPING: &str = "the node is stopping";
 
+/// The end of the message of every error after which a feed cannot continue.
+pub const START_OVER: &str = "read the data again and start a new feed";
+
 /// How far a feed has been read. It does not depend on nodes or partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedPosition {
@@ -63,6 +66,9 @@ pub struct WatchRequest {
     pub from: Option<FeedPosition>,
     /// How long to wait for a change.
     pub wait_ms: u32,
+    /// Report a table's schema changes. Otherwise the feed ends at one that alters existing rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub schema_events: bool,
 }
 
 /// One write of a transaction.
@@ -95,6 +101,21 @@ pub struct WatchPage {
     pub position: FeedPosition,
     /// The node that answered. It may have sorted the next pages already.
     pub node: NodeId,
+    /// The request's [`WatchRequest::schema_events`], which nodes of earlier releases ignore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub schema_events: bool,
+    /// A schema change by the page's first transaction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<SchemaEvent>,
+}
+
+/// A change of a table's columns, or of their types.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SchemaEvent {
+    /// The commit timestamp. The rows that the same transaction wrote have the new columns.
+    pub version: Timestamp,
+    /// A JSON object.
+    pub json: String,
 }
 
 /// The earliest versions after a position, up to a size limit.

@@ -22,6 +22,7 @@ pub mod error;
 pub mod extension;
 pub mod fault;
 pub mod feed;
+pub mod feed_spans;
 pub mod forming;
 pub mod health;
 pub mod history;

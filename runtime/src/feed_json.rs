@@ -12,6 +12,12 @@ pub fn cursor_members(cursor: Timestamp) -> String {
     format!(r#""cursor":"{cursor}","time":"{}""#, format_time(cursor))
 }
 
+/// The members of a transaction's event, up to the opening bracket of its changes.
+pub fn transaction_members(cursor: Timestamp, schema: Option<&str>) -> String {
+    let schema = schema.map(|json| format!(r#","schema":{json}"#)).unwrap_or_default();
+    format!(r#"{}{schema},"changes":["#, cursor_members(cursor))
+}
+
 /// A member with text, or in base64 under a longer name if the bytes are not UTF-8.
 fn member(name: &str, bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {

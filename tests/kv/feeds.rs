@@ -156,8 +156,10 @@ fn a_table_is_decoded_by_the_schema_of_each_transaction() {
         run(&mut sql, statement);
     }
 
-    let printed =
-        cli(&cluster, &format!("watch --table \"Items\" --from {start} --until {} -o json", now(&client)));
+    let printed = cli(
+        &cluster,
+        &format!("watch --table \"Items\" --schema-events --from {start} --until {} -o json", now(&client)),
+    );
     let changes =
         printed.lines().map(|line| serde_json::from_str::<Value>(line).expect("is JSON")["changes"].clone());
     let put = |id, row| json!({"op": "put", "key": {"shop": "a", "id": id}, "row": row});

@@ -1,13 +1,15 @@
 //! The state that a node's change feeds share. It bounds their memory, however many there are.
 
+use super::subscriptions::Subscriptions;
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use trandb_backend::CatalogSnapshot;
 use trandb_cluster::feed::{FeedPosition, Window};
-use trandb_cluster::{EncodedKey, Timestamp};
+use trandb_cluster::{EncodedKey, KeyspaceId, Timestamp};
 
 /// Windows that are filled at once. Further feeds wait.
 const PASSES_MAX: usize = 16;
@@ -19,7 +21,15 @@ const LARGE_WINDOWS_MAX: usize = 2;
 const WINDOW_IDLE_MAX: Duration = Duration::from_secs(10);
 
 /// Versions of SQL's catalog that are cached.
-const CATALOGS_MAX: usize = 4;
+const CATALOGS_MAX: usize = 6;
+
+/// One version of SQL's catalog.
+struct CachedCatalog {
+    keyspace: KeyspaceId,
+    /// From its commit to the newest timestamp at which it is known to have been current.
+    valid: RangeInclusive<Timestamp>,
+    snapshot: Arc<dyn CatalogSnapshot>,
+}
 
 /// The unread rest of a large window.
 pub(crate) struct SortedWindow {
@@ -33,8 +43,11 @@ pub(crate) struct Feeds {
     pub(crate) passes: Semaphore,
     pub(crate) large_windows: Arc<Semaphore>,
     sorted: Mutex<Vec<(Instant, SortedWindow)>>,
-    /// By the timestamp of the catalog's last change.
-    catalogs: Mutex<VecDeque<(Timestamp, Arc<dyn CatalogSnapshot>)>>,
+    subscriptions: Mutex<Subscriptions>,
+    /// The most recently used first.
+    catalogs: Mutex<VecDeque<CachedCatalog>>,
+    /// Held while a catalog is loaded, so that the feeds that need the same one load it once.
+    pub(crate) catalog_turn: Semaphore,
 }
 
 impl Default for Feeds {
@@ -43,7 +56,9 @@ impl Default for Feeds {
             passes: Semaphore::new(PASSES_MAX),
             large_windows: Arc::new(Semaphore::new(LARGE_WINDOWS_MAX)),
             sorted: Mutex::default(),
+            subscriptions: Mutex::default(),
             catalogs: Mutex::default(),
+            catalog_turn: Semaphore::new(1),
         }
     }
 }
@@ -80,13 +95,35 @@ impl Feeds {
         lock(&self.sorted).retain(|(since, _)| since.elapsed() < WINDOW_IDLE_MAX);
     }
 
-    pub(crate) fn catalog(&self, changed: Timestamp) -> Option<Arc<dyn CatalogSnapshot>> {
-        lock(&self.catalogs).iter().find(|(at, _)| *at == changed).map(|(_, catalog)| catalog.clone())
+    pub(crate) fn subscriptions(&self) -> MutexGuard<'_, Subscriptions> {
+        lock(&self.subscriptions)
     }
 
-    pub(crate) fn keep_catalog(&self, changed: Timestamp, catalog: Arc<dyn CatalogSnapshot>) {
+    /// The catalog at a timestamp, if it is cached. The caller knows that it did not change from `at` to `upto`.
+    pub(crate) fn catalog(
+        &self,
+        keyspace: KeyspaceId,
+        at: Timestamp,
+        upto: Timestamp,
+    ) -> Option<Arc<dyn CatalogSnapshot>> {
         let mut catalogs = lock(&self.catalogs);
-        catalogs.push_front((changed, catalog));
+        let place =
+            catalogs.iter().position(|cached| cached.keyspace == keyspace && cached.valid.contains(&at))?;
+        let mut cached = catalogs.remove(place)?;
+        cached.valid = *cached.valid.start()..=upto.max(*cached.valid.end());
+        let snapshot = cached.snapshot.clone();
+        catalogs.push_front(cached);
+        Some(snapshot)
+    }
+
+    pub(crate) fn keep_catalog(
+        &self,
+        keyspace: KeyspaceId,
+        valid: RangeInclusive<Timestamp>,
+        snapshot: Arc<dyn CatalogSnapshot>,
+    ) {
+        let mut catalogs = lock(&self.catalogs);
+        catalogs.push_front(CachedCatalog { keyspace, valid, snapshot });
         catalogs.truncate(CATALOGS_MAX);
     }
 }

@@ -22,6 +22,7 @@ mod replica_state;
 mod routes;
 mod sign_ins;
 mod storage;
+mod subscriptions;
 mod system_group;
 mod timestamps;
 mod transactions;
@@ -46,6 +47,7 @@ pub(crate) use replica_state::ReplicaState;
 pub(crate) use routes::{Impaired, Routes};
 pub(crate) use sign_ins::SignIns;
 pub(crate) use storage::{StorageLoad, watch_storage};
+pub(crate) use subscriptions::{Ticket, Wait};
 pub(crate) use system_group::{ExpectedSystem, SystemGroup, propose, propose_anywhere, propose_here};
 pub(crate) use timestamps::Timestamps;
 pub(crate) use transactions::{

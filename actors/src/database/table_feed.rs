@@ -1,63 +1,112 @@
 //! Change feeds of tables. A page never spans a schema change, so its rows are decoded by the catalog of their own time.
 
-use super::feed::FEED_PAGE_BYTES;
+use super::feed::{FEED_PAGE_BYTES, Step, start_over};
 use super::{Database, RequestContext};
 use bytes::Bytes;
 use std::sync::Arc;
+use tokio::time::timeout_at;
 use trandb_backend::{CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, TableRows};
-use trandb_cluster::feed::{FeedChange, FeedPosition};
-use trandb_cluster::history::KeyVersion;
+use trandb_cluster::feed::{FeedPosition, SchemaEvent};
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::limits::SCAN_PAGE_ENTRIES_MAX;
 use trandb_cluster::wire::{Entry, KeyOp, KeyResult, ScanRequest, Versioned};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, Timestamp};
+
+/// The size of a page whose keys need the previous version of each row.
+const LOOKUP_PAGE_BYTES: usize = 256 << 10;
+
+/// A table's database and name.
+type TableName<'a> = (Option<&'a str>, &'a str);
 
 fn replaced(table: &str) -> Error {
-    Error::not_found(format!(
-        "the table {table} was dropped, renamed, truncated or rewritten after the cursor: start a new feed, and read the table again"
-    ))
+    start_over(Error::not_found(format!(
+        "the table {table} was dropped, renamed, truncated or rewritten after the cursor"
+    )))
+}
+
+/// The event for a transaction that has changed the catalog.
+///
+/// # Errors
+/// `not_found` if it has altered rows in a way that the feed cannot report.
+fn schema_event(
+    (old, new): (&dyn TableRows, &dyn TableRows),
+    ((_, table), wants_events): (TableName<'_>, bool),
+    version: Timestamp,
+) -> Result<Option<SchemaEvent>, Error> {
+    if old.keyspace() != new.keyspace() {
+        return Err(replaced(table));
+    }
+    let Some(change) = new.changes_since(old)? else { return Ok(None) };
+    match change.alteration {
+        _ if wants_events => Ok(Some(SchemaEvent { version, json: change.json })),
+        Some(how) => Err(start_over(Error::not_found(format!(
+            "a schema change at {version} altered the rows of the table {table}, and the feed has no schema events: {how}"
+        )))),
+        None => Ok(None),
+    }
 }
 
 impl Database {
     pub(super) async fn table_changes(
         &self,
-        table: (Option<&str>, &str),
+        (table, wants_events): (TableName<'_>, bool),
         from: &FeedPosition,
         now: Timestamp,
         context: &RequestContext,
-    ) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
-        let current = self.catalog_at(now, context).await?;
+    ) -> Result<Step, Error> {
+        let before = self.catalog_at(from.resolved(), context).await?;
+        let next_change = self.next_schema_change(from.resolved(), now, context).await?;
+        let current =
+            if next_change.is_some() { self.catalog_at(now, context).await? } else { before.clone() };
         let find = |catalog: &dyn CatalogSnapshot| {
             let rules = self.rules();
             catalog.readable_table(&*current, table, &rules, self.user(&rules, context))
         };
         let gone = |error: Error| if error.code == ErrorCode::NotFound { replaced(table.1) } else { error };
-        let before = self.catalog_at(from.resolved(), context).await?;
-        let (catalog, upto) = match self.next_schema_change(from.resolved(), now, context).await? {
-            Some(at) if at == from.resolved().plus(1) => (self.catalog_at(at, context).await?, at),
-            Some(at) => (before.clone(), Timestamp(at.0 - 1)),
-            None => (before.clone(), now),
-        };
-        let absent = |error: Error| match error.code {
+        let old = find(&*before).map_err(|error| match error.code {
             ErrorCode::NotFound if before.has_table(table) => replaced(table.1),
             ErrorCode::NotFound => Error::not_found(format!("{} at the cursor", error.message)),
             _ => error,
+        })?;
+
+        let (catalog, rows, schema, upto) = match next_change {
+            Some(at) if at == from.resolved().plus(1) => {
+                let after = self.catalog_at(at, context).await?;
+                let new = find(&*after).map_err(|error| match error.code {
+                    ErrorCode::Invalid => start_over(Error::not_found(format!(
+                        "since the schema change at {at}, {}",
+                        error.message
+                    ))),
+                    _ => gone(error),
+                })?;
+                let event = schema_event((&*old, &*new), (table, wants_events), at)?;
+                (after, new, event.filter(|_| from.key.is_none()), at)
+            }
+            Some(at) => (before, old, None, Timestamp(at.0 - 1)),
+            None => (before, old, None, now),
         };
-        let (old, rows) = (find(&*before).map_err(absent)?, find(&*catalog).map_err(gone)?);
-        if old.keyspace() != rows.keyspace() {
-            return Err(replaced(table.1));
-        }
 
         let keyspace = self.keyspace(Some(rows.keyspace())).map_err(gone)?;
-        let [start, end] = [keyspace, KeyspaceId(keyspace.0 + 1)].map(|id| EncodedKey::from_parts(id, b""));
-        let (versions, position) =
-            self.range_changes((start, end), from, upto, context).await.map_err(gone)?;
-        find(&*catalog)?;
-        let (changes, position) = as_json(&*rows, &versions, position)?;
+        let prefix = EncodedKey::from_parts(keyspace, b"");
+        let page_bytes = if rows.has_exact_keys() { FEED_PAGE_BYTES } else { LOOKUP_PAGE_BYTES };
+        let (versions, end) =
+            self.prefix_changes(&prefix, from, (upto, page_bytes), context).await.map_err(gone)?;
+        let (changes, mut position) =
+            self.row_changes(&*rows, &versions, end, context).await.map_err(gone)?;
+        if let Some(last) = changes.last() {
+            find(&*catalog)?;
+            // The next page is then a progress event, which precedes the error if the schema change ends the feed.
+            if upto < now && position == FeedPosition::after(upto) {
+                position.at = last.version;
+            }
+        }
         self.pay_for_changes((keyspace, &Bytes::new()), &changes, context)?;
-        Ok((changes, position))
+
+        let catalog_version = EncodedKey::from_parts(self.keyspace(Some(SQL_CATALOG))?, CATALOG_VERSION);
+        Ok(Step { changes, schema, position, prefixes: vec![catalog_version, prefix] })
     }
 
+    /// Also records how long the catalog at `since` has remained current.
     async fn next_schema_change(
         &self,
         since: Timestamp,
@@ -65,27 +114,44 @@ impl Database {
         context: &RequestContext,
     ) -> Result<Option<Timestamp>, Error> {
         let Ok(keyspace) = self.keyspace(Some(SQL_CATALOG)) else { return Ok(None) };
-        let range =
-            (EncodedKey::from_parts(keyspace, CATALOG_VERSION), EncodedKey::after(keyspace, CATALOG_VERSION));
-        let (versions, _) = self.range_changes(range, &FeedPosition::after(since), upto, context).await?;
-        Ok(versions.first().map(|version| version.timestamp))
+        let (key, from) = (EncodedKey::from_parts(keyspace, CATALOG_VERSION), FeedPosition::after(since));
+        let (versions, _) = self.prefix_changes(&key, &from, (upto, FEED_PAGE_BYTES), context).await?;
+        let next = versions.first().map(|version| version.timestamp);
+        self.context.feeds.catalog(keyspace, since, next.map_or(upto, |at| Timestamp(at.0 - 1)));
+        Ok(next)
     }
 
+    /// `at` must not be in the future.
     pub(super) async fn catalog_at(
         &self,
         at: Timestamp,
         context: &RequestContext,
     ) -> Result<Arc<dyn CatalogSnapshot>, Error> {
-        let version = self.value_at((SQL_CATALOG, CATALOG_VERSION), Some(at), context).await?;
-        let changed = version.map_or(Timestamp::ZERO, |version| version.version);
-        if let Some(catalog) = self.context.feeds.catalog(changed) {
+        let parse = |entries: &[Entry]| {
+            self.context.sql.parse_catalog(&mut entries.iter().map(|entry| (&entry.key, &entry.value)))
+        };
+        let feeds = &self.context.feeds;
+        let Some(keyspace) = self.context.system().keyspaces.get(SQL_CATALOG).copied() else {
+            return parse(&[]);
+        };
+        if let Some(catalog) = feeds.catalog(keyspace, at, at) {
             return Ok(catalog);
         }
-        let entries =
-            if changed == Timestamp::ZERO { Vec::new() } else { self.catalog_objects(at, context).await? };
-        let catalog =
-            self.context.sql.parse_catalog(&mut entries.iter().map(|entry| (&entry.key, &entry.value)))?;
-        self.context.feeds.keep_catalog(changed, catalog.clone());
+
+        let turn = timeout_at(context.deadline, feeds.catalog_turn.acquire()).await;
+        let _turn = turn.map_err(|_| Error::unavailable("the SQL catalog was not loaded in time"))?;
+        if let Some(catalog) = feeds.catalog(keyspace, at, at) {
+            return Ok(catalog);
+        }
+        let Some(changed) = self.value_at((SQL_CATALOG, CATALOG_VERSION), Some(at), context).await? else {
+            return parse(&[]);
+        };
+        if let Some(catalog) = feeds.catalog(keyspace, changed.version, at) {
+            return Ok(catalog);
+        }
+        let entries = self.catalog_objects(at, context).await?;
+        let catalog = parse(&entries)?;
+        feeds.keep_catalog(keyspace, changed.version..=at, catalog.clone());
         Ok(catalog)
     }
 
@@ -127,25 +193,4 @@ impl Database {
             other => Err(Error::internal(format!("unexpected response to a read: {other:?}"))),
         }
     }
-}
-
-/// JSON is larger than stored rows, so the page may end earlier.
-fn as_json(
-    rows: &dyn TableRows,
-    versions: &[KeyVersion],
-    end: FeedPosition,
-) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
-    let (mut changes, mut bytes) = (Vec::new(), 0);
-    for (nth, version) in versions.iter().enumerate() {
-        let stored_key = version.key.user_key();
-        let key = rows.key_json(&stored_key)?;
-        let row = version.value.clone().map(|value| rows.row_json(stored_key, value)).transpose()?;
-        bytes += version.weight() + key.len() + row.as_ref().map_or(0, Bytes::len);
-        if let Some(last) = versions[..nth].last().filter(|_| bytes > FEED_PAGE_BYTES) {
-            let key = (last.timestamp == version.timestamp).then(|| last.key.clone());
-            return Ok((changes, FeedPosition { at: last.timestamp, key }));
-        }
-        changes.push(FeedChange::new(version, key, row));
-    }
-    Ok((changes, end))
 }

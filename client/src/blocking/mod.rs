@@ -115,6 +115,16 @@ impl Client {
         self.events(self.client.watch_table(database, table), after)
     }
 
+    /// The same with [`Watch::with_schema_events`](crate::Watch::with_schema_events).
+    pub fn watch_table_with_schema_events(
+        &self,
+        database: Option<&str>,
+        table: &str,
+        after: Option<Timestamp>,
+    ) -> impl Iterator<Item = Result<WatchEvent, Error>> {
+        self.events(self.client.watch_table(database, table).with_schema_events(), after)
+    }
+
     fn events(
         &self,
         watch: Watch,

@@ -204,6 +204,10 @@ impl Call {
         };
         match message.encoded_len() {
             ..UNCOUNTED_BYTES => Ok(()),
+            // A row's JSON can exceed the whole pool.
+            bytes if matches!(self.stream.get(), Some((StreamKind::Feed, _))) => {
+                budget.reserve(bytes.min(self.client.shared.options.large_permits() / 2), &self.unsent)
+            }
             bytes => budget.reserve(bytes, &self.unsent),
         }
     }

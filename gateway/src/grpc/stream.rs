@@ -7,12 +7,17 @@ use futures_util::stream::{self, BoxStream, StreamExt};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tonic::{Response, Status, Streaming};
 use trandb_cluster::Error;
 use trandb_cluster::feed::NODE_IS_STOPPING;
+use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 
 /// How long a client may leave a response unread.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Between two tries to reserve the budget of a very large message.
+const BUDGET_RETRY: Duration = Duration::from_millis(20);
 
 pub(super) type Responses<T> = BoxStream<'static, Result<T, Status>>;
 
@@ -63,6 +68,22 @@ impl<T: prost::Message> Responder<T> {
     /// Queues a response. If it reports a write, the caller must turn a failure into `unknown`.
     pub(super) async fn send(&self, message: T) -> Result<(), Error> {
         self.call.reserve_response(&message)?;
+        self.send_reserved(message).await
+    }
+
+    /// Queues a message of a feed. A very large one waits for its budget, since a transaction of several would otherwise fail at every try.
+    pub(super) async fn send_event(&self, message: T) -> Result<(), Error> {
+        let until = Instant::now() + READ_TIMEOUT;
+        while let Err(error) = self.call.reserve_response(&message) {
+            if message.encoded_len() <= CLIENT_FRAME_BYTES_MAX || Instant::now() >= until {
+                return Err(error);
+            }
+            tokio::time::sleep(BUDGET_RETRY).await;
+        }
+        self.send_reserved(message).await
+    }
+
+    async fn send_reserved(&self, message: T) -> Result<(), Error> {
         let unread = |_| {
             Error::unavailable(format!(
                 "the client did not read a response within {} s",

@@ -32,7 +32,7 @@ pub(super) async fn follow(
         (request.from, request.wait_ms) = (Some(page.position.clone()), PROGRESS_MS);
 
         for message in messages(page, &mut incomplete) {
-            responder.interruptible(responder.send(message)).await??;
+            responder.interruptible(responder.send_event(message)).await??;
         }
     }
 }
@@ -43,29 +43,35 @@ fn parse(request: proto::WatchRequest) -> Result<WatchRequest, Error> {
         (Some(name), database, None) if request.prefix.is_empty() => Watched::Table { database, name },
         _ => return Err(Error::invalid("a feed takes either keyspace and prefix, or table and database")),
     };
-    Ok(WatchRequest { watched, from: request.after.map(|at| FeedPosition::after(Timestamp(at))), wait_ms: 0 })
+    let from = request.after.map(|at| FeedPosition::after(Timestamp(at)));
+    Ok(WatchRequest { watched, from, wait_ms: 0, schema_events: request.schema_events })
 }
 
 /// Splits a page into transactions. The last one is held back in `incomplete` until it is known whether it continues.
 fn messages(page: WatchPage, incomplete: &mut Option<WatchResponse>) -> Vec<WatchResponse> {
-    let mut messages: Vec<_> = incomplete.take().into_iter().collect();
+    let empty =
+        |cursor| WatchResponse { cursor, schema_events: page.schema_events, ..WatchResponse::default() };
+    let mut messages: Vec<WatchResponse> = incomplete.take().into_iter().collect();
+    if let Some(schema) = &page.schema {
+        messages.push(WatchResponse { schema: Some(schema.json.clone()), ..empty(schema.version.0) });
+    }
     for changes in page.changes.chunk_by(|left, right| left.version == right.version) {
-        let cursor = changes[0].version.0;
-        if let Some(previous) = messages.last_mut() {
-            previous.partial = previous.cursor == cursor;
+        let (cursor, mut schema) = (changes[0].version.0, None);
+        if let Some(previous) = messages.last_mut().filter(|previous| previous.cursor == cursor) {
+            (previous.partial, schema) = (true, previous.schema.take());
         }
         let changes = changes.iter().map(|change| proto::Change {
             key: change.key.clone(),
             value: change.value.clone(),
             expires_at: change.expires.map(|at| at.0),
         });
-        messages.push(WatchResponse { cursor, changes: changes.collect(), partial: false });
+        messages.push(WatchResponse { changes: changes.collect(), schema, ..empty(cursor) });
     }
 
     if page.position.key.is_some() {
         *incomplete = messages.pop();
     } else if messages.is_empty() {
-        messages.push(WatchResponse { cursor: page.position.at.0, ..WatchResponse::default() });
+        messages.push(empty(page.position.at.0));
     }
     messages
 }

@@ -17,9 +17,9 @@ use trandb_cluster::extension::Extension;
 use trandb_cluster::feed::{FeedPosition, NODE_IS_STOPPING, WatchPage, WatchRequest, Watched};
 use trandb_cluster::{Error, Timestamp, wire};
 use trandb_runtime::calendar::parse_time;
-use trandb_runtime::feed_json::{change_json, cursor_members};
+use trandb_runtime::feed_json::{change_json, cursor_members, transaction_members};
 
-const PARAMETERS: [&str; 5] = ["prefix", "keyspace", "table", "database", "from"];
+const PARAMETERS: [&str; 6] = ["prefix", "keyspace", "table", "database", "from", "schema_events"];
 
 /// The interval of progress events on an idle feed.
 const PROGRESS_MS: u32 = 1000;
@@ -36,10 +36,18 @@ struct Feed {
     request: WatchRequest,
     /// The transaction whose event is incomplete.
     open: Option<Timestamp>,
+    /// That event has a change already.
+    has_changes: bool,
 }
 
 pub(super) async fn events(State(http): State<Arc<Http>>, request: Request) -> Result<Response, Failure> {
-    let mut feed = Feed { http, info: RequestInfo::of(&request), request: parse(&request)?, open: None };
+    let mut feed = Feed {
+        http,
+        info: RequestInfo::of(&request),
+        request: parse(&request)?,
+        open: None,
+        has_changes: false,
+    };
     // The first page is read here, so that an expired cursor or a missing right is an HTTP error.
     let first = feed.read().await?;
     feed.request.wait_ms = PROGRESS_MS;
@@ -79,7 +87,8 @@ fn parse(request: &Request) -> Result<WatchRequest, Failure> {
     // A browser that reconnects repeats the URL, and sends the ID of the last event.
     let last_event = request.headers().get("last-event-id").map(|id| id.to_str().unwrap_or("?"));
     let from = last_event.or(query.text("from")?).map(parse_time).transpose().map_err(Error::invalid)?;
-    Ok(WatchRequest { watched, from: from.map(FeedPosition::after), wait_ms: 0 })
+    let schema_events = query.parsed("schema_events", "true or false")?.unwrap_or(false);
+    Ok(WatchRequest { watched, from: from.map(FeedPosition::after), wait_ms: 0, schema_events })
 }
 
 fn error_event(error: &Error) -> Bytes {
@@ -117,22 +126,29 @@ impl Feed {
     fn encode(&mut self, page: &WatchPage) -> Bytes {
         let is_table = matches!(self.request.watched, Watched::Table { .. });
         let mut out = String::new();
+        if let Some(schema) = &page.schema {
+            self.open = Some(schema.version);
+            out += &format!(
+                "event: schema\ndata: {{{}",
+                transaction_members(schema.version, Some(&schema.json))
+            );
+        }
         for change in &page.changes {
             if self.open == Some(change.version) {
-                out.push(',');
+                out += if self.has_changes { "," } else { "" };
             } else {
                 self.close(&mut out);
                 self.open = Some(change.version);
-                out +=
-                    &format!("event: transaction\ndata: {{{},\"changes\":[", cursor_members(change.version));
+                out += &format!("event: transaction\ndata: {{{}", transaction_members(change.version, None));
             }
             out += &change_json(change, is_table);
+            self.has_changes = true;
         }
 
         let FeedPosition { at, key } = &page.position;
         if key.is_none() {
             self.close(&mut out);
-            if page.changes.is_empty() {
+            if out.is_empty() {
                 out += &format!("event: progress\ndata: {{{}}}\nid: {at}\n\n", cursor_members(*at));
             }
         }
@@ -140,6 +156,7 @@ impl Feed {
     }
 
     fn close(&mut self, out: &mut String) {
+        self.has_changes = false;
         if let Some(cursor) = self.open.take() {
             *out += &format!("]}}\nid: {cursor}\n\n");
         }

@@ -134,20 +134,24 @@ pub fn to_json(value: &Value, ty: Type) -> Json {
     match value {
         Value::Null => Json::Null,
         Value::Bool(value) => Json::Bool(*value),
-        Value::Int(_) if matches!(ty, Type::Enum(_)) => Json::Text(to_text(value, ty)),
+        Value::Int(_) if matches!(ty, Type::Enum(_) | Type::Regconfig | Type::Regdictionary) => {
+            Json::Text(to_text(value, ty))
+        }
         Value::Int(number) => Json::Number((*number).into()),
         Value::Numeric(number) if number.is_finite() => Json::Number(number.clone()),
         Value::Float(number) => {
             match Decimal::parse(&to_text(&Value::Float(*number), ty)).filter(Decimal::is_finite) {
                 Some(number) => Json::Number(number),
-                None => Json::Text(number.to_string()),
+                None => Json::Text(to_text(value, ty)),
             }
         }
         Value::Json(json) => (**json).clone(),
-        Value::Text(text) if ty == Type::Json => Json::parse(text).unwrap_or(Json::Null),
+        Value::Text(text) if ty == Type::Json => {
+            Json::parse(text).unwrap_or_else(|_| Json::Text(text.to_string()))
+        }
         Value::Array(array) => {
             let element = ty.element().unwrap_or(Type::Text);
-            Json::Array(array.elements.iter().map(|value| to_json(value, element)).collect())
+            array_to_json(&array.elements, &array.dimensions, element)
         }
         Value::Timestamp(_) => Json::Text(iso_timestamp(value, ty)),
         Value::Record(fields) => {
@@ -162,5 +166,16 @@ pub fn to_json(value: &Value, ty: Type) -> Json {
             Json::Object(fields.map(member).collect())
         }
         other => Json::Text(to_text(other, ty)),
+    }
+}
+
+/// Each dimension is a level of nesting.
+fn array_to_json(elements: &[Value], dimensions: &[(usize, i32)], ty: Type) -> Json {
+    match dimensions {
+        [(length, _), inner @ ..] if !inner.is_empty() && !elements.is_empty() => {
+            let parts = elements.chunks(elements.len() / length);
+            Json::Array(parts.map(|part| array_to_json(part, inner, ty)).collect())
+        }
+        _ => Json::Array(elements.iter().map(|value| to_json(value, ty)).collect()),
     }
 }

@@ -6,7 +6,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_backend::{
-    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, TableRows,
+    CATALOG_OBJECTS, CATALOG_VERSION, CatalogSnapshot, DatabaseCopy, OID_COUNTER, SchemaChange, TableRows,
 };
 use trandb_cluster::Error;
 use trandb_cluster::access::{Rules, UserId};
@@ -72,7 +72,7 @@ impl CatalogSnapshot for Snapshot {
         user: Option<UserId>,
     ) -> Result<Box<dyn TableRows>, Error> {
         let table = self.table(table)?;
-        let readable = Self::downcast(current).0.authorize(table, &authority_of(rules, user));
+        let readable = Self::downcast(current).0.authorize(table, authority_of(rules, user));
         Ok(Box::new(Rows(readable.map_err(from_sql)?)))
     }
 
@@ -113,12 +113,22 @@ impl TableRows for Rows {
         self.0.keyspace()
     }
 
-    fn key_json(&self, key: &[u8]) -> Result<Bytes, Error> {
-        self.0.key_json(key).map_err(from_sql)
+    fn has_exact_keys(&self) -> bool {
+        self.0.has_exact_keys()
+    }
+
+    fn key_json(&self, key: &Bytes, row: Option<Bytes>) -> Result<Bytes, Error> {
+        self.0.key_json(key, row).map_err(from_sql)
     }
 
     fn row_json(&self, key: Bytes, value: Bytes) -> Result<Bytes, Error> {
         self.0.row_json(key, value).map_err(from_sql)
+    }
+
+    fn changes_since(&self, earlier: &dyn TableRows) -> Result<Option<SchemaChange>, Error> {
+        let earlier: &Self = (earlier as &dyn Any).downcast_ref().expect("a node has one SQL service");
+        let change = self.0.changes_since(&earlier.0).map_err(from_sql)?;
+        Ok(change.map(|change| SchemaChange { json: change.json, alteration: change.alteration }))
     }
 }
 

@@ -2,14 +2,17 @@
 
 mod access_copy;
 mod database_copy;
+mod schema_change;
 mod table_rows;
 mod version_gate;
 
 pub use database_copy::DatabaseCopy;
+pub use schema_change::SchemaChange;
 pub use table_rows::TableRows;
 
 use bytes::Bytes;
-use std::sync::LazyLock;
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Mutex};
 use trandb_sql_catalog::catalog::{AccessData, Catalog, Object, Role, Roles};
 use trandb_sql_exec::kv::catalog::{OBJECTS, corrupt};
 use trandb_sql_exec::sequences::generation_key;
@@ -18,9 +21,9 @@ use trandb_sql_types::error::Result;
 /// The key of the counter from which OIDs are allocated.
 pub const OID_COUNTER: &[u8] = trandb_sql_ddl::NEXT_ID;
 
-/// The catalog of all databases at one moment.
+/// The catalog of all databases at one moment, and the cached views of single databases.
 #[derive(Debug)]
-pub struct CatalogSnapshot(Catalog);
+pub struct CatalogSnapshot(Catalog, Mutex<BTreeMap<String, Arc<Catalog>>>);
 
 impl CatalogSnapshot {
     /// Parses the object records of the catalog's keyspace, and skips other entries.
@@ -34,7 +37,7 @@ impl CatalogSnapshot {
         for (_, record) in entries.into_iter().filter(|(key, _)| key.starts_with(OBJECTS)) {
             catalog.put(Object::decode(record).map_err(corrupt)?);
         }
-        Ok(Self(catalog))
+        Ok(Self(catalog, Mutex::default()))
     }
 
     /// Whether a database of this name exists.

@@ -2,35 +2,68 @@
 
 use super::CatalogSnapshot;
 use bytes::Bytes;
-use std::sync::Arc;
-use trandb_sql_catalog::catalog::{Column, Object, Relation, Table, has_lost_attributes};
-use trandb_sql_catalog::encoding::decode_key;
+use std::fmt::{self, Write};
+use std::sync::{Arc, PoisonError};
+use trandb_sql_catalog::catalog::{Catalog, Column, Object, Relation, Table, has_lost_attributes};
+use trandb_sql_catalog::encoding::{decode_key, is_exact};
 use trandb_sql_catalog::privileges::{Authority, Privileges};
 use trandb_sql_catalog::stored::read_row;
-use trandb_sql_expr::functions::names::qualified_name;
+use trandb_sql_expr::functions::names::{qualified_name, type_name};
 use trandb_sql_expr::functions::to_json::to_json;
+use trandb_sql_expr::functions::{Environment, with_object_names};
 use trandb_sql_types::error::{Result, SqlError, state};
-use trandb_sql_types::value::Value;
+use trandb_sql_types::types::Type;
+use trandb_sql_types::value::{Json, Value, from_text};
+
+/// The size of a row as JSON: fifteen times the largest stored row. At the limit the feed ends with `54000`.
+const JSON_BYTES_MAX: usize = 240 << 20;
+
+/// The databases of one snapshot whose view of the catalog is cached.
+const DATABASES_MAX: usize = 64;
+
+/// The schemas in which names need no qualification.
+fn search_path() -> [String; 1] {
+    ["public".to_owned()]
+}
 
 /// A table as one version of the catalog defines it.
 #[derive(Debug)]
 pub struct TableRows {
+    definition: Arc<Table>,
+    catalog: Arc<Catalog>,
+    /// The definition without the attributes that the user may not see.
     table: Arc<Table>,
+    /// Set if a column holds OIDs that are shown as names.
+    names: Option<Box<Environment>>,
     /// The columns that have been dropped since, if the user may not see them.
     omitted: Vec<u32>,
 }
 
 impl CatalogSnapshot {
+    /// The catalog as a database sees it. It is cached, because every page of a feed needs it.
+    fn view_of(&self, database: Option<&str>) -> Option<Arc<Catalog>> {
+        let name = database.unwrap_or(trandb_sql_types::DATABASE);
+        let mut views = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(view) = views.get(name) {
+            return Some(view.clone());
+        }
+        let view = Arc::new(self.database(name)?);
+        if views.len() == DATABASES_MAX {
+            views.pop_first();
+        }
+        views.insert(name.to_owned(), view.clone());
+        Some(view)
+    }
+
     /// Finds a table.
     ///
     /// # Errors
     /// `3D000` or `42P01` if it does not exist.
     pub fn table(&self, database: &str, name: &str) -> Result<TableRows> {
-        let catalog = self.database(database).ok_or_else(|| {
+        let catalog = self.view_of(Some(database)).ok_or_else(|| {
             SqlError::new(state::INVALID_CATALOG_NAME, format!("database \"{database}\" does not exist"))
         })?;
-        let Relation::Table(table) =
-            catalog.relation(&qualified_name(name, &catalog)?, &["public".to_owned()])?
+        let Relation::Table(table) = catalog.relation(&qualified_name(name, &catalog)?, &search_path())?
         else {
             return Err(SqlError::new(state::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table")));
         };
@@ -39,10 +72,13 @@ impl CatalogSnapshot {
                 "a change feed of a partitioned table instead of its partitions",
             ));
         }
+        if !catalog.children(table.id).is_empty() {
+            return Err(SqlError::unsupported("a change feed of a table with inheritance children"));
+        }
         if table.compression().is_some() {
             return Err(SqlError::unsupported("a change feed of a hypertable with compression"));
         }
-        Ok(TableRows { table, omitted: Vec::new() })
+        Ok(TableRows { definition: table.clone(), catalog, table, names: None, omitted: Vec::new() })
     }
 
     /// Checks that a user may read all rows and columns of a table, which an earlier catalog may have defined. Only its owner
@@ -50,17 +86,20 @@ impl CatalogSnapshot {
     ///
     /// # Errors
     /// `42501`, or `42P01` if the table was dropped.
-    pub fn authorize(&self, rows: TableRows, authority: &Authority) -> Result<TableRows> {
-        let Some(table) = self.0.table(rows.table.id) else {
+    pub fn authorize(&self, mut rows: TableRows, authority: Authority) -> Result<TableRows> {
+        let present = self.0.table(rows.table.id).and_then(|table| {
+            let database = match self.0.object(table.schema) {
+                Some(Object::Schema(schema)) => schema.database.as_deref(),
+                _ => None,
+            };
+            Some((table, self.view_of(database)?))
+        });
+        let Some((table, catalog)) = present else {
             return Err(SqlError::new(
                 state::UNDEFINED_TABLE,
                 format!("table \"{}\" was dropped", rows.table.name),
             ));
         };
-        let catalog = self.0.of_database(match self.0.object(table.schema) {
-            Some(Object::Schema(schema)) => schema.database.clone(),
-            _ => None,
-        });
 
         if authority.directory(&catalog).named(authority.user()).is_ok_and(|entry| entry.role.no_login) {
             return Err(
@@ -76,6 +115,15 @@ impl CatalogSnapshot {
             );
         }
         let is_owner = authority.is_superuser() || authority.rights(&catalog).owns(table.id, &catalog);
+
+        if rows.table.columns.iter().any(|column| column.ty().contains(&Type::is_catalog_name)) {
+            rows.names = Some(Box::new(Environment {
+                catalog: rows.catalog.clone(),
+                authority: Arc::new(authority),
+                path: search_path().into(),
+                ..Environment::of_times((0, 0))
+            }));
+        }
         Ok(if is_owner { rows } else { rows.limited_to(table) })
     }
 }
@@ -101,30 +149,99 @@ impl TableRows {
         &self.table.rows.keyspace
     }
 
-    /// The primary key in a row's key. A table without one has the hidden column `row id`.
+    pub(super) fn definition(&self) -> &Table {
+        &self.definition
+    }
+
+    pub(super) fn type_name(&self, column: &Column) -> String {
+        type_name(column.ty(), column.modifier(), &self.catalog, &search_path())
+    }
+
+    /// Whether a stored key alone gives the values of the primary key.
+    pub fn has_exact_keys(&self) -> bool {
+        self.table.parts(&self.table.rows).iter().all(|part| is_exact(part.ty))
+    }
+
+    /// The primary key of a row. A table without one has the hidden column `row id`.
     ///
     /// # Errors
-    /// `XX001`.
-    pub fn key_json(&self, key: &[u8]) -> Result<Bytes> {
+    /// `XX001`, or `XX000` if the row is needed and not given.
+    pub fn key_json(&self, key: &Bytes, row: Option<Bytes>) -> Result<Bytes> {
         let table = &self.table;
-        let (values, _) = decode_key(key, &table.parts(&table.rows))?;
-        Ok(object(table.rows.columns.iter().filter_map(|part| table.column(part.column)).zip(&values)))
+        let places = table.rows.columns.iter().filter_map(|part| table.place(part.column));
+        if self.has_exact_keys() {
+            let (values, _) = decode_key(key, &table.parts(&table.rows))?;
+            return self.object(places.map(|place| &table.columns[place]).zip(&values));
+        }
+        let row = row.ok_or_else(|| SqlError::internal("the primary key is only in the row"))?;
+        let row = read_row(table, key.clone(), row)?;
+        self.object(places.map(|place| (&table.columns[place], &row.values[place])))
     }
 
     /// The visible columns of a row.
     ///
     /// # Errors
-    /// `XX001`.
+    /// `XX001`, `54000`.
     pub fn row_json(&self, key: Bytes, value: Bytes) -> Result<Bytes> {
         let row = read_row(&self.table, key, value)?;
-        let is_shown = |column: &Column| column.is_visible() && !self.omitted.contains(&column.id);
-        Ok(object(self.table.columns.iter().zip(row.values.iter()).filter(|(column, _)| is_shown(column))))
+        self.object(self.table.columns.iter().zip(row.values.iter()).filter(|(column, _)| self.shows(column)))
+    }
+
+    /// A column's value in the rows that predate it, if the user may see it.
+    pub(super) fn missing_json(&self, column: u32) -> Result<Option<String>> {
+        let Some(column) = self.table.column(column).filter(|column| self.shows(column)) else {
+            return Ok(None);
+        };
+        let value = column.missing.as_ref().map_or(Ok(Value::Null), |text| from_text(text, column.ty()))?;
+        let mut out = Bounded::default();
+        self.write_value(&value, column.ty(), &mut out).map_err(too_large)?;
+        Ok(Some(out.0))
+    }
+
+    fn shows(&self, column: &Column) -> bool {
+        column.is_visible() && !self.omitted.contains(&column.id)
+    }
+
+    fn object<'a>(&self, fields: impl Iterator<Item = (&'a Column, &'a Value)>) -> Result<Bytes> {
+        let mut out = Bounded("{".to_owned());
+        for (nth, (column, value)) in fields.enumerate() {
+            let separator = if nth == 0 { "" } else { "," };
+            write!(out, "{separator}{}:", serde_json::Value::from(column.name.as_str()))
+                .map_err(too_large)?;
+            self.write_value(value, column.ty(), &mut out).map_err(too_large)?;
+        }
+        Ok((out.0 + "}").into())
+    }
+
+    fn write_value(&self, value: &Value, ty: Type, out: &mut Bounded) -> fmt::Result {
+        match (value, &self.names) {
+            (Value::Text(text), _) if ty == Type::Json => match Json::parse(text) {
+                Ok(json) => write!(out, "{json}"),
+                // `json` accepts more than `jsonb`. Its line breaks can only be white space.
+                Err(_) => out.write_str(&text.replace(['\n', '\r'], " ")),
+            },
+            (_, Some(names)) => write!(out, "{}", to_json(&with_object_names(value, ty, Some(&**names)), ty)),
+            (_, None) => write!(out, "{}", to_json(value, ty)),
+        }
     }
 }
 
-fn object<'a>(fields: impl Iterator<Item = (&'a Column, &'a Value)>) -> Bytes {
-    let member = |(column, value): (&Column, &Value)| {
-        format!("{}:{}", serde_json::Value::from(column.name.as_str()), to_json(value, column.ty()))
-    };
-    format!("{{{}}}", fields.map(member).collect::<Vec<_>>().join(",")).into()
+/// A text of at most [`JSON_BYTES_MAX`].
+#[derive(Default)]
+struct Bounded(String);
+
+impl Write for Bounded {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        if self.0.len() + text.len() > JSON_BYTES_MAX {
+            return Err(fmt::Error);
+        }
+        self.0.write_str(text)
+    }
+}
+
+fn too_large(_: fmt::Error) -> SqlError {
+    SqlError::new(
+        state::PROGRAM_LIMIT_EXCEEDED,
+        format!("a row has more than {JSON_BYTES_MAX} bytes as JSON"),
+    )
 }
