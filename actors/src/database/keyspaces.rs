@@ -13,7 +13,7 @@ use trandb_cluster::reshape::{is_moved, moved};
 use trandb_cluster::system::{SystemApplied, SystemCommand, SystemState};
 use trandb_cluster::txn::{Conflict, TxnApplied, TxnStep};
 use trandb_cluster::version::ClusterVersion;
-use trandb_cluster::{Epoch, Error, KeyspaceId, PartitionId};
+use trandb_cluster::{Epoch, Error, KeyspaceId, NodeId, PartitionId};
 use trandb_runtime::fault::{Planted, is_planted};
 
 /// Rest after each step of a removal, in which other requests have the partitions for themselves.

@@ -72,7 +72,7 @@ pub enum ControlCall {
     /// Return this node's statements for the index advisor. Needs cluster version 7.
     Workload,
     /// An encoded Raft message of the system group from this node, too large to be posted. Needs cluster version 8.
-    SystemRaft(NodeId, bytes::Bytes),
+    SystemRaft(NodeId, Bytes),
 }
 
 /// A part of another node's query.
