@@ -26,12 +26,16 @@ type WatchOptions struct {
 	Prefix, Table string
 	// After is the cursor to resume from. With zero, the feed starts when the iteration does.
 	After uint64
+	// SchemaEvents reports a table's schema changes. Otherwise one that alters existing rows ends the feed.
+	SchemaEvents bool
 }
 
 // Event is one transaction of a change feed, or a progress mark if it has no changes.
 type Event struct {
 	Cursor  uint64
 	Changes []Change
+	// Schema is the transaction's change of the table's columns, as a JSON object. It needs SchemaEvents.
+	Schema string
 }
 
 // Change is a committed write.
@@ -90,6 +94,7 @@ func scan(keyspace string, keys Range, options ScanOptions, yield func(Entry, er
 func (c *Client) Watch(ctx context.Context, options WatchOptions) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		request := &pb.WatchRequest{Keyspace: c.keyspace, Prefix: []byte(options.Prefix), Table: options.Table}
+		request.SchemaEvents = options.SchemaEvents
 		if options.Table != "" {
 			request.Keyspace, request.Database = "", c.pool.database
 		}
@@ -122,11 +127,14 @@ func assemble(ctx context.Context, feed *resumable[pb.WatchResponse], request *p
 		if err != nil {
 			return Event{}, err
 		}
+		if request.SchemaEvents && !part.SchemaEvents {
+			return Event{}, errorf(ErrInvalid, "the node has no schema events: upgrade it")
+		}
 		for _, m := range part.Changes {
 			changes = append(changes, Change{string(m.Key), m.Value, m.Value == nil, m.GetExpiresAt()})
 		}
 		if !part.Partial {
-			return Event{part.Cursor, changes}, nil
+			return Event{part.Cursor, changes, part.GetSchema()}, nil
 		}
 		if size += proto.Size(part); size > resultBytesMax {
 			return Event{}, errorf(ErrTooLarge, "the transaction at %d exceeds %d bytes", part.Cursor, resultBytesMax)

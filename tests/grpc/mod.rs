@@ -1,5 +1,6 @@
 //! gRPC through the generated client. `sdk/conformance` tests it with other languages' libraries, TLS and faults.
 
+mod feeds;
 mod kv;
 mod limits;
 mod parameters;

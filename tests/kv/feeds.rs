@@ -12,12 +12,16 @@ use std::time::Duration;
 use trandb_client::blocking::Client;
 use trandb_client::{Batch, Timestamp};
 
-fn now(client: &Client) -> Timestamp {
+pub(super) fn now(client: &Client) -> Timestamp {
     client.put("clock", "tick").expect("is written").version
 }
 
 /// The server-sent events of a request, each with its type, data and ID.
-fn events(addr: &str, query: &str, headers: &str) -> impl Iterator<Item = (String, Value, String)> + use<> {
+pub(super) fn events(
+    addr: &str,
+    query: &str,
+    headers: &str,
+) -> impl Iterator<Item = (String, Value, String)> + use<> {
     let mut stream = TcpStream::connect(addr).expect("connects");
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("is set");
     // Version 1.0 has no chunks.

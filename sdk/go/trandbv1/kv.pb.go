@@ -1876,7 +1876,9 @@ type WatchRequest struct {
 	// Empty: the built-in database.
 	Database string `protobuf:"bytes,4,opt,name=database,proto3" json:"database,omitempty"`
 	// Starts after this cursor. Unset: starts now, with a progress mark.
-	After         *uint64 `protobuf:"varint,5,opt,name=after,proto3,oneof" json:"after,omitempty"`
+	After *uint64 `protobuf:"varint,5,opt,name=after,proto3,oneof" json:"after,omitempty"`
+	// Reports a table's schema changes. Otherwise the feed ends at one that alters existing rows.
+	SchemaEvents  bool `protobuf:"varint,6,opt,name=schema_events,json=schemaEvents,proto3" json:"schema_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1944,6 +1946,13 @@ func (x *WatchRequest) GetAfter() uint64 {
 		return *x.After
 	}
 	return 0
+}
+
+func (x *WatchRequest) GetSchemaEvents() bool {
+	if x != nil {
+		return x.SchemaEvents
+	}
+	return false
 }
 
 type Change struct {
@@ -2015,7 +2024,11 @@ type WatchResponse struct {
 	// In key order.
 	Changes []*Change `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	// The transaction continues in the next message. Do not resume from this cursor yet.
-	Partial       bool `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"`
+	Partial bool `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"`
+	// The transaction's change of the table's columns, as a JSON object. Only its last message has it.
+	Schema *string `protobuf:"bytes,4,opt,name=schema,proto3,oneof" json:"schema,omitempty"`
+	// Repeats the request's field, which nodes of earlier releases ignore.
+	SchemaEvents  bool `protobuf:"varint,5,opt,name=schema_events,json=schemaEvents,proto3" json:"schema_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2067,6 +2080,20 @@ func (x *WatchResponse) GetChanges() []*Change {
 func (x *WatchResponse) GetPartial() bool {
 	if x != nil {
 		return x.Partial
+	}
+	return false
+}
+
+func (x *WatchResponse) GetSchema() string {
+	if x != nil && x.Schema != nil {
+		return *x.Schema
+	}
+	return ""
+}
+
+func (x *WatchResponse) GetSchemaEvents() bool {
+	if x != nil {
+		return x.SchemaEvents
 	}
 	return false
 }
@@ -2476,13 +2503,14 @@ const file_trandb_v1_kv_proto_rawDesc = "" +
 	"\x12GetOutcomeResponse\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x12.trandb.v1.OutcomeR\aoutcome\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x99\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xbe\x01\n" +
 	"\fWatchRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x14\n" +
 	"\x05table\x18\x03 \x01(\tR\x05table\x12\x1a\n" +
 	"\bdatabase\x18\x04 \x01(\tR\bdatabase\x12\x19\n" +
-	"\x05after\x18\x05 \x01(\x04H\x00R\x05after\x88\x01\x01B\b\n" +
+	"\x05after\x18\x05 \x01(\x04H\x00R\x05after\x88\x01\x01\x12#\n" +
+	"\rschema_events\x18\x06 \x01(\bR\fschemaEventsB\b\n" +
 	"\x06_after\"r\n" +
 	"\x06Change\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x19\n" +
@@ -2490,11 +2518,14 @@ const file_trandb_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\x03 \x01(\x04H\x01R\texpiresAt\x88\x01\x01B\b\n" +
 	"\x06_valueB\r\n" +
-	"\v_expires_at\"n\n" +
+	"\v_expires_at\"\xbb\x01\n" +
 	"\rWatchResponse\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12+\n" +
 	"\achanges\x18\x02 \x03(\v2\x11.trandb.v1.ChangeR\achanges\x12\x18\n" +
-	"\apartial\x18\x03 \x01(\bR\apartial*x\n" +
+	"\apartial\x18\x03 \x01(\bR\apartial\x12\x1b\n" +
+	"\x06schema\x18\x04 \x01(\tH\x00R\x06schema\x88\x01\x01\x12#\n" +
+	"\rschema_events\x18\x05 \x01(\bR\fschemaEventsB\t\n" +
+	"\a_schema*x\n" +
 	"\tIsolation\x12\x19\n" +
 	"\x15ISOLATION_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16ISOLATION_SERIALIZABLE\x10\x01\x12\x16\n" +
@@ -2675,6 +2706,7 @@ func file_trandb_v1_kv_proto_init() {
 	}
 	file_trandb_v1_kv_proto_msgTypes[25].OneofWrappers = []any{}
 	file_trandb_v1_kv_proto_msgTypes[26].OneofWrappers = []any{}
+	file_trandb_v1_kv_proto_msgTypes[27].OneofWrappers = []any{}
 	file_trandb_v1_kv_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

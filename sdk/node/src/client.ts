@@ -99,12 +99,12 @@ export class Client {
 
   /** Iterates over committed transactions, in commit order. */
   watch(options: WatchOptions & CallOptions = {}): AsyncGenerator<WatchEvent, void> {
-    const { table = "", after } = options;
+    const { table = "", after, schemaEvents = false } = options;
     const source = table ? { keyspace: "", database: this.pool.database } : { keyspace: this.keyspace, database: "" };
     return watch(
       this.cluster,
-      { ...source, prefix: range(options).prefix, table, after },
-      this.#deadline(options, ["prefix", "table", "after"]),
+      { ...source, prefix: range(options).prefix, table, after, schemaEvents },
+      this.#deadline(options, ["prefix", "table", "after", "schemaEvents"]),
     );
   }
 

@@ -17,6 +17,8 @@ export interface WatchOptions {
   table?: string;
   /** The cursor to resume from. Without it, the feed starts when the iteration does. */
   after?: bigint;
+  /** Reports a table's schema changes. Otherwise one that alters existing rows ends the feed. */
+  schemaEvents?: boolean;
 }
 
 /** A committed write. A delete has no value. */
@@ -30,6 +32,8 @@ export interface Change {
 export interface WatchEvent {
   cursor: bigint;
   changes: Change[];
+  /** The transaction's change of the table's columns, as a JSON object. Needs `schemaEvents`. */
+  schema?: string;
 }
 
 /** A server stream that the next `receive` reopens after a failure. */
@@ -99,11 +103,14 @@ export async function* watch(
   async function assemble(deadline: Deadline): Promise<WatchEvent> {
     const parts: Change[][] = [];
     for (const before = receivedBytes(); ;) {
-      const { cursor, changes, partial } = await feed.receive(request, deadline);
+      const { cursor, changes, partial, schema, schemaEvents } = await feed.receive(request, deadline);
+      if (request.schemaEvents && !schemaEvents) {
+        throw new TranDBError("invalid", "the node has no schema events: upgrade it");
+      }
       parts.push(changes);
       if (!partial) {
         request.after = cursor;
-        return { cursor, changes: parts.flat() };
+        return { cursor, changes: parts.flat(), ...(schema === undefined ? {} : { schema }) };
       }
       if (receivedBytes() - before > RESULT_BYTES_MAX) {
         throw new TranDBError("too_large", `the transaction at ${cursor} exceeds ${RESULT_BYTES_MAX} bytes`);

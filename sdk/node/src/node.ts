@@ -22,7 +22,7 @@ const CHANNEL_OPTIONS = {
   "grpc.enable_channelz": 0,
   "grpc.service_config_disable_resolution": 1,
   "grpc.use_local_subchannel_pool": 1,
-  "grpc.max_receive_message_length": 64 << 20,
+  "grpc.max_receive_message_length": 256 << 20,
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1000,
   "grpc.dns_min_time_between_resolutions_ms": 1000,

@@ -168,9 +168,11 @@ class Client:
             while scan.more:
                 yield from run(scan.page())
 
-    def watch(self, prefix: Data = b"", *, table: str = "", after: int | None = None) -> Generator[Event, None, None]:
+    def watch(
+        self, prefix: Data = b"", *, table: str = "", after: int | None = None, schema_events: bool = False
+    ) -> Generator[Event, None, None]:
         """Iterates over commits to a prefix or a table. Without `after`, it starts when the iteration does."""
-        with closing(self._core.watch(prefix, table, after)) as feed:
+        with closing(self._core.watch(prefix, table, after, schema_events)) as feed:
             while True:
                 yield run(feed.event())
 

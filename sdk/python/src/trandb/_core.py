@@ -65,8 +65,8 @@ class Core:
         request = pb.ScanRequest(keyspace=self.keyspace, range=keys, reverse=reverse, limit=limit, at=at)
         return Scan(self.cluster, request, self.timeout)
 
-    def watch(self, prefix: Data, table: str, after: int | None) -> Feed:
-        request = pb.WatchRequest(prefix=messages.data(prefix), table=table, after=after)
+    def watch(self, prefix: Data, table: str, after: int | None, schema_events: bool) -> Feed:
+        request = pb.WatchRequest(prefix=messages.data(prefix), table=table, after=after, schema_events=schema_events)
         if table:
             request.database = self.database
         else:

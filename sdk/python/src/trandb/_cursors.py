@@ -11,7 +11,7 @@ from ._cluster import Cluster
 from ._errors import Error
 from ._messages import entry
 from ._runtime import RESULT_BYTES_MAX, SCAN, WATCH, Method, R
-from ._types import Change, Entry, Event
+from ._types import Change, Entry, Event, SchemaEvent
 from .v1 import kv_pb2 as pb
 
 T = TypeVar("T")
@@ -80,11 +80,17 @@ class Feed(Resumable[pb.WatchResponse]):
         size = 0
         while size <= RESULT_BYTES_MAX:
             part = await stream.receive(deadline)
+            if self._request.schema_events and not part.schema_events:
+                raise Error("invalid", "the node has no schema events: upgrade it")
             changes += (
                 Change(c.key, c.value if c.HasField("value") else None, c.expires_at or None) for c in part.changes
             )
             if not part.partial:
                 self._request.after = part.cursor
-                return Event(part.cursor, changes)
+                if not part.HasField("schema"):
+                    return Event(part.cursor, changes)
+                event = SchemaEvent(part.cursor, changes)
+                event.json = part.schema
+                return event
             size += part.ByteSize()
         raise Error("too_large", f"the transaction at {part.cursor} exceeds {RESULT_BYTES_MAX} bytes")

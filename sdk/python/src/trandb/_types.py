@@ -34,6 +34,21 @@ class Event(NamedTuple):
     cursor: int
     changes: list[Change]
 
+    @property
+    def schema(self) -> str | None:
+        """The transaction's change of the table's columns, as a JSON object. Needs `schema_events`."""
+        return None
+
+
+class SchemaEvent(Event):
+    """Keeps the schema change outside the tuple, which programs unpack."""
+
+    json: str
+
+    @property
+    def schema(self) -> str | None:
+        return self.json
+
 
 @dataclass(frozen=True)
 class Get:

@@ -164,10 +164,10 @@ class Client:
                     yield entry
 
     async def watch(
-        self, prefix: Data = b"", *, table: str = "", after: int | None = None
+        self, prefix: Data = b"", *, table: str = "", after: int | None = None, schema_events: bool = False
     ) -> AsyncGenerator[Event, None]:
         """Iterates over commits to a prefix or a table. Without `after`, it starts when the iteration does."""
-        with closing(self._core.watch(prefix, table, after)) as feed:
+        with closing(self._core.watch(prefix, table, after, schema_events)) as feed:
             while True:
                 yield await feed.event()
 

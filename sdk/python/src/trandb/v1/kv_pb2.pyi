@@ -308,18 +308,20 @@ class GetOutcomeResponse(_message.Message):
     def __init__(self, outcome: _Optional[_Union[Outcome, str]] = ..., version: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ("keyspace", "prefix", "table", "database", "after")
+    __slots__ = ("keyspace", "prefix", "table", "database", "after", "schema_events")
     KEYSPACE_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_EVENTS_FIELD_NUMBER: _ClassVar[int]
     keyspace: str
     prefix: bytes
     table: str
     database: str
     after: int
-    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., table: _Optional[str] = ..., database: _Optional[str] = ..., after: _Optional[int] = ...) -> None: ...
+    schema_events: bool
+    def __init__(self, keyspace: _Optional[str] = ..., prefix: _Optional[bytes] = ..., table: _Optional[str] = ..., database: _Optional[str] = ..., after: _Optional[int] = ..., schema_events: bool = ...) -> None: ...
 
 class Change(_message.Message):
     __slots__ = ("key", "value", "expires_at")
@@ -332,11 +334,15 @@ class Change(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., expires_at: _Optional[int] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
-    __slots__ = ("cursor", "changes", "partial")
+    __slots__ = ("cursor", "changes", "partial", "schema", "schema_events")
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     PARTIAL_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_EVENTS_FIELD_NUMBER: _ClassVar[int]
     cursor: int
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     partial: bool
-    def __init__(self, cursor: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., partial: bool = ...) -> None: ...
+    schema: str
+    schema_events: bool
+    def __init__(self, cursor: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., partial: bool = ..., schema: _Optional[str] = ..., schema_events: bool = ...) -> None: ...

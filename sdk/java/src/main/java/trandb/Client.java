@@ -117,6 +117,11 @@ public final class Client implements AutoCloseable {
     return watch.open(cluster, keyspace, pool.database, timeout);
   }
 
+  /** The same for a table, with its schema changes. Without them, one that alters existing rows ends the feed. */
+  public Cursor<TableEvent> watchWithSchemaEvents(Watch watch) {
+    return watch.withSchemaEvents().open(cluster, keyspace, pool.database, timeout, event -> event);
+  }
+
   /** Runs operations in order, as one serializable transaction. */
   public BatchResult batch(List<Op> operations) {
     var request = BatchRequest.newBuilder();

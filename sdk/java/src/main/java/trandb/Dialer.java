@@ -49,7 +49,7 @@ final class Dialer implements ClientInterceptor {
         .disableRetry()
         .disableServiceConfigLookUp()
         .proxyDetector(target -> null)
-        .maxInboundMessageSize(64 << 20)
+        .maxInboundMessageSize(256 << 20)
         .directExecutor()
         .intercept(this)
         .build();

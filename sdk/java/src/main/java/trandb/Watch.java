@@ -4,6 +4,8 @@ import com.google.protobuf.ByteString;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
+import java.util.function.Function;
 import trandb.v1.KvServiceGrpc;
 import trandb.v1.WatchRequest;
 import trandb.v1.WatchResponse;
@@ -40,25 +42,40 @@ public final class Watch {
   }
 
   Cursor<Event> open(Cluster cluster, String keyspace, String database, Duration timeout) {
+    return open(cluster, keyspace, database, timeout, event -> new Event(event.cursor(), event.changes()));
+  }
+
+  Watch withSchemaEvents() {
+    return new Watch(message.toBuilder().setSchemaEvents(true));
+  }
+
+  <T> Cursor<T> open(
+      Cluster cluster, String keyspace, String database, Duration timeout, Function<TableEvent, T> convert) {
     var request = message.getTable().isEmpty()
         ? message.toBuilder().setKeyspace(keyspace)
         : message.toBuilder().setDatabase(database);
     var feed = new Resumable<>(cluster, KvServiceGrpc.getWatchMethod());
     return new Cursor<>(feed::close, () -> {
       var deadline = new Deadline(timeout.plus(PROGRESS_INTERVAL));
-      Event event = deadline.retry(() -> assemble(feed, request.build(), deadline));
+      TableEvent event = deadline.retry(() -> assemble(feed, request.build(), deadline));
       request.setAfter(event.cursor());
-      return new Cursor.Page<>(List.of(event), true);
+      return new Cursor.Page<>(List.of(convert.apply(event)), true);
     });
   }
 
-  private static Event assemble(Resumable<WatchRequest, WatchResponse> feed, WatchRequest request, Deadline deadline) {
+  private static TableEvent assemble(
+      Resumable<WatchRequest, WatchResponse> feed, WatchRequest request, Deadline deadline) {
     var changes = new ArrayList<Event.Change>();
     for (long size = 0; size <= CallStream.RESULT_BYTES_MAX; ) {
       WatchResponse part = feed.receive(request, deadline);
+      if (request.getSchemaEvents() && !part.getSchemaEvents()) {
+        feed.close();
+        throw Errors.of("invalid", "the node has no schema events: upgrade it");
+      }
       part.getChangesList().forEach(change -> changes.add(Event.Change.of(change)));
       if (!part.getPartial()) {
-        return new Event(part.getCursor(), changes);
+        Optional<String> schema = part.hasSchema() ? Optional.of(part.getSchema()) : Optional.empty();
+        return new TableEvent(part.getCursor(), changes, schema);
       }
       size += part.getSerializedSize();
     }

@@ -223,6 +223,7 @@ export interface WatchRequest {
   table: string;
   database: string;
   after?: bigint | undefined;
+  schemaEvents: boolean;
 }
 
 export interface Change {
@@ -235,6 +236,8 @@ export interface WatchResponse {
   cursor: bigint;
   changes: Change[];
   partial: boolean;
+  schema?: string | undefined;
+  schemaEvents: boolean;
 }
 
 function createBaseEntry(): Entry {
@@ -2269,7 +2272,7 @@ export const GetOutcomeResponse: MessageFns<GetOutcomeResponse> = {
 };
 
 function createBaseWatchRequest(): WatchRequest {
-  return { keyspace: "", prefix: Buffer.alloc(0), table: "", database: "", after: undefined };
+  return { keyspace: "", prefix: Buffer.alloc(0), table: "", database: "", after: undefined, schemaEvents: false };
 }
 
 export const WatchRequest: MessageFns<WatchRequest> = {
@@ -2291,6 +2294,9 @@ export const WatchRequest: MessageFns<WatchRequest> = {
         throw new globalThis.Error("value provided for field message.after of type uint64 too large");
       }
       writer.uint32(40).uint64(message.after);
+    }
+    if (message.schemaEvents !== false) {
+      writer.uint32(48).bool(message.schemaEvents);
     }
     return writer;
   },
@@ -2346,6 +2352,14 @@ export const WatchRequest: MessageFns<WatchRequest> = {
             }
 
             message.after = reader.uint64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.schemaEvents = reader.bool();
             continue;
           }
         }
@@ -2433,7 +2447,7 @@ export const Change: MessageFns<Change> = {
 };
 
 function createBaseWatchResponse(): WatchResponse {
-  return { cursor: 0n, changes: [], partial: false };
+  return { cursor: 0n, changes: [], partial: false, schema: undefined, schemaEvents: false };
 }
 
 export const WatchResponse: MessageFns<WatchResponse> = {
@@ -2449,6 +2463,12 @@ export const WatchResponse: MessageFns<WatchResponse> = {
     }
     if (message.partial !== false) {
       writer.uint32(24).bool(message.partial);
+    }
+    if (message.schema !== undefined) {
+      writer.uint32(34).string(message.schema);
+    }
+    if (message.schemaEvents !== false) {
+      writer.uint32(40).bool(message.schemaEvents);
     }
     return writer;
   },
@@ -2488,6 +2508,22 @@ export const WatchResponse: MessageFns<WatchResponse> = {
             }
 
             message.partial = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.schema = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.schemaEvents = reader.bool();
             continue;
           }
         }
